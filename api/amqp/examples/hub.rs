@@ -61,7 +61,7 @@ async fn main() -> std::io::Result<()> {
 
 struct Hub {
     engine: Engine,
-    /// What links on which the client receives still have to send.
+    /// Pending messages of each link on which the client receives.
     queues: HashMap<LinkId, Queue>,
     /// Links for replies, by address.
     replies: HashMap<String, LinkId>,
@@ -74,7 +74,7 @@ struct Hub {
 #[derive(Default)]
 struct Queue {
     messages: VecDeque<Outgoing>,
-    /// Events made as they are sent.
+    /// The number of the next event. Events are generated on demand.
     next_event: u64,
     last_event: u64,
 }

@@ -1,9 +1,8 @@
 //! Addresses of links: what a client sends to, or receives from.
 //!
-//! SDKs write the same node as `/devices/d/twin`, `amqps://hub/devices/d/twin` or
-//! `amqps://hub:5671/devices/d/twin`, the words in cases of their own. C# and the service SDK of Node.js
-//! percent-encode ids, all others write them as they are: see [`Ids`].
-//! Source: azure-iot-sdk-node, `device/transport/amqp/src/amqp.ts`; azure-iot-sdk-c,
+//! SDKs write the same node as `/devices/d/twin`, `amqps://hub/devices/d/twin` or `amqps://hub:5671/devices/d/twin`, in
+//! varying letter case. C# and the service SDK of Node.js percent-encode ids, all others leave them unencoded: see
+//! [`Ids`]. Source: azure-iot-sdk-node, `device/transport/amqp/src/amqp.ts`; azure-iot-sdk-c,
 //! `iothub_service_client/src/iothub_messaging_ll.c`.
 
 mod device_nodes;
@@ -17,13 +16,13 @@ pub(crate) use device_nodes::DeviceNode;
 /// A node of the hub.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(crate) enum Address {
-    /// Where tokens are put.
+    /// `$cbs`, which receives tokens.
     Cbs,
-    /// Questions about the event stream.
+    /// `$management`, which serves the event stream's metadata.
     Management,
-    /// Something of a device or module.
+    /// A node of a device or module.
     Device(Identity, DeviceNode),
-    /// Cloud-to-device messages of a back end, to whatever device each of them names.
+    /// Cloud-to-device messages from a back end. Each message names its recipient.
     Commands,
     /// Feedback about those messages.
     Feedback,
@@ -31,7 +30,7 @@ pub(crate) enum Address {
     FileNotifications,
     /// One partition of the event stream.
     Events(EventsNode),
-    /// The event stream by its path at the hub; the client is sent to the stream's own name.
+    /// A path under `messages/events`. The client is redirected to the stream's Event Hubs-compatible name.
     Redirected(String),
 }
 
@@ -50,14 +49,14 @@ pub(crate) struct EventsNode {
 pub(crate) enum Ids {
     /// Percent-encoded.
     Encoded,
-    /// As they are.
+    /// Unencoded.
     Plain,
 }
 
 // === impl Ids ===
 
 impl Ids {
-    /// As the client with these link properties writes them; none when it does not say who it is. Source:
+    /// Infers the encoding from the client version in the link properties, if there is one. Source:
     /// azure-iot-sdk-csharp, `AmqpIotSession.cs` (`BuildLinkAddress`), `ServiceClient.cs` (`SendAsync`);
     /// azure-iot-sdk-node, `amqp.ts` of `azure-iothub` (`send`).
     pub(crate) fn of(properties: Option<&Map>) -> Option<Ids> {
@@ -72,12 +71,12 @@ impl Ids {
 // === impl Address ===
 
 impl Address {
-    /// None for what is no node of a hub.
+    /// Parses an address with percent-encoded ids. Returns `None` if it is not a node of a hub.
     pub(crate) fn parse(text: &str) -> Option<Address> {
         Address::parse_with(text, Ids::Encoded)
     }
 
-    /// The same for a client that writes ids in this way.
+    /// Parses an address whose ids use the given encoding.
     pub(crate) fn parse_with(text: &str, ids: Ids) -> Option<Address> {
         let path = path_of(text);
         let segments: Vec<&str> = path.split('/').collect();
@@ -115,13 +114,13 @@ impl Address {
     }
 }
 
-/// The host of an absolute address, with its port; empty for a relative one.
+/// Returns the host of an absolute address, with its port; empty for a relative one.
 pub(crate) fn host(text: &str) -> &str {
     let rest = text.split_once("://").map_or("", |(_, rest)| rest);
     rest.split('/').next().unwrap_or_default()
 }
 
-/// Without scheme, host and port, and without slashes at its ends.
+/// Strips the scheme, the authority, and leading and trailing slashes.
 fn path_of(text: &str) -> &str {
     let path = match text.split_once("://") {
         Some((_, rest)) => rest.split_once('/').map_or("", |(_, path)| path),
@@ -147,12 +146,12 @@ fn device(segments: &[&str], ids: Ids) -> Option<Address> {
     Some(Address::Device(identity, DeviceNode::parse(rest)?))
 }
 
-/// The first name of an address: the event stream's, for those who send to it.
+/// Returns the first path segment, where Event Hubs producers put the stream's name.
 pub(crate) fn entity(text: &str) -> &str {
     path_of(text).split('/').next().unwrap_or_default()
 }
 
-/// The device node in an address, whichever device it names.
+/// Returns the device node in an address, whichever device it names.
 pub(crate) fn device_node(text: &str) -> Option<DeviceNode> {
     let node = |ids| match Address::parse_with(text, ids)? {
         Address::Device(_, node) => Some(node),
@@ -161,7 +160,7 @@ pub(crate) fn device_node(text: &str) -> Option<DeviceNode> {
     [Ids::Encoded, Ids::Plain].into_iter().find_map(node)
 }
 
-/// The device or module of the target of a cloud-to-device message, `/devices/{id}/messages/devicebound`.
+/// Returns the device or module of the target of a cloud-to-device message, `/devices/{id}/messages/devicebound`.
 pub(crate) fn message_target(to: &str, ids: Ids) -> Option<Identity> {
     match Address::parse_with(to, ids)? {
         Address::Device(identity, DeviceNode::DeviceBound) => Some(identity),
@@ -229,7 +228,7 @@ mod tests {
     }
 
     #[test]
-    fn other_addresses_are_none() {
+    fn unknown_addresses_are_rejected() {
         for text in [
             "",
             "/",
@@ -258,7 +257,7 @@ mod tests {
     }
 
     #[test]
-    fn a_client_says_by_its_version_how_it_writes_ids() {
+    fn the_client_version_determines_the_id_encoding() {
         let of = |version: &'static str| {
             Ids::of(Some(
                 &Map::new().symbol("com.microsoft:client-version", version),

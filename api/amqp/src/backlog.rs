@@ -1,5 +1,4 @@
-//! Accounts for the client's deliveries that the hub still holds, for credit and back-pressure. It is why a link gets
-//! no more credit.
+//! Tracks the client's in-flight deliveries, for link credit and back-pressure.
 //!
 //! ```text
 //!  delivery ─► Held ─┬─ a message: until it is stored or refused ─┬─► credit for another one
@@ -13,7 +12,7 @@ use parking_lot::Mutex;
 use crate::budget::Period;
 use crate::engine::LinkId;
 
-/// All of it, over the links of one connection.
+/// The in-flight deliveries of all links of a connection.
 #[derive(Debug, Clone, Default)]
 pub(crate) struct Backlog(Arc<Mutex<State>>);
 
@@ -52,7 +51,7 @@ impl Backlog {
         self.0.lock().bytes
     }
 
-    /// The links of those that were done with since this was asked last, each as often as it had some.
+    /// Returns the link and period of each delivery released since the last call.
     pub(crate) fn done(&self) -> Vec<(LinkId, Period)> {
         std::mem::take(&mut self.0.lock().done)
     }

@@ -17,11 +17,11 @@ const PERIOD: Duration = Duration::from_secs(2);
 #[derive(Debug, Default)]
 pub(crate) struct Budget {
     deliveries: AtomicUsize,
-    /// Connections that hold any.
+    /// The number of connections with in-flight deliveries.
     holders: AtomicUsize,
 }
 
-/// What one connection holds of the budget.
+/// One connection's share of the budget.
 #[derive(Debug)]
 pub(crate) struct Share {
     budget: Arc<Budget>,
@@ -29,7 +29,7 @@ pub(crate) struct Share {
     period_ends: Instant,
     current: usize,
     previous: usize,
-    /// The sum that the budget was last told.
+    /// The count last reported to the budget.
     reported: usize,
 }
 
@@ -62,7 +62,7 @@ impl Share {
         }
     }
 
-    /// Brings the budget up to date. Returns when to ask again, at the latest, if anything is held.
+    /// Reports the current count to the budget. Returns the deadline for the next call if the count is not zero.
     pub(crate) fn update(&mut self, now: Instant) -> Option<Instant> {
         if now >= self.period_ends {
             self.previous = std::mem::take(&mut self.current);
@@ -72,7 +72,7 @@ impl Share {
         (self.reported > 0).then_some(self.period_ends)
     }
 
-    /// Whether the connection is to wait until some of its deliveries are released.
+    /// Returns whether the connection is to wait until some of its deliveries are released.
     pub(crate) fn is_exceeded(&self) -> bool {
         let Budget {
             deliveries,

@@ -1,4 +1,4 @@
-//! AMQP 1.0 types and everything that is made of them.
+//! Encoding and decoding of AMQP 1.0 types.
 //!
 //! ```text
 //!   Bytes ──► Reader ──► Value                     any type           [1.6]
@@ -8,9 +8,9 @@
 //!         DecodeError    Message                   sections, body raw [3.2]
 //! ```
 //!
-//! A reader never goes past its input, never deeper than [`MAX_DEPTH`](crate::limits::MAX_DEPTH) and
-//! never unfolds more than [`MAX_VALUES`](crate::limits::MAX_VALUES) values. Nothing is reserved on
-//! the word of a length or count that the input does not back with bytes.
+//! A reader never goes past its input, never deeper than [`MAX_DEPTH`](crate::limits::MAX_DEPTH) and never decodes more
+//! than [`MAX_VALUES`](crate::limits::MAX_VALUES) values. Declared lengths and counts are checked against the input
+//! before memory is allocated.
 //!
 //! Every field of a composite is written, `null` where unset: some clients read fields by position
 //! without looking at the length. When reading, missing fields are `null` and surplus ones skipped.

@@ -18,23 +18,23 @@ pub struct AmqpConfig {
     /// Unix domain socket on which the HTTPS listener hands over WebSocket byte streams.
     /// None: AMQP over WebSocket is off.
     pub tunnel_socket: Option<PathBuf>,
-    /// Time for the TLS handshake, and after it for SASL and `open`.
+    /// Timeout for the TLS handshake, and again for SASL and `open`.
     #[serde(with = "humantime_serde")]
     pub handshake_timeout: Duration,
-    /// Time from then on in which the client must authenticate: with a password, a token on `$cbs`, or a certificate
-    /// and a device's first link. A connection on which nothing is proved any more is closed after as long.
+    /// Time after the handshake within which the client must authenticate: with a password, a token on `$cbs`, or a
+    /// certificate and a device's first link. It starts again when a connection has no valid credential left.
     #[serde(with = "humantime_serde")]
     pub proof_timeout: Duration,
-    /// Silence after which a client is given up; half of it is announced.
+    /// Idle time after which a client is disconnected. Half of it is advertised.
     #[serde(with = "humantime_serde")]
     pub idle_timeout: Duration,
-    /// Connections; with that many open, new ones wait in the listen backlog.
+    /// Maximum number of open connections. Excess ones wait in the listen backlog.
     pub max_connections: usize,
-    /// Links of one connection, over all its sessions. A gateway has about five for each device.
+    /// Maximum number of links per connection, over all its sessions. A gateway has about five for each device.
     pub max_links: usize,
-    /// Tokens that one connection may have put.
+    /// Maximum number of tokens per connection.
     pub max_tokens: usize,
-    /// Time that open connections get to say goodbye when the node stops.
+    /// Grace period for open connections when the node stops.
     #[serde(with = "humantime_serde")]
     pub shutdown_timeout: Duration,
 }

@@ -1,4 +1,4 @@
-//! One connection: its socket, its engine and what its links stand for.
+//! The task that serves one connection: its socket, engine and links.
 //!
 //! ```text
 //!            bytes            events                 work (futures)
@@ -8,8 +8,8 @@
 //! ```
 //!
 //! Everything happens in one task, so nothing here is locked. Each asynchronous operation is a future in `work`, and
-//! its result is a [`Done`]. Nothing waits in place: a partition without a leader takes the credit of the links that
-//! send there, and nothing from the others.
+//! its result is a [`Done`]. Handlers never block, so a partition without a leader exhausts only the credit of the
+//! links that send to it.
 
 mod admission;
 mod attach;
@@ -62,15 +62,15 @@ use crate::reader_client::ReaderClient;
 use crate::request::ReplyTo;
 pub(crate) use done::{Done, Work};
 
-/// Bytes to write with which no more events are handled until some are written.
+/// Buffered output, in bytes, at which event handling pauses.
 const HIGH_WATER: usize = 256 * 1024;
-/// One read of the socket, at least.
-const READ: usize = 4 * 1024;
-/// Bytes read that wait because of [`HIGH_WATER`]; beyond them the socket is not read.
+/// Minimum buffer space for a socket read, in bytes.
+const MIN_READ_BYTES: usize = 4 * 1024;
+/// Buffered input, in bytes, at which reading pauses. Input accumulates while output exceeds [`HIGH_WATER`].
 const MAX_INPUT: usize = 256 * 1024;
-/// Bytes of deliveries that the hub holds; beyond them the socket is not read.
+/// Total size of in-flight deliveries, in bytes, at which reading pauses.
 const MAX_HELD: usize = 32 * 1024 * 1024;
-/// Results that are handled between two writes.
+/// Maximum number of results handled between two writes.
 const MAX_DONE: usize = 128;
 /// How long a client may take to read the last bytes when the node stops. Its devices are detached afterwards.
 const FINAL_WRITE_TIMEOUT: Duration = Duration::from_secs(2);
@@ -103,10 +103,10 @@ pub(crate) struct Connection {
     renewals: Renewals<Arc<Session>>,
     /// Since when the connection has had no verified credential.
     unproven_since: Option<Instant>,
-    /// It was opened with a password, and ends with it.
+    /// Whether the client authenticated with a SASL password. If so, the connection closes when that expires.
     by_password: bool,
     links: HashMap<LinkId, Link>,
-    /// Those of them on which answers go out.
+    /// An index of the links that carry responses.
     replies: ReplyLinks,
     /// The device of each link that waits for its session.
     pending_links: HashMap<LinkId, Identity>,
@@ -114,20 +114,20 @@ pub(crate) struct Connection {
     connect_queue: admission::ConnectQueue,
     /// The device, if the connection is for provisioning.
     registrant: Option<Box<provisioning::Registrant>>,
-    /// Answers that wait for a link.
+    /// Responses whose reply link is not attached yet.
     orphans: Vec<(Service, ReplyTo, Bytes)>,
     work: FuturesUnordered<Work>,
     backlog: Backlog,
     share: Share,
     /// Readers with events that the socket had no room for.
     ready: Vec<LinkId>,
-    /// Bytes that the engine has given and the socket has not taken.
+    /// Bytes of engine output not yet written to the socket.
     unwritten: usize,
     open: Option<metrics::Open>,
     last_revalidation: Instant,
-    /// Taken by tokens that wait for their partition to have a leader.
-    patience: Arc<Semaphore>,
-    /// The client said goodbye.
+    /// Limits the number of tokens that wait for a partition leader.
+    leader_waits: Arc<Semaphore>,
+    /// Whether the client closed the connection without an error.
     is_clean: bool,
 }
 
@@ -175,7 +175,7 @@ impl Connection {
             unwritten: 0,
             open: None,
             last_revalidation: now,
-            patience: Arc::new(Semaphore::new(cbs::MAX_WAITING_TOKENS)),
+            leader_waits: Arc::new(Semaphore::new(cbs::MAX_WAITING_TOKENS)),
             is_clean: false,
         }
     }
@@ -233,13 +233,13 @@ impl Connection {
                         return;
                     }
                 }
-                // When the runtime's budget is used up, every ready future would be polled in vain. The slice yields.
+                // Once Tokio's cooperative budget is spent, ready futures would be polled without progress. The time
+                // slice yields instead.
                 Some(done) = unconstrained(self.work.next()), if !self.work.is_empty() => {
                     self.handle_done(done, &mut slice).await;
                 }
                 () = tokio::time::sleep_until(deadline.into()) => self.on_deadline(),
-                // Without a close frame, as if the node had died: whatever error stood in it, some SDKs would
-                // take it for an answer to what they did, and not connect again.
+                // Send no close frame, as in a crash: some SDKs treat any error in it as final and do not reconnect.
                 () = &mut leaving => return flush_and_close(writer, &output, FINAL_WRITE_TIMEOUT).await,
             }
         }
@@ -258,7 +258,7 @@ impl Connection {
         slice.spend(began.elapsed()).await;
     }
 
-    /// Handles what the client has sent, as long as there is room for what it leads to.
+    /// Processes input until it is exhausted or the output reaches [`HIGH_WATER`].
     async fn handle_events(&mut self, input: &mut BytesMut, slice: &mut TimeSlice) {
         let (mut is_blocked, mut burst) = (false, None);
         while !is_blocked && self.engine.buffered() + self.unwritten < HIGH_WATER {
@@ -328,8 +328,7 @@ impl Connection {
     }
 }
 
-/// Writes some of the output; if there is none, has the socket take what is left of the last one, and gives 0.
-/// May be dropped.
+/// Writes part of `output` and returns the byte count. If `output` is empty, flushes and returns 0. Cancel safe.
 async fn write(writer: &mut (impl AsyncWrite + Unpin), output: &[u8]) -> io::Result<usize> {
     if output.is_empty() {
         return writer.flush().await.map(|()| 0);
@@ -340,18 +339,17 @@ async fn write(writer: &mut (impl AsyncWrite + Unpin), output: &[u8]) -> io::Res
     }
 }
 
-/// Gives the client a while to take the last bytes, and the end of TLS, which it may wait for. It need not be
-/// there any more.
-async fn flush_and_close(mut writer: impl AsyncWrite + Unpin, output: &[u8], patience: Duration) {
+/// Writes the remaining output and shuts down TLS, which the client may wait for. Ignores errors and the timeout,
+/// because the client may be gone.
+async fn flush_and_close(mut writer: impl AsyncWrite + Unpin, output: &[u8], timeout: Duration) {
     let last = async {
         writer.write_all(output).await?;
         writer.shutdown().await
     };
-    let _ = tokio::time::timeout(patience, last).await;
+    let _ = tokio::time::timeout(timeout, last).await;
 }
 
 async fn read(reader: &mut (impl AsyncRead + Unpin), input: &mut BytesMut) -> io::Result<usize> {
-    // Only once there is something: what waits for bytes holds no buffer.
-    input.reserve(READ);
+    input.reserve(MIN_READ_BYTES);
     reader.read_buf(input).await
 }

@@ -15,8 +15,8 @@ pub(crate) struct Context {
     pub(crate) config: AmqpConfig,
     pub(crate) engine: Arc<EngineConfig>,
     pub(crate) budget: Arc<Budget>,
-    /// Held by the one connection at a time that reads attaches of devices that have to wait. When a node dies, hundreds of
-    /// gateways bring a thousand each, and the other connections would wait behind them all for a thread.
+    /// Lets one connection at a time process a burst of device attaches. When a node fails, hundreds of gateways
+    /// reconnect with a thousand devices each, and would otherwise starve the other connections.
     pub(crate) attach_burst: Arc<Mutex<()>>,
 }
 

@@ -53,7 +53,7 @@ pub struct Engine {
     output: Output,
     events: Events,
     sessions: BTreeMap<u16, Box<Session>>,
-    /// Highest channel that the client takes.
+    /// Highest channel that the client accepts.
     peer_channel_max: u16,
     /// Links of all sessions.
     links: usize,
@@ -66,7 +66,7 @@ pub struct Engine {
 }
 
 impl Engine {
-    /// A connection that has just been made.
+    /// Creates the engine for a new connection.
     pub fn new(config: Arc<EngineConfig>, now: Instant) -> Engine {
         let timers = Timers::start(now, config.idle_timeout, config.handshake_timeout);
         Engine {
@@ -85,11 +85,10 @@ impl Engine {
         }
     }
 
-    /// Takes from `input` until something happens that the host has to hear of. `None` when more
-    /// bytes are needed, or when the host first has to [`authenticate`](Engine::authenticate).
+    /// Consumes `input` up to the next event. Returns `None` when more bytes are needed, or when the host first has to
+    /// [`authenticate`](Engine::authenticate).
     ///
-    /// The host calls this until it says `None`, then takes what is to be
-    /// [transmitted](Engine::transmit).
+    /// Call this until it returns `None`, then call [`transmit`](Engine::transmit).
     pub fn poll(&mut self, now: Instant, input: &mut BytesMut) -> Option<Event> {
         loop {
             match self.poll_frame(now, input) {
@@ -113,8 +112,8 @@ impl Engine {
             .map_or(Progress::Silent, Progress::Event)
     }
 
-    /// Bytes for the client. Windows that the client has used up are opened here, so that a client
-    /// whose events nobody polls comes to a stop.
+    /// Returns the bytes to write. Session windows are reopened only here, so a host that stops polling applies
+    /// back-pressure to the client.
     pub fn transmit(&mut self, now: Instant) -> BytesMut {
         for channel in std::mem::take(&mut self.low_windows) {
             if let Some(session) = self.sessions.get_mut(&channel)
@@ -131,8 +130,7 @@ impl Engine {
         bytes
     }
 
-    /// Bytes that [`transmit`](Engine::transmit) would hand out. A host with much to send looks here
-    /// before it goes on.
+    /// Returns the number of bytes buffered for [`transmit`](Engine::transmit). Hosts use it to limit their output.
     pub fn buffered(&self) -> usize {
         self.output.len()
     }
@@ -142,7 +140,7 @@ impl Engine {
         self.sessions.len()
     }
 
-    /// Links that take up room: attached, asked for, or detached and not yet given up by the client.
+    /// Returns the number of links that are attached, pending, or waiting for the client's detach.
     pub fn links(&self) -> usize {
         self.links
     }
@@ -152,8 +150,7 @@ impl Engine {
         self.timers.next()
     }
 
-    /// Does what is due: an empty frame so that the client does not give up, or the end of a
-    /// connection whose client is silent.
+    /// Sends a heartbeat or ends a timed-out connection, if either is due.
     pub fn on_deadline(&mut self, now: Instant) {
         if self.is_finished() {
             return;
@@ -166,12 +163,12 @@ impl Engine {
         }
     }
 
-    /// Whether the socket is to be closed once everything is written.
+    /// Returns whether the socket is to be closed once everything is written.
     pub fn is_finished(&self) -> bool {
         matches!(self.phase, Phase::Finished)
     }
 
-    /// A number that no session or link had before.
+    /// Returns the next serial number for a session or link.
     fn serial(&mut self) -> u32 {
         let serial = self.next_serial;
         self.next_serial = serial.wrapping_add(1);

@@ -1,44 +1,44 @@
 //! Errors for missing entities, in the words that Event Hubs clients know.
 //!
-//! .NET, Java and JavaScript tell a name that does not exist from a bad line by the text alone: they look for
-//! `The messaging entity … could not be found`, and try again for minutes without it. Source: azure-sdk-for-net,
-//! `AmqpError.cs`; azure-sdk-for-java, `ExceptionUtil.java`; azure-sdk-for-js, `core-amqp/src/errors.ts`.
+//! .NET, Java and JavaScript distinguish a missing entity from a network failure by the text alone: they look for `The
+//! messaging entity … could not be found`, and retry for minutes without it. Source: azure-sdk-for-net, `AmqpError.cs`;
+//! azure-sdk-for-java, `ExceptionUtil.java`; azure-sdk-for-js, `core-amqp/src/errors.ts`.
 
 use roost_edge::Refusal;
 use roost_model::{ErrorCode, HubName, PartitionId};
 
-/// Characters of an address or name that errors and the log repeat.
-const SHOWN: usize = 260;
+/// Maximum number of characters of a name quoted in errors and logs.
+const MAX_QUOTED_CHARS: usize = 260;
 
-/// No event stream of this hub. The right name is given only to a client that has shown a policy's token.
+/// Returns the error for an unknown event stream. The correct name is disclosed only to clients with a policy token.
 pub(crate) fn no_stream(name: &str, known_to: Option<&HubName>) -> Refusal {
-    let there_is = known_to.map(HubName::event_stream);
-    let there_is = there_is.map(|stream| format!("this hub's event stream is EntityPath={stream}"));
-    missing(ErrorCode::AmqpAddressNotFound, name, there_is)
+    let hint = known_to.map(HubName::event_stream);
+    let hint = hint.map(|stream| format!("this hub's event stream is EntityPath={stream}"));
+    missing(ErrorCode::AmqpAddressNotFound, name, hint)
 }
 
-/// No consumer group of this hub.
+/// Returns the error for an unknown consumer group.
 pub(crate) fn no_group(name: &str, groups: &[String]) -> Refusal {
-    let there_is = match groups {
+    let hint = match groups {
         [only] => format!("this hub's only consumer group is {only}"),
         groups => format!("this hub's consumer groups are {}", groups.join(", ")),
     };
-    missing(ErrorCode::AmqpAddressNotFound, name, Some(there_is))
+    missing(ErrorCode::AmqpAddressNotFound, name, Some(hint))
 }
 
-/// No partition of the event stream.
+/// Returns the error for an unknown partition.
 pub(crate) fn no_partition(name: &str, count: u16) -> Refusal {
     let last = count.saturating_sub(1);
-    let there_is = format!("the event stream's partitions are 0 to {last}");
-    missing(ErrorCode::PartitionNotFound, name, Some(there_is))
+    let hint = format!("the event stream's partitions are 0 to {last}");
+    missing(ErrorCode::PartitionNotFound, name, Some(hint))
 }
 
-/// No address of a hub.
+/// Returns the error for an unknown address.
 pub(crate) fn no_address(text: &str) -> Refusal {
     missing(ErrorCode::AmqpAddressNotFound, text, None)
 }
 
-/// Event Hubs clients cannot send: devices do.
+/// Returns the error for an attempt to send directly to the event stream.
 pub(crate) fn read_only(stream: &str) -> Refusal {
     let text = format!(
         "{stream} is the event stream of a hub, to which devices send and back ends do not"
@@ -54,13 +54,13 @@ pub(crate) fn check_partition(partition: PartitionId, count: u16) -> Result<(), 
     Err(no_partition(&partition.to_string(), count))
 }
 
-fn missing(code: ErrorCode, name: &str, there_is: Option<String>) -> Refusal {
-    // Written as a literal, so that it has no line breaks: the clients' patterns end there.
-    let name: String = name.chars().take(SHOWN).collect();
+fn missing(code: ErrorCode, name: &str, hint: Option<String>) -> Refusal {
+    // Debug formatting escapes line breaks, which the clients' patterns do not match.
+    let name: String = name.chars().take(MAX_QUOTED_CHARS).collect();
     let mut text = format!("The messaging entity {name:?} could not be found");
-    if let Some(there_is) = there_is {
+    if let Some(hint) = hint {
         text.push_str(": ");
-        text.push_str(&there_is);
+        text.push_str(&hint);
     }
     Refusal::new(code, text)
 }
@@ -88,7 +88,7 @@ mod tests {
     }
 
     #[test]
-    fn the_error_names_what_there_is() {
+    fn the_error_lists_the_valid_names() {
         let hub = HubName::parse("myhub.example.com").unwrap();
         let text = no_stream("old", Some(&hub)).to_string();
         assert!(text.ends_with("is EntityPath=myhub"), "{text}");
@@ -101,7 +101,7 @@ mod tests {
     }
 
     #[test]
-    fn a_partition_is_one_of_so_many() {
+    fn a_partition_out_of_range_is_refused() {
         assert_eq!(check_partition(PartitionId(15), 16), Ok(()));
         let refused = check_partition(PartitionId(16), 16).unwrap_err();
         assert_eq!(refused.code(), ErrorCode::PartitionNotFound);

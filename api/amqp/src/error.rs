@@ -26,10 +26,10 @@ mod vendor {
         Symbol::constant("com.microsoft:device-already-exists");
 }
 
-/// The error of a detach, end, close or rejected.
+/// Returns the error of a detach, end, close or rejected.
 pub(crate) fn error(refusal: &Refusal) -> AmqpError {
     let code = refusal.code();
-    // The code stands in front of the text, as it does in the body of an HTTP error.
+    // The code precedes the text, as it does in the body of an HTTP error.
     let description = format!("ErrorCode:{};{refusal}", code.name());
     let info = Map::new()
         .symbol("iothub-errorcode", code.name().to_owned())
@@ -37,9 +37,9 @@ pub(crate) fn error(refusal: &Refusal) -> AmqpError {
     AmqpError::new(condition_of(code), description).with_info(info)
 }
 
-/// The error with which a link of a device is refused. C#'s SDK gives up for good after
-/// `com.microsoft:timeout` there, and tries again after this one, as all others do. Source: azure-iot-sdk-csharp,
-/// `AmqpIotErrorAdapter.cs` (`ToIotHubClientContract(AmqpException)`).
+/// Returns the error for a refused device link. The C# SDK never retries `com.microsoft:timeout` there, so it is
+/// replaced by `amqp:link:detach-forced`, which all SDKs retry. Source: azure-iot-sdk-csharp, `AmqpIotErrorAdapter.cs`
+/// (`ToIotHubClientContract(AmqpException)`).
 pub(crate) fn device_link(refusal: &Refusal) -> AmqpError {
     let mut error = error(refusal);
     if error.condition == vendor::TIMEOUT {
@@ -48,7 +48,8 @@ pub(crate) fn device_link(refusal: &Refusal) -> AmqpError {
     error
 }
 
-/// Whether the hub is busy, throttles or has no leader. Such refusals come by the thousand, so they are counted and not logged.
+/// Returns whether the hub is busy, throttles or has no leader. Such refusals come by the thousand, so they are counted
+/// and not logged.
 pub(crate) fn is_overload(refusal: &Refusal) -> bool {
     refusal.retry_after().is_some()
 }
@@ -128,7 +129,7 @@ mod tests {
     /// The conditions after which azure-iot-sdk-node tries again: `amqp_common_errors.ts` together with
     /// `retry_error_filter.ts`.
     #[test]
-    fn a_device_of_node_js_tries_again_after_whatever_passes() {
+    fn the_node_sdk_retries_every_transient_error() {
         let retried = [
             "amqp:internal-error",
             "amqp:link:detach-forced",

@@ -24,7 +24,7 @@ pub(crate) enum FrameKind {
     Sasl,
 }
 
-/// A frame whose body is not looked at yet. Without a body it only says that the peer is alive.
+/// A frame with an undecoded body. An empty body is a heartbeat.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(crate) struct Frame {
     pub(crate) kind: FrameKind,
@@ -32,8 +32,8 @@ pub(crate) struct Frame {
     pub(crate) body: Bytes,
 }
 
-/// Takes the frame at the front of `input`; `None` while it is not all there. Its size is judged as
-/// soon as it is known, before any more of the frame is read.
+/// Removes the first frame from `input`, or returns `None` if it is incomplete. The size is checked as soon as the
+/// header has arrived.
 pub(crate) fn take(input: &mut BytesMut, max_size: u32) -> Result<Option<Frame>, FrameError> {
     let Some(header) = input.first_chunk::<HEADER>() else {
         return Ok(None);
@@ -67,7 +67,7 @@ pub(crate) fn take(input: &mut BytesMut, max_size: u32) -> Result<Option<Frame>,
     }))
 }
 
-/// Appends a frame whose body `write` appends, and says how large it is.
+/// Appends a frame whose body `write` appends, and returns its size.
 pub(crate) fn put(
     out: &mut BytesMut,
     kind: FrameKind,

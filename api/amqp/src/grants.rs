@@ -37,14 +37,14 @@ struct DeviceToken {
 /// The token and policy that authorize a service link.
 #[derive(Debug, Clone)]
 pub(crate) struct LinkGrant {
-    /// A renewed token for the same takes the place of the first.
+    /// Replaced when a newer token is put for the same scope.
     token: Arc<PolicyToken>,
     /// The link's resource.
     resource: Vec<String>,
     principal: Principal,
 }
 
-/// Addresses of the tokens that were found valid during one look at all links: thousands may rest on the same.
+/// The tokens found valid in one revalidation pass, by pointer. Thousands of links may share a token.
 #[derive(Debug, Default)]
 pub(crate) struct ValidTokens(HashSet<usize>);
 
@@ -57,18 +57,17 @@ pub(crate) enum Subject {
     Policy(Scope),
 }
 
-/// The device or module of a token. C# encodes an id before it encodes the whole resource, so that a token of
-/// `a:b` and one that another SDK has made for a device called `a%3Ab` name the same resource. Which of the
-/// two it is shows by the key that signed it.
+/// The device or module of a token. C# encodes an id before it encodes the whole resource, so that a token of `a:b` and
+/// one that another SDK has made for a device called `a%3Ab` name the same resource. The signing key tells them apart.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(crate) struct Bearer {
-    /// The id as it stands in the resource.
+    /// The id as written in the resource.
     pub(crate) written: Identity,
     /// The id if it was encoded twice, where that makes a difference.
     pub(crate) decoded: Option<Identity>,
 }
 
-/// A policy, and the resource at which its token ends: the hub, the event stream, all devices.
+/// A policy and the resource that its token is limited to, such as the hub, the event stream or all devices.
 #[derive(Debug, Clone, PartialEq, Eq, Hash)]
 pub(crate) struct Scope {
     policy: String,
@@ -79,7 +78,7 @@ pub(crate) struct Scope {
 // === impl Scope ===
 
 impl Scope {
-    /// Everything that the policy may.
+    /// Returns the hub-wide scope of `policy`.
     pub(crate) fn all(policy: &str) -> Scope {
         Scope {
             policy: policy.to_owned(),
@@ -91,16 +90,16 @@ impl Scope {
 // === impl Subject ===
 
 impl Subject {
-    /// Reads it from the token itself: the name that clients put beside it takes too many forms.
+    /// Parses the subject from the token itself, because the audience that clients send has too many formats.
     ///
     /// # Errors
-    /// 401003 for what is no token, or speaks for nobody.
+    /// 401003 if the token is malformed or names no valid subject.
     pub(crate) fn of(token: &str) -> Result<Subject, Refusal> {
         let unauthorized = |reason: String| Refusal::new(ErrorCode::IotHubUnauthorized, reason);
         let parsed = SasToken::parse(token).map_err(|error| unauthorized(error.to_string()))?;
         let path = parsed.path();
         let is = |at: usize, word: &str| path.get(at).is_some_and(|one: &String| one == word);
-        // One of a policy for a single device is renewed like the device's own.
+        // A policy token for a single device is renewed like the device's own token.
         let (written, decoded) = match path {
             [_, device] if is(0, "devices") => (device.clone(), parsed.id_at(1).into_owned()),
             [_, device, _, module] if is(0, "devices") && is(2, "modules") => (
@@ -135,7 +134,7 @@ impl Subject {
 // === impl Bearer ===
 
 impl Bearer {
-    /// Both that it can be, the one first that is `known` already.
+    /// Returns the possible identities, with a `known` one first.
     pub(crate) fn candidates(
         self,
         known: impl Fn(&Identity) -> bool,
@@ -167,18 +166,18 @@ impl Grants {
         }
     }
 
-    /// Whether the client has shown a certificate. Anybody can make one.
+    /// Returns `true` if the client presented a certificate. It is not necessarily trusted.
     pub(crate) fn has_certificates(&self) -> bool {
         self.certificates.is_some()
     }
 
-    /// Whether there is no token.
+    /// Returns whether there is no token.
     pub(crate) fn is_empty(&self) -> bool {
         self.devices.is_empty() && self.policies.is_empty()
     }
 
-    /// Whether a token for `subject` fits within the limit of `most` tokens.
-    pub(crate) fn has_room(&self, subject: &Subject, most: usize) -> bool {
+    /// Returns whether a token for `subject` fits within `max_tokens`.
+    pub(crate) fn has_room(&self, subject: &Subject, max_tokens: usize) -> bool {
         let renews = match subject {
             Subject::Device(bearer) => {
                 let mut candidates = std::iter::once(&bearer.written).chain(&bearer.decoded);
@@ -186,10 +185,10 @@ impl Grants {
             }
             Subject::Policy(scope) => self.policies.get(scope).is_some(),
         };
-        renews || self.devices.len() + self.policies.len() < most
+        renews || self.devices.len() + self.policies.len() < max_tokens
     }
 
-    /// Whether a device, or the device of a module, has put a token of its own.
+    /// Returns whether a device, or the device of a module, has put a token of its own.
     pub(crate) fn has_device(&self, identity: &Identity) -> bool {
         let parent = Identity::device(identity.device.clone());
         [identity, &parent]
@@ -197,7 +196,7 @@ impl Grants {
             .any(|who| self.devices.contains_key(who))
     }
 
-    /// Whether this very token of a policy is kept.
+    /// Returns `true` if this exact policy token is stored.
     pub(crate) fn has_policy_token(&self, token: &str) -> bool {
         let Ok(Subject::Policy(scope)) = Subject::of(token) else {
             return false;
@@ -207,26 +206,26 @@ impl Grants {
             .is_some_and(|kept| kept.text == token)
     }
 
-    /// The newest token of a scope.
+    /// Returns the newest token of a scope.
     pub(crate) fn policy_token(&self, scope: &Scope) -> Option<&Arc<PolicyToken>> {
         self.policies.get(scope)
     }
 
-    /// Whether there can be service links: each rests on the token of a policy.
+    /// Returns `true` if there is a policy token, which every service link requires.
     pub(crate) fn has_policies(&self) -> bool {
         !self.policies.is_empty()
     }
 
-    /// Keeps a device's token that was checked.
+    /// Stores a verified device token.
     pub(crate) fn keep_device(&mut self, identity: Identity, token: String, expires_at: Timestamp) {
         let token = DeviceToken { token, expires_at };
         self.devices.insert(identity, token);
     }
 
-    /// Checks a policy's token and keeps it in place of an older one for the same.
+    /// Verifies and stores a policy token, replacing any older one of the same scope.
     ///
     /// # Errors
-    /// 401003 for a token that does not fit.
+    /// 401003 if the token is invalid.
     pub(crate) fn keep_policy(
         &mut self,
         edge: &Edge,
@@ -247,7 +246,7 @@ impl Grants {
         Ok(())
     }
 
-    /// The credential for a device, and the policy's token if it is one. In order of preference: its own token,
+    /// Returns the credential for a device, and the policy's token if it is one. In order of preference: its own token,
     /// its device's, a policy's, a certificate. A gateway shows a certificate of its own and has tokens for its
     /// devices.
     pub(crate) fn credential(
@@ -279,7 +278,7 @@ impl Grants {
         (self.certificate(), None)
     }
 
-    /// The certificates of the TLS handshake as a credential.
+    /// Returns the certificates of the TLS handshake as a credential.
     pub(crate) fn certificate(&self) -> Credential {
         let shown = self.certificates.clone();
         shown.map_or(Credential::None, Credential::Certificate)
@@ -298,7 +297,7 @@ impl Grants {
             ErrorCode::IotHubUnauthorized,
             "no token for this was put on $cbs",
         );
-        // The oldest one is checked in any case: its refusal says why.
+        // Always try the oldest token too, to get a specific reason for the refusal.
         let oldest = self.policies.oldest();
         for token in self.policies.candidates(resource).chain(oldest) {
             match edge.authorize(Some(&token.text), resource, NEEDED) {
@@ -315,7 +314,7 @@ impl Grants {
         Err(refusal)
     }
 
-    /// Whether a service link may stay. It goes over to a token that has renewed its own.
+    /// Checks that a service link is still authorized, and switches it to its scope's newest token.
     ///
     /// # Errors
     /// 401003 when its policy has changed, or its token has expired and was not renewed; 401002 when the
@@ -345,7 +344,7 @@ impl Grants {
         Ok(())
     }
 
-    /// Forgets tokens that nobody can use any more.
+    /// Removes expired tokens.
     pub(crate) fn forget_expired(&mut self, now: Timestamp) {
         self.devices.retain(|_, token| token.expires_at > now);
         self.policies.forget_expired(now);

@@ -8,7 +8,7 @@
 //!      └───────────────────────────── bytes ◄── Engine::transmit ◄─────────────────────────────┘
 //! ```
 //!
-//! One task per connection reads into a buffer and does this, over and over:
+//! Each connection's task reads into a buffer and runs this loop:
 //!
 //! ```no_run
 //! # use std::{sync::Arc, time::Instant};
@@ -48,18 +48,17 @@
 //! | `server` | listeners: TLS, and WebSockets that the HTTPS listener hands over |
 //! | `connection` | one task for each connection: events of the engine become calls of the hub |
 //! | `connection::feature` | the handlers of a device's links, one feature to a file |
-//! | `link`, `address` | what links are for, and their names |
-//! | `entity`, `error`, `reader_client` | refusals, in the words that each client acts on |
-//! | `message` | what the hub's messages are in AMQP, and back |
-//! | `grants` | what a connection has proved |
-//! | `backlog` | what a client has sent and the hub is not done with |
+//! | `link`, `address` | link state and addresses |
+//! | `entity`, `error`, `reader_client` | errors in the form that each client expects |
+//! | `message` | conversion between hub and AMQP messages |
+//! | `grants` | a connection's verified credentials |
+//! | `backlog` | a client's in-flight deliveries |
 //!
 //! The engine handles protocol headers, opening, beginning and ending, answers to detach and close, windows in both
 //! directions, fragmentation and reassembly of messages, heartbeats, and protocol violations. The host handles
 //! authentication, the admission of links, credit, messages and their outcomes.
 //!
-//! Not there, because no client of a hub asks for it: transactions, resumption of links, sessions and
-//! links that the server begins.
+//! Transactions, link resumption, and server-initiated sessions and links are not supported: no hub client uses them.
 
 mod address;
 mod backlog;

@@ -19,16 +19,16 @@ use crate::metrics::Open;
 use reader::Reader;
 use service_queue::{QueueLink, ServiceQueue};
 
-/// Messages of the client that the hub holds at most on one link.
+/// Maximum number of incoming messages in flight per link.
 const MESSAGES: u32 = 256;
-/// The same for requests. Their answers wait here until the client takes them, and are larger.
+/// Maximum number of requests in flight per link. Lower, because their larger responses are buffered until sent.
 const REQUESTS: u32 = 32;
-/// The same for a device that registers, which asks one thing after the other.
+/// Maximum number of provisioning requests in flight per link. Devices send them one at a time.
 const REGISTRATION_REQUESTS: u32 = 4;
 
 /// Bytes allowed for sections and properties beside the bodies.
 const SECTIONS: usize = 64 * 1024;
-/// Bytes of a request: a token, and what it is for.
+/// Maximum size in bytes of a `$cbs` or `$management` request, which holds a token and its audience.
 const MAX_REQUEST: u64 = 16 * 1024;
 
 /// An attached link.
@@ -38,9 +38,9 @@ pub(crate) struct Link {
     pub(crate) kind: Kind,
     /// Deliveries that wait for credit, each with the request that it answers.
     pub(crate) outbox: VecDeque<(Outgoing, Option<Held>)>,
-    /// Deliveries of the client that the hub holds.
+    /// The number of incoming deliveries in flight.
     pub(crate) held: u32,
-    /// The client takes deliveries as settled: none is heard of again once it is handed over.
+    /// Whether deliveries to the client are sent settled, so that no disposition follows.
     pub(crate) takes_settled: bool,
     /// The token and policy that authorize a service link.
     pub(crate) grant: Option<Box<LinkGrant>>,
@@ -52,9 +52,9 @@ pub(crate) struct Link {
 pub(crate) enum Kind {
     /// Requests to `$cbs`, `$management` or provisioning.
     Requests(Service),
-    /// Their answers; the client's address for them, if it has one.
+    /// Responses to those requests, with the client's reply address if it has one.
     Replies(Service, Option<String>),
-    /// Something of a device; the role is the client's.
+    /// A device link. The role is the client's.
     Device(Identity, DeviceNode, Role),
     /// Cloud-to-device messages from a back end, and how it writes ids, if it has said so.
     Commands(Option<Ids>),
@@ -74,7 +74,7 @@ pub(crate) enum Service {
 }
 
 impl Kind {
-    /// Deliveries of the client that the hub holds at most.
+    /// Returns the maximum number of incoming deliveries in flight.
     pub(crate) fn window(&self) -> u32 {
         match self {
             Kind::Requests(Service::Registration) => REGISTRATION_REQUESTS,
@@ -84,13 +84,13 @@ impl Kind {
         }
     }
 
-    /// Bytes of the largest message on a link that is attached now, in the client's `role`. Where it only
-    /// receives that is the largest there can be: some clients take nothing above what either side says.
+    /// Returns the `max-message-size` for a new link, given the client's `role`. Receivers get the largest configurable
+    /// size, because some clients enforce the smaller of both sides' values.
     pub(crate) fn max_message_size(&self, role: Role, limits: &Limits) -> u64 {
         let bodies = match self {
             _ if role == Role::Receiver => MAX_CONFIGURABLE_MESSAGE_BYTES,
             Kind::Requests(Service::Registration) => roost_provisioning::MAX_REQUEST_BYTES,
-            // Sent before anything is proved.
+            // These requests arrive before authentication.
             Kind::Requests(_) => return MAX_REQUEST,
             Kind::Device(_, node, _) => node.spec().max_body_bytes.map_or(0, |max| max(limits)),
             Kind::Commands(_) => limits.max_devicebound_bytes,
@@ -99,8 +99,7 @@ impl Kind {
         (bodies + SECTIONS) as u64
     }
 
-    /// Whether it matters what the client says about deliveries to it. An event stays in the log, and an
-    /// answer is answered, whatever becomes of them.
+    /// Returns `true` if the hub acts on the client's outcomes. They have no effect on events and responses.
     pub(crate) fn heeds_outcomes(&self) -> bool {
         matches!(
             self,
@@ -108,7 +107,7 @@ impl Kind {
         )
     }
 
-    /// The label of its metrics.
+    /// Returns the label of its metrics.
     pub(crate) fn label(&self) -> &'static str {
         match self {
             Kind::Requests(Service::Cbs) | Kind::Replies(Service::Cbs, _) => "cbs",

@@ -12,7 +12,7 @@ const MESSAGES: &str = "roost_amqp_messages_total";
 const MESSAGE_BYTES: &str = "roost_amqp_message_bytes_total";
 const DELIVERED: &str = "roost_amqp_messages_delivered_total";
 
-/// Tells the exporter what the numbers mean. Call it once, after the recorder is installed.
+/// Registers the metric descriptions. Call it once, after the recorder is installed.
 pub fn describe() {
     describe_gauge!(
         CONNECTIONS,
@@ -49,7 +49,7 @@ pub fn describe() {
     );
 }
 
-/// One thing that is open; counts until dropped.
+/// A guard that counts in a gauge until it is dropped.
 #[derive(Debug)]
 pub(crate) struct Open(Gauge);
 

@@ -1,5 +1,4 @@
-//! The protocol without the hub: the root of a crate of its own, for instruments that would otherwise
-//! have to compile the hub and its storage with it (`api/amqp/fuzz`). The hub's crate has `lib.rs`.
+//! An alternative crate root with only the protocol, so that `api/amqp/fuzz` need not compile the hub and its storage.
 
 #![allow(
     dead_code,

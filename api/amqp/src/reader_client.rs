@@ -1,10 +1,9 @@
-//! Event Hubs clients that keep the refusal of a reader to themselves, and how it reaches their users.
+//! Adapts errors for Event Hubs clients that would otherwise hide a refused reader from the application.
 //!
-//! | client | what it does with a refusal that is final | it is told |
-//! |---|---|---|
-//! | Python | attaches again about every second and raises nothing, unless the link was stolen | `amqp:link:stolen` |
-//! | Go | takes conditions that it does not know for a broken connection and goes on for half a minute | `amqp:not-found` for `com.microsoft:argument-error` |
-//! | others | raise it | what it is |
+//! - Python reattaches about once a second and raises nothing unless the link was stolen, so every permanent error is
+//!   sent as `amqp:link:stolen`.
+//! - Go treats unknown conditions as a broken connection and retries for half a minute, so
+//!   `com.microsoft:argument-error` is sent as `amqp:not-found`.
 //!
 //! Source: azure-sdk-for-python, `azure/eventhub/_consumer.py` (`receive`) and
 //! `_transport/_pyamqp_transport.py` (`check_link_stolen`); azure-sdk-for-go,
@@ -19,7 +18,7 @@ use crate::error::{self, ARGUMENT};
 /// The SDK of an event reader, where it needs errors in a form of its own.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
 pub(crate) enum ReaderClient {
-    /// Hands errors on.
+    /// A client that reports errors as they are.
     #[default]
     Ordinary,
     /// azure-eventhub of PyPI.
@@ -29,7 +28,7 @@ pub(crate) enum ReaderClient {
 }
 
 impl ReaderClient {
-    /// Reads it from the properties of the client's open.
+    /// Detects the SDK from the properties of the client's open frame.
     pub(crate) fn of(properties: Option<&Map>) -> ReaderClient {
         let product = properties.and_then(|properties| properties.get("product"));
         match product.and_then(Value::as_text) {
@@ -39,20 +38,20 @@ impl ReaderClient {
         }
     }
 
-    /// The error with which a reader is refused or ended.
+    /// Returns the error with which a reader is refused or ended.
     pub(crate) fn error(self, refusal: &Refusal) -> AmqpError {
         let mut error = error::error(refusal);
-        let told = match self {
+        let reported = match self {
             _ if refusal.is_transient() => return error,
             ReaderClient::Python => condition::STOLEN,
             ReaderClient::Go if error.condition == ARGUMENT => condition::NOT_FOUND,
             ReaderClient::Ordinary | ReaderClient::Go => return error,
         };
-        if error.condition != told {
-            // The condition itself goes into the text, where people and programs still find it.
+        if error.condition != reported {
+            // Preserve the original condition in the description.
             let text = error.description.unwrap_or_default();
             error.description = Some(format!("{text} ({})", error.condition));
-            error.condition = told;
+            error.condition = reported;
         }
         error
     }
@@ -64,7 +63,7 @@ mod tests {
 
     use super::*;
 
-    fn told(product: &str, code: ErrorCode) -> (String, String) {
+    fn reported(product: &str, code: ErrorCode) -> (String, String) {
         let properties = Map::new().symbol("product", product);
         let client = ReaderClient::of(Some(&properties));
         let error = client.error(&Refusal::new(code, "why"));
@@ -74,28 +73,31 @@ mod tests {
     #[test]
     fn the_python_client_is_told_in_the_only_way_that_it_raises() {
         let python = "azsdk-python-eventhubs";
-        let (condition, text) = told(python, ErrorCode::ArgumentInvalid);
+        let (condition, text) = reported(python, ErrorCode::ArgumentInvalid);
         assert_eq!(condition, "amqp:link:stolen");
         assert_eq!(
             text,
             "ErrorCode:ArgumentInvalid;why (com.microsoft:argument-error)"
         );
         let stolen = ErrorCode::ConnectionForcefullyClosedOnNewConnection;
-        assert!(told(python, stolen).1.ends_with(";why"));
-        let (condition, _) = told(python, ErrorCode::ServiceUnavailable);
+        assert!(reported(python, stolen).1.ends_with(";why"));
+        let (condition, _) = reported(python, ErrorCode::ServiceUnavailable);
         assert_eq!(condition, "com.microsoft:timeout", "worth another attempt");
     }
 
     #[test]
     fn the_go_client_is_told_a_condition_that_it_knows() {
         let go = "MSGolangClient";
-        assert_eq!(told(go, ErrorCode::ArgumentInvalid).0, "amqp:not-found");
-        assert_eq!(told(go, ErrorCode::AmqpAddressNotFound).0, "amqp:not-found");
+        assert_eq!(reported(go, ErrorCode::ArgumentInvalid).0, "amqp:not-found");
+        assert_eq!(
+            reported(go, ErrorCode::AmqpAddressNotFound).0,
+            "amqp:not-found"
+        );
     }
 
     #[test]
-    fn others_are_told_what_it_is() {
-        let (condition, text) = told("MSJSClient", ErrorCode::ArgumentInvalid);
+    fn other_clients_get_the_original_condition() {
+        let (condition, text) = reported("MSJSClient", ErrorCode::ArgumentInvalid);
         assert_eq!(condition, "com.microsoft:argument-error");
         assert_eq!(text, "ErrorCode:ArgumentInvalid;why");
         assert_eq!(ReaderClient::of(None), ReaderClient::Ordinary);

@@ -1,4 +1,4 @@
-//! Requests with answers: tokens on `$cbs`, questions on `$management`.
+//! Request-response messaging on `$cbs` and `$management`.
 
 use bytes::Bytes;
 
@@ -7,16 +7,16 @@ use crate::codec::message::{Body, Message, MessageId, Properties};
 use crate::codec::{Encode as _, Map, Value};
 use crate::engine::SessionId;
 
-/// Where an answer goes.
+/// The destination of a response.
 #[derive(Debug)]
 pub(crate) struct ReplyTo {
     /// The session of the request.
     pub(crate) session: SessionId,
-    /// The target of the client's receiver, if it said so.
+    /// The request's `reply-to` address.
     pub(crate) address: Option<String>,
-    /// Comes back in the type in which it came.
+    /// The correlation id, echoed with its original type.
     pub(crate) correlation: Option<MessageId>,
-    /// The hub holds it until the answer is sent.
+    /// Holds the request's credit until the response is sent.
     pub(crate) request: Held,
 }
 
@@ -34,8 +34,7 @@ impl ReplyTo {
         }
     }
 
-    /// An answer: a status like those of HTTP, and what was asked for. Source: AMQP management, and the
-    /// clients, which want the status as an int.
+    /// Encodes a response with an HTTP-style status. Source: AMQP management. Clients require the status to be an int.
     pub(crate) fn answer(&self, status: i32, description: &str, body: &Value) -> Bytes {
         let message = Message {
             properties: Some(Properties {

@@ -1,4 +1,4 @@
-//! The mechanisms that the server knows, and what clients say in them.
+//! The supported SASL mechanisms and their credentials.
 
 #[cfg(test)]
 mod tests;
@@ -43,12 +43,12 @@ impl Mechanism {
             .map(|(mechanism, _)| *mechanism)
     }
 
-    /// Whether the client has to say something, be it in answer to an empty challenge.
+    /// Returns `true` if the mechanism needs data from the client, which an empty challenge requests if necessary.
     pub(crate) fn needs_response(self) -> bool {
         matches!(self, Mechanism::Plain | Mechanism::External)
     }
 
-    /// The credentials in a response; `None` if it is malformed.
+    /// Returns the credentials in a response; `None` if it is malformed.
     pub(crate) fn credentials(self, response: &Bytes) -> Option<Credentials> {
         match self {
             Mechanism::Mssbcbs | Mechanism::Anonymous => Some(Credentials::Anonymous),
@@ -78,21 +78,21 @@ pub enum Credentials {
     Anonymous,
     /// PLAIN [RFC 4616].
     Plain {
-        /// On whose behalf; empty for its own.
+        /// The authorization identity. Empty if the client acts as itself.
         authzid: String,
         /// The authentication identity.
         authcid: String,
         /// The secret; a token or a key.
         password: Password,
     },
-    /// EXTERNAL: the certificate of the TLS layer says who it is.
+    /// EXTERNAL: the TLS certificate identifies the client.
     External {
-        /// On whose behalf; empty for its own.
+        /// The authorization identity. Empty if the client acts as itself.
         authzid: String,
     },
 }
 
-/// A secret that does not get into logs.
+/// A secret that is redacted in debug output.
 #[derive(Clone, PartialEq, Eq)]
 pub struct Password(pub String);
 

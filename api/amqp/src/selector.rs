@@ -1,4 +1,4 @@
-//! Where a reader of a partition wants to begin: the filter of its source.
+//! Parses a reader's start position from its source filter.
 //!
 //! ```text
 //! apache.org:selector-filter:string → amqp.annotation.x-opt-offset > '-1'
@@ -17,18 +17,18 @@ use crate::codec::{Map, Value};
 /// A filter that is not understood.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 #[error(
-    "the place {0:?} is none: it must be amqp.annotation.x-opt-offset, x-opt-sequence-number or \
+    "invalid position {0:?}: it must be amqp.annotation.x-opt-offset, x-opt-sequence-number or \
      x-opt-enqueued-time, > or >=, and a number or @latest"
 )]
 pub(crate) struct InvalidSelector(String);
 
-/// Characters of a filter that its error repeats.
-const SHOWN: usize = 200;
+/// Maximum number of characters of a filter quoted in an error.
+const MAX_QUOTED_CHARS: usize = 200;
 
 const KEY: &str = "apache.org:selector-filter:string";
 const ANNOTATION: &str = "amqp.annotation.";
 
-/// Where to begin; at the oldest event without a filter.
+/// Returns the start position. Defaults to the oldest event.
 ///
 /// # Errors
 /// [`InvalidSelector`]
@@ -45,7 +45,7 @@ pub(crate) fn start(filter: Option<&Map>) -> Result<ReadFrom, InvalidSelector> {
         value => value.as_text(),
     };
     let text = text.unwrap_or_default();
-    parse(text).ok_or_else(|| InvalidSelector(text.chars().take(SHOWN).collect()))
+    parse(text).ok_or_else(|| InvalidSelector(text.chars().take(MAX_QUOTED_CHARS).collect()))
 }
 
 fn parse(text: &str) -> Option<ReadFrom> {
@@ -64,12 +64,12 @@ fn parse(text: &str) -> Option<ReadFrom> {
     }
 }
 
-/// .NET writes the replication segment of a namespace in front of the number, and its colon without one, too.
+/// Strips the `{replication segment}:` prefix, which .NET writes even if the segment is empty.
 fn without_segment(value: &str) -> &str {
     value.split_once(':').map_or(value, |(_, number)| number)
 }
 
-/// A whole number; one beyond all that a partition can have becomes the largest.
+/// Parses an integer, saturating on overflow.
 fn number(value: &str) -> Option<i64> {
     let digits = value.strip_prefix('-').unwrap_or(value);
     let is_number = !digits.is_empty() && digits.bytes().all(|byte| byte.is_ascii_digit());

@@ -41,7 +41,7 @@ pub enum ServeError {
     Socket(io::Error),
 }
 
-/// The server's task ended without being told to.
+/// The server's task ended unexpectedly.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Error)]
 #[error("the amqp server has stopped unexpectedly")]
 pub struct Stopped;
@@ -54,7 +54,7 @@ pub struct ServerHandle {
 }
 
 impl ServerHandle {
-    /// Where TLS is listened for, in the order of the configuration, with real ports instead of 0.
+    /// Returns the bound TLS addresses in configuration order, with port 0 resolved.
     pub fn addresses(&self) -> &[SocketAddr] {
         &self.addresses
     }
@@ -62,7 +62,7 @@ impl ServerHandle {
     /// Resolves when the server has stopped and its sessions are detached.
     ///
     /// # Errors
-    /// [`Stopped`] when it was not told to.
+    /// [`Stopped`] if the server's task panicked or was aborted.
     pub async fn stopped(self) -> Result<(), Stopped> {
         self.task.await.map_err(|_| Stopped)
     }
@@ -80,7 +80,7 @@ enum Transport {
 struct Server {
     context: Arc<Context>,
     acceptor: TlsAcceptor,
-    places: Arc<Semaphore>,
+    permits: Arc<Semaphore>,
     connections: TaskTracker,
     shutdown: CancellationToken,
 }
@@ -89,8 +89,8 @@ struct Server {
 ///
 /// Connections get the client of their hub from `edge`; `_hub` is there for callers written for release 0.1.
 ///
-/// When `shutdown` is cancelled the listeners close, and open connections are closed and their devices
-/// detached, one after the other and for at most `shutdown_timeout` after the last one's turn.
+/// When `shutdown` is cancelled the listeners close, and open connections are closed and their devices detached at
+/// staggered times. The server waits at most `shutdown_timeout` beyond the last of them.
 ///
 /// # Errors
 /// [`ServeError`]
@@ -104,9 +104,9 @@ pub fn serve(
     check(&config)?;
     let listeners = Listeners::bind(&config)?;
     let addresses = listeners.addresses.clone();
-    let patience = edge.longest_drain_delay() + config.shutdown_timeout;
+    let drain_timeout = edge.longest_drain_delay() + config.shutdown_timeout;
     let server = Server {
-        places: Arc::new(Semaphore::new(
+        permits: Arc::new(Semaphore::new(
             config.max_connections.min(Semaphore::MAX_PERMITS),
         )),
         context: Arc::new(Context::new(config, edge)),
@@ -125,7 +125,7 @@ pub fn serve(
         loops.close();
         loops.wait().await;
         server.connections.close();
-        let ended = tokio::time::timeout(patience, server.connections.wait()).await;
+        let ended = tokio::time::timeout(drain_timeout, server.connections.wait()).await;
         if ended.is_err() {
             tracing::warn!("amqp connections did not end in time");
         }
@@ -151,7 +151,7 @@ fn check(config: &AmqpConfig) -> Result<(), ServeError> {
 impl Server {
     async fn accept(self, listener: Acceptor, transport: Transport) {
         let files = self.context.edge.files();
-        while let Some(place) = self.connection_permit().await {
+        while let Some(permit) = self.connection_permit().await {
             let (socket, file) = tokio::select! {
                 accepted = listener.accept(|| files.acquire("amqp")) => accepted,
                 () = self.shutdown.cancelled() => return,
@@ -161,7 +161,7 @@ impl Server {
                 if let Err(error) = server.serve(socket, transport).await {
                     tracing::debug!(%error, "connection closed before it was served");
                 }
-                drop((place, file));
+                drop((permit, file));
             });
         }
     }
@@ -181,10 +181,10 @@ impl Server {
         Ok(())
     }
 
-    /// Room for one more connection; none when the node stops.
+    /// Waits for a connection slot. Returns `None` on shutdown.
     async fn connection_permit(&self) -> Option<tokio::sync::OwnedSemaphorePermit> {
         tokio::select! {
-            place = Arc::clone(&self.places).acquire_owned() => place.ok(),
+            permit = Arc::clone(&self.permits).acquire_owned() => permit.ok(),
             () = self.shutdown.cancelled() => None,
         }
     }

@@ -13,19 +13,19 @@ use crate::hub::Settings;
 use crate::message::to_publish;
 use crate::profile::{Rights, get_profile};
 
-/// Locks that a connection remembers: a new leader hands out again what the old one has.
+/// The number of locks to remember for deduplication, because a new leader resends in-flight messages.
 const REMEMBERED_LOCKS: usize = 128;
 
 /// The commands that a connection has received.
 #[derive(Debug, Default)]
 pub(crate) struct Commands {
     seen: VecDeque<LockToken>,
-    /// Those that no filter matches, in the order of the queue.
+    /// Commands that no filter matches yet, in queue order.
     held: Vec<ReceivedMessage>,
 }
 
 impl Commands {
-    /// Whether a delivery is the first one under its lock. It replaces one whose lock has expired.
+    /// Records a delivery and returns `true` if its lock is new. Drops any held copy with an expired lock.
     pub(crate) fn is_new(&mut self, command: &ReceivedMessage) -> bool {
         if self.seen.contains(&command.lock) {
             return false;
@@ -124,7 +124,8 @@ pub(crate) fn command_message(mut message: Event) -> Option<Publish> {
     Some(to_publish(topic, message))
 }
 
-/// The pairs of profile and device id for which a topic is a command, if that device has that profile.
+/// Returns the (profile, device id) pairs whose command templates match `topic`. The caller must check that the device
+/// has that profile.
 pub(crate) fn queueing_devices<'a>(
     settings: &'a Settings,
     topic: &'a str,

@@ -57,7 +57,7 @@ pub struct Connection {
     /// None before the first subscription.
     subscriber: Option<Subscriber>,
     shared: Option<Box<SharedSubscriptions>>,
-    /// What the leader sends to the session.
+    /// The channels that the session is subscribed to.
     channels: Channels,
 
     /// Messages that go out before all others.
@@ -90,22 +90,22 @@ struct SharedSubscription {
 }
 
 impl Connection {
-    /// The device, or the module that stands for this connection.
+    /// Returns the device, or the module that stands for this connection.
     pub fn identity(&self) -> &Identity {
         self.session.identity()
     }
 
-    /// The name of the hub, for the log field `hub`.
+    /// Returns the name of the hub, for the log field `hub`.
     pub fn hub_label(&self) -> &str {
         self.session.hub_label()
     }
 
-    /// The time of this node.
+    /// Returns the time of this node.
     pub fn now(&self) -> Timestamp {
         self.session.now()
     }
 
-    /// Whether a kept session was resumed.
+    /// Returns whether a kept session was resumed.
     pub fn is_resumed(&self) -> bool {
         self.is_resumed
     }
@@ -125,12 +125,12 @@ impl Connection {
         }
     }
 
-    /// Whether the profile allows shared subscriptions.
+    /// Returns whether the profile allows shared subscriptions.
     pub fn can_share(&self) -> bool {
         self.profile.offline == Offline::Stream
     }
 
-    /// Bytes of the largest message that the hub takes.
+    /// Returns the hub's maximum message size, in bytes.
     pub fn max_message_bytes(&self) -> usize {
         self.hub.edge.limits().max_message_bytes
     }
@@ -149,7 +149,7 @@ impl Connection {
         note_refusal(&self.session, kind, refusal);
     }
 
-    /// Lets the will go out with the close, whatever its delay.
+    /// Makes [`Self::close`] publish the will without delay.
     pub fn cancel_will_delay(&mut self) {
         self.will_delay = Duration::ZERO;
     }

@@ -6,9 +6,9 @@ use roost_edge::Refusal;
 use roost_model::kv::{Key, Keyspace, Transaction};
 use roost_model::{ETag, ErrorCode, Identity, PartitionId, codec};
 
-/// The layout of all values of this crate.
+/// The format version of all values that this crate stores.
 const VERSION: u8 = 1;
-/// Each conflict means that another writer has succeeded.
+/// Maximum number of compare-and-set attempts. Each conflict means that another writer made progress.
 const MAX_CONFLICTS: usize = 100;
 
 #[derive(Debug)]
@@ -28,7 +28,7 @@ impl StoredEntry {
         }
     }
 
-    /// The entry of a kept session. It lives in its device's partition, and is deleted with the device.
+    /// Returns the entry of a kept session. It lives in its device's partition, and is deleted with the device.
     pub(crate) fn of_session(client: &HubClient, identity: &Identity) -> Self {
         let module = identity
             .module
@@ -45,7 +45,7 @@ impl StoredEntry {
             .transpose()
     }
 
-    /// Replaces the value by what `change` makes of it; `None` stands for no entry. `change` runs again after a
+    /// Replaces the value with the result of `change`; `None` stands for no entry. `change` runs again after a
     /// conflict. An unchanged value is not written.
     pub(crate) async fn update<T: Encode + Decode<()>, R>(
         &self,

@@ -4,14 +4,14 @@ use std::fmt;
 
 use thiserror::Error;
 
-/// Levels of a filter. The limit bounds the depth of the trie.
+/// Maximum number of levels in a filter, which bounds the depth of the trie.
 const MAX_LEVELS: usize = 200;
 
 /// A valid topic filter.
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord)]
 pub struct Filter(Box<str>);
 
-/// Why a string is no topic name or filter.
+/// An invalid topic name or filter.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Error)]
 pub enum InvalidTopic {
     #[error("must not be empty")]
@@ -41,7 +41,7 @@ pub fn check_topic(topic: &str) -> Result<(), InvalidTopic> {
     }
 }
 
-/// The beginning of a topic or filter, for messages.
+/// Truncates a topic or filter for error messages.
 pub(crate) fn excerpt(topic: &str) -> &str {
     topic
         .char_indices()
@@ -76,7 +76,7 @@ impl Filter {
         Ok(Self(text.into()))
     }
 
-    /// The filter as it was written.
+    /// Returns the filter as it was written.
     pub fn as_str(&self) -> &str {
         &self.0
     }
@@ -85,7 +85,7 @@ impl Filter {
         self.0.split('/')
     }
 
-    /// Whether the filter matches a topic name. A leading wildcard matches no topic that begins with `$`.
+    /// Returns whether the filter matches a topic name. A leading wildcard matches no topic that begins with `$`.
     pub fn matches(&self, topic: &str) -> bool {
         if self.excludes_system_topic(topic) {
             return false;
@@ -102,7 +102,7 @@ impl Filter {
         names.next().is_none()
     }
 
-    /// The filter that matches exactly the topics which both match; none if there is no such topic.
+    /// Returns the filter that matches exactly the topics which both match, or `None` if there is no such topic.
     pub(crate) fn intersect(&self, other: &Self) -> Option<Self> {
         if self.excludes_system_topic(&other.0) || other.excludes_system_topic(&self.0) {
             return None;
@@ -129,12 +129,12 @@ impl Filter {
         (!text.is_empty()).then(|| Self(text.into()))
     }
 
-    /// Whether this filter matches every topic that `other` matches.
+    /// Returns whether this filter matches every topic that `other` matches.
     pub(crate) fn covers(&self, other: &Self) -> bool {
         self.intersect(other).as_ref() == Some(other)
     }
 
-    /// The string with which every matching topic begins.
+    /// Returns the string with which every matching topic begins.
     pub(crate) fn prefix(&self) -> &str {
         match self.0.find(['+', '#']) {
             // `a/#` also matches `a`.

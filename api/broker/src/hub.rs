@@ -50,12 +50,12 @@ impl Hub {
         }
     }
 
-    /// The settings as they were read last. For the paths of single messages.
+    /// Returns the cached settings, for use on per-message paths.
     pub(crate) fn settings(&self) -> Arc<Settings> {
         Arc::clone(&self.settings.lock())
     }
 
-    /// The newest settings that this node knows. Ends the connections that they no longer allow.
+    /// Reloads the settings if they have changed, and ends the connections that they no longer allow.
     pub(crate) fn refresh(&self) -> Result<Arc<Settings>, Refusal> {
         let mut current = self.settings.lock();
         let client = self.edge.client();

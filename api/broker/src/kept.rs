@@ -24,7 +24,7 @@ struct Stored {
     state: SessionState,
 }
 
-/// What a session resumes with.
+/// The state from which a session resumes.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Encode, Decode)]
 pub(crate) struct SessionState {
     pub(crate) subscriptions: Vec<KeptSubscription>,
@@ -37,7 +37,7 @@ pub(crate) struct KeptSubscription {
     /// As the client wrote it.
     pub(crate) filter: String,
     pub(crate) options: SubscriptionOptions,
-    /// Where it began; empty once the session's cursors have passed that.
+    /// The offsets at which the subscription began. Empty once the session's cursors have passed them.
     pub(crate) from: Vec<u64>,
 }
 
@@ -72,7 +72,7 @@ impl KeptSession {
     /// Takes the stored session over, or discards it. Returns its state if it is resumed.
     ///
     /// # Errors
-    /// 403002 when the hub keeps as many `stream` sessions as it may.
+    /// 403002 when the hub has reached its limit of `stream` sessions.
     pub(crate) async fn claim(
         &self,
         clean_start: bool,
@@ -156,7 +156,7 @@ impl KeptSession {
     }
 }
 
-/// Whether the bytes are those of a session that has expired.
+/// Returns `true` if `value` encodes an expired session.
 pub(crate) fn is_expired(value: &[u8], now: Timestamp) -> bool {
     entry::decode::<Stored>(value).is_ok_and(|stored| stored.expires_at <= now)
 }

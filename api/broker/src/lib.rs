@@ -1,4 +1,4 @@
-//! The broker behind plain MQTT: devices with their own topics. It knows no packets and no sockets.
+//! The broker behind plain MQTT: devices with their own topics. It is independent of packets and sockets.
 //!
 //! The log is the broker: a publish is an event, and subscribers read the log.
 //!
@@ -16,10 +16,10 @@
 //! | `broker`, `hub` | the state of a node, and of one hub at that node |
 //! | `connection` | one client: connect, publish, subscribe, deliver, children |
 //! | `tail` | the readers of the log, and each subscriber's feed |
-//! | `retained` | the winners among retained rows |
+//! | `retained` | the newest retained message of each topic |
 //! | `kept`, `shared` | sessions that outlive their connection; shared subscriptions |
 //! | `command` | commands in the cloud-to-device queue |
-//! | `sweep` | removes what has expired or lost |
+//! | `sweep` | removes expired and superseded rows |
 
 mod broker;
 mod command;

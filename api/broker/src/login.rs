@@ -13,7 +13,7 @@ use roost_model::{DeviceId, ErrorCode, Identity, Precondition, codec};
 use crate::profile::{Profile, Rights, get_profile};
 
 const MAX_PASSWORD_BYTES: usize = 1024;
-/// How often a change is tried while others change the same identity.
+/// Maximum number of attempts when writes to an identity conflict.
 const MAX_ATTEMPTS: u32 = 10;
 
 /// A change of a login. `None` leaves a field as it is, and `Some(None)` removes it.
@@ -28,7 +28,7 @@ impl LoginChange {
     /// Checks the new profile against the device's id. Returns that profile.
     ///
     /// # Errors
-    /// 400004 for an unknown profile, or an id that cannot stand in its topics.
+    /// 400004 for an unknown profile, or an id that is not allowed in its topics.
     pub fn check(
         &self,
         client: &HubClient,
@@ -52,7 +52,7 @@ fn invalid(reason: String) -> Refusal {
     Refusal::new(ErrorCode::ArgumentInvalid, reason)
 }
 
-/// Hashes a password that somebody has chosen. It takes several milliseconds.
+/// Hashes a user-chosen password. It takes several milliseconds.
 ///
 /// # Errors
 /// 400004 for a password that is empty, too long, or has control characters.
@@ -141,7 +141,7 @@ pub(crate) async fn make_gateway(client: &HubClient, device: &DeviceId) -> Resul
     Ok(())
 }
 
-/// The logins of those devices that have one. They must be of one partition.
+/// Returns the logins of those devices that have one. They must be of one partition.
 ///
 /// # Errors
 /// 503001 when the partition has no leader.

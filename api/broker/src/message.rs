@@ -22,7 +22,7 @@ pub(crate) struct Message {
 }
 
 impl Message {
-    /// None for a record that cannot be read. The payload shares the buffer of the event's batch.
+    /// Decodes an event, or returns `None` if it is malformed. The payload shares the buffer of the event's batch.
     pub(crate) fn of(partition: PartitionId, event: &StoredEvent) -> Option<Self> {
         let record = &event.record;
         let sender = record.identity().ok()?;
@@ -64,7 +64,7 @@ pub(crate) fn is_expired(publish: &Publish, now: Timestamp) -> bool {
     publish.expires_at.is_some_and(|at| at <= now)
 }
 
-/// The topic of an event that no plain client has published.
+/// Returns the topic of an event that no plain client has published.
 fn hub_topic(source: MessageSource, sender: &Identity) -> String {
     let mut id = topic_level(sender.device.as_str());
     if let Some(module) = &sender.module {
@@ -76,7 +76,7 @@ fn hub_topic(source: MessageSource, sender: &Identity) -> String {
     }
 }
 
-/// Percent-encodes what cannot stand in a level of a topic.
+/// Percent-encodes the characters that are not allowed in a topic level.
 pub(crate) fn topic_level(name: &str) -> String {
     let escapes = [("/", "%2F"), ("+", "%2B"), ("#", "%23"), ("\0", "%00")];
     escapes

@@ -8,7 +8,7 @@ const SUBSCRIBERS: &str = "roost_broker_subscribers";
 const LAGGING: &str = "roost_broker_lagging_subscribers";
 const SWEPT: &str = "roost_broker_swept_total";
 
-/// Tells the exporter what the numbers mean.
+/// Registers the metric descriptions.
 pub fn describe() {
     describe_counter!(
         REFUSALS,

@@ -59,12 +59,12 @@ pub(crate) struct Methods {
 }
 
 impl Profile {
-    /// The profile as it was written.
+    /// Returns the profile as it was written.
     pub fn to_json(&self) -> &Value {
         &self.source
     }
 
-    /// Whether its devices are gateways, and so have to be Edge devices.
+    /// Returns whether its devices are gateways, and so have to be Edge devices.
     pub fn has_children(&self) -> bool {
         !self.children.is_empty()
     }
@@ -104,13 +104,13 @@ impl Profile {
         mappings
     }
 
-    /// The templates of the topics on which the hub sends desired properties and method requests.
+    /// Returns the templates of the topics on which the hub sends desired properties and method requests.
     pub(crate) fn outbound_mappings(&self) -> impl Iterator<Item = &Template> {
         let requests = self.methods.iter().map(|methods| &methods.request);
         self.desired.iter().chain(requests)
     }
 
-    /// Whether the hub sends anything to children.
+    /// Returns whether the hub sends anything to children.
     pub(crate) fn delivers_to_children(&self) -> bool {
         self.outbound_mappings().any(|template| template.has(CHILD))
     }

@@ -34,7 +34,7 @@ pub struct RetainedMessage {
 pub struct RetainedScan {
     edge: Edge,
     filters: Vec<Filter>,
-    /// The prefixes that are still to be read. None begins with another.
+    /// The prefixes that are still to be read. No entry is a prefix of another.
     prefixes: VecDeque<String>,
     after: Option<String>,
     merge: Option<Merge>,
@@ -80,7 +80,7 @@ impl RetainedScan {
         }
     }
 
-    /// The next message; none after the last.
+    /// Returns the next message, or `None` after the last.
     ///
     /// # Errors
     /// 503001 when a partition has no leader.
@@ -124,7 +124,7 @@ impl Merge {
         Self { prefix, pages }
     }
 
-    /// All rows of the next topic, the winner last; empty after the last topic.
+    /// Returns all rows of the next topic, newest last. Empty after the last topic.
     async fn next_topic(&mut self, client: &HubClient) -> Result<Vec<Row>, Refusal> {
         let mut refills = Vec::new();
         for page in self
@@ -162,13 +162,13 @@ impl Page {
     }
 }
 
-/// The message of a row; none for a tombstone and after its expiry.
+/// Returns a row's message, or `None` if it is a tombstone or has expired.
 fn live_message(row: &Retained, now: Timestamp) -> Option<Publish> {
     Publish::of(&row.record)
         .filter(|publish| !publish.payload.is_empty() && !is_expired(publish, now))
 }
 
-/// Deletes the retained message of a topic without publishing anything. False if there is none.
+/// Deletes the retained message of a topic without publishing anything. Returns `false` if there is none.
 ///
 /// # Errors
 /// 503001 when a partition has no leader.
@@ -185,7 +185,7 @@ pub async fn delete_retained(edge: &Edge, topic: &str) -> Result<bool, Refusal> 
     Ok(existed)
 }
 
-/// Removes the rows that have lost, and then the winners that are tombstones or have expired.
+/// Removes superseded rows, then the newest rows that are tombstones or have expired.
 pub(crate) async fn sweep(edge: &Edge) -> Result<(), Refusal> {
     let (client, started_at) = (edge.client(), edge.now());
     let mut merge = Merge::new(client, String::new(), None);
@@ -207,7 +207,8 @@ pub(crate) async fn sweep(edge: &Edge) -> Result<(), Refusal> {
     }
 }
 
-/// Empties both lists. The losers go first, since one that outlived its winner would be delivered.
+/// Deletes the rows of both lists. Superseded rows (`losers`) go first, because one that outlived the newest row would
+/// be delivered.
 async fn remove_in_order(
     client: &HubClient,
     losers: &mut Vec<Row>,

@@ -30,12 +30,12 @@ pub(crate) const GROUP_TAG: u8 = b'g';
 /// A connection's part in a shared subscription. Dropping it ends the membership.
 #[derive(Debug)]
 pub(crate) struct Membership {
-    /// Takes the time for which the member stays in the group.
+    /// Signals the member to leave, with its session expiry.
     leave: oneshot::Sender<Duration>,
     task: JoinHandle<()>,
 }
 
-/// What a connection joins, and as whom.
+/// A request to join a shared subscription.
 #[derive(Debug)]
 pub(crate) struct Join {
     /// `$share/NAME/FILTER`.
@@ -85,7 +85,7 @@ impl Membership {
         Ok(Self { leave, task })
     }
 
-    /// Hands the partitions back. The group keeps its cursors for `session_expiry` at least.
+    /// Releases the member's partitions. The group keeps its cursors for `session_expiry` at least.
     pub(crate) async fn leave(self, session_expiry: Duration) {
         let _ = self.leave.send(session_expiry);
         let _ = self.task.await;
@@ -99,7 +99,7 @@ impl Participant {
             let started_at = Instant::now();
             match timeout(LEASE_DURATION / 2, self.renew()).await {
                 Ok(Ok(())) => renewed_at = started_at,
-                // Others may hold the partitions soon.
+                // The leases may expire soon, so stop reading.
                 _ if renewed_at.elapsed() >= LEASE_DURATION / 2 => self.readers.clear(),
                 _ => {}
             }
@@ -151,7 +151,7 @@ impl Participant {
     }
 }
 
-/// Takes a session out of a group that it is not connected to.
+/// Removes a disconnected session from a group.
 pub(crate) async fn forget(
     edge: &Edge,
     name: &str,
@@ -182,7 +182,7 @@ async fn leave(
     left.await
 }
 
-/// Whether the bytes are those of a group in which no session is left.
+/// Returns `true` if `value` encodes a group whose sessions have all expired.
 pub(crate) fn is_expired(value: &[u8], now: Timestamp) -> bool {
     entry::decode::<Group>(value).is_ok_and(|group| group.is_expired(now))
 }
@@ -194,6 +194,6 @@ fn group_entry(edge: &Edge, name: &str) -> StoredEntry {
         Keyspace::SharedSubscription,
         [&[GROUP_TAG][..], digest.as_ref()].concat(),
     );
-    // Only an id chooses a partition.
+    // The name that selects the partition must be a valid id, so use a hash.
     StoredEntry::named(edge.client(), &format!("{:x}", digest.as_ref()[0]), key)
 }

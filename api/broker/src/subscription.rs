@@ -10,7 +10,7 @@ use crate::filter::{Filter, excerpt};
 
 const SHARE_PREFIX: &str = "$share/";
 
-/// What a client asks for with a filter (MQTT 5.0, 3.8.3.1).
+/// The options of a subscription (MQTT 5.0, 3.8.3.1).
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Encode, Decode)]
 pub struct SubscriptionOptions {
     /// 0, 1 or 2; 2 is granted as 1.
@@ -41,12 +41,12 @@ pub(crate) type Cursors = Arc<[u64]>;
 pub(crate) struct Subscription {
     pub(crate) filter: Filter,
     pub(crate) options: SubscriptionOptions,
-    /// Where the subscription begins; empty if that lies before all that the connection reads.
+    /// The offsets at which the subscription begins. Empty if they precede everything that the connection reads.
     pub(crate) from: Cursors,
 }
 
 impl Subscription {
-    /// Whether an event was stored after the subscription began.
+    /// Returns whether an event was stored after the subscription began.
     pub(crate) fn precedes(&self, partition: PartitionId, sequence: u64) -> bool {
         let from = self.from.get(usize::from(partition.get()));
         from.is_none_or(|from| *from <= sequence)

@@ -1,4 +1,4 @@
-//! Removes retained rows that have lost, and sessions and shared subscriptions that have expired.
+//! Removes superseded retained rows, and expired sessions and shared subscriptions.
 
 use std::time::Duration;
 
@@ -10,7 +10,7 @@ use tokio::time::{Instant, sleep};
 use crate::{kept, metrics, retained, shared};
 
 const MIN_SWEEP_INTERVAL: Duration = Duration::from_secs(60);
-/// The pause after a sweep is this many times its duration at least.
+/// After a sweep, sleep at least this multiple of its duration.
 const IDLE_FACTOR: u32 = 50;
 const PAGE_ENTRIES: usize = 256;
 
@@ -93,7 +93,7 @@ async fn sweep_entries(hub: &Edge, partition: PartitionId, kind: &Expiring) -> R
         }
         match client.commit(partition, removal).await {
             Ok(_) => metrics::swept(kind.label, count),
-            // A client has come back; the next sweep takes the others.
+            // A client reconnected. The next sweep removes the other entries.
             Err(error) if error.code() == ErrorCode::PreconditionFailed => {}
             Err(error) => return Err(error.into()),
         }

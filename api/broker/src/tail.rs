@@ -28,14 +28,14 @@ use crate::subscription::Cursors;
 use crate::task;
 use crate::trie::Trie;
 
-/// Events of one read.
+/// Maximum number of events per read.
 pub(crate) const PAGE_EVENTS: usize = 512;
 /// Events that are dispatched under one lock.
 const DISPATCH_EVENTS: usize = 32;
 /// How long one read waits for events.
 pub(crate) const POLL_TIMEOUT: Duration = Duration::from_secs(5);
 pub(crate) const READ_BACKOFF: Duration = Duration::from_millis(200);
-/// After this time without a leader, a replica says where a partition ends.
+/// How long to wait for a leader before reading a partition's end offset from any replica.
 const BARRIER_TIMEOUT: Duration = Duration::from_secs(2);
 
 /// The tails and subscribers of one hub.
@@ -46,7 +46,7 @@ pub(crate) struct Tails {
     lagging: Arc<Semaphore>,
     state: Mutex<State>,
     barriers_started: AtomicU64,
-    /// The latest barrier with its number. Held while one is taken.
+    /// The latest read barrier and its number. Locked while a barrier is in progress.
     barrier: tokio::sync::Mutex<Option<(u64, Result<Cursors, Refusal>)>>,
 }
 
@@ -70,8 +70,8 @@ impl Tails {
         })
     }
 
-    /// The ends of all partitions at a moment after this call began. Concurrent callers share one barrier. The tails
-    /// run when it returns, if there are subscribers.
+    /// Returns the ends of all partitions at a moment after this call began. Concurrent callers share one barrier. The
+    /// tails run when it returns, if there are subscribers.
     pub(crate) async fn barrier(self: &Arc<Self>) -> Result<Cursors, Refusal> {
         let started_before = self.barriers_started.load(Ordering::SeqCst);
         let tails = Arc::clone(self);
@@ -184,7 +184,7 @@ pub(crate) async fn read_page(
         .await
 }
 
-/// Whether retention has removed events between `from` and the page.
+/// Returns whether retention has removed events between `from` and the page.
 pub(crate) fn has_gap(page: &EventPage, from: u64) -> bool {
     page.events
         .first()

@@ -60,7 +60,7 @@ impl Template {
         levels.collect::<Vec<_>>().join("/")
     }
 
-    /// As [`Self::render`]; none if the values make no filter.
+    /// Like [`Self::render`], but parses the result. Returns `None` if it is not a valid filter.
     pub(crate) fn filter(&self, values: &[(&str, &str)]) -> Option<Filter> {
         Filter::parse(&self.render(values)).ok()
     }

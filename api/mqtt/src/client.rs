@@ -9,7 +9,7 @@
 //!   next_message ◄──────────── bounded queue ◄───────────────────────────────────── reader task
 //! ```
 //!
-//! Packets that are published while a write is under way leave together in the next write.
+//! Packets that are published while a write is in progress are batched in the next write.
 
 mod ack;
 mod codec;
@@ -35,7 +35,7 @@ pub use self::codec::{DecodeError, QoS};
 pub use self::error::{ClientError, ConnectError, Ended};
 pub use self::options::{ConnectOptions, Tls, Will};
 
-/// A message from the broker. QoS 1 messages have been acknowledged when they can be read.
+/// A message from the broker. QoS 1 messages are acknowledged as soon as they are queued for the caller.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Message {
     pub topic: String,
@@ -137,7 +137,7 @@ impl Client {
         })
     }
 
-    /// Whether the broker said that it kept the session of an earlier connection.
+    /// Returns whether the broker said that it kept the session of an earlier connection.
     pub fn session_present(&self) -> bool {
         self.handle.session_present
     }
@@ -163,7 +163,7 @@ impl Client {
         self.handle.link.publish_many(messages).await
     }
 
-    /// Subscribes and gives the granted QoS of each filter; None where the broker refused it.
+    /// Subscribes and returns the granted QoS of each filter; None where the broker refused it.
     pub async fn subscribe(
         &self,
         filters: &[(&str, QoS)],
@@ -177,7 +177,7 @@ impl Client {
         self.handle.link.unsubscribe(filters).await
     }
 
-    /// The next message of the subscriptions, or None when the connection has ended.
+    /// Returns the next message of the subscriptions, or None when the connection has ended.
     ///
     /// The reader waits while the queue of unread messages is full, and reads no acknowledgements then.
     pub async fn next_message(&self) -> Option<Message> {

@@ -27,11 +27,11 @@ pub struct MqttConfig {
     /// Time for the TLS handshake, and after it for CONNECT and its authentication.
     #[serde(with = "humantime_serde")]
     pub handshake_timeout: Duration,
-    /// Connections of one worker; with that many open, new ones wait in the listen backlog.
+    /// Maximum number of open connections per worker. Excess ones wait in the listen backlog.
     pub max_connections: usize,
     /// TLS handshakes that one worker runs at the same time.
     pub max_handshakes: usize,
-    /// Time that open connections get to hand over what they have read when the node stops.
+    /// Grace period in which connections pass received messages to the hub when the node stops.
     #[serde(with = "humantime_serde")]
     pub shutdown_timeout: Duration,
 }

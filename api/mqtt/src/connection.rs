@@ -1,4 +1,4 @@
-//! One attached session and its end.
+//! The state and teardown of an attached session.
 
 pub(crate) mod feature;
 pub(crate) mod middleware;
@@ -41,16 +41,16 @@ pub(crate) struct Connection {
     pub subscriptions: Subscriptions,
     subscribes: PendingSubscribes,
     features: FeatureState,
-    /// The user name names the SDK for Node.
+    /// Whether the user name identifies the Node.js SDK.
     is_node_sdk: bool,
-    /// Held from the arrival of a message until the hub's queue has it. Handlers take it in the order of
-    /// arrival, so a payload that comes in pieces can't be overtaken by the message behind it.
+    /// Held from the arrival of a message until the hub's queue has it. Handlers take it in the order of arrival, so a
+    /// payload that arrives in chunks cannot be overtaken by the next message.
     order: Mutex<()>,
     /// The holder of `order` waits for the rest of a payload.
     reading: Cell<bool>,
     ending: RefCell<Option<Ending>>,
     io: IoRef,
-    /// A packet has come since the worker looked last.
+    /// Whether there was traffic since the worker's last idle check.
     active: Cell<bool>,
 }
 
@@ -84,18 +84,18 @@ impl Connection {
         self.session.identity()
     }
 
-    /// Remembers why the session ends; the first reason stays.
+    /// Records why the session ends. Only the first reason is kept.
     pub(crate) fn set_ending(&self, ending: Ending) {
         self.ending.borrow_mut().get_or_insert(ending);
     }
 
-    /// A packet has come; the connection is not idle.
+    /// Marks the connection as active.
     pub(crate) fn touch(&self) {
         self.active.set(true);
     }
 
-    /// Sends a packet whose acknowledgement is the caller's business: the framework would take it only in
-    /// order, and keeps a window that a client without acknowledgements fills up for good.
+    /// Sends a PUBLISH whose acknowledgement the caller tracks. ntex-mqtt accepts acknowledgements only in order, and a
+    /// client that omits some would fill its window permanently.
     pub(crate) fn send(&self, packet: Publish, payload: Bytes) -> Result<(), EncodeError> {
         let packet = Encoded::Publish(packet, Some(payload));
         self.io.encode(packet, &Codec::new())
@@ -127,7 +127,7 @@ impl Connection {
         }
     }
 
-    /// Lets the hub know that the session is over. Runs once, before the socket is torn down.
+    /// Detaches the session from the hub. Runs once, before the socket is torn down.
     async fn finish(&self) {
         self.await_queued().await;
         let ending = self
@@ -152,7 +152,7 @@ impl Connection {
             }
             ending => tracing::info!(hub, %peer, %id, "session ended: {ending}"),
         }
-        // the client need not wait until the hub has noted it
+        // Close first, so that the client does not wait for the detach.
         self.sink.close();
         self.session.detach(departure).await;
     }
@@ -170,7 +170,8 @@ impl Served for Connection {
     }
 }
 
-/// Without this the framework keeps one page for plaintext and one for ciphertext, 4 KiB each, after the first write.
+/// Frees empty write buffers. ntex otherwise keeps a 4 KiB page each for plaintext and ciphertext after the first
+/// write.
 pub(crate) fn release_write_pages(io: &IoRef) {
     // fails only if the connection is closing
     let _ = io.with_write_src(release);
@@ -183,7 +184,7 @@ fn release(pages: &mut BytePages) {
     }
 }
 
-/// The framework's control service: it hears about the end of every connection exactly once.
+/// The ntex-mqtt control service, which is notified exactly once when a connection ends.
 pub(crate) async fn control(
     session: &v3::Session<Rc<Connection>>,
     message: Control<PacketError>,

@@ -1,4 +1,4 @@
-//! Tells the dialect of a connection from its CONNECT packet, which stays unread.
+//! Detects a connection's dialect by peeking at its CONNECT packet.
 
 use std::convert::Infallible;
 
@@ -7,7 +7,7 @@ use ntex::util::BytesMut;
 
 use crate::provisioning::is_provisioning;
 
-/// Bytes of the longest CONNECT: five texts with their lengths, and what stands before them (MQTT 3.1.1, 3.1). It
+/// Maximum size of a CONNECT in bytes: the variable header and five length-prefixed strings (MQTT 3.1.1, 3.1). It
 /// bounds the packets of unauthenticated clients.
 pub(crate) const MAX_CONNECT: u32 = 10 + 5 * (2 + 65_535);
 
@@ -28,16 +28,16 @@ pub(crate) enum Version {
     V5,
 }
 
-/// Who serves a connection.
+/// The dialect that a connection speaks.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) enum Dialect {
-    /// The dialect of IoT Hub. It also gets, and refuses, what cannot be read.
+    /// The IoT Hub dialect. Its handler also refuses unparsable packets.
     Azure,
     Provisioning,
     Plain(Version),
 }
 
-/// Takes no bytes. It clears the bridge bit, which the codecs do not know.
+/// Detects the dialect without consuming input. Clears the bridge bit, which the MQTT codecs do not support.
 #[derive(Debug)]
 pub(crate) struct DialectCodec {
     pub(crate) has_certificate: bool,
@@ -100,7 +100,7 @@ impl DialectCodec {
     }
 }
 
-/// The user name in what follows the keep-alive of a CONNECT; empty if there is none.
+/// Returns the user name in what follows the keep-alive of a CONNECT; empty if there is none.
 fn username(mut rest: &[u8], flags: u8, version: Version) -> Option<&[u8]> {
     let skip_properties = |rest: &mut &[u8]| {
         if version == Version::V5 {

@@ -35,8 +35,8 @@ pub(crate) enum ConnectRefusal {
 }
 
 impl ConnectRefusal {
-    /// 5 for what will fail again and 3 for what may pass; never 2 or 4, with which the C SDK gives
-    /// up for good.
+    /// Returns CONNACK code 5 for permanent failures and 3 for transient ones. Codes 2 and 4 are avoided, because the C
+    /// SDK never retries after them.
     pub(crate) fn connack(&self) -> ConnectAckReason {
         let transient = match self {
             Self::Timeout | Self::Stopping => true,
@@ -91,7 +91,7 @@ pub(crate) struct NotTelemetry {
 }
 
 impl NotTelemetry {
-    /// With as much of the topic as a log has room for.
+    /// Creates the error, truncating `topic` for the log.
     pub(crate) fn new(topic: &str, identity: &Identity) -> Self {
         Self {
             topic: topic.chars().take(100).collect(),
@@ -151,7 +151,8 @@ pub(crate) enum Ending {
 }
 
 impl Ending {
-    /// The framework reports every error below MQTT as a peer that has gone, also when this side ended the connection.
+    /// Classifies a transport error. ntex-mqtt reports all of them as a lost peer, even if this side closed the
+    /// connection.
     pub(crate) fn of_socket(error: Option<std::io::Error>) -> Self {
         match error {
             Some(error) if error.kind() == std::io::ErrorKind::InvalidData => {
@@ -178,8 +179,8 @@ impl Ending {
         }
     }
 
-    /// Whether the device is still well: it said goodbye, or the hub moved its session. Its will is not
-    /// published then; a renewed token is a new connection that takes over and must not fire it.
+    /// Returns `true` if the will must not be published: the client sent DISCONNECT or the hub moved its session. This
+    /// includes a takeover, which is how devices renew their tokens.
     pub(crate) fn is_clean(&self) -> bool {
         matches!(
             self,
@@ -250,7 +251,7 @@ mod tests {
     }
 
     #[test]
-    fn only_a_farewell_or_a_move_keeps_the_will_back() {
+    fn only_a_disconnect_takeover_or_shutdown_suppresses_the_will() {
         assert!(Ending::Disconnected.is_clean());
         assert!(Ending::Hub(CloseReason::Superseded).is_clean());
         assert!(Ending::Stopping.is_clean());

@@ -1,19 +1,19 @@
 //! Topic filters that a device or module may subscribe to: those that match what the hub sends to it.
 //!
-//! The SDKs for C, C#, Java, Node and Python name their own identity. The one for embedded C and many
-//! programs without an SDK write wildcards in other places: `devices/+/messages/devicebound/#`, `#`. Such
-//! a filter brings nothing of other identities, as the hub never sends that.
+//! The SDKs for C, C#, Java, Node and Python name their own identity. The one for embedded C and many programs without
+//! an SDK write wildcards in other places: `devices/+/messages/devicebound/#`, `#`. Such a filter exposes no messages
+//! of other identities, because the hub never sends those.
 
 use roost_model::{Channel, Identity};
 
 /// One level of a topic that the hub publishes to.
 #[derive(Debug, Clone, Copy)]
 pub(crate) enum Level<'a> {
-    /// This text.
+    /// A literal level.
     Exact(&'a str),
-    /// This text, in any case: `deviceBound` is found in both spellings.
+    /// A case-insensitive literal. Clients use both `deviceBound` and `devicebound`.
     AnyCase(&'a str),
-    /// Something else each time: only a wildcard stands for it.
+    /// A variable level, which only a wildcard matches.
     Any,
 }
 
@@ -35,12 +35,12 @@ pub(crate) enum Root {
 pub(crate) struct OutboundTopic {
     pub(crate) channel: Channel,
     pub(crate) root: Root,
-    /// The levels behind the root.
+    /// The levels after the root.
     pub(crate) levels: &'static [Level<'static>],
 }
 
 impl OutboundTopic {
-    /// Whether `identity` has such topics, and `filter` matches all of them.
+    /// Returns whether `identity` has such topics, and `filter` matches all of them.
     pub(crate) fn is_matched_by(&self, filter: &str, identity: &Identity) -> bool {
         let device = Exact(identity.device.as_str());
         let root: &[Level<'_>] = match (self.root, &identity.module) {
@@ -58,7 +58,7 @@ impl OutboundTopic {
     }
 }
 
-/// Whether a filter matches all topics of this form (MQTT 3.1.1, 4.7).
+/// Returns whether a filter matches all topics of this form (MQTT 3.1.1, 4.7).
 fn matches<'a>(filter: &str, topic: impl Iterator<Item = Level<'a>>) -> bool {
     let mut levels = filter.split('/');
     for (depth, expected) in topic.enumerate() {
@@ -74,6 +74,6 @@ fn matches<'a>(filter: &str, topic: impl Iterator<Item = Level<'a>>) -> bool {
             return false;
         }
     }
-    // the last wildcard stands for nothing, too
+    // A trailing `#` also matches zero levels.
     matches!((levels.next(), levels.next()), (None | Some("#"), None))
 }

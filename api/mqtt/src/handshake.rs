@@ -1,7 +1,7 @@
-//! CONNECT and its answer.
+//! CONNECT and CONNACK.
 //!
-//! Whatever is wrong is answered with a CONNACK before the socket closes: Node's SDK takes a connection
-//! that closes without one for an authorization failure and does not retry.
+//! Every refusal sends a CONNACK before the socket closes: the Node.js SDK treats a close without one as an
+//! authorization failure and does not retry.
 
 use std::convert::Infallible;
 use std::num::NonZeroU32;
@@ -21,8 +21,8 @@ use crate::error::{ConnectRefusal, NotTelemetry};
 use crate::slot::{Certificates, Slot};
 use crate::username::Username;
 
-/// Bytes of the longest packet of a session, in either direction: the largest message that a hub can be told to
-/// allow, a topic, its length and the packet id. The hub's own limit may change, and is checked for each packet.
+/// Bytes of the longest packet of a session, in either direction: the largest configurable message, a topic, its length
+/// and the packet id. The hub's own limit may change, and is checked for each packet.
 const MAX_PACKET: NonZeroU32 =
     NonZeroU32::MIN.saturating_add(MAX_CONFIGURABLE_MESSAGE_BYTES as u32 + 65_535 + 2 + 2);
 
@@ -31,7 +31,7 @@ pub(crate) async fn handshake(
     worker: Rc<Worker>,
 ) -> Result<ConnectAck<Rc<Connection>>, Infallible> {
     let slot = Rc::clone(connect.st());
-    // boxed: its state would otherwise stay in the future of the connection for good
+    // Boxed, so that its state does not enlarge the connection's long-lived future.
     match Box::pin(attach(&worker, &slot, connect.packet())).await {
         Ok(session) => {
             let hub = session.hub_label();
@@ -64,7 +64,7 @@ pub(crate) async fn handshake(
     }
 }
 
-/// The hub in the user name of a refused client, for the log.
+/// Returns the hub in the user name of a refused client, for the log.
 fn named_hub(worker: &Worker, packet: &Connect) -> Option<Edge> {
     let username = Username::parse(packet.username.as_deref()?, &packet.client_id).ok()?;
     worker.edge.named(&username.host).ok()
@@ -79,7 +79,7 @@ async fn attach(worker: &Worker, slot: &Slot, packet: &Connect) -> Result<Sessio
     let session = timeout(limit, worker.edge.connect_with(request, options)).await;
     let session = session.map_err(|()| ConnectRefusal::Timeout)??;
     if worker.is_stopping() {
-        // closed now, it would go without an answer
+        // Refuse explicitly, or the shutdown would close the socket without a CONNACK.
         session.detach(Departure::Clean).await;
         return Err(ConnectRefusal::Stopping);
     }
@@ -121,8 +121,8 @@ fn request(
     Ok((request, options))
 }
 
-/// A password is a token and counts before a certificate: gateways show one of their own while they
-/// connect devices with tokens.
+/// Selects the credential. A token in the password takes precedence, because gateways present their own certificate
+/// while they connect devices with tokens.
 fn credential(
     password: Option<&[u8]>,
     certificates: Option<Certificates>,
@@ -148,7 +148,7 @@ fn will_event(will: &LastWill, identity: &Identity) -> Result<Event, ConnectRefu
     Ok(bag.into_event(Bytes::copy_from_slice(&will.message)))
 }
 
-/// One and a half times the keep-alive, at most 29.45 minutes; a client without one may be idle as long.
+/// Returns 1.5 times the keep-alive, capped at 29.45 minutes. A keep-alive of zero gets the cap.
 fn idle_timeout(keep_alive: u16) -> Seconds {
     if keep_alive == 0 {
         return Seconds(MAX_KEEP_ALIVE_SECONDS);

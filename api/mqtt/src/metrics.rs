@@ -11,7 +11,7 @@ const MESSAGE_BYTES: &str = "roost_mqtt_message_bytes_total";
 const DELIVERED: &str = "roost_mqtt_messages_delivered_total";
 const FILTERS_REFUSED: &str = "roost_mqtt_filters_refused_total";
 
-/// Tells the exporter what the numbers mean. Call it once, after the recorder is installed.
+/// Registers the metric descriptions. Call it once, after the recorder is installed.
 pub fn describe() {
     roost_broker::describe();
     describe_gauge!(

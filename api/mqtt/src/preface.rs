@@ -11,7 +11,7 @@ use ntex::util::{BytesMut, Either};
 use roost_edge::tunnel::{Preface, PrefaceError};
 use roost_edge::{Arrival, ArrivalError, InvalidHeader, ProxyConfig};
 
-/// Takes the line, and certificates behind it, off the front of a stream.
+/// Consumes the preface line and the certificates that follow it.
 #[derive(Debug)]
 pub(crate) struct PrefaceCodec;
 
@@ -28,8 +28,7 @@ impl Decoder for PrefaceCodec {
     }
 }
 
-/// Tells whether a stream begins with a CONNECT of MQTT 3.1, which the framework closes without an answer. It takes
-/// no bytes.
+/// Detects an MQTT 3.1 CONNECT, which ntex-mqtt would close without a CONNACK. Consumes no input.
 #[derive(Debug)]
 pub(crate) struct OldProtocolCodec;
 
@@ -58,7 +57,7 @@ impl Decoder for OldProtocolCodec {
     }
 }
 
-/// Looks at the first bytes of a connection, and takes a PROXY header off them where there has to be one.
+/// Inspects the first bytes of a connection, and consumes the PROXY header if one is required.
 struct ArrivalCodec<'a> {
     proxies: &'a ProxyConfig,
     peer: SocketAddr,
@@ -77,7 +76,7 @@ impl Decoder for ArrivalCodec<'_> {
     }
 }
 
-/// Waits for the first bytes of a connection from `peer`; those of TLS stay.
+/// Waits for the first bytes of a connection from `peer`, leaving TLS data unread.
 pub(crate) async fn arrival(
     io: &Io,
     proxies: &ProxyConfig,

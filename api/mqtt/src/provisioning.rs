@@ -1,7 +1,6 @@
-//! The connection of a device that registers. It is no session: it displaces no device, and reaches nothing but the
-//! topics below `$dps/registrations/`.
+//! Provisioning connections. They create no session, displace no device, and can use only `$dps/registrations/` topics.
 //!
-//! Requests are served one after the other. Answers are sent whether the client has subscribed or not: after a lost
+//! Requests are served one after the other. Responses are sent whether the client has subscribed or not: after a lost
 //! connection, the SDK for Python polls without subscribing.
 
 mod topic;
@@ -39,12 +38,12 @@ struct Registrant {
     wire: Wire,
     applicant: Applicant,
     peer: Rc<str>,
-    /// The QoS of answers.
+    /// The QoS of responses.
     qos: QoS,
     packet_id: NonZeroU16,
 }
 
-/// Whether a user name is that of a device that registers.
+/// Returns `true` if `username` is a provisioning address.
 pub(crate) fn is_provisioning(username: &str) -> bool {
     roost_provisioning::is_provisioning_name(username)
 }
@@ -188,7 +187,7 @@ impl Registrant {
             self.applicant.report(&self.peer, &Error::invalid(cause));
             return Err(Closed);
         };
-        // The SDK for C# fails on an answer that comes before the PUBACK.
+        // The SDK for C# fails on a response that comes before the PUBACK.
         if let Some(packet_id) = publish.packet_id {
             self.wire.send(Packet::PublishAck { packet_id }).await?;
         }

@@ -28,14 +28,14 @@ use self::worker_thread::WorkerThread;
 use crate::MqttConfig;
 use crate::dialect::MAX_CONNECT;
 
-/// Bytes of payloads of one connection that are worked on at a time; a longer one is by itself.
+/// Maximum payload bytes processed concurrently per connection. A larger payload is processed alone.
 const PAYLOADS_IN_WORK: usize = 256 * 1024;
 
 /// A client that sends a packet slower than `SLOW_RATE` bytes in this time is cut off.
 const SLOW_PERIOD: Seconds = Seconds(30);
 const SLOW_RATE: u32 = 64;
 
-/// A client that takes nothing off its full socket for this long is cut off.
+/// How long writes may stay blocked before the client is disconnected.
 const WRITE_TIMEOUT: Seconds = Seconds(60);
 
 /// Why the MQTT edge does not start.
@@ -56,12 +56,12 @@ pub enum ServeError {
     Thread(io::Error),
 }
 
-/// The server's thread ended without being told to.
+/// The server's thread ended unexpectedly.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Error)]
 #[error("the mqtt server has stopped unexpectedly")]
 pub struct Stopped;
 
-/// What [`serve_with`] can do beyond [`MqttConfig`].
+/// Options for [`serve_with`] in addition to [`MqttConfig`].
 #[derive(Debug, Clone, Default)]
 pub struct ServeOptions {
     plaintext_listen: Vec<SocketAddr>,
@@ -86,12 +86,12 @@ pub struct ServerHandle {
 }
 
 impl ServerHandle {
-    /// Where TLS is listened for, in the order of the configuration, with real ports instead of 0.
+    /// Returns the bound TLS addresses in configuration order, with port 0 resolved.
     pub fn addresses(&self) -> &[SocketAddr] {
         &self.addresses
     }
 
-    /// The same for the listeners without TLS.
+    /// Returns the bound plaintext addresses.
     pub fn plaintext_addresses(&self) -> &[SocketAddr] {
         &self.plaintext_addresses
     }
@@ -107,8 +107,8 @@ impl ServerHandle {
 
 /// Starts the MQTT edge on threads of its own. It listens when this returns.
 ///
-/// When `shutdown` is cancelled the listeners close, open sessions are closed and detached one after the
-/// other, and what they have read is handed over, for at most `shutdown_timeout` after the last one's turn.
+/// When `shutdown` is cancelled, the listeners close. Sessions then close at staggered times and pass their received
+/// messages to the hub. The server waits at most `shutdown_timeout` beyond the last of them.
 pub fn serve(
     config: MqttConfig,
     tls: Arc<rustls::ServerConfig>,
@@ -143,7 +143,7 @@ pub fn serve_with(
         let (worker, listeners, finished) = (worker.clone(), listeners.clone(), finished.clone());
         let run = move || {
             let outcome = catch_unwind(AssertUnwindSafe(|| worker.run(listeners)));
-            // There is room for every worker's outcome, and nobody may wait for it.
+            // The channel has room for every worker, but its receiver may be gone.
             let _ = finished.try_send(outcome.unwrap_or(Err(Stopped)));
         };
         thread::Builder::new()
@@ -175,7 +175,7 @@ fn check(config: &MqttConfig, options: &ServeOptions) -> Result<(), ServeError> 
     Ok(())
 }
 
-/// Buffers and limits of a connection. Pages are small, as most of them serve one acknowledgement.
+/// Returns the buffer sizes and limits of a connection. Pages are small, as most of them serve one acknowledgement.
 fn settings(name: &'static str, config: &MqttConfig) -> SharedCfg {
     let timeout = Seconds(u16::try_from(config.handshake_timeout.as_secs()).unwrap_or(u16::MAX));
     let io = IoConfig::new()
@@ -190,7 +190,7 @@ fn settings(name: &'static str, config: &MqttConfig) -> SharedCfg {
         // with the window full the socket is not read
         .set_max_queue(config.max_receive.into())
         .set_max_receive_size(PAYLOADS_IN_WORK)
-        // what was sent before DISCONNECT counts, even if the socket is gone by now
+        // Process messages sent before DISCONNECT even if the socket is already closed.
         .set_handle_qos_after_disconnect(Some(QoS::AtLeastOnce))
         .set_connect_timeout(timeout)
         .protocol_version_timeout(timeout);

@@ -11,7 +11,7 @@ use crate::connection::Connection;
 use crate::transport::Transport;
 use crate::watch::Watch;
 
-/// The certificates that a client showed, or why they are none that anybody would read.
+/// The client's certificate chain, or the reason it is invalid.
 pub(crate) type Certificates = Result<CertificateChain, InvalidChain>;
 
 /// The state of a connection before and after CONNECT.
@@ -43,7 +43,7 @@ impl Slot {
         }
     }
 
-    /// A session is attached: it is counted, and watched for its end.
+    /// Registers an attached session with the worker and starts polling it.
     pub(crate) fn attached(&self, connection: &Rc<Connection>) {
         let _ = self.number.set(connection.worker.add(connection));
         self.watch.set(Rc::clone(connection));

@@ -10,7 +10,7 @@ use roost_model::Channel;
 use crate::connection::{Connection, feature};
 use crate::error::{Ending, PacketError};
 
-/// Topic filters that one packet may name. Ours.
+/// Maximum number of filters per packet. This limit is specific to Roost.
 const MAX_FILTERS: usize = 100;
 
 pub(crate) async fn protocol(
@@ -65,7 +65,7 @@ async fn subscribe(
     Ok(packet.ack())
 }
 
-/// Writes one line, however many there are.
+/// Logs one line for all refused filters of a packet.
 fn log_refused_filters(connection: &Connection, refused: &[String]) {
     let Some(filter) = refused.first() else {
         return;
@@ -101,7 +101,7 @@ async fn unsubscribe(
     Ok(packet.ack())
 }
 
-/// Lets the hub send of these channels what the client's filters stand for now.
+/// Updates the hub's subscriptions to the `touched` channels to match the client's filters.
 async fn change(connection: &Connection, touched: &[Channel]) -> Result<(), PacketError> {
     let subscriptions = &connection.subscriptions;
     let change = subscriptions.change(touched);

@@ -5,23 +5,23 @@ use std::hash::{DefaultHasher, Hasher as _};
 
 use roost_model::{Channel, Channels};
 
-/// Filters of one client that are told apart; what comes beyond counts with the last of them.
-const MOST_FILTERS: usize = 32;
+/// Maximum number of filters tracked per client. Additional ones are merged into the last.
+const MAX_FILTERS: usize = 32;
 
 /// The channels that the hub has confirmed, and those that the client has requested.
 ///
-/// The leader sends what it has from the moment on that it has noted a subscription. That may come
-/// before its answer, and so before SUBACK, which MQTT allows (3.1.1, 3.8.4).
+/// The leader starts delivering as soon as it records a subscription. Messages may thus precede its response and the
+/// SUBACK, which MQTT allows (3.1.1, 3.8.4).
 pub(crate) struct Subscriptions {
-    noted: Cell<Channels>,
-    asked: Cell<Channels>,
-    /// Filters may overlap: what several bring ends with the last of them.
+    confirmed: Cell<Channels>,
+    requested: Cell<Channels>,
+    /// Filters may overlap. A channel stays subscribed until its last filter is removed.
     filters: RefCell<Vec<Filter>>,
 }
 
 /// A filter that the client has subscribed to on this connection.
 struct Filter {
-    /// In place of the text, which would stay in memory as long as the connection.
+    /// A hash of the filter, to avoid keeping the string for the connection's lifetime.
     hash: u64,
     channels: Channels,
 }
@@ -33,17 +33,17 @@ pub(crate) struct Change(Vec<(Channel, bool)>);
 // === impl Subscriptions ===
 
 impl Subscriptions {
-    /// Of a client that need not ask again for these.
+    /// Creates the state of a client that is already subscribed to `resumed`.
     pub(crate) fn new(resumed: Channels) -> Self {
         Self {
-            noted: Cell::new(resumed),
-            asked: Cell::new(resumed),
+            confirmed: Cell::new(resumed),
+            requested: Cell::new(resumed),
             filters: RefCell::default(),
         }
     }
 
-    /// Notes a filter that stands for these channels; without acknowledgements, messages are done when
-    /// they are sent. A later subscription to a filter replaces the earlier one (MQTT 3.1.1, 3.8.4).
+    /// Adds or replaces a filter that matches `channels` (MQTT 3.1.1, 3.8.4). Unless `is_acknowledged`, messages are
+    /// completed when they are sent.
     pub(crate) fn add(&self, filter: &str, channels: &[Channel], is_acknowledged: bool) {
         let wanted = channels.iter().map(|channel| match channel {
             Channel::DeviceBound if !is_acknowledged => Channel::DeviceBoundUnacknowledged,
@@ -51,7 +51,7 @@ impl Subscriptions {
         });
         self.remove(filter);
         let mut filters = self.filters.borrow_mut();
-        if filters.len() < MOST_FILTERS {
+        if filters.len() < MAX_FILTERS {
             filters.push(Filter {
                 hash: hash(filter),
                 channels: wanted.collect(),
@@ -61,7 +61,6 @@ impl Subscriptions {
         }
     }
 
-    /// Forgets a filter.
     pub(crate) fn remove(&self, filter: &str) {
         let hash = hash(filter);
         let mut filters = self.filters.borrow_mut();
@@ -71,8 +70,8 @@ impl Subscriptions {
         }
     }
 
-    /// The change that brings these channels in line with the client's filters; messages get the highest QoS among
-    /// them (MQTT 3.1.1, 3.3.5).
+    /// Returns the change that brings these channels in line with the client's filters; messages get the highest QoS
+    /// among them (MQTT 3.1.1, 3.3.5).
     pub(crate) fn change(&self, channels: &[Channel]) -> Change {
         let filters = self.filters.borrow();
         let has = |channel| {
@@ -91,24 +90,23 @@ impl Subscriptions {
         Change(change)
     }
 
-    /// The client asks for a change.
+    /// Records a change that the client has requested.
     pub(crate) fn ask(&self, change: &Change) {
-        self.asked.set(change.apply(self.asked.get()));
+        self.requested.set(change.apply(self.requested.get()));
     }
 
-    /// The hub sends what belongs to these.
+    /// Records the channels that the hub has confirmed.
     pub(crate) fn note(&self, channels: Channels) {
-        self.noted.set(channels);
+        self.confirmed.set(channels);
     }
 
-    /// Whether the client expects what belongs to a channel: it has subscribed, is about to, or has
-    /// not heard yet that it does no more.
+    /// Returns `true` if the client is subscribed to `channel`, or a subscribe or unsubscribe for it is in progress.
     pub(crate) fn has(&self, channel: Channel) -> bool {
-        self.noted.get().contains(channel) || self.asked.get().contains(channel)
+        self.confirmed.get().contains(channel) || self.requested.get().contains(channel)
     }
 }
 
-/// The same for `deviceBound` and `devicebound`.
+/// Hashes a filter case-insensitively, so that `deviceBound` equals `devicebound`.
 fn hash(filter: &str) -> u64 {
     let mut hasher = DefaultHasher::new();
     filter
@@ -137,17 +135,17 @@ mod tests {
     const MESSAGES: Channel = Channel::DeviceBound;
     const UNACKNOWLEDGED: Channel = Channel::DeviceBoundUnacknowledged;
 
-    /// What the hub sends after the client has asked for this.
+    /// Subscribes to `filter` and returns all requested channels.
     fn subscribed(client: &Subscriptions, filter: &str, channels: &[Channel], qos: u8) -> Channels {
         client.add(filter, channels, qos > 0);
         client.ask(&client.change(channels));
-        client.asked.get()
+        client.requested.get()
     }
 
     fn unsubscribed(client: &Subscriptions, filter: &str, channels: &[Channel]) -> Channels {
         client.remove(filter);
         client.ask(&client.change(channels));
-        client.asked.get()
+        client.requested.get()
     }
 
     fn set(channels: &[Channel]) -> Channels {
@@ -160,7 +158,7 @@ mod tests {
         assert!(!subscriptions.has(MESSAGES));
         subscribed(&subscriptions, "a", &[MESSAGES], 1);
         assert!(subscriptions.has(MESSAGES));
-        // The answer to an earlier packet.
+        // The response to an earlier packet.
         subscriptions.note(set(&[Channel::Methods]));
         assert!(subscriptions.has(MESSAGES) && subscriptions.has(Channel::Methods));
     }
@@ -212,6 +210,6 @@ mod tests {
         }
         let all = subscribed(&client, "other", &[MESSAGES], 1);
         assert_eq!(all, set(&[Channel::Inputs, MESSAGES]));
-        assert_eq!(client.filters.borrow().len(), MOST_FILTERS);
+        assert_eq!(client.filters.borrow().len(), MAX_FILTERS);
     }
 }

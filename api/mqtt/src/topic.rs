@@ -4,7 +4,7 @@ pub(crate) mod bag;
 
 use roost_model::Identity;
 
-/// The rest of a topic behind `devices/{device}[/modules/{module}]` of this very identity.
+/// Strips the prefix `devices/{device}[/modules/{module}]` of `identity` from `topic`.
 pub(crate) fn after_identity<'a>(topic: &'a str, identity: &Identity) -> Option<&'a str> {
     let rest = topic
         .strip_prefix("devices/")?
@@ -17,7 +17,7 @@ pub(crate) fn after_identity<'a>(topic: &'a str, identity: &Identity) -> Option<
     }
 }
 
-/// The value of `$rid` in `?$rid={rid}&…`, byte for byte: SDKs compare the echo.
+/// Returns the value of `$rid` in `?$rid={rid}&…`, byte for byte: SDKs compare the echo.
 pub(crate) fn request_id(query: &str) -> Option<&str> {
     let query = query.strip_prefix('?')?;
     let rid = query

@@ -1,9 +1,8 @@
 //! The user name of CONNECT: `{hub host name}/{client id}/?{query}`.
 //!
-//! Host, device and module stand there as they are; keys and values of the query are percent-encoded
-//! by most SDKs. Forms found in the field: `{host}/{device}/?api-version=2018-06-30`,
-//! `{host}/{device}/api-version=2016-11-14` and `{host}/{device}`. The api-version is not looked at:
-//! SDKs send seven different ones.
+//! Host, device and module are not encoded; keys and values of the query are percent-encoded by most SDKs. Forms found
+//! in the field: `{host}/{device}/?api-version=2018-06-30`, `{host}/{device}/api-version=2016-11-14` and
+//! `{host}/{device}`. The api-version is ignored: SDKs send seven different ones.
 
 use percent_encoding::percent_decode_str;
 
@@ -44,7 +43,8 @@ impl Username {
     }
 }
 
-/// The query behind the ids, which is written as nothing, `/`, `/?query`, `?query` or `/query`. None: the id goes on.
+/// Extracts the query from the text after the ids: empty, `/`, `/?query`, `?query` or `/query`. Returns `None` if the
+/// text continues the id instead.
 fn query(rest: &str) -> Option<&str> {
     if rest.is_empty() {
         return Some("");
@@ -62,13 +62,13 @@ fn query(rest: &str) -> Option<&str> {
     is_query.then_some(rest)
 }
 
-/// Whether the client is the SDK for Node, by the user name that it writes.
+/// Returns whether the client is the SDK for Node, by the user name that it writes.
 pub(crate) fn is_node_sdk(username: &str) -> bool {
     let query = username.split('?').next_back().unwrap_or_default();
     value(query, "DeviceClientType").is_some_and(|kind| kind.starts_with("azure-iot-device/"))
 }
 
-/// The decoded value of a key in the query. An empty value counts as absent.
+/// Returns the decoded value of a key in the query. An empty value counts as absent.
 fn value(query: &str, key: &str) -> Option<String> {
     query
         .split('&')

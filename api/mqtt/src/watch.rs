@@ -9,8 +9,8 @@ use crate::connection::Connection;
 use crate::connection::feature::deliver;
 use crate::error::Ending;
 
-/// Waits for what the hub has for a device, or for the hub to cut its session, inside the task of the
-/// connection: a task of its own for each idle connection would cost more than the future.
+/// A future that forwards a session's deliveries until the hub closes it. It runs in the connection's task, which is
+/// cheaper than another task for each idle connection.
 #[derive(Default)]
 pub(crate) struct Watch(RefCell<Option<Pin<Box<dyn Future<Output = ()>>>>>);
 
@@ -24,7 +24,7 @@ impl Watch {
                 };
                 tokio::select! {
                     biased;
-                    // also while the client does not read what it is sent
+                    // Polled even while a delivery is blocked on the client.
                     reason = connection.session.closed() => {
                         return connection.close(Ending::Hub(reason));
                     }
@@ -35,7 +35,7 @@ impl Watch {
     }
 
     pub(crate) fn poll(&self, context: &mut Context<'_>) {
-        // taken out while it runs: closing a socket may come back here
+        // Take the future out while polling it, because closing a socket may re-enter this function.
         let Some(mut watch) = self.0.borrow_mut().take() else {
             return;
         };

@@ -31,12 +31,12 @@ pub struct Page<T> {
 }
 
 impl Administration {
-    /// `edge` is pinned to the hub.
+    /// Creates the API for the hub that `edge` is pinned to.
     pub fn new(edge: Edge, permissions: Permissions) -> Administration {
         Administration { edge, permissions }
     }
 
-    /// Replaces or deletes a document that has the version `read`. False if another change came first.
+    /// Replaces or deletes a document that has the version `read`. Returns `false` if another change came first.
     async fn swap_document<D: Document + Clone + Send + Sync>(
         &self,
         id: &str,

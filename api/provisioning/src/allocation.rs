@@ -10,7 +10,7 @@ use crate::error::Error;
 use crate::id::Id;
 use crate::settings::{HubRef, Settings};
 
-/// The hubs to which a device may be assigned; never empty.
+/// Returns the hubs to which a device may be assigned; never empty.
 pub(crate) fn candidates(
     own: &Edge,
     settings: &Settings,

@@ -1,4 +1,4 @@
-//! The requests of a device that registers, whatever the protocol.
+//! Protocol-independent handling of a device's provisioning requests.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -23,16 +23,16 @@ use crate::store::{Row, Store};
 use crate::webhook::WebhookCall;
 use crate::{allocation, metrics, random};
 
-/// Bytes of the body of a request to register.
+/// Maximum body size of a registration request, in bytes.
 pub const MAX_REQUEST_BYTES: usize = 64 * 1024;
 /// The time after which a device is told to poll, or to try again.
 pub const RETRY_AFTER_SECONDS: u16 = 1;
-/// The silence after which the connection of a device that registers is closed.
+/// The idle timeout of a provisioning connection.
 pub const SILENCE_TIMEOUT: Duration = Duration::from_secs(60);
-/// How long a request waits for a leader. Some clients never try again; Python waits 30 s for an answer.
+/// How long a request waits for a leader. Some clients never try again; Python waits 30 s for a response.
 const LEADER_TIMEOUT: Duration = Duration::from_secs(18);
 
-/// A device that claims a registration id. Each of its requests checks the credential anew. Cheap to clone.
+/// A device that claims a registration id. Each of its requests checks the credential again. Cheap to clone.
 #[derive(Debug, Clone)]
 pub struct Applicant(Arc<Claim>);
 
@@ -83,12 +83,12 @@ impl Applicant {
         Ok(Applicant(Arc::new(claim)))
     }
 
-    /// The edge of the hub that has the scope.
+    /// Returns the edge of the hub that has the scope.
     pub fn edge(&self) -> &Edge {
         &self.0.edge
     }
 
-    /// Whether an address names this device.
+    /// Returns whether an address names this device.
     pub fn has_address(&self, address: DeviceAddress<'_>) -> bool {
         self.0.scope.eq_ignore_ascii_case(address.scope)
             && self.0.id.matches(address.registration_id)
@@ -121,8 +121,8 @@ impl Applicant {
             .await
     }
 
-    /// Registers the device, or joins the operation that is under way. The answer is always `assigning`, for the
-    /// status 202: several clients take nothing else.
+    /// Registers the device, or joins the operation that is in progress. The response is always `assigning`, for the
+    /// status 202: several clients accept nothing else.
     ///
     /// # Errors
     /// As [`Applicant::authenticate`]; 400004 for an invalid body, 429001 past the hub's rate of connections.
@@ -140,7 +140,7 @@ impl Applicant {
         Ok(Reply::new(number.await?, self.0.bare_state("assigning")))
     }
 
-    /// Gives the state of an operation, or of a later one that has replaced it.
+    /// Returns the state of an operation, or of a later one that has replaced it.
     ///
     /// # Errors
     /// As [`Applicant::authenticate`]; 404201 for an unknown operation.
@@ -161,7 +161,7 @@ impl Applicant {
         .await
     }
 
-    /// Gives the state of the last registration.
+    /// Returns the state of the last registration.
     ///
     /// # Errors
     /// As [`Applicant::authenticate`]; 404201 if the device has not registered.
@@ -173,7 +173,7 @@ impl Applicant {
         .await
     }
 
-    /// Logs a refusal of a protocol other than HTTP, and gives its body for the device.
+    /// Logs a refusal of a protocol other than HTTP, and returns its body for the device.
     pub fn report(&self, peer: &str, error: &Error) -> String {
         let tracking_id = log_refusal(
             Some(self.0.edge.hub_label()),
@@ -184,7 +184,7 @@ impl Applicant {
         error.body(&tracking_id, self.0.edge.now())
     }
 
-    /// Runs a request on the hub's runtime to its end, and again after a conflict or while there is no leader.
+    /// Runs a request to completion on the hub's runtime. Retries after conflicts and while there is no leader.
     async fn serve<T, F>(
         &self,
         request: impl Fn(Arc<Claim>) -> F + Send + 'static,
@@ -241,7 +241,7 @@ impl Claim {
         })
     }
 
-    /// The number of the last operation and its state. Resumes the operation if it has stalled.
+    /// Returns the number of the last operation and its state. Resumes the operation if it has stalled.
     async fn state(&self) -> Result<Option<(u64, RegistrationState)>, Error> {
         let known = self.attest().await?;
         let Some(Row {
@@ -266,7 +266,7 @@ impl Claim {
         }
     }
 
-    /// Checks the body of a request to register, which may be empty, and gives its payload.
+    /// Checks the body of a request to register, which may be empty, and returns its payload.
     fn payload_of(&self, body: &[u8]) -> Result<Option<Value>, Error> {
         if body.len() > MAX_REQUEST_BYTES {
             return Err(Error::field(
@@ -274,7 +274,7 @@ impl Claim {
                 format!("must have at most {MAX_REQUEST_BYTES} bytes"),
             ));
         }
-        // Programs in C may send the end of their string.
+        // C clients may include the terminating NUL.
         let body = body.strip_suffix(&[0]).unwrap_or(body);
         let text = roost_model::text::decode(body).map_err(|error| Error::field("body", error))?;
         if text.trim().is_empty() {
@@ -308,7 +308,7 @@ impl Claim {
         }
     }
 
-    /// Gives the number of the operation to poll.
+    /// Starts or joins a registration and returns the number of the operation to poll.
     async fn register(&self, known: Known, payload: Option<&Value>) -> Result<u64, Error> {
         let (edge, row) = (&self.edge, known.row.as_ref());
         let before = row.map(|row| &row.value);
@@ -357,7 +357,7 @@ impl Claim {
         Ok(after.number)
     }
 
-    /// Assigns the device at once, or puts the operation into `after`. Gives whether an identity was written.
+    /// Assigns the device at once, or puts the operation into `after`. Returns whether an identity was written.
     async fn assign(
         &self,
         known: &Known,
@@ -428,7 +428,7 @@ impl Claim {
     }
 }
 
-/// Gives the line's tracking id.
+/// Logs a refusal and returns its tracking id.
 fn log_refusal(hub: Option<&str>, peer: &str, id: &str, error: &Error) -> String {
     let (tracking, code) = (random::tracking_id(), error.code());
     if error.is_transient() {
@@ -439,7 +439,7 @@ fn log_refusal(hub: Option<&str>, peer: &str, id: &str, error: &Error) -> String
     tracking
 }
 
-/// Whether the stored row says all that the new one would.
+/// Returns `true` if `after` adds nothing to the stored row, so that the write can be skipped.
 fn is_same_outcome(before: &Registration, after: &Registration) -> bool {
     let is_same = match (&before.progress, &after.progress) {
         (Progress::Assigned { payload, .. }, Progress::Assigned { .. }) => payload.is_none(),

@@ -1,7 +1,7 @@
 //! Finds the enrollment that a device's credential belongs to.
 //!
-//! An individual enrollment decides alone. Without one, a token is tried against the groups with keys, and a
-//! certificate belongs to the group whose CA is nearest to it in its chain.
+//! An individual enrollment takes precedence over all groups. Without one, a token is tried against the groups with
+//! keys, and a certificate belongs to the group whose CA is nearest to it in its chain.
 
 use std::sync::Arc;
 
@@ -27,7 +27,7 @@ pub(crate) struct Attested {
     pub(crate) device: DeviceId,
 }
 
-/// The credential that a device has proved, from which its identity's authentication is made.
+/// A device's verified credential, from which its identity's authentication is derived.
 #[derive(Debug, Clone, PartialEq, Eq, Encode, Decode)]
 pub(crate) enum Proof {
     Key {
@@ -41,7 +41,7 @@ pub(crate) enum Proof {
     },
 }
 
-/// The key of a device in a group. The case of the id matters here.
+/// Returns the key of a device in a group. The case of the id matters here.
 ///
 /// Source: DPS documentation, "Symmetric key attestation", group enrollments.
 pub fn derive_key(group_key: &SymmetricKey, registration_id: &str) -> SymmetricKey {
@@ -58,7 +58,7 @@ pub(crate) struct Attester<'a> {
 }
 
 impl Attester<'_> {
-    /// `last_group` is tried first. Every refusal is 401002.
+    /// Finds the enrollment that matches `credential`, trying `last_group` before other groups. Fails with 401002.
     pub(crate) fn attest(
         &self,
         credential: &Credential,
@@ -196,7 +196,8 @@ impl Attester<'_> {
         Ok((enrollment, Proof::Certificate { chain, enrolled }, name))
     }
 
-    /// The chain must reach a verified CA of the hub, which also applies its revocation lists.
+    /// Returns the group whose CA is nearest to the leaf. The chain must reach a verified CA of the hub, which also
+    /// applies its revocation lists.
     fn nearest_group(
         &self,
         chain: &CertificateChain,
@@ -237,8 +238,8 @@ impl Attester<'_> {
 type Found = (Arc<Enrollment>, Proof, String);
 
 impl Proof {
-    /// The authentication of the identity. A device of a group relies on the CA where the hub trusts its chain, so
-    /// that revocation lists reach it.
+    /// Returns the authentication of the identity. A device of a group relies on the CA where the hub trusts its chain,
+    /// so that revocation lists reach it.
     pub(crate) fn authentication(
         &self,
         device: &DeviceId,
@@ -263,7 +264,7 @@ impl Proof {
         }
     }
 
-    /// Whether the device could already connect as an identity with this authentication.
+    /// Returns whether the device could already connect as an identity with this authentication.
     pub(crate) fn opens(
         &self,
         device: &DeviceId,

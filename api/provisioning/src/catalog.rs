@@ -28,7 +28,7 @@ pub(crate) struct Catalog {
 pub(crate) struct Cache(Mutex<BTreeMap<UnitId, Arc<Catalog>>>);
 
 impl Catalog {
-    /// The catalog as this node knows it; 401001 once the hub is deleted.
+    /// Returns the catalog as this node knows it; 401001 once the hub is deleted.
     pub(crate) fn of(edge: &Edge) -> Result<Arc<Catalog>, Error> {
         let (id, meta) = (
             edge.unit().id(),
@@ -68,14 +68,14 @@ impl Catalog {
         Ok(catalog)
     }
 
-    /// The settings; a hub has none before provisioning is first used.
+    /// Returns the settings; a hub has none before provisioning is first used.
     pub(crate) fn settings(&self) -> Result<&Settings, Error> {
         let missing =
             || Error::unavailable("this node does not have the hub's provisioning settings yet");
         self.settings.as_ref().ok_or_else(missing)
     }
 
-    /// The CA certificates of a group.
+    /// Returns the CA certificates of a group.
     pub(crate) fn signers<'a>(
         &'a self,
         group: &'a Enrollment,
@@ -91,7 +91,7 @@ impl Catalog {
     }
 }
 
-/// The hub whose devices use a scope: of those that have it, the one that has had it longest.
+/// Returns the hub with this id scope. If several have it, returns the one that set it first.
 pub(crate) fn hub_of_scope(node: &Edge, scope: &str) -> Option<Edge> {
     let holders = node.all_hubs().into_iter().filter_map(|edge| {
         let catalog = Catalog::of(&edge).ok()?;

@@ -50,7 +50,7 @@ pub(crate) struct Enrollment {
     pub(crate) updated_at: Timestamp,
 }
 
-/// The lists hold the primary, and the secondary if there is one.
+/// An enrollment's keys or certificates. The lists hold the primary, and the secondary if there is one.
 #[derive(Debug, Clone, PartialEq, Eq, Encode, Decode)]
 pub(crate) enum Attestation {
     Keys(SymmetricKeys),
@@ -86,7 +86,7 @@ pub(crate) struct WebhookDefinition {
     pub(crate) api_version: Option<String>,
 }
 
-/// Only groups are documents.
+/// Only groups are stored as documents.
 impl Document for Enrollment {
     const KIND: DocumentKind = DocumentKind::EnrollmentGroup;
     const VERSION: u8 = 1;
@@ -119,7 +119,7 @@ impl Enrollment {
         ETag(self.updated_at.as_millis())
     }
 
-    /// The id, if this is a group.
+    /// Returns the id, if this is a group.
     pub(crate) fn group(&self) -> Option<Id> {
         (self.kind == EnrollmentKind::Group).then(|| self.id.clone())
     }
@@ -139,7 +139,7 @@ impl AllocationPolicy {
 }
 
 impl WebhookDefinition {
-    /// The URL without its query and password, which may be secrets.
+    /// Returns the URL without its query and password, which may be secrets.
     pub(crate) fn masked_url(&self) -> String {
         let Ok(mut url) = url::Url::parse(&self.url) else {
             return String::new();
@@ -200,7 +200,7 @@ impl InitialTwin {
     }
 }
 
-/// The time of a change: `now`, and in any case later than the change before.
+/// Returns `now`, advanced if necessary to be strictly later than `before`.
 pub(crate) fn next_time(before: Option<Timestamp>, now: Timestamp) -> Timestamp {
     before.map_or(now, |before| now.max(Timestamp(before.0.saturating_add(1))))
 }

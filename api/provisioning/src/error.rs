@@ -23,23 +23,24 @@ impl Error {
         }
     }
 
-    /// 400004.
+    /// Creates an invalid-argument error (400004).
     pub fn invalid(cause: impl Into<String>) -> Error {
         Error::new(ErrorCode::ArgumentInvalid, cause)
     }
 
-    /// 400004 for the value of a field.
+    /// Creates an invalid-argument error (400004) for a field.
     pub(crate) fn field(name: &str, problem: impl std::fmt::Display) -> Error {
         Error::invalid(format!("invalid {name}: {problem}"))
     }
 
-    /// 401002, with one message for all causes, so that clients cannot probe for scopes and ids.
+    /// Creates an authentication error (401002) with one message for all causes, so that clients cannot probe for
+    /// scopes and ids.
     pub fn unauthorized(cause: impl std::fmt::Display) -> Error {
         Error::new(ErrorCode::IotHubUnauthorizedAccess, cause.to_string())
             .shown_as("the credentials were not accepted")
     }
 
-    /// 401002 for a policy that lacks a permission.
+    /// Creates an error (401002) for a policy that lacks a permission.
     pub(crate) fn not_permitted(cause: &str) -> Error {
         Error::new(ErrorCode::IotHubUnauthorizedAccess, cause)
     }
@@ -63,22 +64,22 @@ impl Error {
         self
     }
 
-    /// The service's error code.
+    /// Returns the service's error code.
     pub fn code(&self) -> ErrorCode {
         self.code
     }
 
-    /// The text for the client.
+    /// Returns the text for the client.
     pub fn message(&self) -> &str {
         self.public.as_deref().unwrap_or(&self.cause)
     }
 
-    /// Whether the same request may succeed later.
+    /// Returns whether the same request may succeed later.
     pub fn is_transient(&self) -> bool {
         self.code.is_transient()
     }
 
-    /// Whether a concurrent write came first, so that the caller reads again.
+    /// Returns whether a concurrent write came first, so that the caller reads again.
     pub(crate) fn is_conflict(&self) -> bool {
         matches!(
             self.code,
@@ -90,7 +91,7 @@ impl Error {
         )
     }
 
-    /// The error body for a device. `tracking_id` ties it to the log line.
+    /// Returns the error body for a device. `tracking_id` ties it to the log line.
     pub(crate) fn body(&self, tracking_id: &str, now: roost_model::Timestamp) -> String {
         let body = serde_json::json!({
             "errorCode": self.code.number(),

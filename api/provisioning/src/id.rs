@@ -9,7 +9,7 @@ const MAX_SCOPE_CHARS: usize = 32;
 #[derive(Debug, Clone, PartialEq, Eq, bincode::Encode, bincode::Decode)]
 pub(crate) struct Id(String);
 
-/// `{scope}/registrations/{id}`, as it stands in a user name or a link's address. Neither part is checked.
+/// `{scope}/registrations/{id}`, as written in a user name or a link's address. Neither part is checked.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct DeviceAddress<'a> {
     pub scope: &'a str,
@@ -29,12 +29,12 @@ impl Id {
         )))
     }
 
-    /// The id as it was written.
+    /// Returns the id as it was written.
     pub(crate) fn as_str(&self) -> &str {
         &self.0
     }
 
-    /// The id in lower case, under which it is stored.
+    /// Returns the id in lower case, under which it is stored.
     pub(crate) fn key(&self) -> String {
         self.0.to_ascii_lowercase()
     }
@@ -45,7 +45,7 @@ impl Id {
 }
 
 impl<'a> DeviceAddress<'a> {
-    /// Reads a user name or an address. `amqps://{host}/` or `/` may stand before it, and `/api-version=…` after it.
+    /// Reads a user name or an address. `amqps://{host}/` or `/` may precede it, and `/api-version=…` may follow.
     pub fn parse(text: &'a str) -> Option<DeviceAddress<'a>> {
         let path = match text.strip_prefix("amqps://") {
             Some(rest) => rest.split_once('/')?.1,
@@ -53,7 +53,7 @@ impl<'a> DeviceAddress<'a> {
         };
         let mut segments = path.splitn(4, '/');
         let (scope, word, id) = (segments.next()?, segments.next()?, segments.next()?);
-        // A hub may be named like a scope, and its device `registrations`: the query of that device is no id.
+        // A hub name may look like a scope, with a device named `registrations`. Do not mistake its query for an id.
         let is_query = id.is_empty() || id.contains(['?', '=']);
         (is_scope(scope) && word.eq_ignore_ascii_case("registrations") && !is_query).then_some(
             DeviceAddress {
@@ -64,7 +64,7 @@ impl<'a> DeviceAddress<'a> {
     }
 }
 
-/// Whether an MQTT user name is that of a device that registers.
+/// Returns `true` if an MQTT user name is a provisioning address.
 pub fn is_provisioning_name(user_name: &str) -> bool {
     DeviceAddress::parse(user_name).is_some()
 }
@@ -72,7 +72,7 @@ pub fn is_provisioning_name(user_name: &str) -> bool {
 /// Checks the form of a registration id.
 ///
 /// # Errors
-/// 400004 with the rule.
+/// 400004 if the id is invalid.
 pub fn check_registration_id(text: &str) -> Result<(), Error> {
     Id::parse("registrationId", text).map(drop)
 }
@@ -93,7 +93,7 @@ pub(crate) fn check_scope(text: &str) -> Result<(), Error> {
     )))
 }
 
-/// A client's text, cut for a message.
+/// Truncates client input for error messages.
 pub(crate) fn shortened(text: &str) -> String {
     text.chars().take(MAX_ID_CHARS + 1).collect()
 }

@@ -9,7 +9,7 @@ const REFUSALS: &str = "roost_provisioning_refusals_total";
 const RESUMED: &str = "roost_provisioning_operations_resumed_total";
 const WEBHOOK_CALLS: &str = "roost_provisioning_webhook_calls_total";
 
-/// Tells the exporter what the numbers mean. Call it once, after the recorder is installed.
+/// Registers the metric descriptions. Call it once, after the recorder is installed.
 pub fn describe() {
     describe_counter!(
         REGISTRATIONS,

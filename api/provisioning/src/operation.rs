@@ -7,8 +7,8 @@
 //! ```
 //!
 //! The row names the next step. Any node may run it, and two may at once: a step is idempotent, and its result counts
-//! only if the row is unchanged (compare-and-swap). A node that is late cannot harm either. It changes an identity
-//! only with the entity tag that it read before it confirmed the row, and creates identities disabled.
+//! only if the row is unchanged (compare-and-swap). A stale node is harmless too. It changes an identity only with the
+//! entity tag that it read before it confirmed the row, and creates identities disabled.
 
 mod identity;
 mod resume;
@@ -35,7 +35,8 @@ use crate::store::{Row, Store};
 const RUN_TIMEOUT: Duration = Duration::from_secs(30);
 pub(crate) const RETRY_BACKOFF: Duration = Duration::from_millis(100);
 
-/// Runs the operation of a row in the background. False if this node runs it already, or runs as many as it may.
+/// Runs the operation of a row in the background. Returns `false` if this node runs it already, or is at its
+/// concurrency limit.
 pub(crate) fn start(edge: &Edge, registration: &Registration) -> bool {
     let service = Service::of(edge);
     let Some(running) = service.claim(edge, &registration.id) else {
@@ -49,7 +50,7 @@ pub(crate) fn start(edge: &Edge, registration: &Registration) -> bool {
     true
 }
 
-/// Starts an operation that has stalled.
+/// Resumes an operation that has stalled.
 pub(crate) fn resume_if_stalled(edge: &Edge, registration: &Registration) {
     if registration.is_stalled(edge.now()) && start(edge, registration) {
         metrics::resumed(edge);
@@ -74,7 +75,7 @@ async fn run(edge: &Edge, id: &Id, number: u64) {
     }
 }
 
-/// Runs the step that the row names, and gives whether another one follows.
+/// Runs the step that the row names, and returns whether another one follows.
 async fn run_step(edge: &Edge, id: &Id, number: u64) -> Result<bool, Error> {
     let row = Store(edge).registration(id).await?;
     let Some(row) = row.filter(|row| row.value.number == number) else {

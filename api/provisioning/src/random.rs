@@ -3,19 +3,19 @@
 use rand::RngCore as _;
 use roost_model::SymmetricKey;
 
-/// A key of 32 bytes: Tasmota has no room for a longer one.
+/// Generates a 32-byte key, the longest that Tasmota can store.
 pub(crate) fn key() -> SymmetricKey {
     let mut bytes = [0; 32];
     rand::rng().fill_bytes(&mut bytes);
     bytes.into()
 }
 
-/// A scope as long as Azure's. Those begin with `0ne`, so none of them is ever taken.
+/// Generates an id scope as long as Azure's. Those begin with `0ne`, so they never collide with it.
 pub(crate) fn id_scope() -> String {
     format!("0rs{:08X}", rand::rng().next_u32())
 }
 
-/// An id that ties an error's answer to its log line.
+/// Generates an id that correlates an error response with its log line.
 pub(crate) fn tracking_id() -> String {
     let mut rng = rand::rng();
     format!("{:016x}{:016x}", rng.next_u64(), rng.next_u64())

@@ -1,4 +1,4 @@
-//! The row of a registration: where the device is assigned, and the operation that is under way.
+//! The row of a registration: where the device is assigned, and the operation that is in progress.
 
 use std::time::Duration;
 
@@ -17,7 +17,7 @@ use crate::webhook::WebhookCall;
 
 /// The age at which a step counts as stalled, and another node resumes it.
 const STEP_TIMEOUT: Duration = Duration::from_secs(2);
-/// The same for the call of a webhook, which has two tries of 5 s.
+/// The stall timeout for a webhook call, which makes two attempts of 5 s.
 const ALLOCATION_TIMEOUT: Duration = Duration::from_secs(12);
 
 #[derive(Debug, Clone, PartialEq, Eq, Encode, Decode)]
@@ -67,7 +67,7 @@ pub(crate) struct Operation {
     pub(crate) step: Step,
 }
 
-/// The next thing to do.
+/// The next step of an operation.
 #[derive(Debug, Clone, PartialEq, Eq, Encode, Decode)]
 pub(crate) enum Step {
     /// Asks the webhook for the hub.
@@ -76,7 +76,7 @@ pub(crate) enum Step {
     DisableOld,
     /// Creates the new identity, disabled, or adopts one that exists.
     Create,
-    /// Gives the new identity its status.
+    /// Sets the new identity's final status.
     Enable {
         placed: Placed,
         status: Status,
@@ -84,7 +84,7 @@ pub(crate) enum Step {
     },
     /// Deletes the identity in the former hub.
     DeleteOld(Placed),
-    /// Takes back the earlier steps, and fails.
+    /// Undoes the earlier steps, and fails.
     RollBack(Error),
 }
 
@@ -96,7 +96,7 @@ pub(crate) struct Placed {
 }
 
 impl Registration {
-    /// The row with which a new operation replaces `before`.
+    /// Returns the row with which a new operation replaces `before`.
     pub(crate) fn begin(
         id: &Id,
         group: Option<Id>,
@@ -116,7 +116,7 @@ impl Registration {
         }
     }
 
-    /// The row after a step of its operation.
+    /// Returns the row after a step of its operation.
     pub(crate) fn advanced(&self, progress: Progress, now: Timestamp) -> Registration {
         Registration {
             progress,
@@ -135,7 +135,7 @@ impl Registration {
         }
     }
 
-    /// Whether its operation has made no progress for too long. The clock that wrote the row may be ahead.
+    /// Returns whether its operation has made no progress for too long. The clock that wrote the row may be ahead.
     pub(crate) fn is_stalled(&self, now: Timestamp) -> bool {
         let age = now.since(self.updated_at).max(self.updated_at.since(now));
         self.operation()
@@ -149,7 +149,7 @@ impl Registration {
         ETag(self.updated_at.as_millis())
     }
 
-    /// The state for the service API, with the group and the cause of a failure.
+    /// Returns the state for the service API, with the group and the cause of a failure.
     pub(crate) fn state(&self, own: &Edge) -> RegistrationState {
         let mut state = self.state_for_device(own);
         state.enrollment_group_id = self.group.as_ref().map(|id| id.as_str().to_owned());

@@ -1,4 +1,4 @@
-//! The answer to a device's request to register, and to its poll.
+//! The response to a device's request to register, and to its poll.
 
 use roost_admin::provisioning::{RegistrationOperation, RegistrationState};
 
@@ -28,14 +28,14 @@ impl Reply {
         &self.0
     }
 
-    /// The document as JSON without blanks: Tasmota searches its text.
+    /// Returns the document as JSON without whitespace, because Tasmota parses it by substring search.
     pub fn body(&self) -> String {
         // Strings, numbers and JSON values always serialize.
         serde_json::to_string(&self.0).unwrap_or_default()
     }
 }
 
-/// The number in an operation id.
+/// Returns the number in an operation id.
 pub(crate) fn operation_number(id: &str) -> Option<u64> {
     u64::from_str_radix(id, 16).ok()
 }

@@ -10,7 +10,7 @@ use roost_model::UnitId;
 use crate::id::Id;
 use crate::webhook::Webhook;
 
-/// Operations of one hub that a node runs at a time. Further ones wait in their rows until they are resumed.
+/// Maximum number of concurrent operations per hub and node. Others stay stored until they are resumed.
 const MAX_RUNNING: usize = 512;
 
 #[derive(Debug, Default)]
@@ -20,7 +20,7 @@ pub(crate) struct Service {
     running: Mutex<BTreeMap<UnitId, BTreeSet<String>>>,
 }
 
-/// An operation's place among the running ones, until it is dropped.
+/// A guard that marks an operation as running on this node.
 #[derive(Debug)]
 pub(crate) struct Running {
     service: Arc<Service>,
@@ -28,7 +28,7 @@ pub(crate) struct Running {
     key: String,
 }
 
-/// Gives a node's edge the state of provisioning, with the client for webhooks. Call it before the edge is cloned.
+/// Attaches the provisioning state and webhook client to a node's edge. Call it before the edge is cloned.
 #[must_use]
 pub fn with_webhook(edge: Edge, webhook: Arc<dyn Webhook>) -> Edge {
     let service = Service {
@@ -40,7 +40,8 @@ pub fn with_webhook(edge: Edge, webhook: Arc<dyn Webhook>) -> Edge {
 }
 
 impl Service {
-    /// An edge without [`with_webhook`] registers devices too, but calls no webhooks.
+    /// Returns the edge's provisioning state. Without [`with_webhook`], devices can register but no webhooks are
+    /// called.
     pub(crate) fn of(edge: &Edge) -> Arc<Service> {
         edge.extension().unwrap_or_default()
     }
@@ -49,7 +50,7 @@ impl Service {
         self.webhook.as_deref()
     }
 
-    /// None if the operation runs here already, or there is no room for it.
+    /// Marks an operation as running. Returns `None` if it already is, or the limit is reached.
     pub(crate) fn claim(self: Arc<Self>, edge: &Edge, id: &Id) -> Option<Running> {
         let (hub, key) = (edge.unit().id(), id.key());
         let mut running = self.running.lock();

@@ -54,7 +54,7 @@ impl Document for Settings {
 }
 
 impl Settings {
-    /// The hub that a name or alias stands for, if it is the own or a linked one.
+    /// Resolves a name or alias to this hub or a linked one.
     pub(crate) fn find_hub(&self, own: &Edge, name: &str) -> Option<HubRef> {
         if own.is_hub(name) {
             return Some(HubRef::Own);
@@ -67,7 +67,7 @@ impl Settings {
         link.map(|link| HubRef::Linked(link.hub.clone()))
     }
 
-    /// The own hub and all linked ones.
+    /// Returns this hub and all linked hubs.
     pub(crate) fn hubs(&self) -> Vec<HubRef> {
         let linked = self
             .links
@@ -76,7 +76,7 @@ impl Settings {
         std::iter::once(HubRef::Own).chain(linked).collect()
     }
 
-    /// Whether a hub is still linked, and exists.
+    /// Returns whether a hub is still linked, and exists.
     pub(crate) fn has_hub(&self, own: &Edge, hub: &HubRef) -> bool {
         let HubRef::Linked(name) = hub else {
             return true;
@@ -88,7 +88,7 @@ impl Settings {
                 .is_err_and(|refusal| is_deleted(refusal.code()))
     }
 
-    /// The edge of a hub; 400208 if it is not linked, and as [`Link::open`].
+    /// Returns the edge of a hub; 400208 if it is not linked, and as [`Link::open`].
     pub(crate) fn open(&self, own: &Edge, hub: &HubRef) -> Result<Edge, Error> {
         let HubRef::Linked(name) = hub else {
             return Ok(own.clone());
@@ -105,7 +105,7 @@ impl Settings {
 }
 
 impl Link {
-    /// The edge of the other hub; 400209 once its policy lacks the key or a permission.
+    /// Returns the edge of the other hub; 400209 once its policy lacks the key or a permission.
     pub(crate) fn open(&self, own: &Edge) -> Result<Edge, Error> {
         if own.hub().as_str() != self.owner {
             let cause = format!(
@@ -141,7 +141,7 @@ impl Link {
 }
 
 impl HubRef {
-    /// The host that a device connects to.
+    /// Returns the host that a device connects to.
     pub(crate) fn name(&self, own: &Edge) -> String {
         match self {
             HubRef::Own => host_name(own),
@@ -153,8 +153,8 @@ impl HubRef {
     }
 }
 
-/// The hub's name. A development cluster's does not resolve, so an alias stands in: a host name that was given to it,
-/// or else the address of its first node.
+/// Returns the hub's host name. The development name does not resolve, so it is replaced by an alias: a configured host
+/// name, or else the first node's address.
 fn host_name(edge: &Edge) -> String {
     let name = edge.hub().to_string();
     let settings = edge

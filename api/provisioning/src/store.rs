@@ -68,7 +68,7 @@ impl Store<'_> {
         Ok(self.rows(self.partition(id), keys).await?.pop().flatten())
     }
 
-    /// The rows of keys of one partition, in their order.
+    /// Returns the rows of keys of one partition, in their order.
     pub(crate) async fn rows<T: bincode::Decode<()>>(
         self,
         partition: PartitionId,
@@ -139,7 +139,7 @@ impl Store<'_> {
             .map(|all| all.into_iter().flatten().collect())
     }
 
-    /// The registrations of entries whose keys are ids after `prefix_length` bytes.
+    /// Returns the registrations of entries whose keys are ids after `prefix_length` bytes.
     pub(crate) async fn registrations_of(
         self,
         batch: &Batch,
@@ -242,7 +242,7 @@ pub(crate) fn key(keyspace: Keyspace, id: &Id) -> Key {
     Key::new(keyspace, id.key())
 }
 
-/// The prefix of a group's keys in `GroupRegistration`.
+/// Returns the prefix of a group's keys in `GroupRegistration`.
 pub(crate) fn group_prefix(group: &Id) -> String {
     format!("{}/", group.key())
 }

@@ -31,8 +31,8 @@ const MAX_ANSWER_BYTES: usize = 128 * 1024;
 
 /// The HTTP client for webhooks.
 pub trait Webhook: Debug + Send + Sync {
-    /// Posts JSON, and gives the body of a successful answer of at most `max_bytes`. The error is a cause for the log,
-    /// without the URL. `confinement` keeps a hub other than the first away from the nodes.
+    /// Posts JSON, and returns the body of a successful response of at most `max_bytes`. The error is a cause for the
+    /// log, without the URL. `confinement` denies hubs other than the first access to the nodes' addresses.
     fn post<'a>(
         &'a self,
         url: &'a str,
@@ -47,11 +47,11 @@ pub trait Webhook: Debug + Send + Sync {
 pub(crate) struct WebhookCall {
     url: String,
     body: String,
-    /// The hubs that the answer may name.
+    /// The hubs that the response may name.
     hubs: Vec<HubRef>,
 }
 
-/// A checked answer.
+/// A checked response.
 #[derive(Debug)]
 pub(crate) struct Allocation {
     pub(crate) hub: HubRef,
@@ -72,7 +72,7 @@ struct Answer {
 }
 
 impl WebhookCall {
-    /// The call for a registration, if the enrollment has a webhook.
+    /// Returns the call for a registration, if the enrollment has a webhook.
     pub(crate) fn new(
         own: &Edge,
         id: &Id,
@@ -182,7 +182,7 @@ impl WebhookCall {
     }
 }
 
-/// The URL may hold a secret.
+/// Omits the URL, which may contain a secret.
 impl Debug for WebhookCall {
     fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
         f.debug_struct("WebhookCall")
@@ -191,7 +191,7 @@ impl Debug for WebhookCall {
     }
 }
 
-/// The same rules as for the endpoints of the hub's routes.
+/// Returns the network restrictions for a hub's webhooks, which match those of its routing endpoints.
 fn confinement(own: &Edge) -> Option<Confinement> {
     if own.unit().id() == roost_cluster::FIRST_UNIT {
         return None;

@@ -23,7 +23,7 @@ use crate::tls::Tls;
 const CLIENT_LIFETIME: Duration = Duration::from_secs(60);
 const MAX_CLIENTS: usize = 256;
 
-/// A server, and the nodes from which the hub is kept away.
+/// A server's origin, and the nodes that the hub may not connect to.
 type ClientKey = (Origin, Option<Vec<String>>);
 
 /// Calls allocation webhooks, except in the networks that the node denies.

@@ -29,14 +29,14 @@ use frames::{CheckedFrames, Fault};
 
 const WINDOW: usize = 100;
 
-/// Where a link goes, from a URL or a connection string.
+/// The settings of an AMQP endpoint, from a URL or a connection string.
 pub(crate) struct Settings {
     pub(crate) server: Server,
     pub(crate) tls: Option<Tls>,
     /// The path of the URL, which RabbitMQ reads from the host name of `open`.
     virtual_host: Option<String>,
     pub(crate) address: String,
-    /// By it Artemis chooses between a queue and a topic for an address that it creates.
+    /// The target capability, which tells Artemis whether to create a queue or a topic.
     capability: Option<String>,
     pub(crate) login: Option<(String, Secret)>,
 }
@@ -177,10 +177,10 @@ impl Sink for Link {
     ) -> BoxFuture<'a, Result<Vec<Verdict>, Failure>> {
         Box::pin(async move {
             self.meter.reset();
-            let (places, deadline) = (first_of_each_sender(messages, WINDOW), Deadline::start());
+            let (indices, deadline) = (first_of_each_sender(messages, WINDOW), Deadline::start());
             let mut pending = Vec::new();
-            for place in &places {
-                let sent = match message::of(&self.hub, self.kind, &messages[*place]) {
+            for index in &indices {
+                let sent = match message::of(&self.hub, self.kind, &messages[*index]) {
                     // It waits for the server's credit.
                     Ok(message) => match deadline
                         .limit(async { Ok(self.sender.send_batchable(message).await) })
@@ -212,12 +212,12 @@ impl Sink for Link {
                     Ok(verdict) => verdict,
                 });
             }
-            Ok(spread(&places, verdicts))
+            Ok(spread(&indices, verdicts))
         })
     }
 }
 
-/// Servers also reject messages while they are busy or a queue is full, so the condition decides.
+/// Classifies an outcome by its error condition, because servers also reject messages when they are busy or full.
 fn verdict(outcome: Result<Outcome, SendError>) -> Verdict {
     match outcome {
         Ok(Outcome::Accepted(_)) => Verdict::Accepted,
@@ -242,7 +242,7 @@ fn verdict(outcome: Result<Outcome, SendError>) -> Verdict {
     }
 }
 
-/// The library's errors hold a peer's condition at many depths, and all of them print it.
+/// Classifies an error by its text: the library nests the peer's condition at varying depths, but always prints it.
 fn failure(reason: String) -> Failure {
     let kinds = [
         ("NotFound", FailureKind::NotFound),

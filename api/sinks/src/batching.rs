@@ -5,29 +5,32 @@ use std::collections::HashSet;
 use roost_actors::sink::Verdict;
 use roost_model::routing::RoutedMessage;
 
-/// The search for a further sender ends after so many messages of known ones.
+/// The search for another sender stops after this many consecutive messages from known senders.
 const MAX_LOOKAHEAD: usize = 64;
 
-/// For endpoints that take or refuse a batch as a whole: it is halved until the message at fault is alone.
+/// Bisects refused batches to isolate the offending message, for endpoints that accept or refuse a whole batch.
 #[derive(Debug)]
 pub(crate) struct Halving {
-    most: usize,
+    max_size: usize,
     limit: usize,
 }
 
 impl Halving {
-    pub(crate) fn new(most: usize) -> Self {
-        Self { most, limit: most }
+    pub(crate) fn new(max_size: usize) -> Self {
+        Self {
+            max_size,
+            limit: max_size,
+        }
     }
 
     pub(crate) fn batch<'m, T>(&self, messages: &'m [T]) -> &'m [T] {
         &messages[..messages.len().min(self.limit)]
     }
 
-    /// The verdicts for a batch of `count` that has got this one as a whole.
+    /// Adjusts the batch size and returns a verdict per message, or none if the batch must be retried in halves.
     pub(crate) fn settle(&mut self, count: usize, verdict: Verdict) -> Vec<Verdict> {
         match verdict {
-            Verdict::Accepted => self.limit = self.limit.saturating_mul(2).min(self.most),
+            Verdict::Accepted => self.limit = self.limit.saturating_mul(2).min(self.max_size),
             Verdict::Refused(_) if count > 1 => {
                 self.limit = count / 2;
                 return Vec::new();
@@ -38,33 +41,33 @@ impl Halving {
     }
 }
 
-/// The places of each sender's first message. These may overtake each other, or fail one by one, without harm to the
-/// order of any device.
-pub(crate) fn first_of_each_sender(messages: &[RoutedMessage], most: usize) -> Vec<usize> {
-    let (mut seen, mut places) = (HashSet::new(), Vec::new());
-    for (place, message) in messages.iter().enumerate() {
-        if places.len() == most
-            || places
+/// Returns the index of each sender's first message. These can be reordered or fail individually without breaking
+/// per-device order.
+pub(crate) fn first_of_each_sender(messages: &[RoutedMessage], max_size: usize) -> Vec<usize> {
+    let (mut seen, mut indices) = (HashSet::new(), Vec::new());
+    for (index, message) in messages.iter().enumerate() {
+        if indices.len() == max_size
+            || indices
                 .last()
-                .is_some_and(|last| place > last + MAX_LOOKAHEAD)
+                .is_some_and(|last| index > last + MAX_LOOKAHEAD)
         {
             break;
         }
         if seen.insert(&message.sender) {
-            places.push(place);
+            indices.push(index);
         }
     }
-    places
+    indices
 }
 
-/// Puts each verdict at its place, with [`Verdict::Unsent`] between.
+/// Puts each verdict at its index and fills the gaps with [`Verdict::Unsent`].
 pub(crate) fn spread(
-    places: &[usize],
+    indices: &[usize],
     verdicts: impl IntoIterator<Item = Verdict>,
 ) -> Vec<Verdict> {
     let mut all = Vec::new();
-    for (place, verdict) in places.iter().zip(verdicts) {
-        all.resize(*place, Verdict::Unsent);
+    for (index, verdict) in indices.iter().zip(verdicts) {
+        all.resize(*index, Verdict::Unsent);
         all.push(verdict);
     }
     all

@@ -1,11 +1,11 @@
-//! What a node allows the endpoints of its hubs. A hub's owner chooses them, and need not be the node's operator.
+//! A node's restrictions on routing endpoints, which are chosen by hub owners rather than the node's operator.
 
 use std::path::PathBuf;
 
 use roost_edge::Network;
 use serde::{Deserialize, Serialize};
 
-/// Link-local addresses, and the one that AWS has for the same purpose: clouds hand out credentials there.
+/// Link-local addresses and AWS's IPv6 metadata address, where clouds serve credentials.
 const METADATA_NETWORKS: [&str; 3] = ["169.254.0.0/16", "fe80::/10", "fd00:ec2::254/128"];
 
 /// The section `routing` of a node's configuration.
@@ -14,8 +14,8 @@ const METADATA_NETWORKS: [&str; 3] = ["169.254.0.0/16", "fe80::/10", "fd00:ec2::
 pub struct RoutingConfig {
     /// Where `folder://` endpoints write, each hub below its name. Without it they are refused.
     pub folder: Option<PathBuf>,
-    /// No endpoint is dialled in these. While it has its default, hubs other than the first are also denied the
-    /// loopback and the nodes' addresses.
+    /// Networks that endpoints may not connect to. With the default value, hubs other than the first are also denied
+    /// the loopback and the nodes' addresses.
     pub denied_networks: Vec<Network>,
 }
 
@@ -32,7 +32,7 @@ impl Default for RoutingConfig {
 }
 
 impl RoutingConfig {
-    /// Whether the operator has left it to the node which networks are denied.
+    /// Returns `true` if `denied_networks` has its default value.
     pub(crate) fn denies_by_default(&self) -> bool {
         self.denied_networks == Self::default().denied_networks
     }

@@ -15,7 +15,7 @@ use crate::config::RoutingConfig;
 #[derive(Debug, Clone)]
 pub(crate) struct Dialer {
     denied: Arc<[Network]>,
-    /// For a hub that is kept away from the nodes, with their addresses.
+    /// Set for a hub that may not connect to the nodes. Includes their resolved addresses.
     confined: Option<Arc<(Confinement, Vec<IpAddr>)>>,
 }
 
@@ -99,7 +99,7 @@ impl Dialer {
         }
     }
 
-    /// Fails if any of the host's addresses is denied.
+    /// Resolves a server. Fails if any of the host's addresses is denied.
     pub(crate) async fn resolve(&self, server: &Server) -> Result<Vec<SocketAddr>, Failure> {
         let found = lookup_host((server.host.as_str(), server.port))
             .await
@@ -143,7 +143,7 @@ impl Dialer {
     }
 }
 
-/// Whether this machine has the address: the kernel then chooses it as the source, too. No packet is sent.
+/// Returns whether this machine has the address: the kernel then chooses it as the source, too. No packet is sent.
 fn is_local(address: IpAddr) -> bool {
     let any: IpAddr = match address {
         IpAddr::V4(_) => Ipv4Addr::UNSPECIFIED.into(),

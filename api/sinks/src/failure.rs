@@ -1,4 +1,4 @@
-//! Makes failures of libraries' errors and of silence.
+//! Converts library errors and timeouts to failures.
 
 use std::error::Error;
 use std::time::Duration;
@@ -6,10 +6,10 @@ use std::time::Duration;
 use roost_model::routing::{Failure, FailureKind};
 use tokio::time::{Instant, timeout_at};
 
-/// Below the lane's own timeout, which would forget what the endpoint has taken by then.
+/// Shorter than the route worker's timeout, which would discard the verdicts received so far.
 const ANSWER_TIMEOUT: Duration = Duration::from_secs(30);
 
-/// The error with all its causes, each once.
+/// Returns the error with all its causes, each once.
 pub(crate) fn describe(error: &(dyn Error + 'static)) -> String {
     let causes = std::iter::successors(error.source(), |cause| (*cause).source());
     causes
@@ -27,7 +27,7 @@ pub(crate) fn transient(error: impl Error + 'static) -> Failure {
     Failure::new(FailureKind::Transient, describe(&error))
 }
 
-/// The time within which an endpoint's server has to answer what a sink has sent at once.
+/// The deadline for a server's response to one batch.
 #[derive(Debug, Clone, Copy)]
 pub(crate) struct Deadline(Instant);
 
@@ -36,7 +36,7 @@ impl Deadline {
         Self(Instant::now() + ANSWER_TIMEOUT)
     }
 
-    /// Work that is done already counts, also when the time is over.
+    /// Awaits `work` until the deadline. A result that is ready is returned even after the deadline.
     pub(crate) async fn limit<T>(
         self,
         work: impl Future<Output = Result<T, Failure>>,

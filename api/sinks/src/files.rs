@@ -1,7 +1,7 @@
 //! One file in an object store, a folder or the hub's own store, streamed in parts and visible only when it is whole.
 //!
-//! No file is ever replaced. If the name is taken, the file that has it either begins with all of these bytes, and
-//! nothing is left to do, or this one is written again under a name with the digest of its content.
+//! Files are never replaced. If the name exists and that file starts with the same bytes, the write is a no-op.
+//! Otherwise the file is rewritten under a name that includes its digest.
 
 mod avro;
 mod bucket;
@@ -39,7 +39,7 @@ pub(crate) struct Settings {
 
 struct File {
     name: String,
-    /// Away while it works on another thread.
+    /// `None` while the encoder runs on a blocking thread.
     encoder: Option<Encoder>,
     writer: Writer,
     other_name: Option<String>,
@@ -62,7 +62,7 @@ impl Settings {
         })
     }
 
-    /// The store as the place to which devices' uploads are copied; none unless it is an object store.
+    /// Opens the store as a destination for device uploads. Returns `None` unless it is an object store.
     pub(crate) fn open_bucket(
         self,
         endpoint: &Endpoint,
@@ -131,7 +131,7 @@ impl File {
     async fn publish(&mut self) -> Result<(), Failure> {
         let content = self.write(Encoder::flush).await?;
         let other_name = content::name_with(&self.name, Some(&content));
-        // A name with this digest tells the content, also to credentials that cannot read.
+        // A name with the digest identifies the content, even for write-only credentials.
         let is_named_by_content = other_name == self.name;
         let is_stored = match &mut self.writer {
             Writer::Folder(file) => {

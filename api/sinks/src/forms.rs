@@ -1,4 +1,4 @@
-//! The forms of a message that several sinks share.
+//! Message encodings shared by several sinks.
 
 use std::borrow::Cow;
 
@@ -17,7 +17,7 @@ pub(crate) const EVENT_ID: &str = "roost-event-id";
 #[derive(Serialize)]
 #[serde(rename_all = "PascalCase")]
 pub(crate) struct JsonRecord<'m> {
-    /// Not in files, whose names have it.
+    /// Omitted in files, where the file name identifies the events.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub(crate) event_id: Option<String>,
     enqueued_time_utc: String,
@@ -31,7 +31,7 @@ pub(crate) struct Properties<'m>(pub(crate) &'m RoutedMessage);
 
 pub(crate) struct SystemProperties<'m>(pub(crate) &'m RoutedMessage);
 
-/// The body: verbatim if it is declared to be JSON and is, otherwise base64.
+/// The body: verbatim if it is declared as JSON and valid, otherwise base64.
 pub(crate) struct Body<'m>(pub(crate) &'m RoutedMessage);
 
 impl<'m> JsonRecord<'m> {
@@ -81,14 +81,14 @@ pub(crate) fn write_json(out: &mut Vec<u8>, value: &impl Serialize) {
     let _ = serde_json::to_writer(out, value);
 }
 
-/// The body if it is JSON, declared or not.
+/// Returns the body if it is JSON, declared or not.
 pub(crate) fn json_text(message: &RoutedMessage) -> Option<Cow<'_, str>> {
     message
         .text()
         .filter(|text| serde_json::from_str::<IgnoredAny>(text).is_ok())
 }
 
-/// The UTF-16 units that JSON text writes as `\uXXXX`, each with the place of its backslash.
+/// Returns the UTF-16 units that JSON text writes as `\uXXXX`, each with the offset of its backslash.
 pub(crate) fn escaped_units(json: &str) -> impl Iterator<Item = (usize, u16)> {
     let mut next = 0;
     json.match_indices('\\').filter_map(move |(at, _)| {
@@ -101,7 +101,7 @@ pub(crate) fn escaped_units(json: &str) -> impl Iterator<Item = (usize, u16)> {
     })
 }
 
-/// Whether JSON text has half of a surrogate pair, for which many readers refuse a whole file.
+/// Returns whether JSON text has half of a surrogate pair, for which many readers refuse a whole file.
 pub(crate) fn has_lone_surrogate(json: &str) -> bool {
     let mut units = escaped_units(json);
     while let Some((at, unit)) = units.next() {
@@ -119,7 +119,8 @@ pub(crate) fn has_lone_surrogate(json: &str) -> bool {
     false
 }
 
-/// The system properties that the hub vouches for beside the sender's id, as Event Hubs and Event Grid name them.
+/// Returns the system properties that the hub vouches for beside the sender's id, as Event Hubs and Event Grid name
+/// them.
 pub(crate) fn authentication(
     message: &RoutedMessage,
 ) -> impl Iterator<Item = (&'static str, Cow<'_, str>)> {
@@ -171,7 +172,7 @@ pub(crate) fn headers<'m>(
     all
 }
 
-/// Compared without case.
+/// Returns `true` if `name` starts with `prefix`, ignoring ASCII case.
 pub(crate) fn has_prefix(name: &str, prefix: &str) -> bool {
     name.get(..prefix.len())
         .is_some_and(|begin| begin.eq_ignore_ascii_case(prefix))

@@ -16,17 +16,17 @@ use crate::failure::{Deadline, transient};
 use crate::invalid::{InvalidSetting, invalid};
 use crate::tls::Tls;
 
-/// As much of an answer is read, for its reason.
+/// The number of response bytes read for an error message.
 const ANSWER_BYTES: usize = 1024;
 
-/// How a request signs in.
+/// The credentials of an HTTP request.
 pub(crate) enum Credentials {
     None,
     Token(Secret),
     Basic(String, Option<Secret>),
 }
 
-/// A client for requests to `url`. It follows no redirect and uses no proxy: either would lead past the dialer.
+/// Builds a client for requests to `url`. It follows no redirect and uses no proxy: either would bypass the dialer.
 pub(crate) fn client(url: &Url, tls: &Tls, dialer: &Dialer) -> Result<Client, Failure> {
     match url.host() {
         Some(Host::Ipv4(address)) => dialer.permit(address.into())?,
@@ -67,7 +67,7 @@ impl Credentials {
         }
     }
 
-    /// A token goes under `scheme`.
+    /// Adds the `Authorization` header, using `scheme` for tokens.
     pub(crate) fn authorize(&self, request: RequestBuilder, scheme: &str) -> RequestBuilder {
         match self {
             Self::Token(token) => {
@@ -81,7 +81,8 @@ impl Credentials {
     }
 }
 
-/// Sends a request. It is a delivery if its status `means_stored`, and refused if the status speaks of its content.
+/// Sends a request. The verdict is `Accepted` if `means_stored` holds for the status, and `Refused` if the status
+/// blames the content.
 pub(crate) async fn post(
     request: RequestBuilder,
     means_stored: fn(StatusCode) -> bool,
@@ -105,7 +106,7 @@ pub(crate) async fn post(
             .get(name)
             .and_then(|value| value.to_str().ok())
     };
-    let retry_after = header(RETRY_AFTER).and_then(|value| backoff_asked(value, now));
+    let retry_after = header(RETRY_AFTER).and_then(|value| parse_retry_after(value, now));
     let note = match header(LOCATION) {
         Some(location) if status.is_redirection() => {
             format!(" to {location}, and redirects are not followed")
@@ -115,7 +116,7 @@ pub(crate) async fn post(
         }
         _ => String::new(),
     };
-    // Also of a success, so that the connection can be used again.
+    // Read the body on success too, so that the connection can be reused.
     let answer = deadline
         .limit(async { Ok(beginning_of(response).await) })
         .await;
@@ -140,8 +141,8 @@ pub(crate) async fn post(
     })
 }
 
-/// `Retry-After` has seconds or a date (RFC 9110, 10.2.3).
-fn backoff_asked(value: &str, now: Timestamp) -> Option<Duration> {
+/// Parses `Retry-After`, which is either seconds or a date (RFC 9110, 10.2.3).
+fn parse_retry_after(value: &str, now: Timestamp) -> Option<Duration> {
     let until_date = || {
         let date = httpdate::parse_http_date(value.trim()).ok()?;
         Some(Timestamp::from_secs(date.duration_since(UNIX_EPOCH).ok()?.as_secs()).since(now))
@@ -154,7 +155,7 @@ fn backoff_asked(value: &str, now: Timestamp) -> Option<Duration> {
         .or_else(until_date)
 }
 
-/// Ends with `…` if there may be more, so that a secret is still found that the cut goes through.
+/// Reads the start of the body. Truncation is marked with `…`, so that redaction recognizes a truncated secret.
 async fn beginning_of(mut response: Response) -> String {
     let mut bytes = Vec::new();
     while bytes.len() < ANSWER_BYTES
@@ -177,9 +178,12 @@ mod tests {
     fn retry_after_is_read_in_both_forms() {
         let now = Timestamp::parse_iso("2026-05-01T10:00:00Z").unwrap();
         for value in ["120", "Fri, 01 May 2026 10:02:00 GMT"] {
-            assert_eq!(backoff_asked(value, now), Some(Duration::from_secs(120)));
+            assert_eq!(
+                parse_retry_after(value, now),
+                Some(Duration::from_secs(120))
+            );
         }
-        assert_eq!(backoff_asked("soon", now), None);
+        assert_eq!(parse_retry_after("soon", now), None);
     }
 
     #[tokio::test]

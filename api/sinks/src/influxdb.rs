@@ -17,7 +17,7 @@ use crate::tls::Tls;
 
 /// The size that InfluxDB's manual recommends.
 const BATCH_LINES: usize = 5000;
-/// A batch ends with the line that reaches it.
+/// A batch is closed once it reaches this size.
 const BATCH_BYTES: usize = 1 << 20;
 
 pub(crate) struct Settings {
@@ -90,8 +90,8 @@ impl Sink for Influx {
             }
             let request = self.client.post(self.settings.url.clone()).body(body);
             let request = self.settings.credentials.authorize(request, "Token");
-            // Version 2 answers other paths with 200. After a partial write the good lines come again, and are
-            // written over.
+            // InfluxDB 2 returns 200 for other paths, so require 204. After a partial write, resent lines overwrite
+            // themselves.
             let verdict = http::post(request, |status| status == StatusCode::NO_CONTENT, now).await;
             Ok(self.batches.settle(count, verdict))
         })

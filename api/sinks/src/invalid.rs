@@ -1,9 +1,9 @@
-//! Why an endpoint's settings are of no use to its protocol.
+//! Validation of endpoint settings.
 
 use roost_model::routing::{Endpoint, Failure, FailureKind};
 use url::Url;
 
-/// It never holds a secret.
+/// An invalid endpoint setting. Never contains a secret.
 #[derive(Debug, PartialEq, Eq, thiserror::Error)]
 pub(crate) enum InvalidSetting {
     #[error("invalid {field}: {requirement}")]
@@ -24,14 +24,14 @@ pub(crate) fn invalid(field: &'static str, requirement: impl ToString) -> Invali
     }
 }
 
-/// For settings that the node which saved them has accepted, and this one does not.
+/// Used when this node rejects settings that another node accepted and saved.
 impl From<InvalidSetting> for Failure {
     fn from(error: InvalidSetting) -> Self {
         Failure::new(FailureKind::InternalError, error.to_string())
     }
 }
 
-/// The addresses of an endpoint; there is at least one.
+/// Returns the addresses of an endpoint; there is at least one.
 pub(crate) fn urls(endpoint: &Endpoint) -> Result<Vec<Url>, InvalidSetting> {
     endpoint.urls().map_err(|cause| invalid("url", cause))
 }
@@ -40,7 +40,7 @@ pub(crate) fn first_url(endpoint: &Endpoint) -> Result<Url, InvalidSetting> {
     Ok(urls(endpoint)?.swap_remove(0))
 }
 
-/// The value of a parameter in a URL's query.
+/// Returns the value of a parameter in a URL's query.
 pub(crate) fn parameter(url: &Url, name: &str) -> Option<String> {
     let (_, value) = url.query_pairs().find(|(given, _)| given == name)?;
     Some(value.into_owned())

@@ -22,14 +22,14 @@ use crate::tls::Tls;
 use relay::Relay;
 
 const DEFAULT_PORT: u16 = 9092;
-/// Together below the lane's own timeout, so that the client names the cause.
+/// These two add up to less than the route worker's timeout, so that the client's more specific error is reported.
 const REQUEST_TIMEOUT: Duration = Duration::from_secs(10);
 const DELIVERY_TIMEOUT: Duration = Duration::from_secs(15);
-/// A partition has one batch under way at a time. Half of the lowest limit of Event Hubs; Kafka's own is 1 MiB.
+/// A partition has one batch in flight at a time. Half of the lowest limit of Event Hubs; Kafka's own is 1 MiB.
 const BATCH_BYTES: u32 = 128 << 10;
 /// A page is queued at once, so there is little to wait for.
 const LINGER: Duration = Duration::from_millis(2);
-/// The client's own limit is 100 MiB. The largest answer is the metadata of a cluster.
+/// The client's own limit is 100 MiB. The largest response is the metadata of a cluster.
 const MAX_RESPONSE_BYTES: usize = 4 << 20;
 
 pub(crate) struct Settings {
@@ -45,7 +45,7 @@ struct KafkaSink {
     producer: Producer,
     _relay: Option<Relay>,
     batch_bytes: usize,
-    /// How many of the next messages go one by one, because the topic has refused a batch.
+    /// The number of messages still to send individually after the topic refused a batch.
     alone: usize,
     hub: HubName,
     topic: String,
@@ -164,7 +164,7 @@ impl Settings {
     }
 }
 
-/// A broker that wants TLS or SASL does not say so: it sends an alert that reads as a length, or closes.
+/// Adds a hint about TLS or SASL. A broker that requires them just closes, or sends an alert that parses as a length.
 fn with_hint(mut failure: Failure, has_tls: bool, has_sasl: bool) -> Failure {
     let reason = failure.reason.to_ascii_lowercase();
     let has_closed = ["closed", "reset"].iter().any(|word| reason.contains(word));
@@ -187,7 +187,7 @@ impl KafkaSink {
         })
     }
 
-    /// Queues all, and then waits for each.
+    /// Enqueues all messages, then awaits their results.
     async fn produce(&self, messages: &[RoutedMessage]) -> Vec<Verdict> {
         let (deadline, mut deliveries) = (Deadline::start(), Vec::with_capacity(messages.len()));
         for message in messages {

@@ -1,9 +1,9 @@
 //! The clients through which routes reach their endpoints: one module for each protocol.
 //!
-//! A sink sends what a leader's lane gives it, and tells a message that can never be taken from a failure of the
-//! endpoint. Order, retries, timeouts and health are the lane's business.
+//! A sink sends a route worker's messages and distinguishes undeliverable messages from endpoint failures. The route
+//! worker handles ordering, retries, timeouts and health.
 //!
-//! | module | endpoints | a repeat is recognized by |
+//! | module | endpoints | a duplicate is recognized by |
 //! |---|---|---|
 //! | `webhook` | `http` | the CloudEvent's `source` and `id` |
 //! | `kafka` | `kafka` | a header |
@@ -14,8 +14,8 @@
 //! | `influxdb` | `influxdb` | the point's time |
 //! | `nats` | `nats` | `Nats-Msg-Id` |
 //!
-//! Each module parses the routing document's [`Endpoint`] into its own `Settings`. An endpoint's server is not
-//! trusted: what it sends passes a limit (`metered`, `http`) before anything decodes it.
+//! Each module parses the routing document's [`Endpoint`] into its own `Settings`. An endpoint's server is not trusted:
+//! its responses are limited in size (`metered`, `http`) before anything decodes it.
 
 mod allocation;
 mod amqp;

@@ -8,7 +8,7 @@ use std::task::{Context, Poll, ready};
 
 use tokio::io::{AsyncRead, AsyncWrite, ReadBuf};
 
-/// The acknowledgements of a full window take a small part of it.
+/// Far more than the acknowledgements of a full window need.
 const MAX_ANSWER_BYTES: usize = 1 << 20;
 
 /// Counts the bytes that a stream has read since the last request. Clones share the count.

@@ -1,7 +1,6 @@
 //! Another MQTT broker, with QoS 1, which keeps the order of one connection [MQTT-4.6.0-6].
 //!
-//! The sink speaks version 5, in which a broker tells its limits and can refuse a message, and 3.1.1 to a broker that
-//! does not know it.
+//! The sink prefers MQTT 5, in which brokers advertise limits and can refuse messages, and falls back to 3.1.1.
 
 mod packet;
 
@@ -22,7 +21,7 @@ use crate::template::Template;
 use crate::tls::{self, Stream, Tls};
 use packet::{BrokerLimits, Packet, Reason, Version};
 
-/// Messages without an acknowledgement; mosquitto's own default for the other direction.
+/// Maximum number of unacknowledged messages. Matches Mosquitto's default for outgoing messages.
 const WINDOW: usize = 20;
 const BATCH: usize = 500;
 
@@ -100,7 +99,7 @@ impl Settings {
         to: &Destination,
         dialer: &Dialer,
     ) -> Result<Box<dyn Sink>, Failure> {
-        // The same at every leader, so that the broker cuts off a deposed one.
+        // Every leader uses the same client id, so that the broker disconnects a deposed one.
         let client_id = match &self.client_id {
             Some(id) => id.replace("{partition}", &to.partition.to_string()),
             None => format!("{}-{}-{}", to.hub, to.endpoint.name, to.partition),
@@ -173,7 +172,7 @@ impl Broker {
         bytes.into()
     }
 
-    /// Keeps the window full until all have their verdict. A packet's id is its message's place plus one.
+    /// Keeps the window full until every message has a verdict. A packet's id is its message's index plus one.
     async fn publish(
         &mut self,
         messages: &[RoutedMessage],
@@ -270,7 +269,7 @@ impl Sink for Broker {
 fn verdict(reason: Reason) -> Verdict {
     match reason {
         Reason::SUCCESS | Reason::NO_SUBSCRIBERS => Verdict::Accepted,
-        // Rights go by the topic, which may be one device's.
+        // Authorization is per topic, so the refusal may concern only one device.
         Reason::NOT_AUTHORIZED | Reason::INVALID_TOPIC | Reason::INVALID_PAYLOAD => {
             Verdict::Refused(format!("the broker refused it: {reason}"))
         }

@@ -39,7 +39,7 @@ pub(crate) struct Settings {
 struct JetStream {
     connection: Connection,
     hub: HubName,
-    /// None where ids are short.
+    /// The endpoint name for message ids, or `None` for the short id format.
     endpoint: Option<String>,
     subject: Template,
 }
@@ -63,7 +63,7 @@ impl Settings {
         })
     }
 
-    /// Takes the first server that lets it in. Each partition begins with another one.
+    /// Connects to the first server that accepts. Partitions start at different servers.
     pub(crate) async fn connect(
         mut self,
         to: &Destination,
@@ -98,10 +98,11 @@ impl Settings {
     }
 }
 
-/// Leaves out names that NATS cannot carry, and those by which a device could command the stream.
+/// Encodes the headers, omitting names that NATS cannot carry and `Nats-*` names, which would let a device control the
+/// stream.
 ///
-/// A stream compares ids whatever their subjects, so the id has the endpoint. Its time tells the event from one of
-/// another hub that had this name. Without an endpoint the id is that of release 0.2.
+/// Streams deduplicate across subjects, so the id includes the endpoint. Its timestamp distinguishes events of an
+/// earlier hub with the same name. Without an endpoint, the id has the format of release 0.2.
 pub(crate) fn header_block(
     hub: &HubName,
     endpoint: Option<&str>,
@@ -129,30 +130,30 @@ impl JetStream {
     ) -> Result<(), Failure> {
         let mut open = 0;
         self.connection.begin_batch();
-        for (place, message) in batch.iter().enumerate() {
+        for (index, message) in batch.iter().enumerate() {
             let headers = header_block(&self.hub, self.endpoint.as_deref(), message);
             let (size, limit) = (
                 headers.len() + message.event.body.len(),
                 self.connection.max_payload,
             );
             if size > limit {
-                verdicts[place] = Verdict::Unfit(format!(
+                verdicts[index] = Verdict::Unfit(format!(
                     "it has {size} bytes, and the server's max_payload is {limit}"
                 ));
                 continue;
             }
             self.connection.publish(
                 &self.subject.fill(message),
-                place,
+                index,
                 &headers,
                 &message.event.body,
             );
             open += 1;
         }
         while open > 0 {
-            let (place, reply) = self.connection.next_reply().await?;
-            if let Some(unsettled @ Verdict::Unsent) = verdicts.get_mut(place) {
-                *unsettled = verdict(reply, || self.subject.fill(batch[place]));
+            let (index, reply) = self.connection.next_reply().await?;
+            if let Some(unsettled @ Verdict::Unsent) = verdicts.get_mut(index) {
+                *unsettled = verdict(reply, || self.subject.fill(batch[index]));
                 open -= 1;
             }
         }
@@ -171,8 +172,8 @@ impl Sink for JetStream {
         _: Timestamp,
     ) -> BoxFuture<'a, Result<Vec<Verdict>, Failure>> {
         Box::pin(async move {
-            let places = first_of_each_sender(messages, WINDOW);
-            let batch: Vec<_> = places.iter().map(|place| &messages[*place]).collect();
+            let indices = first_of_each_sender(messages, WINDOW);
+            let batch: Vec<_> = indices.iter().map(|index| &messages[*index]).collect();
             let mut verdicts = vec![Verdict::Unsent; batch.len()];
             if let Err(failure) = Deadline::start()
                 .limit(self.publish(&batch, &mut verdicts))
@@ -185,12 +186,12 @@ impl Sink for JetStream {
                     *open = Verdict::Failed(failure.clone());
                 }
             }
-            Ok(spread(&places, verdicts))
+            Ok(spread(&indices, verdicts))
         })
     }
 }
 
-/// Only a stream's acknowledgement is a delivery; any subscriber of the subject can reply.
+/// Classifies a reply. Only a stream's acknowledgement counts as delivery, because any subscriber can reply.
 fn verdict(reply: Reply, subject: impl Fn() -> String) -> Verdict {
     let failed = |kind, reason: &str| {
         Verdict::Failed(Failure::new(

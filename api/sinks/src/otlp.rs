@@ -1,7 +1,7 @@
 //! Sends this node's feed of operations to an OpenTelemetry collector, as OTLP/HTTP with JSON.
 //!
-//! The feed in the node's memory is the only queue: while the collector is away the position stays, and what the feed
-//! drops meanwhile is counted as lost. Each node sends its own records, of all hubs.
+//! The feed in the node's memory is the only queue: while the collector is unreachable the position does not advance,
+//! and records that the feed drops are counted as lost. Each node sends its own records, of all hubs.
 //!
 //! Source: OpenTelemetry Protocol Specification, "OTLP/HTTP".
 
@@ -28,11 +28,10 @@ use crate::http;
 use crate::tls::Tls;
 pub use config::{InvalidOtlpConfig, OtlpConfig};
 
-/// The pause between two rounds over the hubs.
+/// The interval between export rounds.
 const EXPORT_INTERVAL: Duration = Duration::from_secs(1);
-/// The longest pause after failures.
 const MAX_BACKOFF: Duration = Duration::from_secs(30);
-/// Pages of one hub in one round, so that a busy hub does not hold up the others.
+/// Maximum number of pages per hub and round, so that a busy hub does not hold up the others.
 const MAX_PAGES: usize = 20;
 
 /// The exporter of one node.
@@ -49,7 +48,7 @@ pub struct OtlpExporter {
 }
 
 impl OtlpExporter {
-    /// None if the configuration names no collector.
+    /// Creates the exporter, or returns `None` if no collector is configured.
     ///
     /// # Errors
     /// The endpoint or a header is invalid, or the CA's file is unusable.
@@ -71,7 +70,7 @@ impl OtlpExporter {
         }))
     }
 
-    /// Sends until `shutdown`, and then once more what is left.
+    /// Exports until `shutdown`, then flushes once more.
     pub async fn run(mut self, edge: Edge, shutdown: CancellationToken) {
         let dialer = Dialer::new(&RoutingConfig::default(), None).await;
         let client = match http::client(&self.url, &self.tls, &dialer) {
@@ -80,16 +79,16 @@ impl OtlpExporter {
                 return tracing::error!(reason = failure.reason, "the feed is not exported");
             }
         };
-        let mut pause = EXPORT_INTERVAL;
+        let mut delay = EXPORT_INTERVAL;
         while !shutdown.is_cancelled() {
             shutdown
-                .run_until_cancelled(tokio::time::sleep(pause))
+                .run_until_cancelled(tokio::time::sleep(delay))
                 .await;
-            pause = match self.export_all(&client, &edge).await {
+            delay = match self.export_all(&client, &edge).await {
                 Ok(()) => EXPORT_INTERVAL,
                 Err(failure) => failure
                     .retry_after
-                    .unwrap_or(pause * 2)
+                    .unwrap_or(delay * 2)
                     .clamp(EXPORT_INTERVAL, MAX_BACKOFF),
             };
         }
@@ -126,7 +125,7 @@ impl OtlpExporter {
         Ok(())
     }
 
-    /// Errors: the request is to be sent again.
+    /// Sends one request. Returns an error only if it should be retried.
     async fn send(
         &mut self,
         client: &Client,

@@ -1,6 +1,6 @@
-//! PostgreSQL and TimescaleDB: one statement for each batch, which passes over rows that are there.
+//! PostgreSQL and TimescaleDB: one statement for each batch, which skips existing rows.
 //!
-//! No statement has a name, so a pooler such as PgBouncer may give each one another session.
+//! Statements are unnamed, so a pooler such as PgBouncer may run each in a different session.
 
 mod error;
 mod settings;
@@ -77,7 +77,7 @@ impl Postgres {
     async fn store(&mut self, batch: &[RoutedMessage]) -> Result<Vec<Verdict>, Failure> {
         let mut inserted = self.table.insert(batch, Bodies::AsJson).await;
         if batch.len() == 1 && inserted.as_ref().is_err_and(is_about_a_value) {
-            // `jsonb` has limits that JSON has not, as for the size of numbers.
+            // `jsonb` is stricter than JSON, for example about the size of numbers.
             inserted = self.table.insert(batch, Bodies::AsBytes).await;
         }
         let count = match inserted {

@@ -8,14 +8,14 @@ use crate::invalid::{InvalidSetting, invalid};
 #[derive(Debug)]
 pub(crate) struct Template {
     text: String,
-    /// The signs that have a meaning in the protocol. In ids they are written as `%XX`.
+    /// The protocol's reserved characters, which are percent-encoded in ids.
     special: &'static str,
 }
 
 impl Template {
     const PLACEHOLDERS: [&str; 3] = ["{deviceId}", "{moduleId}", "{source}"];
 
-    /// `special` begins with the separator of levels.
+    /// Parses a template. The first character of `special` must be the level separator.
     pub(crate) fn parse(
         field: &'static str,
         text: Option<&str>,
@@ -25,8 +25,9 @@ impl Template {
         let fixed = Self::PLACEHOLDERS
             .iter()
             .fold(text.to_owned(), |rest, one| rest.replace(one, "x"));
-        let is_wrong =
-            |sign: char| sign.is_control() || "{}".contains(sign) || special[1..].contains(sign);
+        let is_wrong = |character: char| {
+            character.is_control() || "{}".contains(character) || special[1..].contains(character)
+        };
         if fixed.is_empty() || fixed.len() > 1024 || fixed.contains(is_wrong) {
             let known = Self::PLACEHOLDERS.join(", ");
             return Err(invalid(
@@ -40,7 +41,7 @@ impl Template {
         })
     }
 
-    /// The module of a device's own message is `-`.
+    /// Substitutes the placeholders. `{moduleId}` is `-` if the sender is a device.
     pub(crate) fn fill(&self, message: &RoutedMessage) -> String {
         let module = message
             .sender
@@ -62,10 +63,10 @@ impl Template {
     }
 
     fn escape(&self, id: &str) -> String {
-        id.chars().fold(String::new(), |mut text, sign| {
-            match "%${".contains(sign) || self.special.contains(sign) {
-                true => text += &format!("%{:02X}", u32::from(sign)),
-                false => text.push(sign),
+        id.chars().fold(String::new(), |mut text, character| {
+            match "%${".contains(character) || self.special.contains(character) {
+                true => text += &format!("%{:02X}", u32::from(character)),
+                false => text.push(character),
             }
             text
         })

@@ -70,7 +70,7 @@ fn destination(kind: EndpointKind, members: Value) -> Destination {
     }
 }
 
-/// Sends one message, and gives the failure, whichever step has it.
+/// Sends one message and returns the failure of whichever step fails.
 async fn failure_of(sinks: &Sinks, to: &Destination, confinement: Option<&Confinement>) -> Failure {
     let deliver = async {
         let mut sink = sinks.open(to, confinement).await?;
@@ -180,10 +180,10 @@ fn an_id_is_one_level_of_a_topic() {
 }
 
 #[test]
-fn only_one_message_of_a_device_is_under_way() {
+fn only_one_message_of_a_device_is_in_flight() {
     let messages = ["a", "b", "c", "b", "d"].map(|device| message(device, &[], ""));
     assert_eq!(
-        [2, 9].map(|most| batching::first_of_each_sender(&messages, most)),
+        [2, 9].map(|limit| batching::first_of_each_sender(&messages, limit)),
         [vec![0, 1], vec![0, 1, 2, 4]]
     );
 }
@@ -363,7 +363,7 @@ async fn no_kind_of_endpoint_is_dialled_in_a_denied_network() {
 }
 
 #[tokio::test]
-async fn a_further_hub_is_kept_from_the_nodes_unless_it_is_older_or_the_operator_has_a_list() {
+async fn node_addresses_are_denied_only_under_enforced_confinement_and_the_default_list() {
     let confinement = |is_enforced| Confinement {
         nodes: vec!["192.0.2.7:9700".into()],
         is_enforced,
@@ -373,14 +373,14 @@ async fn a_further_hub_is_kept_from_the_nodes_unless_it_is_older_or_the_operator
         denied_networks: Vec::new(),
         folder: None,
     };
-    let usual = RoutingConfig::default();
+    let defaults = RoutingConfig::default();
     for address in ["127.0.0.2", "0.0.0.0", "::", "192.0.2.7"] {
         let permits = async |config, is_enforced| {
             let dialer = Dialer::new(config, Some(&confinement(is_enforced))).await;
             dialer.permit(address.parse().unwrap()).is_ok()
         };
         assert!(
-            !permits(&usual, true).await && permits(&usual, false).await,
+            !permits(&defaults, true).await && permits(&defaults, false).await,
             "{address}"
         );
         assert!(permits(&own_list, true).await, "{address}");

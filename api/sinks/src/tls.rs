@@ -1,4 +1,4 @@
-//! TLS to an endpoint: its own authority or the machine's, and a client certificate if it has one.
+//! TLS for endpoints: a configured CA or the system's CAs, and an optional client certificate.
 
 mod given;
 
@@ -29,7 +29,7 @@ pub(crate) trait Stream: AsyncRead + AsyncWrite + Debug + Send + Unpin {}
 
 impl<S: AsyncRead + AsyncWrite + Debug + Send + Unpin> Stream for S {}
 
-/// An endpoint's trust and its own certificate.
+/// An endpoint's trusted CAs and client certificate.
 #[derive(Debug, Clone)]
 pub(crate) struct Tls(Arc<ClientConfig>);
 
@@ -75,7 +75,7 @@ impl Tls {
         Ok(Self(Arc::new(config)))
     }
 
-    /// None unless `is_secure`.
+    /// Parses the TLS settings if `is_secure`.
     pub(crate) fn parse_if(
         is_secure: bool,
         endpoint: &Endpoint,

@@ -22,7 +22,7 @@ use crate::invalid::{InvalidSetting, first_url, invalid};
 use crate::tls::Tls;
 
 const MAX_BATCH_SIZE: u32 = 5000;
-/// Requests of one lane at a time, when each has one event.
+/// Maximum number of concurrent requests per route worker when events are not batched.
 const CONCURRENCY: usize = 8;
 const OWN_HEADERS: [&str; 4] = [
     "host",
@@ -64,10 +64,10 @@ struct Webhook {
     batches: Option<Halving>,
 }
 
-/// Under the names of conditions and files, and under those of Event Grid.
+/// Serializes system properties under both their routing names and their Event Grid names.
 struct SystemProperties<'m>(&'m RoutedMessage);
 
-/// Telemetry has the type and data that Event Grid gives it.
+/// A CloudEvent. Telemetry has the same type and data as in Event Grid.
 #[derive(Serialize)]
 struct CloudEvent<'m> {
     specversion: &'static str,
@@ -152,7 +152,7 @@ fn headers(endpoint: &Endpoint) -> Result<HeaderMap, InvalidSetting> {
     parsed.collect()
 }
 
-/// `whsec_` and base64, or any other text as it is.
+/// Parses the signing key: base64 after a `whsec_` prefix, and raw text otherwise.
 fn signing_key(endpoint: &Endpoint) -> Result<Option<hmac::Key>, InvalidSetting> {
     let Some(text) = endpoint.signing_key.as_ref().map(|key| key.expose()) else {
         return Ok(None);
@@ -166,8 +166,8 @@ fn signing_key(endpoint: &Endpoint) -> Result<Option<hmac::Key>, InvalidSetting>
     Ok(Some(hmac::Key::new(hmac::HMAC_SHA256, &bytes)))
 }
 
-/// What a batch's `webhook-id` has after the id of its first event: its length and, if it leaves events out, a digest.
-/// That tells apart batches that begin alike and are equally long, as those of two endpoints can.
+/// Returns the suffix of a batch's `webhook-id`: its length, plus a digest if the events are not consecutive. The
+/// digest distinguishes batches with the same first event and length, which two endpoints can produce.
 pub(crate) fn batch_suffix(sequences: &[SequenceNumber]) -> String {
     if sequences.windows(2).all(|pair| pair[0].next() == pair[1]) {
         return format!("+{}", sequences.len());
@@ -205,14 +205,14 @@ impl Webhook {
         }
     }
 
-    /// Posts at least one message.
+    /// Posts `messages`, which must not be empty.
     fn post(
         &self,
         messages: &[RoutedMessage],
         now: Timestamp,
     ) -> impl Future<Output = Verdict> + use<> {
         let events: Vec<_> = messages.iter().map(|message| self.event(message)).collect();
-        // The specification keeps the dot for its signed content.
+        // The specification reserves the dot as the separator in signed content.
         let (mut body, mut id) = (
             Vec::new(),
             global_id(&self.hub, &messages[0]).replace('.', "_"),
@@ -258,11 +258,11 @@ impl Sink for Webhook {
     ) -> BoxFuture<'a, Result<Vec<Verdict>, Failure>> {
         Box::pin(async move {
             let Some(batch) = self.batches.as_ref().map(|batches| batches.batch(messages)) else {
-                let places = first_of_each_sender(messages, CONCURRENCY);
-                let requests = places
+                let indices = first_of_each_sender(messages, CONCURRENCY);
+                let requests = indices
                     .iter()
-                    .map(|place| self.post(&messages[*place..=*place], now));
-                return Ok(spread(&places, join_all(requests).await));
+                    .map(|index| self.post(&messages[*index..=*index], now));
+                return Ok(spread(&indices, join_all(requests).await));
             };
             let verdict = self.post(batch, now).await;
             let settled = self

@@ -43,14 +43,14 @@ pub struct Agent {
     /// Makes the connections to the hub, with HTTP/1.1.
     pub http: reqwest::Client,
     pub allowed: Vec<Allowed>,
-    /// The time that lies this far ahead.
+    /// Returns the current time plus the given duration.
     pub clock: fn(Duration) -> Timestamp,
 }
 
 type Failure = Box<dyn Error + Send + Sync>;
 
 impl Agent {
-    /// Serves for ever. Connects again whenever the connection ends, with exponential backoff and jitter.
+    /// Runs forever, reconnecting with exponential backoff and jitter.
     pub async fn run(self) {
         let agent = Arc::new(self);
         let mut backoff = INITIAL_BACKOFF;
@@ -101,7 +101,7 @@ impl Agent {
         Ok(client)
     }
 
-    /// Returns when the MQTT connection has ended. The tunnels that it began go on.
+    /// Serves stream requests until the MQTT connection ends. Open tunnels outlive it.
     async fn take_requests(self: &Arc<Self>, client: &Client, address: &str) {
         while let Some(message) = client.next_message().await {
             if let Some(request) = StreamRequest::parse(&message.topic) {
@@ -116,7 +116,7 @@ impl Agent {
         let opened = WebSocket::connect(self.http.get(url).bearer_auth(&request.token)).await;
         let multiplex = request.multiplex.map(|offered| offered.min(VERSION));
         let answer = request.answer_topic(opened.is_ok(), multiplex);
-        // Without the answer, the hub closes the stream.
+        // Without the response, the hub closes the stream.
         let _ = client.publish(&answer, &[], QoS::AtMostOnce).await;
         drop(client);
         let stream = request.id.as_str();

@@ -2,15 +2,15 @@
 
 use std::io;
 
-/// Why a connection was not made, or did not come to its end.
+/// An error in opening or using a tunnelled connection.
 #[derive(Debug, thiserror::Error)]
 pub enum TunnelError {
-    /// The agent's words.
+    /// The agent refused the connection, with this reason.
     #[error("{0}")]
     Refused(String),
     #[error("the agent did not answer in time")]
     TimedOut,
-    /// With the hub's reason, if it gave one.
+    /// The tunnel closed. Carries the hub's reason, if any.
     #[error("the tunnel has ended: {0}")]
     Ended(String),
     #[error("the connection was reset at the other end")]

@@ -16,7 +16,7 @@ use crate::records::{self, Until};
 use crate::websocket::{Ending, WebSocket};
 use crate::{local, plain};
 
-/// Longer than the agent tries to connect.
+/// Must exceed the agent's connect timeout.
 const GREETING_TIMEOUT: Duration = Duration::from_secs(15);
 /// How long a device without the agent may take to answer after the client's half-close.
 const HALF_CLOSE_LINGER: Duration = Duration::from_secs(2);
@@ -42,7 +42,7 @@ pub struct Connection(Carrier);
 
 #[derive(Debug)]
 enum Carrier {
-    Multiplexed(Stream, Place),
+    Multiplexed(Stream, Slot),
     Plain(Box<WebSocket>),
 }
 
@@ -50,14 +50,14 @@ enum Carrier {
 #[derive(Debug)]
 struct Tunnel {
     opens: mpsc::Sender<oneshot::Sender<Stream>>,
-    /// Closed when the tunnel is to take no further connections.
-    places: Arc<Semaphore>,
+    /// Connection slots. Closed when the tunnel accepts no more connections.
+    slots: Arc<Semaphore>,
     ending: Ending,
 }
 
 /// One connection's share of a tunnel.
 #[derive(Debug)]
-struct Place {
+struct Slot {
     tunnel: Arc<Tunnel>,
     _permit: OwnedSemaphorePermit,
 }
@@ -78,11 +78,11 @@ impl Forwarder {
     {
         loop {
             let mut tunnels = self.tunnels.lock().await;
-            tunnels.retain(|tunnel| !tunnel.places.is_closed());
+            tunnels.retain(|tunnel| !tunnel.slots.is_closed());
             let reused = tunnels.iter().find_map(Tunnel::reserve);
             let is_reused = reused.is_some();
-            let place = match reused {
-                Some(place) => place,
+            let slot = match reused {
+                Some(slot) => slot,
                 None => {
                     let stream = request().await?;
                     if !stream.is_multiplexed {
@@ -94,13 +94,13 @@ impl Forwarder {
                 }
             };
             drop(tunnels);
-            match place.tunnel.greet(target).await {
-                Ok(stream) => return Ok(Connection(Carrier::Multiplexed(stream, place))),
+            match slot.tunnel.greet(target).await {
+                Ok(stream) => return Ok(Connection(Carrier::Multiplexed(stream, slot))),
                 Err(refused @ TunnelError::Refused(_)) => return Err(refused.into()),
                 // An old tunnel may have died unnoticed; no byte of the connection was sent yet.
-                Err(_) if is_reused => place.tunnel.places.close(),
+                Err(_) if is_reused => slot.tunnel.slots.close(),
                 Err(error) => {
-                    place.tunnel.places.close();
+                    slot.tunnel.slots.close();
                     return Err(error.into());
                 }
             }
@@ -143,9 +143,9 @@ impl Connection {
             Carrier::Plain(socket) => {
                 Box::pin(plain::carry(*socket, input, output, HALF_CLOSE_LINGER)).await
             }
-            Carrier::Multiplexed(stream, place) => {
+            Carrier::Multiplexed(stream, slot) => {
                 match records::carry(stream, input, output, until).await {
-                    Err(TunnelError::Reset) => Err(place.tunnel.failure()),
+                    Err(TunnelError::Reset) => Err(slot.tunnel.failure()),
                     carried => carried,
                 }
             }
@@ -156,23 +156,23 @@ impl Connection {
 impl Tunnel {
     fn start(socket: WebSocket) -> Arc<Tunnel> {
         let (opens, requests) = mpsc::channel(MAX_CONNECTIONS);
-        let (places, ending) = (Arc::new(Semaphore::new(MAX_CONNECTIONS)), socket.ending());
+        let (slots, ending) = (Arc::new(Semaphore::new(MAX_CONNECTIONS)), socket.ending());
         let tunnel = Arc::new(Tunnel {
             opens,
-            places: Arc::clone(&places),
+            slots: Arc::clone(&slots),
             ending: ending.clone(),
         });
         tokio::spawn(async move {
             drive(mux::multiplexer(socket, Mode::Client), requests).await;
             ending.set_lost();
-            places.close();
+            slots.close();
         });
         tunnel
     }
 
-    fn reserve(self: &Arc<Self>) -> Option<Place> {
-        Some(Place {
-            _permit: Arc::clone(&self.places).try_acquire_owned().ok()?,
+    fn reserve(self: &Arc<Self>) -> Option<Slot> {
+        Some(Slot {
+            _permit: Arc::clone(&self.slots).try_acquire_owned().ok()?,
             tunnel: Arc::clone(self),
         })
     }

@@ -4,9 +4,9 @@
 //!  local port ─► Forwarder ══ WebSocket ══ hub ══ WebSocket ══ Agent ─► allowed port
 //! ```
 //!
-//! When both ends are these, they carry many TCP connections in one device stream (`mux`). With an Azure SDK at the
-//! other end, a stream is one connection (`plain`). All connections to the hub are HTTPS requests of the caller's
-//! client, so they take its proxy and its certificates.
+//! Together they multiplex many TCP connections in one device stream (`mux`). With an Azure SDK at the other end, a
+//! stream is one connection (`plain`). All connections to the hub are HTTPS requests of the caller's client, so they
+//! use its proxy and its certificates.
 
 mod agent;
 mod error;

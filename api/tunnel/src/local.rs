@@ -5,8 +5,8 @@ use std::time::Duration;
 use socket2::SockRef;
 use tokio::net::TcpStream;
 
-/// Lets every end of a connection be a reset, the death of the process included, so that its peer does not take an
-/// interrupted transfer for a complete one.
+/// Makes any close of `socket` a reset, even on process death, so that the peer cannot mistake an interrupted transfer
+/// for a complete one.
 pub fn reset_on_close(socket: &TcpStream) {
     let _ = SockRef::from(socket).set_linger(Some(Duration::ZERO));
 }

@@ -2,7 +2,7 @@
 //!
 //! ```text
 //! service:  [version][length u8][the target's name]
-//! agent:    [status][length u8][why not]             then both send records
+//! agent:    [status][length u8][reason]              then both send records
 //! ```
 
 use std::io;
@@ -15,20 +15,22 @@ use crate::websocket::{MAX_MESSAGE_BYTES, WebSocket};
 
 /// The version of this protocol.
 pub const VERSION: u8 = 1;
-/// Connections that the service puts into one stream.
+/// Maximum number of connections that the service opens per stream.
 pub(crate) const MAX_CONNECTIONS: usize = 64;
-/// Connections that the agent serves in one stream: it may still write the last bytes of some that the service has closed.
+/// Maximum number of connections that the agent serves per stream. It is higher, because the agent may still be
+/// flushing connections that the service has closed.
 pub(crate) const MAX_AGENT_CONNECTIONS: usize = MAX_CONNECTIONS + 16;
-/// One more ends the whole tunnel, so this has room for connections that are being refused.
+/// Exceeding this limit ends the whole tunnel, so it leaves room for connections that are being refused.
 const MAX_YAMUX_STREAMS: usize = MAX_AGENT_CONNECTIONS + 2 * MAX_CONNECTIONS;
-/// How far the receive windows of a tunnel may grow together, beyond the 256 KiB of each, to follow the round trip.
+/// How far the receive windows of a tunnel may grow together, beyond the 256 KiB of each, to adapt to the round-trip
+/// time.
 const WINDOW_GROWTH_BYTES: usize = 16 * 1024 * 1024;
 /// The payload of a yamux frame that fills one WebSocket message.
 pub(crate) const MAX_FRAME_BYTES: usize = MAX_MESSAGE_BYTES - 12;
 
 pub(crate) type Multiplexer = yamux::Connection<Compat<WebSocket>>;
 
-/// The agent's answer.
+/// The agent's response.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) enum Status {
     Connected = 0,

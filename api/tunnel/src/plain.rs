@@ -40,7 +40,7 @@ pub(crate) async fn carry(
         let mut buffer = vec![0; MAX_MESSAGE_BYTES];
         while let count @ 1.. = input.read(&mut buffer).await.map_err(TunnelError::Local)? {
             if writer.write_all(&buffer[..count]).await.is_err() || writer.flush().await.is_err() {
-                // The other direction finds out why.
+                // The receiving half reports the error.
                 return Ok(());
             }
         }

@@ -5,7 +5,7 @@
 //! ```
 //!
 //! yamux's own half-close is not used: after it, the crate sends no reset, so the other side of an aborted download
-//! would wait for credit for ever. Here every stream ends with a reset, and is complete if the empty record came first.
+//! would wait for credit forever. Here every stream ends with a reset, and is complete if the empty record came first.
 
 use std::pin::pin;
 use std::sync::atomic::{AtomicU64, Ordering::Relaxed};
@@ -18,7 +18,7 @@ use crate::error::TunnelError;
 use crate::mux::MAX_FRAME_BYTES;
 
 const HEADER_BYTES: usize = 4;
-/// How long the last answer of a local peer that takes no more bytes is still passed on.
+/// How long to keep forwarding a local peer's output after it has stopped reading.
 const LAST_ANSWER_TIMEOUT: Duration = Duration::from_secs(2);
 
 /// How long standard input may be idle after the target has closed its side.
@@ -28,7 +28,7 @@ const IDLE_INPUT_TIMEOUT: Duration = Duration::from_secs(1);
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) enum Until {
     BothClosed,
-    /// For standard output, whose reader sees its end only when the process exits. Input that flows is still sent.
+    /// For standard I/O, where the reader sees EOF only when the process exits. Input is still sent until it goes idle.
     RemoteClosed,
 }
 
@@ -65,7 +65,7 @@ pub(crate) async fn carry(
                     () = idle(&steps), if until == Until::RemoteClosed => return Ok(()),
                 }
             }
-            // The process exits next, with whatever is still queued. The agent resets the stream once it has it all.
+            // Exiting now would lose queued data. Wait for the agent's reset, which confirms that it has everything.
             if until == Until::RemoteClosed {
                 let _ = reset.await;
             }
@@ -79,7 +79,7 @@ pub(crate) async fn carry(
     }
 }
 
-/// Returns when [`send`] has waited for one read all the time.
+/// Resolves once [`send`] has been blocked in a single read for [`IDLE_INPUT_TIMEOUT`].
 async fn idle(steps: &AtomicU64) {
     loop {
         let before = steps.load(Relaxed);

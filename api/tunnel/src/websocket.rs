@@ -92,7 +92,7 @@ pub async fn upgrade(request: RequestBuilder) -> Result<Upgraded, HandshakeError
     answer.unwrap_or(Err(HandshakeError::TimedOut))
 }
 
-/// The sentence in an error body of the hub; else the beginning of the body.
+/// Returns the message of a hub error body, or else the start of the body.
 fn hub_message(body: &str) -> String {
     let document: serde_json::Value = serde_json::from_str(body).unwrap_or_default();
     let message = document["Message"].as_str().unwrap_or(body);
@@ -172,12 +172,12 @@ impl Ending {
         let _ = self.0.set(reason);
     }
 
-    /// Records the end, unless the WebSocket has seen one.
+    /// Marks the connection as lost, unless a close reason is already recorded.
     pub(crate) fn set_lost(&self) {
         self.set(Some(CONNECTION_LOST.to_owned()));
     }
 
-    /// The end, if there was one.
+    /// Returns the close reason, if the WebSocket has closed.
     pub(crate) fn error(&self) -> Option<TunnelError> {
         let reason = self.0.get()?.as_deref();
         let reason = reason.unwrap_or("the other end has closed it");

@@ -1,4 +1,4 @@
-//! Whatever bytes come, the decoders say no or give something that reads back as itself.
+//! Checks that the decoders either reject arbitrary input or return a value that round-trips.
 
 #![no_main]
 
@@ -9,7 +9,7 @@ use roost_amqp_protocol::codec::performative::Performative;
 use roost_amqp_protocol::codec::sasl::{SaslInit, SaslMechanisms, SaslOutcome};
 use roost_amqp_protocol::codec::{Decode, Encode, Value};
 
-/// What was read is written and read again. Floats may be no numbers, so texts are compared.
+/// Asserts that a decoded value round-trips. Compares debug output, because floats may be NaN.
 fn reads_back<T: Decode + Encode + std::fmt::Debug>(bytes: &Bytes) {
     if let Ok(value) = T::from_bytes(bytes) {
         let written = value.to_bytes();

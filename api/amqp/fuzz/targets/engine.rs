@@ -1,5 +1,4 @@
-//! Whatever a client sends, in whatever pieces, the engine goes on or ends, and what it answers are
-//! frames.
+//! Checks that the engine survives arbitrary input in arbitrary chunks and writes only complete frames.
 
 #![no_main]
 
@@ -13,11 +12,11 @@ use roost_amqp_protocol::codec::message::Message;
 use roost_amqp_protocol::codec::sasl::SaslCode;
 use roost_amqp_protocol::engine::{Accept, Engine, EngineConfig, Event, Outgoing};
 
-/// Answers of one step; more would be a client that gets more than it asked for.
+/// Maximum number of events per input. More would indicate amplification.
 const MOST_EVENTS: usize = 100_000;
 const MOST_OUTPUT: usize = 64 * 1024;
 
-/// A host that takes part in everything.
+/// Handles `event` as a host that accepts everything.
 fn host(engine: &mut Engine, event: Event) {
     match event {
         Event::Authenticate { .. } => engine.authenticate(SaslCode::Ok),
@@ -51,7 +50,7 @@ fn host(engine: &mut Engine, event: Event) {
     }
 }
 
-/// Sizes of frames that were written, which have to fit together.
+/// Asserts that `bytes` consists of complete frames and protocol headers.
 fn frames(mut bytes: BytesMut) {
     while !bytes.is_empty() {
         let size = match bytes.first_chunk() {
@@ -65,7 +64,7 @@ fn frames(mut bytes: BytesMut) {
 }
 
 fuzz_target!(|input: &[u8]| {
-    // The first byte says how the rest is cut.
+    // The first byte sets the chunk size.
     let Some((piece, input)) = input.split_first() else {
         return;
     };

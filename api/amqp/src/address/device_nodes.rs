@@ -7,11 +7,11 @@ use crate::codec::Role;
 
 /// One row of the table.
 pub(crate) struct NodeSpec {
-    /// The address behind `/devices/{device}[/modules/{module}]`, in any letter case.
+    /// The address after `/devices/{device}[/modules/{module}]`, in any letter case.
     path: &'static [&'static str],
     /// The label of its links' metrics.
     pub(crate) label: &'static str,
-    /// Bytes of the bodies in one message from the client; none where the client may not send.
+    /// Maximum total body size of a message from the client, or `None` if the client may not send.
     pub(crate) max_body_bytes: Option<fn(&Limits) -> usize>,
     /// Whether the hub answers each message from the client.
     pub(crate) takes_requests: bool,
@@ -42,7 +42,7 @@ macro_rules! device_nodes {
 }
 
 device_nodes! {
-    /// Telemetry. Modules get the messages of their inputs where they send their outputs.
+    /// Telemetry. Modules also receive their input messages from this node.
     Events {
         path: &["messages", "events"],
         label: "telemetry",
@@ -69,7 +69,7 @@ device_nodes! {
         only_modules_receive: false,
         channel: Some(Channel::Methods),
     }
-    /// Requests for device streams. An answer needs no body.
+    /// Requests for device streams. A response needs no body.
     Streams {
         path: &["streams"],
         label: "streams",
@@ -99,7 +99,7 @@ impl DeviceNode {
         })
     }
 
-    /// Whether a client may attach a link in this role.
+    /// Returns whether a client may attach a link in this role.
     pub(crate) fn admits(self, role: Role, is_module: bool) -> bool {
         match role {
             Role::Sender => self.spec().max_body_bytes.is_some(),
@@ -107,7 +107,7 @@ impl DeviceNode {
         }
     }
 
-    /// The channel to which a link in the client's `role` subscribes its device.
+    /// Returns the channel to which a link in the client's `role` subscribes its device.
     pub(crate) fn channel(self, role: Role) -> Option<Channel> {
         self.spec().channel.filter(|_| role == Role::Receiver)
     }

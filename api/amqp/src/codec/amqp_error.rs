@@ -6,11 +6,11 @@ use crate::codec::{Map, Symbol};
 composite! {
     /// The error of a detach, end, close or rejected.
     pub struct AmqpError = ERROR {
-        /// One of [`condition`], or of a vendor.
+        /// A standard [`condition`] or a vendor-specific one.
         condition: Symbol => required,
-        /// For people.
+        /// A human-readable description.
         description: Option<String> => optional,
-        /// For programs; where to go with a redirect.
+        /// Machine-readable details, such as the target of a redirect.
         info: Option<Map> => optional,
     }
 }
@@ -25,7 +25,7 @@ impl AmqpError {
         }
     }
 
-    /// With info for programs.
+    /// Sets the machine-readable details.
     #[must_use]
     pub fn with_info(mut self, info: Map) -> AmqpError {
         self.info = Some(info);

@@ -41,10 +41,10 @@ pub(crate) const MAP_32: u8 = 0xd1;
 pub(crate) const ARRAY_8: u8 = 0xe0;
 pub(crate) const ARRAY_32: u8 = 0xf0;
 
-/// The layout of the bytes behind a constructor, by its high nibble [1.2].
+/// The layout of the bytes after a constructor, by its high nibble [1.2].
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) enum Layout {
-    /// So many bytes.
+    /// A fixed number of bytes.
     Fixed(usize),
     /// Length-prefixed bytes; `wide` for a length of four bytes instead of one.
     Variable { wide: bool },

@@ -7,7 +7,7 @@ use super::error::DecodeError;
 use super::multiple::Symbols;
 use super::reader::Reader;
 
-/// A type that is a list of fields behind a known descriptor.
+/// A type encoded as a known descriptor followed by a list of fields.
 pub(crate) trait Composite: Sized {
     /// The descriptor in front of the list.
     const DESCRIPTOR: Descriptor;
@@ -15,7 +15,7 @@ pub(crate) trait Composite: Sized {
     /// Reads the fields in their order.
     fn decode_fields(fields: &mut Fields<'_, '_>) -> Result<Self, DecodeError>;
 
-    /// Reads the list behind the descriptor.
+    /// Reads the list after the descriptor.
     fn decode_list(reader: &mut Reader<'_>) -> Result<Self, DecodeError> {
         reader.charge()?;
         let extent = match reader.byte()? {
@@ -71,7 +71,7 @@ impl Fields<'_, '_> {
         self.optional()?.ok_or(DecodeError::MissingField(name))
     }
 
-    /// A required field with `multiple`: null and an array of nothing say the same [1.4].
+    /// Reads a required `multiple` field. Null and an empty array both count as missing [1.4].
     pub(crate) fn required_some(&mut self, name: &'static str) -> Result<Symbols, DecodeError> {
         self.optional()?
             .filter(|symbols: &Symbols| !symbols.0.is_empty())

@@ -5,7 +5,7 @@ use super::reader::Reader;
 
 /// A type that can be read, constructor included.
 pub trait Decode: Sized {
-    /// Reads one value and leaves the reader behind it.
+    /// Decodes one value and advances the reader past it.
     ///
     /// # Errors
     ///

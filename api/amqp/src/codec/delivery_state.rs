@@ -16,28 +16,28 @@ use super::amqp_error::AmqpError;
 use super::composite::Composite;
 use super::{Decode, DecodeError, Descriptor, Encode, Reader};
 
-/// State of a delivery; all but the first are outcomes.
+/// The state of a delivery. Every variant except `Received` is an outcome.
 #[derive(Debug, Clone, PartialEq)]
 pub enum DeliveryState {
     /// A part has arrived.
     Received(Received),
-    /// It is dealt with.
+    /// The message was processed.
     Accepted,
-    /// It is invalid.
+    /// The message is invalid.
     Rejected(Box<Rejected>),
-    /// It was not and will not be dealt with.
+    /// The message was not and will not be processed.
     Released,
-    /// As released, with a change.
+    /// The message was released with modifications.
     Modified(Box<Modified>),
 }
 
 impl DeliveryState {
-    /// Rejected for this reason.
+    /// Creates a `Rejected` outcome with `error`.
     pub fn rejected(error: AmqpError) -> DeliveryState {
         DeliveryState::Rejected(Box::new(Rejected { error: Some(error) }))
     }
 
-    /// The state alone, without what its author wrote beside it.
+    /// Returns the state without its error or annotations.
     #[must_use]
     pub fn bare(&self) -> DeliveryState {
         match self {
@@ -53,7 +53,7 @@ impl DeliveryState {
         }
     }
 
-    /// Whether nothing can follow but settlement.
+    /// Returns `true` if the state is terminal.
     pub fn is_outcome(&self) -> bool {
         !matches!(self, DeliveryState::Received(_))
     }

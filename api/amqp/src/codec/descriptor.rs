@@ -52,7 +52,7 @@ descriptors! {
 }
 
 impl Descriptor {
-    /// The descriptor with this symbolic name.
+    /// Returns the descriptor with this symbolic name.
     pub(crate) fn named(name: &[u8]) -> Option<Descriptor> {
         NAMES
             .iter()

@@ -10,7 +10,7 @@ pub trait Encode {
     /// Appends one value.
     fn encode(&self, out: &mut BytesMut);
 
-    /// The bytes of this value alone.
+    /// Encodes the value into a new buffer.
     fn to_bytes(&self) -> Bytes {
         let mut out = BytesMut::new();
         self.encode(&mut out);
@@ -33,14 +33,14 @@ impl<T: Encode + ?Sized> Encode for &T {
     }
 }
 
-/// The three constructors in front of a descriptor and its number. All of ours are below 256.
+/// Writes the described-type constructor and a numeric descriptor. All descriptors in use are below 256.
 pub(crate) fn descriptor(out: &mut BytesMut, descriptor: Descriptor) {
     out.put_u8(code::DESCRIBED);
     descriptor.0.encode(out);
 }
 
-/// A list, map or array: its narrow form when size and count fit into a byte each, else the wide one
-/// whose constructor is 16 higher. `write` appends the content.
+/// Writes a list, map or array whose content `write` appends. Uses the constructor `narrow` if size and count each fit
+/// in a byte, and the 32-bit constructor `narrow + 0x10` otherwise.
 pub(crate) fn compound(
     out: &mut BytesMut,
     narrow: u8,
@@ -59,7 +59,7 @@ pub(crate) fn compound(
             out[start + 2] = count;
         }
         _ => {
-            // Seldom, and then only what was just written has to move.
+            // This case is rare, and moves only the content just written.
             out.put_bytes(0, WIDE - NARROW);
             out.copy_within(start + NARROW..start + NARROW + size, start + WIDE);
             let mut head = [0; WIDE];
@@ -82,8 +82,8 @@ pub(crate) fn composite(
     compound(out, code::LIST_8, count, write);
 }
 
-/// Binary, string or symbol: one byte of length when it fits, else the constructor 16 higher and
-/// four bytes.
+/// Writes a binary, string or symbol. Uses the constructor `narrow` if the length fits in a byte, and the 32-bit
+/// constructor `narrow + 0x10` otherwise.
 pub(crate) fn variable(out: &mut BytesMut, narrow: u8, bytes: &[u8]) {
     match u8::try_from(bytes.len()) {
         Ok(length) => out.put_slice(&[narrow, length]),
@@ -95,7 +95,7 @@ pub(crate) fn variable(out: &mut BytesMut, narrow: u8, bytes: &[u8]) {
     out.put_slice(bytes);
 }
 
-/// Nothing that reaches an encoder is anywhere near four gigabytes; frames and messages are bounded.
+/// Encodes a 32-bit length. Frame and message limits keep lengths far below 4 GiB.
 pub(crate) fn length32(length: usize) -> [u8; 4] {
     u32::try_from(length).unwrap_or(u32::MAX).to_be_bytes()
 }

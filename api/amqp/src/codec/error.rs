@@ -1,10 +1,10 @@
-//! Why bytes are not what they should be.
+//! Decoding errors.
 
 use thiserror::Error;
 
 use super::Descriptor;
 
-/// Always answered with `amqp:decode-error`, or by closing the socket before there is a connection.
+/// Malformed input. Reported as `amqp:decode-error`, or by closing the socket if the connection is not yet open.
 #[derive(Debug, Clone, PartialEq, Eq, Error)]
 pub enum DecodeError {
     /// A length points past the end, of the input or of the value around it.
@@ -17,23 +17,23 @@ pub enum DecodeError {
     #[error("there are too many values")]
     TooManyValues,
     /// No type has this constructor.
-    #[error("{0:#04x} is no constructor")]
+    #[error("{0:#04x} is not a constructor")]
     UnknownConstructor(u8),
-    /// The type is not the one that the field has.
-    #[error("{found:#04x} is no constructor of {expected}")]
+    /// The value has the wrong type for its field.
+    #[error("{found:#04x} is not a constructor of {expected}")]
     WrongType {
         /// Name of the type.
         expected: &'static str,
-        /// The constructor that came.
+        /// The constructor in the input.
         found: u8,
     },
-    /// The type is right and the value is not.
-    #[error("the value is no {0}")]
+    /// The value is invalid for its type.
+    #[error("the value is not a valid {0}")]
     InvalidValue(&'static str),
-    /// A composite of this kind cannot stand here.
+    /// The composite type is not allowed at this position.
     #[error("descriptor {0} is not expected here")]
     UnexpectedDescriptor(Descriptor),
-    /// A symbolic descriptor of nothing in the standard.
+    /// The standard does not define this symbolic descriptor.
     #[error("the descriptor is not known")]
     UnknownDescriptor,
     /// A mandatory field is null or absent.
@@ -42,11 +42,11 @@ pub enum DecodeError {
     /// The size of a compound value and its count contradict one another.
     #[error("the size of a list, map or array does not fit its count")]
     SizeMismatch,
-    /// Elements without bytes would let a few bytes claim any count; described elements would let
-    /// one descriptor be copied as often. No client sends either.
+    /// An array has zero-width or described elements. The former would let a few bytes declare any count, and the
+    /// latter would copy the descriptor for each element. No client sends either.
     #[error("an array of values without bytes or of described values is not supported")]
     UnsupportedArray,
-    /// Bytes are left where nothing more can stand.
-    #[error("there are bytes behind the last value")]
+    /// Bytes remain after the last value.
+    #[error("there are bytes after the last value")]
     Trailing,
 }

@@ -10,7 +10,7 @@ use super::reader::Reader;
 use super::symbol::Symbol;
 use super::value::Value;
 
-/// Keys and values as they came. A key that comes twice is not refused; the first one counts.
+/// Key-value pairs in wire order. Duplicate keys are allowed; lookups return the first.
 #[derive(Debug, Clone, PartialEq, Default)]
 pub struct Map(pub Vec<(Value, Value)>);
 
@@ -20,7 +20,7 @@ impl Map {
         Map::default()
     }
 
-    /// Whether there is no entry.
+    /// Returns whether there is no entry.
     pub fn is_empty(&self) -> bool {
         self.0.is_empty()
     }
@@ -39,7 +39,7 @@ impl Map {
         self
     }
 
-    /// The value under a symbol or string.
+    /// Returns the value under a symbol or string.
     pub fn get(&self, key: &str) -> Option<&Value> {
         self.0
             .iter()

@@ -2,11 +2,10 @@
 //!
 //! ```text
 //!  header │ delivery-annotations │ message-annotations │ properties │ application-properties │ body │ footer
-//!  └──────────────────────────── unfolded ────────────────────────────────────────────────┘  raw   unfolded
+//!  └───────────────────────────── decoded ────────────────────────────────────────────────┘  raw   decoded
 //! ```
 //!
-//! Sections are taken in any order, since the C device SDK has one of its own, and written in the
-//! standard's.
+//! Sections are accepted in any order, because the C device SDK reorders them, and written in the standard order.
 
 mod body;
 mod header;
@@ -27,19 +26,19 @@ use super::{Decode, DecodeError, Descriptor, Encode, Map, Reader, encode};
 /// A message.
 #[derive(Debug, Clone, PartialEq, Default)]
 pub struct Message {
-    /// How it is to be transported [3.2.1].
+    /// Transport settings [3.2.1].
     pub header: Option<Header>,
-    /// For the next hop [3.2.2].
+    /// Annotations for the next hop [3.2.2].
     pub delivery_annotations: Option<Map>,
-    /// For the way [3.2.3].
+    /// Annotations that propagate across hops [3.2.3].
     pub message_annotations: Option<Map>,
-    /// Of the standard [3.2.4].
+    /// Standard properties [3.2.4].
     pub properties: Option<Properties>,
-    /// Of the application [3.2.5].
+    /// Application-defined properties [3.2.5].
     pub application_properties: Option<Map>,
     /// The application data.
     pub body: Body,
-    /// Behind the body, as for signatures [3.2.9].
+    /// Annotations that follow the body, such as signatures [3.2.9].
     pub footer: Option<Map>,
 }
 
@@ -62,7 +61,7 @@ impl Message {
         let mut message = Message::default();
         let mut rest = payload.clone();
         while !rest.is_empty() {
-            // A reader for each section, since each has bounds of its own.
+            // Decoding limits apply per section, so each gets a new reader.
             let mut reader = Reader::new(&rest);
             message.section(&mut reader)?;
             let position = reader.position();
@@ -100,7 +99,7 @@ fn once<T>(section: &mut Option<T>, value: T) -> Result<(), DecodeError> {
     }
 }
 
-/// One value as it is.
+/// Validates the next value and returns its encoded bytes.
 fn raw(reader: &mut Reader<'_>) -> Result<Bytes, DecodeError> {
     let start = reader.position();
     walk(reader)?;

@@ -15,7 +15,7 @@ use super::value::{Array, Value};
 pub struct Symbols(pub Vec<Symbol>);
 
 impl Symbols {
-    /// Whether `name` is among them.
+    /// Returns whether `name` is among them.
     pub fn contains(&self, name: &str) -> bool {
         self.0.iter().any(|symbol| *symbol == name)
     }

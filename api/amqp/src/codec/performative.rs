@@ -28,7 +28,7 @@ pub use super::amqp_error::{AmqpError, condition};
 use super::composite::Composite;
 use super::{Decode, DecodeError, Descriptor, Encode, Reader};
 
-/// One of the nine.
+/// Any of the nine performatives.
 #[derive(Debug, Clone, PartialEq)]
 #[expect(missing_docs, reason = "each is documented as a struct")]
 pub enum Performative {

@@ -121,7 +121,7 @@ impl Encode for String {
     }
 }
 
-/// Takes symbols too: clients mix the two up where the standard wants a string.
+/// Also accepts symbols, which some clients send in place of strings.
 impl Decode for String {
     fn decode(reader: &mut Reader<'_>) -> Result<String, DecodeError> {
         text(reader, "string")
@@ -157,7 +157,7 @@ impl Encode for Bytes {
     }
 }
 
-/// Shares the input.
+/// Returns a slice of the input, without copying.
 impl Decode for Bytes {
     fn decode(reader: &mut Reader<'_>) -> Result<Bytes, DecodeError> {
         let code = reader.byte()?;

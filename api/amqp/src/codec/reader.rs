@@ -7,12 +7,12 @@ use super::descriptor::Descriptor;
 use super::error::DecodeError;
 use crate::limits;
 
-/// Reads values off shared bytes. Binary values are slices of them, nothing else is.
+/// A decoding cursor. Binary values share the input buffer; all others are copied.
 #[derive(Debug)]
 pub struct Reader<'a> {
     input: &'a Bytes,
     position: usize,
-    /// End of the innermost compound value, at the outside of the input.
+    /// The end of the innermost compound value, or of the input at the top level.
     end: usize,
     depth: u8,
     values: u32,
@@ -21,7 +21,7 @@ pub struct Reader<'a> {
 /// Size and count of a list, map or array.
 #[derive(Debug, Clone, Copy)]
 pub(crate) struct Extent {
-    /// Bytes behind the count.
+    /// The size in bytes, excluding the count field.
     pub(crate) size: usize,
     pub(crate) count: u32,
 }
@@ -48,14 +48,14 @@ impl<'a> Reader<'a> {
         self.position
     }
 
-    /// The remaining bytes, without a copy.
+    /// Returns the remaining bytes, without a copy.
     pub(crate) fn rest(&mut self) -> Bytes {
         let rest = self.input.slice(self.position..self.end);
         self.position = self.end;
         rest
     }
 
-    /// Shares what lies between `start` and here.
+    /// Returns the bytes from `start` to the current position, without copying.
     pub(crate) fn since(&self, start: usize) -> Bytes {
         self.input.slice(start..self.position)
     }
@@ -92,7 +92,7 @@ impl<'a> Reader<'a> {
         Ok(self.since(start))
     }
 
-    /// The length in front of a variable-width value.
+    /// Reads the length prefix of a variable-width value.
     pub(crate) fn length(&mut self, wide: bool) -> Result<usize, DecodeError> {
         Ok(if wide {
             u32::from_be_bytes(self.take()?) as usize
@@ -104,7 +104,7 @@ impl<'a> Reader<'a> {
     /// Size and count of a compound value or array.
     pub(crate) fn extent(&mut self, wide: bool) -> Result<Extent, DecodeError> {
         let size = self.length(wide)?;
-        // The size counts the bytes of the count.
+        // The encoded size includes the count field.
         let size = size
             .checked_sub(if wide { 4 } else { 1 })
             .ok_or(DecodeError::SizeMismatch)?;
@@ -129,7 +129,7 @@ impl<'a> Reader<'a> {
         Ok(())
     }
 
-    /// One level deeper, within the next `size` bytes, and behind them afterwards.
+    /// Runs `read` one nesting level deeper, limited to the next `size` bytes, then advances past them.
     pub(crate) fn within<T>(
         &mut self,
         size: usize,
@@ -146,7 +146,7 @@ impl<'a> Reader<'a> {
         Ok(value)
     }
 
-    /// One level deeper without an end of its own, as behind a descriptor.
+    /// Runs `read` one nesting level deeper with the same end, as for a described value.
     pub(crate) fn deeper<T>(
         &mut self,
         read: impl FnOnce(&mut Self) -> Result<T, DecodeError>,
@@ -160,7 +160,7 @@ impl<'a> Reader<'a> {
         Ok(value)
     }
 
-    /// The descriptor of a composite, numeric or symbolic [1.3].
+    /// Reads the descriptor of a composite, numeric or symbolic [1.3].
     pub(crate) fn descriptor(&mut self) -> Result<Descriptor, DecodeError> {
         match self.byte()? {
             code::DESCRIBED => {}
@@ -186,9 +186,9 @@ impl<'a> Reader<'a> {
         }
     }
 
-    /// Goes over one value without looking into it.
+    /// Skips one value without validating its content.
     pub(crate) fn skip(&mut self) -> Result<(), DecodeError> {
-        // A descriptor is a value too, so that each of them adds one more to go over.
+        // A descriptor is itself a value, so each adds one more to skip.
         let mut values = 1_u32;
         while values > 0 {
             let code = self.byte()?;

@@ -18,9 +18,9 @@ use super::{Decode, DecodeError, Descriptor, Reader};
 /// The SASL frames that a client may send.
 #[derive(Debug, Clone, PartialEq)]
 pub(crate) enum SaslFrame {
-    /// It has chosen a mechanism.
+    /// The client's choice of mechanism.
     Init(Box<SaslInit>),
-    /// It answers a challenge.
+    /// A response to a challenge.
     Response(SaslResponse),
 }
 

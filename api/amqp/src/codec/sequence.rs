@@ -12,18 +12,18 @@ use super::reader::Reader;
 pub struct SequenceNo(pub u32);
 
 impl SequenceNo {
-    /// `steps` further on.
+    /// Adds `steps`, wrapping on overflow.
     #[must_use]
     pub fn plus(self, steps: u32) -> SequenceNo {
         SequenceNo(self.0.wrapping_add(steps))
     }
 
-    /// Steps from `earlier` to here; negative when `earlier` is in fact later.
+    /// Returns the signed distance from `earlier` to `self`.
     pub fn since(self, earlier: SequenceNo) -> i32 {
         self.0.wrapping_sub(earlier.0).cast_signed()
     }
 
-    /// Steps from `earlier` to here, none when `earlier` is in fact later.
+    /// Returns the distance from `earlier` to `self`, or zero if it is negative.
     pub fn ahead_of(self, earlier: SequenceNo) -> u32 {
         u32::try_from(self.since(earlier)).unwrap_or(0)
     }

@@ -7,12 +7,12 @@ use super::encode::Encode;
 use super::error::DecodeError;
 use super::reader::Reader;
 
-/// Role of the end that speaks [2.8.1].
+/// The role of a link endpoint [2.8.1].
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash)]
 pub enum Role {
-    /// Deliveries leave here.
+    /// The endpoint sends deliveries.
     Sender,
-    /// Deliveries arrive here.
+    /// The endpoint receives deliveries.
     Receiver,
 }
 

@@ -11,17 +11,17 @@ use super::encode::{self, Encode};
 use super::error::DecodeError;
 use super::reader::Reader;
 
-/// A symbol. One that the program knows takes no memory of its own.
+/// An AMQP symbol. Constant symbols do not allocate.
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord, Hash, Default)]
 pub struct Symbol(Cow<'static, str>);
 
 impl Symbol {
-    /// A symbol of the program.
+    /// Creates a symbol from a static string.
     pub const fn constant(text: &'static str) -> Symbol {
         Symbol(Cow::Borrowed(text))
     }
 
-    /// The text.
+    /// Returns the text.
     pub fn as_str(&self) -> &str {
         &self.0
     }
@@ -63,7 +63,7 @@ impl Encode for Symbol {
     }
 }
 
-/// Takes strings too: clients mix the two up where the standard wants a symbol.
+/// Also accepts strings, which some clients send in place of symbols.
 impl Decode for Symbol {
     fn decode(reader: &mut Reader<'_>) -> Result<Symbol, DecodeError> {
         super::primitive::text(reader, "symbol").map(Symbol::from)

@@ -16,7 +16,7 @@ use super::symbol::Symbol;
 
 pub use self::array::{Array, MixedArray};
 
-/// A value of any type. Binary shares the frame it came in; everything else is its own.
+/// Any AMQP value. Binary values share the frame's buffer; all others own their data.
 #[derive(Debug, Clone, PartialEq)]
 pub enum Value {
     /// `null`
@@ -71,7 +71,7 @@ pub enum Value {
     Described(Box<Described>),
 }
 
-/// A value with something in front that says what it means.
+/// A value with a descriptor.
 #[derive(Debug, Clone, PartialEq)]
 pub struct Described {
     /// `ulong` or `symbol` in practice.
@@ -81,7 +81,7 @@ pub struct Described {
 }
 
 impl Value {
-    /// The text of a string or symbol.
+    /// Returns the text of a string or symbol.
     pub fn as_text(&self) -> Option<&str> {
         match self {
             Value::String(text) => Some(text),

@@ -1,11 +1,11 @@
-//! Looks through a value that stays as it is: a body that is handed on without being unfolded.
+//! Validation of values that are forwarded without being decoded, such as message bodies.
 
 use super::code::{self, Layout};
 use super::error::DecodeError;
 use super::reader::Reader;
 
-/// Goes over one value and everything in it. A value that passes is safe to decode later, also for a client that has
-/// no bound for the depth.
+/// Validates the structure of one value recursively. A value that passes is safe to decode later, even for a client
+/// without a depth limit.
 pub(crate) fn walk(reader: &mut Reader<'_>) -> Result<(), DecodeError> {
     let code = reader.byte()?;
     if code == code::DESCRIBED {
@@ -14,10 +14,10 @@ pub(crate) fn walk(reader: &mut Reader<'_>) -> Result<(), DecodeError> {
             walk(reader)
         });
     }
-    walk_behind(code, reader)
+    walk_value(code, reader)
 }
 
-fn walk_behind(code: u8, reader: &mut Reader<'_>) -> Result<(), DecodeError> {
+fn walk_value(code: u8, reader: &mut Reader<'_>) -> Result<(), DecodeError> {
     match Layout::of(code).ok_or(DecodeError::UnknownConstructor(code))? {
         Layout::Fixed(_) if code == code::LIST_0 => reader.deeper(|_| Ok(())),
         Layout::Fixed(width) => reader.slice(width).map(drop),
@@ -41,7 +41,7 @@ fn walk_behind(code: u8, reader: &mut Reader<'_>) -> Result<(), DecodeError> {
                 if element == code::DESCRIBED || Layout::of(element) == Some(Layout::Fixed(0)) {
                     return Err(DecodeError::UnsupportedArray);
                 }
-                (0..extent.count).try_for_each(|_| walk_behind(element, reader))
+                (0..extent.count).try_for_each(|_| walk_value(element, reader))
             })
         }
     }

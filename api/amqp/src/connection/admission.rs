@@ -1,13 +1,13 @@
-//! Bounds the devices of a connection that connect at a time.
+//! Limits how many devices of a connection connect concurrently.
 //!
-//! A gateway attaches thousands of links at once. Those beyond the bound wait here, where they cost nothing, and leave
-//! when their links go. The bound is for each partition, so that one without a leader holds up no other.
+//! A gateway attaches thousands of links at once. Excess devices wait in this queue, which is cheap, and leave it if
+//! their links detach. The limit is per partition, so that one without a leader does not block the others.
 
 use std::collections::BTreeMap;
 
 use roost_model::{Identity, PartitionId};
 
-/// Devices of one partition that connect at a time.
+/// Maximum number of concurrent connects per partition.
 const MAX_CONNECTING: usize = 32;
 
 #[derive(Debug, Default)]
@@ -15,7 +15,7 @@ pub(crate) struct ConnectQueue {
     /// Only partitions with a device that connects or waits.
     partitions: BTreeMap<PartitionId, Partition>,
     last_number: u64,
-    /// Whether a device had to wait since this was last asked.
+    /// Whether a device had to wait since the last call to `take_overflow`.
     has_overflowed: bool,
 }
 
@@ -26,7 +26,7 @@ struct Partition {
 }
 
 impl ConnectQueue {
-    /// Adds a device behind the others, and gives the number by which it can be removed.
+    /// Enqueues a device and returns the number by which it can be removed.
     pub(crate) fn push(&mut self, partition: PartitionId, identity: Identity) -> u64 {
         self.last_number += 1;
         let queue = self.partitions.entry(partition).or_default();
@@ -46,7 +46,7 @@ impl ConnectQueue {
         }
     }
 
-    /// The device that has waited longest, if there is room. It counts until [`ConnectQueue::finish`].
+    /// Dequeues the oldest device if a slot is free. It holds the slot until [`ConnectQueue::finish`].
     pub(crate) fn start_next(&mut self, partition: PartitionId) -> Option<Identity> {
         let queue = self
             .partitions

@@ -1,4 +1,4 @@
-//! Links attach and go.
+//! Attaching and detaching links.
 
 use roost_actors::client::HubClient;
 use roost_edge::Refusal;
@@ -24,7 +24,7 @@ impl Connection {
 
     fn try_attach(&mut self, attaching: Attaching) -> Result<(), Refusal> {
         if self.unproven_since.is_some() && self.engine.links() > limits::MAX_UNPROVEN_LINKS {
-            let reason = "there are too many links for a client that has not proved who it is";
+            let reason = "there are too many links for an unauthenticated client";
             return Err(Refusal::new(ErrorCode::IotHubUnauthorized, reason));
         }
         let text = address_of(&attaching).unwrap_or_default();
@@ -64,8 +64,8 @@ impl Connection {
         Ok(())
     }
 
-    /// The address as the client means it: an id with a percent sign stands for a device that this connection
-    /// knows, else for what it is to other clients of its kind.
+    /// Parses a link address. An id with `%` is ambiguous: a device known to this connection is preferred, and
+    /// otherwise the client's SDK determines the encoding.
     fn resolve_address(&self, text: &str, attaching: &Attaching) -> Option<Address> {
         let encoded = Address::parse(text);
         if !text.contains('%') {
@@ -99,7 +99,7 @@ impl Connection {
         Ok(())
     }
 
-    /// The authorization for a service link to `resource`.
+    /// Returns the authorization for a service link to `resource`.
     pub(super) fn authorize_link(&self, resource: &[&str]) -> Result<LinkGrant, Refusal> {
         self.grants.authorize_link(&self.edge, resource)
     }
@@ -116,8 +116,7 @@ impl Connection {
         }
     }
 
-    /// Event Hubs clients with the hub's own connection string are sent to the stream's name. The host stays
-    /// the one that they have reached the hub by.
+    /// Redirects an Event Hubs client that uses the hub's connection string to the event stream, on the same host.
     fn redirect(&mut self, attaching: Attaching, path: &str) -> Result<(), Refusal> {
         self.authorize_link(&["messages", "events"])?;
         let hub = self.edge.hub();
@@ -132,12 +131,12 @@ impl Connection {
             .symbol("port", 5671_i32)
             .symbol("address", address);
         let error = AmqpError::new(condition::LINK_REDIRECT, "the events are read elsewhere");
-        // Without source and target, by which the client for Go tells a redirect from a link.
+        // The Go client recognizes a redirect only if the attach has no source and target.
         let _ = self.engine.refuse(attaching.link, error.with_info(info));
         Ok(())
     }
 
-    /// Attaches a link and lets the client begin.
+    /// Attaches a link and grants initial credit to a sender. Returns `false` if the link is gone.
     pub(super) fn accept(
         &mut self,
         mut attaching: Attaching,
@@ -152,7 +151,7 @@ impl Connection {
             ..Accept::as_asked(&mut attaching)
         };
         if self.engine.accept(id, accept).is_err() {
-            // The client has given it up; whatever it was for is not begun.
+            // The client has already detached the link.
             return false;
         }
         let open = metrics::attached(kind.label());
@@ -188,12 +187,12 @@ impl Connection {
             tracing::warn!(hub = self.hub_label(), %peer, address, %code, "link refused: {refusal}");
         }
         metrics::link_refused(code.name());
-        let told = match Address::parse_with(&address, Ids::Plain) {
+        let amqp_error = match Address::parse_with(&address, Ids::Plain) {
             Some(Address::Device(..)) => error::device_link(refusal),
             Some(Address::Events(_)) => self.reader_client.error(refusal),
             _ => error::error(refusal),
         };
-        let _ = self.engine.refuse(attaching.link, told);
+        let _ = self.engine.refuse(attaching.link, amqp_error);
     }
 
     /// Detaches a link from this side.
@@ -223,16 +222,16 @@ impl Connection {
     /// Detaches a service link, with the reason.
     pub(super) fn end_link(&mut self, id: LinkId, refusal: &Refusal) {
         let reads = |link: &Link| matches!(link.kind, Kind::Events(_));
-        let told = if self.links.get(&id).is_some_and(reads) {
+        let amqp_error = if self.links.get(&id).is_some_and(reads) {
             self.reader_client.error(refusal)
         } else {
             error::error(refusal)
         };
-        self.detach(id, told);
+        self.detach(id, amqp_error);
     }
 }
 
-/// The node that the client means: the end of the link that is ours.
+/// Returns the address of the link's server-side terminus.
 pub(super) fn address_of(attaching: &Attaching) -> Option<&str> {
     match attaching.role {
         Role::Sender => attaching.target.as_ref()?.address(),
@@ -240,20 +239,20 @@ pub(super) fn address_of(attaching: &Attaching) -> Option<&str> {
     }
 }
 
-/// The client's own end of a link on which it receives, as requests may name it. One that is too long is
-/// not kept: answers find their way by the session as well.
+/// Returns the target address of a client's receiver, which requests may name in `reply-to`. An overlong address is
+/// ignored, because responses can also be routed by session.
 fn own_address(attaching: &Attaching) -> Option<String> {
     let address = attaching.target.as_ref()?.address()?;
     (address.len() <= limits::MAX_LINK_NAME).then(|| address.to_owned())
 }
 
-/// A consumer group as it is written in the hub's settings.
+/// Looks up a consumer group and returns its name as spelled in the hub's settings.
 pub(super) fn find_group(hub: &HubClient, name: &str) -> Result<String, Refusal> {
     hub.consumer_group(name)
         .ok_or_else(|| entity::no_group(name, &hub.consumer_groups()))
 }
 
-/// The path of a partition's events, as tokens name it.
+/// Returns the path of a partition's events, as tokens name it.
 pub(super) fn events_path(node: &EventsNode) -> [String; 5] {
     [
         node.entity.clone(),
@@ -289,8 +288,8 @@ mod tests {
     #[test]
     fn the_clients_own_address_is_kept_unless_it_is_long() {
         assert_eq!(own_address(&receiver("cbs")).as_deref(), Some("cbs"));
-        let most = "x".repeat(limits::MAX_LINK_NAME);
-        assert_eq!(own_address(&receiver(&most)), Some(most.clone()));
-        assert_eq!(own_address(&receiver(&(most + "x"))), None);
+        let longest = "x".repeat(limits::MAX_LINK_NAME);
+        assert_eq!(own_address(&receiver(&longest)), Some(longest.clone()));
+        assert_eq!(own_address(&receiver(&(longest + "x"))), None);
     }
 }

@@ -1,4 +1,4 @@
-//! Claims-based security: a client puts tokens on `$cbs`, before its links and again when they run out.
+//! Claims-based security: a client puts tokens on `$cbs` before it attaches links, and renews them there.
 //!
 //! Source: azure-iot-sdk-node, `common/transport/amqp/src/amqp_cbs.ts`.
 
@@ -18,19 +18,19 @@ use crate::link::Service;
 use crate::request::{ReplyTo, property};
 use crate::{error, metrics};
 
-/// How long a token waits for its partition to have a leader. SDKs take every refusal for a wrong token, and
-/// do not try again; the most patient one waits for 120 s.
+/// How long a token waits for a partition leader. SDKs treat any refusal as an invalid token and do not retry. The
+/// longest SDK timeout is 120 s.
 const LEADER_TIMEOUT: Duration = Duration::from_secs(100);
 const RETRY_INTERVAL: Duration = Duration::from_millis(250);
-/// Tokens of a connection that may wait: fewer than the requests that `$cbs` takes at a time, so that other
-/// devices of a gateway go on.
+/// Maximum number of tokens per connection that wait for a leader. It is below the credit of `$cbs`, so that a
+/// gateway's other devices are not blocked.
 pub(super) const MAX_WAITING_TOKENS: usize = 16;
 
 /// An identity that a token may be for, and its session on the connection.
 pub(super) type Candidate = (Identity, Option<Arc<Session>>);
 
 impl Connection {
-    /// A token has been put. The request is settled before it is answered: uamqp waits for that.
+    /// Handles a `put-token` request. It is settled before the response is sent, as uamqp requires.
     pub(super) fn token_put(&mut self, delivery: &Delivery, held: Held) {
         let Some((to, message)) = self.request(delivery, held) else {
             return;
@@ -46,7 +46,7 @@ impl Connection {
         }
     }
 
-    /// The token, and whom it speaks for.
+    /// Returns a request's token and its subject, and binds the connection to the token's hub.
     fn subject_of(&mut self, message: &Message) -> Result<(Subject, String), Refusal> {
         let invalid = |reason: &str| Refusal::new(ErrorCode::ArgumentInvalid, reason);
         if property(message, "operation") != Some("put-token") {
@@ -62,19 +62,19 @@ impl Connection {
         Ok((subject, token))
     }
 
-    /// Whether there may be a token for this: one that renews another takes its place.
+    /// Fails if a token for `subject` would exceed `max_tokens`. A renewal replaces its predecessor.
     pub(super) fn check_room(&self, subject: &Subject) -> Result<(), Refusal> {
-        let most = self.context.config.max_tokens;
-        if self.grants.has_room(subject, most) {
+        let limit = self.context.config.max_tokens;
+        if self.grants.has_room(subject, limit) {
             return Ok(());
         }
         Err(Refusal::new(
             ErrorCode::IotHubMaxCbsTokenExceeded,
-            "as many tokens as may be are on this connection (amqp.max_tokens)",
+            "too many tokens on this connection (amqp.max_tokens)",
         ))
     }
 
-    /// Keeps a policy's token. Devices that connected with an earlier one for the same go on with it.
+    /// Stores a policy token and renews the sessions that use an older token of the same scope.
     pub(super) fn policy_put(&mut self, scope: Scope, token: String) -> Result<(), Refusal> {
         self.grants.keep_policy(&self.edge, token, scope.clone())?;
         self.unproven_since = None;
@@ -83,16 +83,15 @@ impl Connection {
         Ok(())
     }
 
-    /// Checks a device's token; a session that it has here goes on with it.
+    /// Starts verifying a device token. Renews the device's session on this connection, if any.
     fn check_token(&self, to: ReplyTo, accepted: i32, bearer: Bearer, token: String) {
         let edge = self.edge.clone();
         let candidates = self.candidates(bearer);
-        let patience = Arc::clone(&self.patience);
+        let leader_waits = Arc::clone(&self.leader_waits);
         self.start_work(async move {
             // Without a permit, a token is refused at once if its partition has no leader.
-            let patience = patience.try_acquire_owned().ok();
-            let until =
-                Instant::now() + patience.as_ref().map_or(Duration::ZERO, |_| LEADER_TIMEOUT);
+            let permit = leader_waits.try_acquire_owned().ok();
+            let until = Instant::now() + permit.as_ref().map_or(Duration::ZERO, |_| LEADER_TIMEOUT);
             let (identity, result) = proved(&edge, candidates, &token, until).await;
             Done::Token {
                 to,
@@ -104,7 +103,7 @@ impl Connection {
         });
     }
 
-    /// The identities that a token may be for, the likelier one first, each with its session here.
+    /// Returns the identities that a token may be for, the likelier one first, each with its session here.
     pub(super) fn candidates(&self, bearer: Bearer) -> (Candidate, Option<Candidate>) {
         let (first, second) = bearer.candidates(|identity| self.is_known(identity));
         let candidate = |identity: Identity| {
@@ -115,7 +114,7 @@ impl Connection {
         (candidate(first), second.map(candidate))
     }
 
-    /// Whether this device, or the device of this module, is here or has put a token of its own.
+    /// Returns `true` if the identity has links on this connection, or if it or its device has put a token.
     pub(super) fn is_known(&self, identity: &Identity) -> bool {
         self.devices.contains_key(identity) || self.grants.has_device(identity)
     }
@@ -130,7 +129,7 @@ impl Connection {
     ) {
         self.record_failure(&identity, &result);
         let kept = result.and_then(|expires_at| {
-            // Others may have come meanwhile.
+            // Other tokens may have been added during verification.
             self.check_room(&Subject::Device(identity.clone().into()))?;
             self.unfollow_renewals(&identity);
             self.grants.keep_device(identity, token, expires_at);
@@ -175,10 +174,9 @@ impl Connection {
     }
 }
 
-/// The status for a token that is taken, by the name that the client gives to what it is for. Event Hubs answers
-/// 202, and its Rust client takes nothing else (fe2o3-amqp, `fe2o3-amqp-cbs/src/put_token.rs`); IoT Hub answers
-/// 200, and Node.js' device SDK takes nothing else (azure-iot-sdk-node, `amqp_cbs.ts`). The names of the first
-/// have a scheme, those of the second have none.
+/// Returns the success status for a token with the audience `name`. Event Hubs answers 202, and its Rust client accepts
+/// nothing else (fe2o3-amqp, `fe2o3-amqp-cbs/src/put_token.rs`); IoT Hub answers 200, and Node.js' device SDK accepts
+/// nothing else (azure-iot-sdk-node, `amqp_cbs.ts`). Only Event Hubs audiences have a scheme.
 fn accepted(name: &str) -> i32 {
     const SCHEMES: [&str; 3] = ["sb", "amqps", "amqp"];
     let scheme = name.split_once("://").map(|(scheme, _)| scheme);
@@ -190,8 +188,8 @@ fn accepted(name: &str) -> i32 {
     }
 }
 
-/// Has the hub check a token for the first identity, and for the second if it does not fit that. Of two refusals
-/// the first counts, unless only the second identity knows the token.
+/// Verifies a token against the first candidate, then the second. If both fail, returns the first refusal, unless the
+/// token's signature matched only the second.
 pub(super) async fn proved(
     edge: &Edge,
     (first, second): (Candidate, Option<Candidate>),
@@ -208,18 +206,18 @@ pub(super) async fn proved(
     };
     match verify_with_retry(edge, &other, session, token, until).await {
         Ok(expires_at) => (other, Ok(expires_at)),
-        // The first identity does not know the token, and the second one does.
+        // The signature matches only the second identity.
         Err(next) if is_unauthorized(&refusal) && !is_unauthorized(&next) => (other, Err(next)),
         Err(_) => (identity, Err(refusal)),
     }
 }
 
-/// Whether nothing is told but that a token is not the identity's: other reasons are for genuine ones.
+/// Returns `true` for the generic authentication failure. Specific reasons are disclosed only for authentic tokens.
 fn is_unauthorized(refusal: &Refusal) -> bool {
     refusal.code() == ErrorCode::IotHubUnauthorized
 }
 
-/// Has a device's leader check a token, and waits for one while there is none.
+/// Verifies a token at the partition leader. Retries until `until` while there is no leader.
 async fn verify_with_retry(
     edge: &Edge,
     identity: &Identity,
@@ -242,7 +240,7 @@ async fn verify_with_retry(
                 has_waited = true;
                 tokio::time::sleep(RETRY_INTERVAL).await;
             }
-            // The session was given up meanwhile. The token is as good as before.
+            // The session ended during the wait, but the token may still be valid.
             Err(ErrorCode::ConnectionForcefullyClosedOnNewConnection)
                 if has_waited && session.is_some() =>
             {

@@ -8,8 +8,8 @@ use tokio::sync::oneshot;
 
 use super::Connection;
 
-/// Deliveries of one device that may wait for credit; the hub holds further ones back. All messages that it holds
-/// have room, so that one whose lock has lapsed is replaced.
+/// Maximum number of deliveries per device that wait for credit; the hub holds back the rest. It exceeds the number of
+/// messages a session can lock, so that one whose lock has expired can always be replaced.
 const MOST_WAITING: usize = 64;
 
 impl Connection {
@@ -24,7 +24,7 @@ impl Connection {
         self.watch(identity, session, full);
     }
 
-    /// None while the device's links have room; else what resolves when they have some again.
+    /// If the device's outboxes are full, returns a receiver that resolves when they have room again.
     fn full(&mut self, identity: &Identity) -> Option<oneshot::Receiver<()>> {
         let device = self.devices.get_mut(identity)?;
         let links = device.links.values().filter_map(|id| self.links.get(id));
@@ -37,7 +37,7 @@ impl Connection {
         Some(room)
     }
 
-    /// Sends something on the link that it is for, or keeps it until that is attached.
+    /// Sends a delivery, or buffers it until its link is attached.
     pub(super) fn deliver_to_device(&mut self, identity: &Identity, delivery: Delivery) {
         if let Some(device) = self.devices.get_mut(identity)
             && device.is_early(&delivery)

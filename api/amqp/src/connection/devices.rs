@@ -1,4 +1,4 @@
-//! Devices on this connection: they attach with their first link and go with their last.
+//! Device sessions, which start with a device's first link and end with its last.
 
 use std::sync::Arc;
 
@@ -22,7 +22,7 @@ use crate::link::device::Device;
 const MAX_WAITING_LINKS: usize = 16;
 
 impl Connection {
-    /// A link of a device wants to attach; the device may have to attach first.
+    /// Handles the attach of a device link, connecting the device first if necessary.
     pub(super) fn attach_device(
         &mut self,
         identity: Identity,
@@ -163,8 +163,7 @@ impl Connection {
         }
     }
 
-    /// Waits for the next thing that the hub has for a device, once there is `room` for it, or for the
-    /// end of its session.
+    /// Waits in the background for `room` and then the session's next delivery, or for the session to end.
     pub(super) fn watch(
         &self,
         identity: Identity,
@@ -193,7 +192,7 @@ impl Connection {
         });
     }
 
-    /// Subscribes to what comes on a link, and attaches the link then.
+    /// Subscribes to the link's channel, if it has one, then accepts the link.
     fn subscribe(&mut self, identity: &Identity, attaching: Attaching) {
         let Some((node, device)) = self.node_of(identity, &attaching) else {
             return;
@@ -205,8 +204,8 @@ impl Connection {
         let Some(session) = device.session.clone() else {
             return;
         };
-        // Counts among the device's links from now on: another one may go meanwhile. It counts until the hub has
-        // answered even if the client gives it up, which bounds the subscriptions under way.
+        // Count the link now, because the device's other links may detach meanwhile. It counts until the hub responds,
+        // even if the client detaches it, which bounds the subscriptions in flight.
         device.waiting.push(attaching.clone());
         let identity = identity.clone();
         self.start_work(async move {
@@ -263,7 +262,7 @@ impl Connection {
         }
     }
 
-    /// The node of a device's link, and the device if it is still here.
+    /// Returns the node of a device's link, and the device if it is still here.
     fn node_of(
         &mut self,
         identity: &Identity,
@@ -273,7 +272,7 @@ impl Connection {
         Some((node, self.devices.get_mut(identity)?))
     }
 
-    /// A link that was attached is gone.
+    /// Unsubscribes a detached link, and ends the session if it was the device's last.
     pub(super) fn on_device_link_detached(
         &mut self,
         identity: &Identity,
@@ -301,7 +300,7 @@ impl Connection {
         self.detach_if_idle(identity);
     }
 
-    /// A link that waited for its device is gone.
+    /// Removes a link that detached while it waited for its device's session.
     pub(super) fn on_pending_link_detached(&mut self, id: LinkId) {
         if let Some(identity) = self.pending_links.remove(&id)
             && let Some(device) = self.devices.get_mut(&identity)
@@ -319,7 +318,7 @@ impl Connection {
         self.devices.remove(identity)
     }
 
-    /// A device without links is not connected.
+    /// Ends the device's session if it has no links left.
     fn detach_if_idle(&mut self, identity: &Identity) {
         let idle = |device: &Device| device.session.is_some() && device.is_idle();
         if self.devices.get(identity).is_some_and(idle)
@@ -337,7 +336,7 @@ impl Connection {
         }
     }
 
-    /// The hub has ended a session: the links of this device go, and nothing else.
+    /// Detaches the links of a device whose session the hub has ended. The connection stays open.
     pub(super) fn session_ended(
         &mut self,
         identity: &Identity,

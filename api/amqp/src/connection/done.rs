@@ -20,13 +20,13 @@ use crate::link::Service;
 use crate::link::reader::Reader;
 use crate::request::ReplyTo;
 
-/// A piece of work.
+/// An asynchronous operation.
 pub(crate) type Work = Pin<Box<dyn Future<Output = Done> + Send>>;
 
 /// The result of an operation.
 #[derive(Debug)]
 pub(crate) enum Done {
-    /// A device has its session, or not.
+    /// A device's connect attempt finished.
     Connected {
         identity: Identity,
         partition: PartitionId,
@@ -38,7 +38,7 @@ pub(crate) enum Done {
         attaching: Box<Attaching>,
         result: Result<Channels, Refusal>,
     },
-    /// The hub has something for a device.
+    /// The hub has a delivery for a device.
     ForDevice {
         identity: Identity,
         session: Arc<Session>,
@@ -50,19 +50,19 @@ pub(crate) enum Done {
         epoch: ConnectionEpoch,
         reason: CloseReason,
     },
-    /// A client's message is stored, or not.
+    /// A client's message was stored or refused.
     Outcome {
         link: LinkId,
         delivery: DeliveryId,
         result: Result<(), Refusal>,
     },
-    /// A device's request about its twin has an answer.
+    /// A twin response is ready.
     Twin {
         identity: Identity,
         answer: Bytes,
         request: Held,
     },
-    /// The hub has heard what became of a delivery to the client, or could do nothing with it.
+    /// The hub applied, or failed to apply, the client's outcome for a delivery.
     Settled {
         link: LinkId,
         delivery: DeliveryId,
@@ -78,18 +78,18 @@ pub(crate) enum Done {
     /// A token was checked.
     Token {
         to: ReplyTo,
-        /// The status for one that is taken.
+        /// The status to return on success.
         accepted: i32,
         identity: Identity,
         token: String,
         result: Result<Timestamp, Refusal>,
     },
-    /// The sessions of a scope have its newer token, but for the refused ones.
+    /// A round of token renewals finished for a scope.
     Renewed {
         scope: Scope,
         refused: Vec<(Identity, Refusal)>,
     },
-    /// A question has an answer.
+    /// A response is ready.
     Answer {
         service: Service,
         to: ReplyTo,
@@ -100,30 +100,30 @@ pub(crate) enum Done {
         link: LinkId,
         result: Result<EventPage, HubError>,
     },
-    /// A reader of events has its place, or not.
+    /// A reader's lease was granted or refused.
     LeaseAcquired {
         attaching: Box<Attaching>,
         grant: Box<LinkGrant>,
         result: Result<Box<Reader>, HubError>,
     },
-    /// A reader has lost its place.
+    /// A reader lost its lease.
     Evicted { link: LinkId, why: HubError },
-    /// A queue of the hub was polled; a message comes as its lock and its sections.
+    /// A service queue was polled. A message is returned as its lock token and encoded sections.
     ServiceQueue {
         link: LinkId,
         result: Result<Option<(roost_model::LockToken, bytes::Bytes)>, HubError>,
     },
-    /// The credential of a device that registers was checked.
+    /// The credential of a provisioning device was checked.
     RegistrantChecked(Result<Applicant, roost_provisioning::Error>),
-    /// Its request has an answer.
+    /// A provisioning response is ready.
     RegistrationServed(Box<Served>),
     /// The connection's hub was deleted.
     HubDeleted(Refusal),
-    /// Nothing to do any more.
+    /// The operation needs no follow-up.
     Nothing,
 }
 
-/// A request of a device that registers, with its result.
+/// A provisioning request and its result.
 #[derive(Debug)]
 pub(crate) struct Served {
     pub(super) link: LinkId,

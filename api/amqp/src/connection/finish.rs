@@ -10,7 +10,7 @@ use crate::engine::Side;
 use crate::metrics;
 
 impl Connection {
-    /// The connection is over as far as the protocol goes.
+    /// Logs the close of the AMQP connection and records whether it was clean.
     pub(super) fn closed(&mut self, by: Side, error: Option<AmqpError>) {
         let peer = &self.peer;
         self.is_clean = by == Side::Client && error.is_none();
@@ -31,15 +31,15 @@ impl Connection {
         }
     }
 
-    /// Lets the hub know that the devices are gone.
+    /// Detaches all device sessions.
     pub(super) async fn finish(&mut self) {
         let how = if self.is_clean {
             Departure::Clean
         } else {
             Departure::Lost
         };
-        // Operations for the last frames may not have been polled yet. Telemetry is in the hub's queue then, if that
-        // has room; outcomes and answers have no place to go.
+        // Operations for the last frames may not have been polled yet. Polling them queues their telemetry if there is
+        // room. Their results are discarded.
         while let Some(Some(_)) = unconstrained(self.work.next()).now_or_never() {}
         self.work.clear();
         self.links.clear();

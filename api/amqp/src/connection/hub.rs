@@ -1,6 +1,6 @@
 //! The hub of a connection.
 //!
-//! The first token, password or device link binds a connection to a hub for good, before the credential is verified.
+//! The first token, password or device link binds a connection to a hub permanently, before the credential is verified.
 //! Grants, sessions and checks in flight therefore never belong to two hubs.
 
 use roost_edge::{Edge, Refusal};
@@ -11,12 +11,12 @@ use super::{Connection, Done};
 use crate::{address, error};
 
 impl Connection {
-    /// The value of the log field `hub`; none until the connection is bound.
+    /// Returns the value of the log field `hub`, or `None` until the connection is bound.
     pub(super) fn hub_label(&self) -> Option<&str> {
         self.is_bound.then(|| self.edge.hub_label())
     }
 
-    /// Keeps the hostname that the client wrote. Its hub is the connection's unless a credential names another.
+    /// Records the client's host name, which selects the hub unless a credential names another.
     pub(super) fn set_host(&mut self, host: String) {
         if host.is_empty() || host.len() > MAX_HOST_CHARS + ":65535".len() {
             return;
@@ -29,7 +29,7 @@ impl Connection {
         self.host = host;
     }
 
-    /// Closes a connection that opens one hub after it has shown the password of another.
+    /// Records the host name of `open`. Closes the connection if its SASL password was for another hub.
     pub(super) fn host_opened(&mut self, host: String) {
         self.set_host(host);
         if let Err(refusal) = self.check_same_hub(&self.host) {
@@ -54,8 +54,8 @@ impl Connection {
         Ok(())
     }
 
-    /// Binds a connection that has shown a policy's key, which has no resource: to the hub whose name the client
-    /// wrote, or else to the one that has this key.
+    /// Binds a connection that presented a raw policy key, which names no resource. Uses the hub of the client's host
+    /// name, or else the hub that has the key.
     pub(super) fn bind_by_key(&mut self, policy: &str, key: &SymmetricKey) {
         let fingerprint = key.fingerprint();
         let has_key = |edge: &Edge| {
@@ -82,7 +82,7 @@ impl Connection {
         }
     }
 
-    /// Refuses the name of another hub than the one that the connection is bound to.
+    /// Fails if `host` names a hub other than the one the connection is bound to.
     pub(super) fn check_same_hub(&self, host: &str) -> Result<(), Refusal> {
         match self.edge.named_exclusively(host) {
             Some(other) if self.is_bound && other.unit().id() != self.edge.unit().id() => {

@@ -1,4 +1,4 @@
-//! `$management`: what the event stream is made of.
+//! `$management`: properties of the event stream and its partitions.
 //!
 //! Source: azure-sdk-for-js, `sdk/eventhub/event-hubs/src/managementClient.ts`.
 
@@ -19,7 +19,7 @@ use crate::link::Service;
 use crate::message::{last_sequence, text};
 use crate::request::{ReplyTo, property};
 
-/// The epoch of sequence numbers that were given out in one region only.
+/// The sequence number epoch of a stream without geo-replication.
 const NO_EPOCH: i32 = -1;
 
 /// The subject of a management request.
@@ -39,10 +39,10 @@ impl Connection {
         let asked =
             asked.and_then(|()| parse_subject(&message, self.edge.client().partition_count()));
         match asked {
-            Ok(question) => {
+            Ok(subject) => {
                 let hub = self.edge.client().clone();
                 self.start_work(async move {
-                    let answer = match read_properties(&hub, &name, question).await {
+                    let answer = match read_properties(&hub, &name, subject).await {
                         Ok(map) => to.answer(200, "OK", &Value::Map(map)),
                         Err(error) => refused(&to, &Refusal::from(error)),
                     };
@@ -55,15 +55,15 @@ impl Connection {
             }
             Err(refusal) => {
                 let peer = &self.peer;
-                tracing::info!(hub = self.hub_label(), %peer, code = %refusal.code(), "question refused: {refusal}");
+                tracing::info!(hub = self.hub_label(), %peer, code = %refusal.code(), "management request refused: {refusal}");
                 let answer = refused(&to, &refusal);
                 self.reply(Service::Management, to, answer);
             }
         }
     }
 
-    /// Settles a request and reads it. One that cannot be read is rejected: nobody would know whom to
-    /// answer, and the client would wait.
+    /// Decodes and settles a request. A malformed one is rejected, because it has no reply address and the client would
+    /// otherwise keep waiting.
     pub(super) fn request(
         &mut self,
         delivery: &Delivery,
@@ -79,15 +79,15 @@ impl Connection {
                 DeliveryState::rejected(error)
             }
         };
-        // Fails only with the link.
+        // Fails only if the link is gone.
         let _ = self.engine.settle(delivery.link, delivery.delivery, state);
         let (session, message) = (self.links.get(&delivery.link)?.session, read.ok()?);
         Some((ReplyTo::of(session, &message, held), message))
     }
 
-    /// Takes the token that comes with a question as if it had been put on `$cbs`: .NET's client puts none there
-    /// before it asks. Source: azure-sdk-for-net, `AmqpConnectionScope.cs` (`CreateManagementLinkAsync`),
-    /// `AmqpMessageConverter.cs` (`CreateEventHubPropertiesRequest`).
+    /// Accepts a request's `security_token` as if it had been put on `$cbs`, which the .NET client skips. Source:
+    /// azure-sdk-for-net, `AmqpConnectionScope.cs` (`CreateManagementLinkAsync`), `AmqpMessageConverter.cs`
+    /// (`CreateEventHubPropertiesRequest`).
     fn accept_inline_token(&mut self, message: &Message) -> Result<(), Refusal> {
         let Some(token) = property(message, "security_token") else {
             return Ok(());
@@ -102,12 +102,12 @@ impl Connection {
             Subject::Policy(scope) => self.policy_put(scope, token.to_owned()),
             Subject::Device(_) => Err(Refusal::new(
                 ErrorCode::IotHubUnauthorizedAccess,
-                "the token of a device says nothing about the event stream",
+                "a device token grants no access to the event stream",
             )),
         }
     }
 
-    /// A token that came along and is none does no harm where an earlier one does.
+    /// Authorizes a management request. An invalid inline token (`shown`) is ignored if an earlier token grants access.
     fn authorize_management(&self, name: &str, shown: Result<(), Refusal>) -> Result<(), Refusal> {
         if !self.grants.has_policies() && shown.as_ref().is_err_and(Refusal::is_misdirected) {
             return shown;
@@ -124,7 +124,7 @@ impl Connection {
             return Ok(());
         }
         if self.edge.client().partition_count() == 0 {
-            // Clients would take the answer below for final.
+            // Clients would treat the not-found error below as permanent.
             let reason = "this node does not know its hub yet";
             return Err(Refusal::new(ErrorCode::ServiceUnavailable, reason));
         }
@@ -168,21 +168,21 @@ fn parse_subject(message: &Message, partitions: u16) -> Result<ManagementSubject
 async fn read_properties(
     hub: &HubClient,
     name: &str,
-    question: ManagementSubject,
+    subject: ManagementSubject,
 ) -> Result<Map, HubError> {
-    match question {
+    match subject {
         ManagementSubject::Stream => {
             let count = hub.partition_count();
             let ids = (0..count).map(|number| number.to_string());
             Ok(Map::new()
                 .string("name", name)
                 .string("type", "com.microsoft:eventhub")
-                // When the hub was made is not kept.
+                // The hub's creation time is not stored.
                 .string("created_at", Value::Timestamp(0))
                 .string("partition_count", i32::from(count))
                 .string("partition_ids", Array::strings(ids))
-                // Go's client takes no answer without it: azure-sdk-for-go, `azeventhubs/mgmt.go`
-                // (`newEventHubProperties`). Above 1 stands for replication between regions.
+                // Required by the Go client: azure-sdk-for-go, `azeventhubs/mgmt.go` (`newEventHubProperties`). Above 1
+                // stands for replication between regions.
                 .string("georeplication_factor", 1_i32))
         }
         ManagementSubject::Partition(partition) => {
@@ -202,8 +202,8 @@ fn partition_map(name: &str, partition: PartitionId, info: PartitionInfo) -> Map
         .string("partition", partition.to_string())
         .string("begin_sequence_number", begin)
         .string("last_enqueued_sequence_number", last)
-        // Rust's client takes no answer without the second: azure-sdk-for-rust, `common/management.rs`
-        // (`get_eventhub_partition_properties`). There are none without replication between regions.
+        // The Rust client requires the second field: azure-sdk-for-rust, `common/management.rs`
+        // (`get_eventhub_partition_properties`). Epochs exist only with geo-replication.
         .string("begin_sequence_number_epoch", NO_EPOCH)
         .string("last_enqueued_sequence_number_epoch", NO_EPOCH)
         .string("last_enqueued_offset", last.to_string())

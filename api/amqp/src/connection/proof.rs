@@ -16,12 +16,12 @@ use crate::grants::{Bearer, Scope, Subject};
 use crate::sasl::Credentials;
 use crate::{limits, metrics};
 
-/// How long a raw key in SASL PLAIN is good for. Nothing expires then; the key is looked at again and
-/// again, as with any policy.
+/// Lifetime of the token derived from a raw key in SASL PLAIN. It is effectively unlimited, but the key is revalidated
+/// periodically like any policy's.
 const KEY_LIFETIME: Duration = Duration::from_secs(10 * 365 * 24 * 3600);
 
 impl Connection {
-    /// The client has chosen a mechanism and said what it has to say.
+    /// Verifies the client's SASL credentials.
     pub(super) fn authenticate(&mut self, credentials: Credentials) {
         match credentials {
             // A token follows, or the links are refused.
@@ -49,7 +49,8 @@ impl Connection {
         }
     }
 
-    /// `{policy}@sas.root.{hub}` and `{device}@sas.{hub}` with a token; a policy's name with its key.
+    /// Handles SASL PLAIN: `{policy}@sas.root.{hub}` or `{device}@sas.{hub}` with a token, or a policy name with its
+    /// key.
     fn plain(&mut self, authcid: &str, password: String) {
         let subject = Subject::of(&password);
         if subject.is_ok()
@@ -76,7 +77,7 @@ impl Connection {
         self.authenticated(kept);
     }
 
-    /// Asks a device's leader about its password.
+    /// Starts verifying a device's password at its partition leader.
     fn prove(&self, bearer: Bearer, token: String) {
         let edge = self.edge.clone();
         let candidates = self.candidates(bearer);
@@ -101,7 +102,7 @@ impl Connection {
         self.authenticated(kept);
     }
 
-    /// A password was right, or what the client said was not.
+    /// Completes the SASL exchange with `result`.
     fn authenticated(&mut self, result: Result<(), Refusal>) {
         let code = match result {
             Ok(()) => {
@@ -126,7 +127,7 @@ impl Connection {
     /// When [`on_deadline`](Connection::on_deadline) or a revalidation is due.
     pub(super) fn deadline(&self) -> Instant {
         let mut next = self.engine.next_deadline();
-        // Asked again and again, and a gateway has tens of thousands of links: they are not looked through.
+        // This is a hot path and a gateway has tens of thousands of links, so do not scan them.
         if self.grants.has_policies() || self.by_password {
             next = next.min(self.last_revalidation + REVALIDATION_INTERVAL);
         }
@@ -136,7 +137,8 @@ impl Connection {
         }
     }
 
-    /// A device that registers keeps the limits of an unauthenticated client, and its time starts anew with each request.
+    /// Returns the authentication timeout. A provisioning device keeps the limits of an unauthenticated client, but
+    /// each request restarts its timeout.
     fn proof_timeout(&self) -> Duration {
         match self.applicant() {
             Some(_) => SILENCE_TIMEOUT,
@@ -156,7 +158,7 @@ impl Connection {
             self.unproven_since = None;
             let description = match self.applicant() {
                 Some(_) => "the device that registers has made no request for a minute",
-                None => "nobody has proved who they are in time (amqp.proof_timeout)",
+                None => "the client did not authenticate in time (amqp.proof_timeout)",
             };
             self.close(AmqpError::new(condition::CONNECTION_FORCED, description));
         }
@@ -164,10 +166,9 @@ impl Connection {
 
     /// Limits the sessions of an unauthenticated client.
     pub(super) fn session_begun(&mut self) {
-        let stranger = self.unproven_since.is_some();
-        if stranger && self.engine.sessions() > limits::MAX_UNPROVEN_SESSIONS {
-            let description =
-                "there are too many sessions for a client that has not proved who it is";
+        let is_unauthenticated = self.unproven_since.is_some();
+        if is_unauthenticated && self.engine.sessions() > limits::MAX_UNPROVEN_SESSIONS {
+            let description = "there are too many sessions for an unauthenticated client";
             self.close(AmqpError::new(
                 condition::RESOURCE_LIMIT_EXCEEDED,
                 description,

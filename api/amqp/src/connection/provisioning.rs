@@ -1,4 +1,4 @@
-//! The connection of a device that registers. It has two links at `{scope}/registrations/{id}`, and reaches nothing else.
+//! Provisioning connections, which have two links at `{scope}/registrations/{id}` and no other access.
 //!
 //! The credential is the password of SASL PLAIN, or a certificate, which is checked at the first link.
 
@@ -21,7 +21,7 @@ use crate::link::Service;
 use crate::request::{ReplyTo, property};
 use crate::{error, limits, metrics};
 
-/// The device of such a connection.
+/// The authentication state of a provisioning device.
 #[derive(Debug)]
 pub(super) enum Registrant {
     /// Its credential is being checked, and these links wait for that.
@@ -30,7 +30,7 @@ pub(super) enum Registrant {
 }
 
 impl Connection {
-    /// Checks the credential of a device that registers. The connection can get no other one afterwards.
+    /// Starts verifying a provisioning device's credential. The connection accepts no other credential afterwards.
     pub(super) fn check_registrant(
         &mut self,
         address: &str,
@@ -59,7 +59,7 @@ impl Connection {
             Ok(applicant) => {
                 self.registrant = Some(Box::new(Registrant::Accepted(applicant)));
                 self.restart_proof_timeout();
-                // Does nothing after SASL.
+                // A no-op if the SASL exchange is over.
                 self.engine.authenticate(SaslCode::Ok);
                 for attaching in waiting {
                     self.attaching(attaching);
@@ -76,13 +76,13 @@ impl Connection {
                 for attaching in waiting {
                     let _ = self
                         .engine
-                        .refuse(attaching.link, told(&refused, refused.message()));
+                        .refuse(attaching.link, amqp_error(&refused, refused.message()));
                 }
             }
         }
     }
 
-    /// Attaches a link at the address of a registration, or any link of a device that registers.
+    /// Attaches a link at the address of a registration, or any link of a provisioning device.
     pub(super) fn attach_registration(&mut self, attaching: Attaching) -> Result<(), Refusal> {
         let refused = |reason: &str| Err(Refusal::new(ErrorCode::IotHubUnauthorizedAccess, reason));
         let text = address_of(&attaching).unwrap_or_default().to_owned();
@@ -119,7 +119,7 @@ impl Connection {
         }
     }
 
-    /// A request is settled when it has been served: an error is its outcome.
+    /// Handles a provisioning request. It is settled only after it is served, so that an error can be its outcome.
     pub(super) fn on_registration_request(&mut self, delivery: &Delivery, held: Held) {
         let (link, id) = (delivery.link, delivery.delivery);
         let (Some(applicant), Some(session)) = (
@@ -175,7 +175,8 @@ impl Connection {
                     .applicant()
                     .map(|applicant| applicant.report(&self.peer, &refused));
                 // The SDK for C# parses the description as JSON.
-                let state = DeliveryState::rejected(told(&refused, &body.unwrap_or_default()));
+                let state =
+                    DeliveryState::rejected(amqp_error(&refused, &body.unwrap_or_default()));
                 let _ = self.engine.settle(link, delivery, state);
             }
         }
@@ -205,9 +206,9 @@ fn answer(to: &ReplyTo, reply: &Reply) -> Bytes {
     message.to_bytes()
 }
 
-/// Node's SDK tries again only after `amqp:internal-error` and after throttling. Source: azure-iot-sdk-node,
-/// `provisioning/transport/amqp/src/amqp.ts`.
-fn told(refused: &Error, description: &str) -> AmqpError {
+/// Converts a provisioning error. The Node.js SDK retries only after `amqp:internal-error` and after throttling.
+/// Source: azure-iot-sdk-node, `provisioning/transport/amqp/src/amqp.ts`.
+fn amqp_error(refused: &Error, description: &str) -> AmqpError {
     let condition = match refused.code().http_status() {
         500.. => condition::INTERNAL_ERROR,
         _ => error::condition_of(refused.code()),

@@ -1,4 +1,4 @@
-//! Back ends read the event stream.
+//! Delivers the event stream to back ends.
 //!
 //! ```text
 //!  credit ─► read up to 512 events ─► buffer ─► deliveries, as far as credit and socket go
@@ -26,9 +26,9 @@ use crate::selector;
 use crate::{entity, metrics};
 
 /// How long a read waits for events to come.
-const WAIT: Duration = Duration::from_secs(20);
-/// Between attempts while no replica answers.
-const RETRY: Duration = Duration::from_millis(250);
+const POLL_TIMEOUT: Duration = Duration::from_secs(20);
+/// Delay between attempts while no replica responds.
+const RETRY_INTERVAL: Duration = Duration::from_millis(250);
 
 impl Connection {
     pub(super) fn attach_reader(
@@ -55,8 +55,8 @@ impl Connection {
         let name = name_of(&attaching).to_owned();
         self.start_work(async move {
             let result = async {
-                // The start is resolved first: an invalid position evicts no other reader, and "only new ones" is
-                // fixed before the client hears that it may read.
+                // Resolve the start first, so that an invalid position evicts no other reader and `@latest` is fixed
+                // before the link is accepted.
                 let from = hub.resolve_start(partition, from).await?;
                 let lease = hub.acquire_lease(partition, &group, level, &name).await?;
                 let progress = hub.track_reader(&group, partition, from);
@@ -73,7 +73,7 @@ impl Connection {
         Ok(())
     }
 
-    /// A reader has its place among the others, or not.
+    /// Accepts the link if the lease was granted, and refuses it otherwise.
     pub(super) fn on_lease_acquired(
         &mut self,
         attaching: Attaching,
@@ -96,7 +96,7 @@ impl Connection {
         }
     }
 
-    /// Sends what all readers have, as far as it goes.
+    /// Resumes the readers that a full output buffer had paused.
     pub(super) fn pump_readers(&mut self) {
         if self.ready.is_empty() {
             return;
@@ -106,7 +106,7 @@ impl Connection {
         }
     }
 
-    /// Sends what a reader has, and reads on when it has little.
+    /// Sends a reader's buffered events, then reads the next page if credit remains.
     pub(super) fn pump(&mut self, id: LinkId) {
         let now = self.edge.now();
         let Some(link) = self.links.get_mut(&id) else {
@@ -117,7 +117,7 @@ impl Connection {
         };
         while let Some(stored) = reader.buffer.front() {
             if self.engine.buffered() + self.unwritten >= HIGH_WATER {
-                // Goes on when some of it is written.
+                // Resume when the output buffer has drained.
                 self.ready.push(id);
                 return;
             }
@@ -142,7 +142,7 @@ impl Connection {
             match self.engine.send(id, outgoing) {
                 Ok(()) => metrics::delivered("events"),
                 Err(SendError::NoCredit) => return,
-                // Passing over it would be a loss that nobody hears of.
+                // Skipping the event would lose it silently.
                 Err(SendError::TooLarge) => return self.detach(id, too_large()),
                 Err(SendError::Gone) => {}
             }
@@ -166,9 +166,9 @@ impl Connection {
         let hub = self.edge.client().clone();
         let (partition, from) = (reader.partition, reader.from);
         self.start_work(async move {
-            let result = hub.follow_events(partition, from, PAGE, WAIT).await;
+            let result = hub.follow_events(partition, from, PAGE, POLL_TIMEOUT).await;
             if result.as_ref().is_err_and(HubError::is_transient) {
-                tokio::time::sleep(RETRY).await;
+                tokio::time::sleep(RETRY_INTERVAL).await;
             }
             Done::Page { link: id, result }
         });
@@ -203,17 +203,17 @@ impl Connection {
         }
     }
 
-    /// Another reader has taken the partition, or there are too many.
+    /// Detaches a reader that lost its lease to another reader or to the reader limit.
     pub(super) fn on_evicted(&mut self, id: LinkId, why: HubError) {
         if self.links.contains_key(&id) {
             let peer = &self.peer;
-            tracing::info!(hub = self.hub_label(), %peer, "a reader has lost its place: {why}");
+            tracing::info!(hub = self.hub_label(), %peer, "a reader has lost its lease: {why}");
             self.end_link(id, &why.into());
         }
     }
 }
 
-/// The reader's name, which competing readers see in their errors.
+/// Returns the reader's name, which competing readers see in their errors.
 fn name_of(attaching: &Attaching) -> &str {
     let properties = attaching.properties.as_ref();
     let own = properties.and_then(|all| all.get("com.microsoft:receiver-name"));

@@ -50,7 +50,7 @@ impl Connection {
         }
     }
 
-    /// Tells the client what became of its message.
+    /// Settles a client's message as accepted or rejected.
     pub(super) fn outcome(
         &mut self,
         link: LinkId,
@@ -65,7 +65,7 @@ impl Connection {
                 DeliveryState::rejected(error::error(&refusal))
             }
         };
-        // Fails only with the link.
+        // Fails only if the link is gone.
         let _ = self.engine.settle(link, delivery, state);
     }
 }

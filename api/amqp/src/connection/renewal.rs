@@ -1,4 +1,4 @@
-//! Devices that connected with the token of a policy go on with a newer one for the same scope.
+//! Renews the sessions that use a policy token when a newer token is put for the same scope.
 
 use std::sync::{Arc, Weak};
 use std::time::Duration;
@@ -15,13 +15,13 @@ use crate::grants::{PolicyToken, Scope};
 const BATCH: usize = 64;
 /// How long a batch holds back the next one: a partition without a leader must not let the sessions of others expire.
 const BATCH_TIMEOUT: Duration = Duration::from_millis(100);
-/// The same while renewals of earlier batches are overdue, for which every batch would wait in vain.
+/// Replaces [`BATCH_TIMEOUT`] while earlier renewals are overdue, since they would delay every batch.
 const OVERDUE_TIMEOUT: Duration = Duration::from_millis(1);
-/// The pause before renewals are repeated that failed for a passing reason.
-const RETRY: Duration = Duration::from_millis(250);
+/// Delay before renewals are retried after a transient failure.
+const RETRY_INTERVAL: Duration = Duration::from_millis(250);
 
 impl Connection {
-    /// Has a new session follow the successors of the token that it connected with.
+    /// Registers a new session for renewal whenever its policy token is replaced.
     pub(super) fn follow_renewals(&mut self, session: Arc<Session>, token: &Arc<PolicyToken>) {
         let (scope, identity) = (&token.scope, session.identity().clone());
         let newest = self.grants.policy_token(scope);
@@ -30,7 +30,7 @@ impl Connection {
         self.renew_outdated(scope);
     }
 
-    /// Ends that for a device that leaves, or has put a token of its own.
+    /// Stops renewing a device that disconnects or has put its own token.
     pub(super) fn unfollow_renewals(&mut self, identity: &Identity) {
         if let Some(device) = self.devices.get_mut(identity)
             && let Some(token) = device.policy_token.take()
@@ -47,7 +47,7 @@ impl Connection {
             self.start_work(async move {
                 let refused = renew_all(&sessions, &token.text).await;
                 if refused.iter().any(|(_, refusal)| refusal.is_transient()) {
-                    tokio::time::sleep(RETRY).await;
+                    tokio::time::sleep(RETRY_INTERVAL).await;
                 }
                 let scope = token.scope.clone();
                 Done::Renewed { scope, refused }
@@ -56,18 +56,18 @@ impl Connection {
     }
 
     pub(super) fn on_renewed(&mut self, scope: &Scope, refused: &[(Identity, Refusal)]) {
-        let (passing, refused): (Vec<_>, Vec<_>) = refused
+        let (transient, refused): (Vec<_>, Vec<_>) = refused
             .iter()
             .partition(|(_, refusal)| refusal.is_transient());
-        // The gateway was told that its token is taken, and will not put it again.
-        for (identity, _) in passing {
+        // The gateway's token was already accepted, so it will not put it again.
+        for (identity, _) in transient {
             self.renewals.retry(scope, identity);
         }
         if let Some((id, refusal)) = refused.first() {
             let (peer, sessions) = (&self.peer, refused.len());
             tracing::info!(
                 hub = self.hub_label(), %peer, %id, sessions,
-                "a session does not go on with the newer token: {refusal}"
+                "cannot renew a session with the newer token: {refusal}"
             );
         }
         self.renewals.finish_round(scope);
@@ -75,7 +75,7 @@ impl Connection {
     }
 }
 
-/// Renews sessions batch by batch, and gives those that were refused.
+/// Renews sessions batch by batch, and returns those that were refused.
 async fn renew_all(sessions: &[Weak<Arc<Session>>], token: &str) -> Vec<(Identity, Refusal)> {
     let mut running = FuturesUnordered::new();
     let mut refused = Vec::new();
@@ -98,7 +98,7 @@ async fn renew_all(sessions: &[Weak<Arc<Session>>], token: &str) -> Vec<(Identit
     refused
 }
 
-/// Renews a session that still follows the policy's token, and gives the refusal, if any.
+/// Renews a session that still follows the policy's token, and returns the refusal, if any.
 async fn renew(session: &Weak<Arc<Session>>, token: &str) -> Option<(Identity, Refusal)> {
     let session = session.upgrade()?;
     let renewed = session.renew(Credential::Sas(token.to_owned())).await;

@@ -1,4 +1,4 @@
-//! Links and tokens end when what they rest on is gone.
+//! Periodic revalidation of a connection's tokens and service links.
 
 use std::time::Instant;
 

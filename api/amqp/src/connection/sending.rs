@@ -1,4 +1,4 @@
-//! Deliveries to the client, as far as it gives credit; and credit for the client.
+//! Sends deliveries within the client's credit, and grants credit to the client.
 
 use std::collections::VecDeque;
 
@@ -16,11 +16,11 @@ use crate::link::{Kind, Link, Service};
 use crate::request::ReplyTo;
 use crate::{error, metrics};
 
-/// Answers without a link to go to.
+/// Maximum number of responses that wait for a reply link.
 const MAX_ORPHANS: usize = 64;
 
 impl Connection {
-    /// Lets clients go on where the hub is done with what they sent.
+    /// Restores link credit for the deliveries that the hub has released.
     pub(super) fn refill(&mut self) {
         let mut done = self.backlog.done();
         for (id, period) in &done {
@@ -36,7 +36,7 @@ impl Connection {
             };
             let window = link.kind.window();
             let credit = window.saturating_sub(link.held);
-            // Not for every single one.
+            // Grant credit in batches.
             if credit.saturating_sub(self.engine.credit(id)) >= window / 4 {
                 let _ = self.engine.grant(id, credit);
             }
@@ -50,8 +50,8 @@ impl Connection {
         self.pump(id);
     }
 
-    /// Sends on a link, now or when the client gives credit. The client gets credit for another request
-    /// when this is the answer to one and has gone out.
+    /// Sends a delivery, or queues it until there is credit. `request` is released once the delivery is sent, which
+    /// restores the credit for another request.
     pub(super) fn send(&mut self, id: LinkId, outgoing: Outgoing, request: Option<Held>) {
         if let Some(link) = self.links.get_mut(&id) {
             link.outbox.push_back((outgoing, request));
@@ -106,14 +106,14 @@ impl Connection {
         }
     }
 
-    /// Sends an answer to the client's receiver for it.
+    /// Sends a response on the matching reply link.
     pub(super) fn reply(&mut self, service: Service, to: ReplyTo, answer: Bytes) {
         match self
             .replies
             .find(service, to.session, to.address.as_deref())
         {
             Some(link) => self.send(link, Outgoing::new(answer), Some(to.request)),
-            // The receiver may be on its way.
+            // The reply link may not be attached yet.
             None if self.orphans.len() < MAX_ORPHANS => self.orphans.push((service, to, answer)),
             None => {}
         }
@@ -124,7 +124,7 @@ fn is_devicebound(link: &Link) -> bool {
     matches!(link.kind, Kind::Device(_, DeviceNode::DeviceBound, _))
 }
 
-/// The client has said that it takes no message of this size.
+/// Returns the error for a message that exceeds the link's `max-message-size`.
 pub(super) fn too_large() -> AmqpError {
     let reason = "the next message is larger than the max-message-size of the link";
     error::error(&Refusal::new(ErrorCode::MessageTooLarge, reason))

@@ -13,11 +13,11 @@ use crate::link::Kind;
 use crate::link::service_queue::ServiceQueue;
 use crate::message;
 
-/// Between polls of an empty queue.
+/// Delay between polls of an empty queue.
 const POLL_INTERVAL: Duration = Duration::from_millis(500);
 
 impl Connection {
-    /// Asks for a message if the client takes one.
+    /// Polls the link's queue if the client has given credit.
     pub(super) fn poll_service_queue(&mut self, id: LinkId) {
         let available = self.engine.available(id);
         let Some(link) = self.links.get_mut(&id) else {
@@ -46,7 +46,7 @@ impl Connection {
         result: Result<Option<(LockToken, Bytes)>, HubError>,
     ) {
         let Some(link) = self.links.get_mut(&id) else {
-            // Its lock lapses, and another receiver gets it.
+            // The message's lock expires, and another receiver gets it.
             return;
         };
         let Kind::ServiceQueue(state) = &mut link.kind else {

@@ -15,8 +15,8 @@ use crate::link::device::settlement;
 use crate::link::service_queue::ServiceQueue;
 
 impl Connection {
-    /// Handles the outcome of the delivery with this token. A client that settles second names it in `awaited`: it
-    /// waits until the hub has settled it, too, and hears whether it could.
+    /// Handles the client's outcome for the delivery with `token`. `awaited` is set if the client settles second; it is
+    /// then sent the result of the hub's settlement.
     pub(super) fn disposition(
         &mut self,
         link: LinkId,
@@ -24,7 +24,7 @@ impl Connection {
         state: Option<DeliveryState>,
         awaited: Option<DeliveryId>,
     ) {
-        // Settled without a word: it was not dealt with.
+        // A settlement without an outcome counts as released.
         let state = match awaited {
             None => state.unwrap_or(DeliveryState::Released),
             Some(_) => match state {
@@ -53,8 +53,8 @@ impl Connection {
         });
     }
 
-    /// Tells the hub, which goes on with it whether anybody waits or not: a client may close the
-    /// connection right behind its last word.
+    /// Starts settling a message at the hub. This continues if the returned future is dropped, because a client may
+    /// close the connection right after its disposition.
     fn settle(
         &mut self,
         link: LinkId,
@@ -101,7 +101,7 @@ impl Connection {
             Ok(()) => state,
             Err(refusal) => DeliveryState::rejected(error::error(&refusal)),
         };
-        // Fails only with the link.
+        // Fails only if the link is gone.
         let _ = self.engine.settle(link, delivery, state);
     }
 }

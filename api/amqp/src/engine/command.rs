@@ -11,7 +11,7 @@ pub use self::send::SendError;
 
 use thiserror::Error;
 
-/// The link or session is gone; [`Event`](super::Event) told of it, or will on the next poll.
+/// The link or session no longer exists. An [`Event`](super::Event) has reported this, or will on the next poll.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Error)]
 #[error("the link or session is gone")]
 pub struct Gone;

@@ -10,33 +10,32 @@ use crate::limits;
 pub struct EngineConfig {
     /// Name of the server.
     pub container_id: String,
-    /// Largest frame in bytes that is taken, at least
-    /// [`MIN_MAX_FRAME_SIZE`](limits::MIN_MAX_FRAME_SIZE).
+    /// Largest frame in bytes that is accepted, at least [`MIN_MAX_FRAME_SIZE`](limits::MIN_MAX_FRAME_SIZE).
     pub max_frame_size: u32,
-    /// Highest channel that is taken.
+    /// Highest channel that is accepted.
     pub channel_max: u16,
-    /// Highest handle that is taken.
+    /// Highest handle that is accepted.
     pub handle_max: u32,
-    /// Links of all sessions of a connection.
+    /// Maximum number of links per connection.
     pub max_links: usize,
-    /// Transfer frames that a session may have on the way.
+    /// Maximum number of incoming transfer frames in flight per session.
     pub incoming_window: u32,
-    /// Largest message in bytes on links whose host names no other.
+    /// Default maximum message size, in bytes.
     pub max_message_size: u64,
-    /// Bytes of unfinished deliveries of a connection.
+    /// Maximum total size of a connection's partial deliveries, in bytes.
     pub max_assembly_bytes: usize,
-    /// Unsettled deliveries to the peer on one link.
+    /// Maximum number of unsettled outgoing deliveries per link.
     pub max_unsettled: usize,
-    /// Silence after which the peer is given up; half of it is announced.
+    /// Idle time after which the peer is disconnected. Half of it is advertised.
     pub idle_timeout: Duration,
-    /// From the first byte to the open frame.
+    /// Time allowed until the open frame.
     pub handshake_timeout: Duration,
     /// Properties in the open frame.
     pub properties: Option<Map>,
 }
 
 impl EngineConfig {
-    /// The bounds of [`limits`] under this name.
+    /// Creates a configuration with the defaults from [`limits`].
     pub fn new(container_id: impl Into<String>) -> EngineConfig {
         EngineConfig {
             container_id: container_id.into(),

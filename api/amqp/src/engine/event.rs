@@ -9,7 +9,7 @@ use crate::codec::terminus::{Source, Target};
 use crate::codec::{Map, ReceiverSettleMode, Role, SenderSettleMode, Symbols};
 use crate::sasl::Credentials;
 
-/// Something happened. Nothing here waits for the host, except where it says so.
+/// An event for the host. It needs no response unless its variant says so.
 #[derive(Debug, Clone, PartialEq)]
 pub enum Event {
     /// The client authenticates; nothing more is read until
@@ -17,7 +17,7 @@ pub enum Event {
     Authenticate {
         /// The client's credentials.
         credentials: Credentials,
-        /// The host that it means.
+        /// The target host name.
         hostname: Option<String>,
     },
     /// The connection is open on both sides.
@@ -27,9 +27,9 @@ pub enum Event {
     /// A link wants to attach and waits for [`accept`](super::Engine::accept) or
     /// [`refuse`](super::Engine::refuse).
     Attaching(Box<Attaching>),
-    /// A message has arrived as a whole.
+    /// A complete message has arrived.
     Delivery(Box<Delivery>),
-    /// The receiver says what became of a delivery. Unless it has settled it, the host does, with
+    /// The receiver reported a delivery's state. Unless it has settled it, the host does, with
     /// [`settle`](super::Engine::settle). Only the first outcome and the settlement are reported.
     Disposition {
         /// The link it went out on.
@@ -40,25 +40,24 @@ pub enum Event {
         token: u64,
         /// The delivery's state, without texts and annotations.
         state: Option<DeliveryState>,
-        /// Whether the receiver has forgotten it; so has the engine.
+        /// Whether the receiver has settled the delivery. If so, the engine no longer tracks it.
         settled: bool,
     },
-    /// The sender has forgotten a delivery that the host has not settled; it cannot any more.
+    /// The sender settled a delivery first, so the host can no longer settle it.
     Forgotten {
         /// The link it came in on.
         link: LinkId,
         /// The delivery.
         delivery: DeliveryId,
     },
-    /// Deliveries can be sent, where none could before.
+    /// A blocked link can send again.
     Credit {
         /// The link.
         link: LinkId,
-        /// How many.
+        /// The number of deliveries that can be sent.
         available: u32,
     },
-    /// The receiver wants what there is at once; after that the host calls
-    /// [`drained`](super::Engine::drained).
+    /// The receiver requested a drain. The host sends what it has, then calls [`drained`](super::Engine::drained).
     Drain {
         /// The link.
         link: LinkId,
@@ -68,27 +67,27 @@ pub enum Event {
         /// The link.
         link: LinkId,
     },
-    /// A link is gone, by no act of the host.
+    /// The client or the engine detached a link.
     Detached {
         /// The link.
         link: LinkId,
-        /// Whether for good.
+        /// Whether the link is closed permanently.
         closed: bool,
-        /// Why, from the one that broke it off.
+        /// The cause, if it was an error.
         error: Option<AmqpError>,
     },
-    /// A session is gone, by no act of the host. Its links came before it as detached.
+    /// The client or the engine ended a session. Its links have already been reported as detached.
     Ended {
         /// The session.
         session: SessionId,
-        /// Why, from the one that broke it off.
+        /// The cause, if it was an error.
         error: Option<AmqpError>,
     },
-    /// The connection is gone, by no act of the host, with everything in it.
+    /// The client or the engine closed the connection, with all sessions and links.
     Closed {
-        /// Which side broke it off.
+        /// The side that closed the connection.
         by: Side,
-        /// Why.
+        /// The cause, if it was an error.
         error: Option<AmqpError>,
     },
 }
@@ -96,18 +95,18 @@ pub enum Event {
 /// One of the two sides of a connection.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Side {
-    /// This one.
+    /// The local side.
     Server,
-    /// The other.
+    /// The remote side.
     Client,
 }
 
 /// The fields of the client's open frame.
 #[derive(Debug, Clone, PartialEq)]
 pub struct Opened {
-    /// Its name.
+    /// The client's container id.
     pub container_id: String,
-    /// The host that it means.
+    /// The target host name.
     pub hostname: Option<String>,
     /// Extensions it would use.
     pub desired_capabilities: Symbols,
@@ -115,14 +114,14 @@ pub struct Opened {
     pub properties: Option<Map>,
 }
 
-/// A link as the client wants it.
+/// A client's request to attach a link.
 #[derive(Debug, Clone, PartialEq)]
 pub struct Attaching {
-    /// Its name here.
+    /// The engine's id for the link.
     pub link: LinkId,
     /// Its session.
     pub session: SessionId,
-    /// Its name at the client, unique in the session and direction at best.
+    /// The client's name for the link. Not necessarily unique, even within a session and direction.
     pub name: String,
     /// Role of the client: a sender sends to `target`, a receiver receives from `source`.
     pub role: Role,
@@ -134,11 +133,11 @@ pub struct Attaching {
     pub snd_settle_mode: SenderSettleMode,
     /// Which end settles first.
     pub rcv_settle_mode: ReceiverSettleMode,
-    /// Bytes of the largest message that the client takes.
+    /// Bytes of the largest message that the client accepts.
     pub max_message_size: Option<u64>,
     /// Extensions it would use.
     pub desired_capabilities: Symbols,
-    /// Anything else.
+    /// Link properties.
     pub properties: Option<Map>,
 }
 
@@ -155,16 +154,16 @@ pub struct Delivery {
     pub message_format: u32,
     /// Whether the client awaits no outcome; there is nothing to settle then.
     pub settled: bool,
-    /// The sections as they came. They may share a larger buffer; copy what is to stay.
+    /// The encoded sections. They may share a larger buffer, so copy any data that is kept for long.
     pub payload: Bytes,
 }
 
 /// The result of [`poll_frame`](super::Engine::poll_frame).
 #[derive(Debug, PartialEq)]
 pub enum Progress {
-    /// The host has to hear of this.
+    /// An event for the host.
     Event(Event),
-    /// A frame was taken that does not concern the host.
+    /// A frame was consumed without producing an event.
     Silent,
     /// More bytes are needed, or the host first has to [`authenticate`](super::Engine::authenticate).
     Blocked,

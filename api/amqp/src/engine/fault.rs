@@ -11,7 +11,7 @@ pub(super) enum Scope {
     Link(u32),
     /// The session on the channel of the frame.
     Session,
-    /// Everything.
+    /// The whole connection.
     Connection,
 }
 
@@ -22,7 +22,7 @@ pub(super) struct Fault {
     pub(super) error: AmqpError,
 }
 
-/// Result of what a frame does.
+/// The result of handling a frame.
 pub(super) type Handled = Result<(), Fault>;
 
 impl Fault {

@@ -1,8 +1,8 @@
-//! Names of sessions, links and deliveries within a connection.
+//! Ids of sessions, links and deliveries within a connection.
 
 use crate::codec::SequenceNo;
 
-/// A session. Another session on the same channel later on has another name.
+/// A session id. It differs between sessions that reuse a channel.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct SessionId {
     pub(super) channel: u16,
@@ -17,7 +17,7 @@ impl SessionId {
     }
 }
 
-/// A link. Another link under the same handle later on has another name.
+/// A link id. It differs between links that reuse a handle.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct LinkId {
     pub(super) channel: u16,
@@ -37,6 +37,6 @@ impl LinkId {
     }
 }
 
-/// A delivery on the session of its link, in the direction of its link.
+/// A delivery id, scoped to a session and direction.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct DeliveryId(pub(super) SequenceNo);

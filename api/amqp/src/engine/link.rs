@@ -32,10 +32,10 @@ pub(super) struct Link {
 
 #[derive(Debug)]
 pub(super) enum LinkState {
-    /// The host has to decide.
+    /// Waiting for the host to accept or refuse the link.
     Pending(Box<PendingAttach>),
     Attached,
-    /// We have detached; what the client sent before it knew is passed over.
+    /// We have sent a detach. Frames still in flight are ignored.
     Detaching,
 }
 
@@ -55,10 +55,10 @@ pub(super) enum LinkEnd {
 }
 
 impl Link {
-    /// The other end of what the client attaches.
+    /// Creates our end of the link that the client attaches.
     pub(super) fn pending(id: LinkId, attach: &Attach, max_unsettled: usize) -> Link {
         let (end, rcv_settle_mode) = match attach.role {
-            // With second the sender would wait for us to settle, as well as we for it.
+            // Always settle first: in mode `second`, each side would wait for the other.
             Role::Sender => {
                 let count = attach.initial_delivery_count.unwrap_or_default();
                 (
@@ -95,7 +95,7 @@ impl Link {
         matches!(self.state, LinkState::Attached)
     }
 
-    /// We have detached it: only the handle is taken until the client detaches it too.
+    /// Frees the link's buffers after our detach. The handle stays in use until the client detaches too.
     pub(super) fn release_state(&mut self) {
         self.state = LinkState::Detaching;
         match &mut self.end {

@@ -1,4 +1,4 @@
-//! Frames on their way out.
+//! The buffer of outgoing frames.
 
 use bytes::{Bytes, BytesMut};
 
@@ -8,7 +8,7 @@ use crate::codec::{Encode, Role, SequenceNo};
 use crate::frame::{self, FrameKind, ProtocolHeader};
 use crate::limits;
 
-/// No transfer of ours is longer in front of its payload: the tag has 16 bytes and there is no state.
+/// Upper bound on the size of our transfer performatives, which have a 16-byte tag and no state.
 const TRANSFER_SIZE: usize = 64;
 
 /// Bytes that the host has not taken yet.
@@ -16,8 +16,8 @@ const TRANSFER_SIZE: usize = 64;
 pub(super) struct Output {
     buffer: BytesMut,
     max_frame_size: usize,
-    /// A disposition that the next one may yet extend. Everything else is written behind it, so that
-    /// an accepted request goes out before its answer.
+    /// A pending disposition whose range may still grow. It is flushed before other performatives, so that a request is
+    /// settled before its response is sent.
     disposition: Option<(u16, Disposition)>,
 }
 
@@ -57,8 +57,8 @@ impl Output {
         frame::put(&mut self.buffer, FrameKind::Sasl, 0, |out| body.encode(out));
     }
 
-    /// Writes a frame, unless it is larger than the peer takes.
-    #[must_use = "the peer has heard nothing when it is false"]
+    /// Writes a frame. Returns `false` and writes nothing if it exceeds the peer's maximum frame size.
+    #[must_use = "nothing was written if this returns false"]
     pub(super) fn frame(&mut self, channel: u16, body: &impl Encode) -> bool {
         self.flush();
         let start = self.buffer.len();
@@ -72,8 +72,8 @@ impl Output {
         true
     }
 
-    /// Writes a frame with an error in it. One that is too large loses what is for people, and then
-    /// what is for programs; a condition always fits.
+    /// Writes a frame that carries an error. If it is too large, drops the description, then the info. The condition
+    /// always fits.
     pub(super) fn closing_frame<T: Encode>(
         &mut self,
         channel: u16,
@@ -97,8 +97,7 @@ impl Output {
         let _ = self.frame(channel, &body(bare));
     }
 
-    /// Writes one transfer frame with as much of `head` and `body` as it holds, and says whether
-    /// that was all.
+    /// Writes one transfer frame with as much of `head` and `body` as fits. Returns `true` if nothing remains.
     pub(super) fn transfer(
         &mut self,
         channel: u16,
@@ -121,7 +120,7 @@ impl Output {
         !transfer.more
     }
 
-    /// Says that a delivery has changed its state, together with its neighbours.
+    /// Queues a disposition, merging consecutive deliveries with the same state into one range.
     pub(super) fn dispose(
         &mut self,
         channel: u16,
@@ -146,7 +145,7 @@ impl Output {
         let disposition = Disposition {
             role,
             first: delivery,
-            // Some clients take a null for zero.
+            // Some clients read null as zero.
             last: Some(delivery),
             settled,
             state,
@@ -159,7 +158,7 @@ impl Output {
         let Some((channel, mut disposition)) = self.disposition.take() else {
             return;
         };
-        // The disposition itself is gone from its place, so that this does not come back here.
+        // `frame` calls `flush`, but the recursion ends because the disposition has been taken.
         if !self.frame(channel, &disposition) {
             shorten(&mut disposition);
             let _ = self.frame(channel, &disposition);
@@ -167,7 +166,7 @@ impl Output {
     }
 }
 
-/// Leaves nothing of a rejection but its condition.
+/// Strips the description and info from a rejection.
 fn shorten(disposition: &mut Disposition) {
     if let Some(DeliveryState::Rejected(rejected)) = &mut disposition.state
         && let Some(error) = &mut rejected.error

@@ -1,4 +1,4 @@
-//! From the first byte to the open frame, and from the first close to the second [2.2] [2.4].
+//! The opening and closing handshakes of a connection [2.2] [2.4].
 
 mod sasl;
 
@@ -21,20 +21,20 @@ pub(super) enum Phase {
     Header { authenticated: bool },
     /// The choice of a mechanism.
     SaslInit,
-    /// The answer to an empty challenge.
+    /// The response to an empty challenge.
     SaslResponse {
         mechanism: Mechanism,
         hostname: Option<String>,
     },
-    /// Nothing: the host decides.
+    /// No input until the host has decided on authentication.
     SaslOutcome,
     /// The open frame.
     Open,
-    /// Anything.
+    /// Any frame.
     Running,
-    /// The close frame; everything else is passed over.
+    /// The close frame; everything else is ignored.
     Closing,
-    /// Nothing any more.
+    /// No more input.
     Finished,
 }
 
@@ -52,7 +52,7 @@ impl Phase {
 }
 
 impl Engine {
-    /// Takes one header or frame from the input; false when that cannot be.
+    /// Consumes one protocol header or frame. Returns `false` if no progress is possible.
     pub(super) fn step(&mut self, now: Instant, input: &mut BytesMut) -> bool {
         match self.phase {
             Phase::Header { authenticated } => self.take_header(authenticated, now, input),
@@ -69,7 +69,7 @@ impl Engine {
                     true
                 }
                 Err(error) => {
-                    // Where the next frame would begin is not known.
+                    // The next frame boundary is unknown.
                     self.fail(now, 0, error.into());
                     self.phase = Phase::Finished;
                     true
@@ -99,7 +99,7 @@ impl Engine {
                 self.phase = Phase::SaslInit;
             }
             _ => {
-                // The header that would have been right [2.2].
+                // Respond with the supported header [2.2].
                 self.output.protocol_header(ProtocolHeader::Amqp);
                 self.finish(Side::Server, framing("another protocol header"));
             }
@@ -125,19 +125,19 @@ impl Engine {
         }
     }
 
-    /// The connection is over; nothing more is read.
+    /// Ends the connection immediately and notifies the host.
     pub(super) fn finish(&mut self, by: Side, error: Option<AmqpError>) {
         self.phase = Phase::Finished;
         self.forget_everything();
         self.events.push_back(Event::Closed { by, error });
     }
 
-    /// Writes our close, and our open if it was not yet, as a close may not come first [2.4.1].
+    /// Writes our close, preceded by our open if that has not been sent [2.4.1].
     pub(super) fn write_close(&mut self, now: Instant, error: Option<AmqpError>) {
         match self.phase {
             Phase::Running => {}
             Phase::Open => self.write_open(),
-            // No frame of ours can stand here.
+            // A close frame is not valid in this phase.
             _ => {
                 self.phase = Phase::Finished;
                 return;
@@ -149,9 +149,8 @@ impl Engine {
         self.forget_everything();
     }
 
-    /// Ends the connection without a close frame, as if the line were cut: a client that slept for longer than the
-    /// idle time-out connects again after that. SDKs take `amqp:resource-limit-exceeded`, the condition that the
-    /// standard has for this [2.4.5], for an exhausted quota and stay offline.
+    /// Ends an idle connection without a close frame, so that a client that was asleep reconnects. SDKs treat the
+    /// standard condition, `amqp:resource-limit-exceeded` [2.4.5], as an exhausted quota and stay offline.
     pub(super) fn give_up_on_silent_client(&mut self) {
         let description = "nothing was received for the time of the idle-time-out";
         let error = AmqpError::new(condition::RESOURCE_LIMIT_EXCEEDED, description);
@@ -160,7 +159,7 @@ impl Engine {
 
     pub(super) fn give_up_on_slow_client(&mut self) {
         if matches!(self.phase, Phase::Closing) {
-            // The host knows why.
+            // The host already knows about the close.
             self.phase = Phase::Finished;
             return;
         }

@@ -21,9 +21,9 @@ use crate::codec::{Decode, Reader};
 use crate::frame::Frame;
 
 impl Engine {
-    /// Does what a frame says.
+    /// Decodes a frame and dispatches its performative.
     pub(super) fn receive(&mut self, frame: Frame) -> Handled {
-        // The client is alive, and says nothing else [2.4.5].
+        // An empty frame is a heartbeat [2.4.5].
         if frame.body.is_empty() {
             return Ok(());
         }
@@ -97,7 +97,7 @@ impl Engine {
         }
     }
 
-    /// Breaks off what the fault breaks.
+    /// Ends the link, session or connection that `fault` applies to.
     pub(super) fn fail(&mut self, now: Instant, channel: u16, fault: Fault) {
         match fault.scope {
             Scope::Link(handle) => self.fail_link(channel, handle, fault.error),
@@ -118,6 +118,6 @@ impl Engine {
 fn illegal(name: &str) -> Fault {
     Fault::connection(
         condition::ILLEGAL_STATE,
-        format!("{name} is not awaited here"),
+        format!("{name} is not expected here"),
     )
 }

@@ -25,15 +25,15 @@ pub(super) type Events = VecDeque<Event>;
 #[derive(Debug)]
 pub(super) struct Session {
     pub(super) id: SessionId,
-    /// We have ended it; what the client sent before it knew is passed over.
+    /// Whether we have sent an end. Frames still in flight are then ignored.
     pub(super) ending: bool,
     /// Links by handle, which is the same in both directions, since only clients attach.
     pub(super) links: BTreeMap<u32, Box<Link>>,
-    /// Highest handle that the client takes.
+    /// Highest handle that the client accepts.
     pub(super) peer_handle_max: u32,
     pub(super) inbound: Inbound,
     pub(super) outbound: Outbound,
-    /// Links with deliveries that wait for the window, in their turn.
+    /// Links that wait for the session window, in round-robin order.
     waiting: WriteQueue,
 }
 
@@ -74,17 +74,17 @@ impl Session {
         )
     }
 
-    /// Tells the client where the session and, with a handle, a link stands.
+    /// Sends the flow state of the session and, if `handle` is given, of that link.
     pub(super) fn send_flow(&self, handle: Option<u32>, output: &mut Output) {
         let mut flow = self.flow();
         if let Some(link) = handle.and_then(|handle| self.links.get(&handle)) {
             link.describe(&mut flow);
         }
-        // A flow is far smaller than the smallest frame.
+        // A flow always fits in the minimum frame size.
         let _ = output.frame(self.id.channel, &flow);
     }
 
-    /// The link that the host means, if it is still there.
+    /// Returns the link with `id`, if it still exists.
     pub(super) fn link(&mut self, id: LinkId) -> Option<&mut Link> {
         self.links
             .get_mut(&id.handle)
@@ -92,7 +92,7 @@ impl Session {
             .map(|link| &mut **link)
     }
 
-    /// Whether neither side has detached the link.
+    /// Returns whether neither side has detached the link.
     pub(super) fn is_attached(&self, id: LinkId) -> bool {
         is_attached(&self.links, id)
     }
@@ -106,7 +106,7 @@ impl Session {
         self.waiting.remove(handle);
     }
 
-    /// We have ended it: only the channel is taken until the client ends it too.
+    /// Frees the session's state after our end. The channel stays in use until the client ends it too.
     pub(super) fn release_state(&mut self) {
         self.ending = true;
         self.links = BTreeMap::new();
@@ -116,12 +116,12 @@ impl Session {
         self.waiting = WriteQueue::default();
     }
 
-    /// Puts a link with something to write last in the row.
+    /// Queues a link until the session window opens.
     pub(super) fn queue_for_window(&mut self, handle: u32) {
         self.waiting.push_back(handle);
     }
 
-    /// Writes what waits, as far as window and credit go. Links take turns.
+    /// Writes queued deliveries round-robin, as far as window and credit allow.
     pub(super) fn write_waiting(&mut self, output: &mut Output, events: &mut Events) {
         for _ in 0..self.waiting.len() {
             if self.outbound.is_shut() {
@@ -136,7 +136,7 @@ impl Session {
         }
     }
 
-    /// Writes what waits on one link, and says whether it has to wait for the window.
+    /// Writes a link's queued deliveries. Returns `true` if some still wait for the session window.
     pub(super) fn write_link(
         &mut self,
         handle: u32,

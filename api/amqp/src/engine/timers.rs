@@ -1,19 +1,19 @@
-//! When the peer is dead, and when it would think so of us.
+//! Timeouts and heartbeats.
 
 use std::time::{Duration, Instant};
 
 use crate::limits;
 
-/// Deadlines of a connection. Time comes in from outside.
+/// The deadlines of a connection. The caller supplies the current time.
 #[derive(Debug)]
 pub(super) struct Timers {
     last_received: Instant,
     last_sent: Instant,
-    /// Silence of the peer that we bear.
+    /// How long the peer may stay silent.
     idle_timeout: Duration,
-    /// Silence of ours after which an empty frame is due: half of what the peer bears [2.4.5].
+    /// The heartbeat interval: half of the peer's idle timeout [2.4.5].
     heartbeat: Option<Duration>,
-    /// End of the handshake, or of waiting for the peer's close.
+    /// The deadline for the handshake or for the peer's close.
     limit: Option<Instant>,
 }
 
@@ -39,13 +39,13 @@ impl Timers {
         }
     }
 
-    /// The handshake is over; the peer bears this much silence.
+    /// Cancels the handshake deadline and starts heartbeats if the peer needs them.
     pub(super) fn opened(&mut self, peer_idle_timeout: Option<Duration>) {
         self.heartbeat = peer_idle_timeout.map(|timeout| timeout / 2);
         self.limit = None;
     }
 
-    /// Our close is written.
+    /// Starts the timeout for the peer's close.
     pub(super) fn closing(&mut self, now: Instant) {
         self.limit = Some(now + limits::CLOSE_TIMEOUT);
     }
@@ -58,7 +58,7 @@ impl Timers {
         self.last_sent = now;
     }
 
-    /// The earliest deadline.
+    /// Returns the earliest deadline.
     pub(super) fn next(&self) -> Instant {
         let idle = self.last_received + self.idle_timeout;
         let heartbeat = self.heartbeat.map(|every| self.last_sent + every);
@@ -68,7 +68,7 @@ impl Timers {
             .fold(idle, Instant::min)
     }
 
-    /// The gravest thing that is due.
+    /// Returns the action that is due. Timeouts take precedence over heartbeats.
     pub(super) fn due(&self, now: Instant) -> Option<Due> {
         if self.limit.is_some_and(|limit| now >= limit) {
             return Some(Due::Limit);

@@ -1,4 +1,4 @@
-//! Why bytes are no frame.
+//! Framing errors.
 
 use thiserror::Error;
 

@@ -17,7 +17,7 @@ impl ProtocolHeader {
         }
     }
 
-    /// `None` for another protocol, another version or TLS within.
+    /// Parses a header. Returns `None` for other protocols, other versions and in-band TLS.
     pub(crate) fn parse(bytes: &[u8; Self::LENGTH]) -> Option<ProtocolHeader> {
         [ProtocolHeader::Amqp, ProtocolHeader::Sasl]
             .into_iter()

@@ -35,7 +35,7 @@ fn an_extended_header_is_skipped() {
 }
 
 #[test]
-fn headers_that_cannot_be_are_refused_at_once() {
+fn invalid_headers_are_refused_immediately() {
     for (header, error) in [
         ([0, 0, 0, 7, 2, 0, 0, 0], FrameError::TooSmall(7)),
         ([0, 0, 0, 9, 1, 0, 0, 0], FrameError::DataOffset(1)),

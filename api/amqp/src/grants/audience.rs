@@ -8,8 +8,8 @@ use roost_model::{Identity, SasToken};
 
 use super::Bearer;
 
-/// The identity in `audience`, if `token` is signed with the key of a gateway's `$edgeHub` and the audience names
-/// another identity than that module and its device. The edge decides whether it is below the gateway.
+/// Returns the identity in `audience`, if `token` is signed with the key of a gateway's `$edgeHub` and the audience
+/// names another identity than that module and its device. The edge decides whether it is a descendant of the gateway.
 pub(crate) fn on_behalf_of(token: &str, audience: &str) -> Option<Bearer> {
     let token = SasToken::parse(token).ok()?;
     if token.policy().is_some() || token.path().len() != 4 || token.id_at(3) != "$edgeHub" {

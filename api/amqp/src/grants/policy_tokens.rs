@@ -69,7 +69,8 @@ impl PolicyTokens {
         self.by_number.insert(number, Arc::new(token));
     }
 
-    /// The tokens whose path is a prefix of `resource` in some spelling, the newest first. The caller verifies them.
+    /// Returns the tokens whose path is a prefix of `resource` in some spelling, the newest first. The caller verifies
+    /// them.
     pub(super) fn candidates(&self, resource: &[&str]) -> impl Iterator<Item = &Arc<PolicyToken>> {
         let mut numbers = BTreeSet::new();
         for length in 0..=resource.len() {

@@ -1,4 +1,4 @@
-//! Which sessions rest on the token of a policy, and which of them have yet to get its successor.
+//! Tracks the sessions that use a policy token, and which of them need renewal.
 //!
 //! Sessions are renewed in rounds, one at a time for each scope. However many tokens are put during a round, one more
 //! round follows.
@@ -67,7 +67,7 @@ impl<S> Renewals<S> {
         });
     }
 
-    /// The sessions to renew now. None while a round runs, or when all are current.
+    /// Returns the sessions to renew now. Returns `None` while a round runs, or when all are current.
     pub(crate) fn start_round(&mut self, scope: &Scope) -> Option<Vec<Weak<S>>> {
         let group = self.groups.get_mut(scope)?;
         if group.is_renewing || group.outdated.is_empty() {

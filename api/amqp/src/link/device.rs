@@ -13,11 +13,11 @@ use crate::codec::delivery_state::DeliveryState;
 use crate::engine::{Attaching, LinkId};
 use crate::grants::PolicyToken;
 
-/// Settled messages that are remembered. A new leader sends again what was under way, and what the client has
-/// settled meanwhile may be among it: no more than a session holds.
-const MOST_SETTLED: usize = 64;
+/// The number of settled messages to remember. A new leader resends in-flight messages, which the client may have
+/// settled meanwhile. This covers as many as a session can hold.
+const MAX_SETTLED: usize = 64;
 
-/// A device that has links here, or wants some.
+/// A device with attached or pending links on this connection.
 #[derive(Debug, Default)]
 pub(crate) struct Device {
     /// None while it attaches.
@@ -30,25 +30,25 @@ pub(crate) struct Device {
     pub(crate) waiting: Vec<Attaching>,
     /// Its links; at most one for each node and role.
     pub(crate) links: HashMap<(DeviceNode, Role), LinkId>,
-    /// Messages in the client's hands, by the tokens of their deliveries.
+    /// The locks of unsettled messages, by delivery token.
     pub(crate) messages: HashMap<u64, LockToken>,
     /// Locks of the latest messages that the client has settled, the oldest first.
     pub(crate) settled: VecDeque<LockToken>,
-    /// Methods in the client's hands, by correlation id.
+    /// Method calls that await a response, by correlation id.
     pub(crate) methods: HashMap<[u8; 16], MethodReply>,
-    /// Requests for streams in the client's hands, with their correlation ids.
+    /// Stream requests that await a response, with their correlation ids.
     pub(crate) streams: Vec<([u8; 16], StreamReply)>,
     pub(crate) next_token: u64,
     /// Deliveries for a link that is about to attach: the hub learns of the subscription first.
     pub(crate) early: Vec<Delivery>,
-    /// Resolves when the events that it has sent are in the hub's queue: the next ones come behind them.
+    /// Resolves when the device's earlier events are in the hub's queue. Later ones wait for it, to preserve order.
     pub(crate) queued: Option<oneshot::Receiver<()>>,
-    /// There while its links have no room for what the hub has next.
+    /// Set while the device's outboxes are full. Dropping it resumes delivery.
     pub(crate) full: Option<oneshot::Sender<()>>,
 }
 
 impl Device {
-    /// The link on which the client receives from a node.
+    /// Returns the link on which the client receives from a node.
     pub(crate) fn receiver(&self, node: DeviceNode) -> Option<LinkId> {
         self.links.get(&(node, Role::Receiver)).copied()
     }
@@ -65,7 +65,7 @@ impl Device {
         }
     }
 
-    /// Whether something is to wait for the link that it is for.
+    /// Returns `true` if `delivery` must wait for its link to attach.
     pub(crate) fn is_early(&self, delivery: &Delivery) -> bool {
         let node = match delivery {
             Delivery::Method(_) => DeviceNode::Methods,
@@ -76,34 +76,34 @@ impl Device {
         self.receiver(node).is_none() && !self.waiting.is_empty()
     }
 
-    /// A number for a delivery that the hub has not settled.
+    /// Allocates a delivery token.
     pub(crate) fn token(&mut self) -> u64 {
         self.next_token += 1;
         self.next_token
     }
 
-    /// Whether the client has the message under this lock, or has settled it.
+    /// Returns whether the client has the message under this lock, or has settled it.
     pub(crate) fn knows_lock(&self, lock: LockToken) -> bool {
         self.messages.values().any(|held| *held == lock) || self.settled.contains(&lock)
     }
 
-    /// Notes that the client has settled a delivery, and gives the lock of its message. None when it did so before.
+    /// Marks a delivery as settled and returns its message's lock, or `None` if it was already settled.
     pub(crate) fn settle_delivery(&mut self, token: u64) -> Option<LockToken> {
         let lock = self.messages.remove(&token)?;
-        if self.settled.len() == MOST_SETTLED {
+        if self.settled.len() == MAX_SETTLED {
             self.settled.pop_front();
         }
         self.settled.push_back(lock);
         Some(lock)
     }
 
-    /// Whether nothing keeps it here.
+    /// Returns `true` if the device has no attached or pending links.
     pub(crate) fn is_idle(&self) -> bool {
         self.links.is_empty() && self.waiting.is_empty()
     }
 }
 
-/// The settlement that an outcome stands for. Source: IoT Hub developer guide, message life cycle.
+/// Returns the settlement that an outcome stands for. Source: IoT Hub developer guide, message life cycle.
 pub(crate) fn settlement(state: &DeliveryState) -> Option<Settlement> {
     match state {
         DeliveryState::Accepted => Some(Settlement::Complete),
@@ -121,7 +121,7 @@ mod tests {
     fn the_latest_settled_messages_stay_known_under_their_locks() {
         let lock = |sequence: u64| LockToken::new(sequence, 0, 1);
         let mut device = Device::default();
-        for token in 0..=MOST_SETTLED as u64 {
+        for token in 0..=MAX_SETTLED as u64 {
             device.messages.insert(token, lock(token));
             assert!(device.knows_lock(lock(token)));
             assert_eq!(device.settle_delivery(token), Some(lock(token)));

@@ -6,22 +6,21 @@ use roost_actors::client::{PartitionInfo, ReadFrom, StoredEvent};
 use roost_actors::{ReaderLease, ReaderProgress};
 use roost_model::PartitionId;
 
-/// Events of one read; enough to keep a client busy while the next read is under way.
+/// Events per read; enough to keep a client busy while the next read is in flight.
 pub(crate) const PAGE: usize = 512;
 
-/// The state of such a link.
 #[derive(Debug)]
 pub(crate) struct Reader {
     pub(crate) partition: PartitionId,
-    /// For whom it is read.
+    /// The consumer group.
     pub(crate) group: String,
     /// Where the next read begins.
     pub(crate) from: ReadFrom,
     /// Events that were read and not sent.
     pub(crate) buffer: VecDeque<StoredEvent>,
-    /// Whether a read is under way.
+    /// Whether a read is in flight.
     pub(crate) reading: bool,
-    /// The client wants to know how far the partition has got.
+    /// Whether the client requested the partition's last enqueued position with each event.
     pub(crate) wants_info: bool,
     pub(crate) info: Option<PartitionInfo>,
     pub(crate) lease: ReaderLease,

@@ -6,7 +6,7 @@ use std::collections::BTreeSet;
 use super::Service;
 use crate::engine::{LinkId, SessionId};
 
-/// Finds the link for an answer in logarithmic time: a gateway may have one for each of its devices.
+/// Finds the link for a response in logarithmic time: a gateway may have one for each of its devices.
 #[derive(Debug, Default)]
 pub(crate) struct ReplyLinks(BTreeSet<(Pattern, Option<Reverse<LinkId>>)>);
 
@@ -38,7 +38,7 @@ impl ReplyLinks {
         }
     }
 
-    /// The link of the session that has the address; else one of the session; else one with the address; else any.
+    /// Returns the best reply link: one that matches session and address, else the session, else the address, else any.
     pub(crate) fn find(
         &self,
         service: Service,
@@ -54,7 +54,7 @@ impl ReplyLinks {
     }
 }
 
-/// The patterns that match, the most specific first.
+/// Returns the patterns that match, the most specific first.
 fn patterns(
     service: Service,
     session: SessionId,

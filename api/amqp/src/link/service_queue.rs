@@ -4,13 +4,12 @@ use std::collections::HashMap;
 
 use roost_model::LockToken;
 
-/// The state of such a link.
 #[derive(Debug)]
 pub(crate) struct QueueLink {
     pub(crate) queue: ServiceQueue,
-    /// Whether a poll is under way.
+    /// Whether a poll is in flight.
     pub(crate) is_polling: bool,
-    /// Messages in the client's hands, by the tokens of their deliveries.
+    /// The locks of unsettled messages, by delivery token.
     pub(crate) open: HashMap<u64, LockToken>,
     pub(crate) next_token: u64,
 }

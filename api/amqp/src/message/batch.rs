@@ -1,4 +1,4 @@
-//! Several messages in one.
+//! Batched messages.
 
 use bytes::Bytes;
 use roost_model::Event;
@@ -9,14 +9,14 @@ use crate::codec::message::{Body, Message};
 /// `message-format` of a delivery whose data sections are messages of their own.
 pub(crate) const BATCH_FORMAT: u32 = 0x8001_3700;
 
-/// The events of a delivery: one, or as many as its data sections, of which there are `most` at most.
+/// Decodes a delivery into one event or, for a batch, one per data section, up to `limit`.
 ///
 /// # Errors
-/// [`InvalidContent`] of the first that cannot be read; then none counts.
+/// [`InvalidContent`] for the first invalid message, which fails the whole batch.
 pub(crate) fn unfold(
     message_format: u32,
     payload: &Bytes,
-    most: usize,
+    limit: usize,
 ) -> Result<Vec<Event>, InvalidContent> {
     let message = Message::decode(payload)?;
     if message_format != BATCH_FORMAT {
@@ -25,9 +25,9 @@ pub(crate) fn unfold(
     let Body::Data(messages) = &message.body else {
         return Err(InvalidContent::Body);
     };
-    // Before they are read: an empty one has five bytes here and a hundred in memory.
-    if messages.len() > most {
-        return Err(InvalidContent::TooMany(most));
+    // Check the count before decoding: an empty message is five bytes on the wire and a hundred in memory.
+    if messages.len() > limit {
+        return Err(InvalidContent::TooMany(limit));
     }
     messages
         .iter()

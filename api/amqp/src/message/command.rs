@@ -16,7 +16,7 @@ const ACKNOWLEDGE: &str = "iothub-ack";
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(crate) struct Addressed {
     pub(crate) to: Identity,
-    /// The recipient if no identity has that name: the sender does not say how it encodes ids.
+    /// The fallback if `to` does not exist. Set when the sender's id encoding is unknown.
     pub(crate) otherwise: Option<Identity>,
 }
 
@@ -35,11 +35,11 @@ impl Addressed {
     }
 }
 
-/// Decodes a message and its recipient. `ids` is how its sender writes them, as far as that is known.
+/// Decodes a message and its recipient. `ids` is the sender's id encoding, if known.
 ///
 /// # Errors
-/// 400004 for what is no message, names no device, asks for an acknowledgement that there is not, or has control
-/// characters in a system property, which devices that receive over HTTPS could not be sent.
+/// 400004 if the message is malformed, names no device, has an unknown `iothub-ack`, or has control characters in a
+/// system property, which could not be delivered over HTTPS.
 pub(crate) fn command(
     payload: &Bytes,
     ids: Option<Ids>,
@@ -75,7 +75,7 @@ pub(crate) fn command(
     let expires_at = content
         .system_property(SystemProperty::AbsoluteExpiryTime)
         .and_then(|text| Timestamp::parse_iso(text).ok())
-        // SDKs write the year 1 or 1970 for none.
+        // SDKs write the year 1 or 1970 for no expiry.
         .filter(|at| !at.is_never());
     if expires_at.is_none() {
         let expiry = SystemProperty::AbsoluteExpiryTime;
@@ -113,7 +113,7 @@ mod tests {
     }
 
     #[test]
-    fn a_command_names_its_device_and_what_its_sender_wants_to_hear() {
+    fn a_command_carries_its_recipient_and_feedback_mode() {
         let own = Map::new().string("iothub-ack", "full").string("k", "v");
         let bytes = encoded("/devices/a%2Bb/messages/devicebound", own);
         let (addressed, draft) = command(&bytes, Some(Ids::Encoded)).unwrap();

@@ -1,4 +1,4 @@
-//! A message of a client becomes an event.
+//! Converts a client's message to an event.
 
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
@@ -15,7 +15,7 @@ pub(crate) enum InvalidContent {
     /// The sections cannot be read.
     #[error("the message cannot be read: {0}")]
     Malformed(#[from] DecodeError),
-    /// There are more messages in one than may be.
+    /// The batch has too many messages.
     #[error("a batch has at most {0} messages")]
     TooMany(usize),
     /// The body is a list, a map or the like.
@@ -24,16 +24,16 @@ pub(crate) enum InvalidContent {
     /// A property is a list, a map or the like.
     #[error("the property {0} must have a simple value")]
     Property(String),
-    /// The name of a property is no text.
+    /// A property name is not a string.
     #[error("the name of a property must be a string")]
     Name,
-    /// A time that is none.
+    /// A timestamp is out of range.
     #[error("{0} is not a time")]
     Time(&'static str),
 }
 
 impl InvalidContent {
-    /// The error code for the client.
+    /// Returns the error code for the client.
     pub(crate) fn code(&self) -> ErrorCode {
         match self {
             InvalidContent::TooMany(_) => ErrorCode::MessageTooLarge,
@@ -42,8 +42,7 @@ impl InvalidContent {
     }
 }
 
-/// Names under which clients send system properties beside the standard's, as annotations or among the
-/// application's own.
+/// System properties that clients send by name, as annotations or application properties.
 const NAMED: [SystemProperty; 7] = [
     SystemProperty::CreationTimeUtc,
     SystemProperty::InterfaceId,
@@ -206,7 +205,7 @@ mod tests {
     use crate::codec::{Encode as _, Timestamp as Moment};
 
     #[test]
-    fn every_part_of_a_message_finds_its_place() {
+    fn every_section_is_mapped_to_the_event() {
         let message = Message {
             properties: Some(Properties {
                 message_id: Some(MessageId::Ulong(7)),
@@ -271,7 +270,7 @@ mod tests {
     }
 
     #[test]
-    fn a_time_before_1970_is_none() {
+    fn a_time_before_1970_is_refused() {
         let message = Message {
             properties: Some(Properties {
                 creation_time: Some(Moment(-1)),

@@ -8,7 +8,7 @@ use super::sections::{application, moment, properties};
 use crate::codec::message::{Body, Message};
 use crate::codec::{Encode as _, Map, Value};
 
-/// The sections of a message to `identity`.
+/// Returns the sections of a message to `identity`.
 pub(crate) fn devicebound(identity: &Identity, message: &ReceivedMessage) -> Bytes {
     let mut standard = properties(&message.content).unwrap_or_default();
     standard.to = Some(match &identity.module {

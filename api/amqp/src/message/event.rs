@@ -19,14 +19,14 @@ const ANNOTATED: [SystemProperty; 7] = [
     SystemProperty::CorrelationContext,
 ];
 
-/// How far a partition has got, for readers that want to know with each event.
+/// A partition's last enqueued position, for readers that request it with each event.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) struct ReaderInfo {
     pub(crate) info: PartitionInfo,
     pub(crate) retrieved_at: Timestamp,
 }
 
-/// The sections of an event; the same for all readers.
+/// Returns the sections of an event; the same for all readers.
 ///
 /// # Errors
 /// The record cannot be read.
@@ -66,7 +66,7 @@ pub(crate) fn event(stored: &StoredEvent) -> Result<Bytes, RecordError> {
     Ok(message.to_bytes())
 }
 
-/// The section in front of an event that tells a reader how far the partition has got.
+/// Encodes the delivery annotations that carry the partition's last enqueued position.
 pub(crate) fn reader_info(at: ReaderInfo) -> Bytes {
     let ReaderInfo { info, retrieved_at } = at;
     let last = last_sequence(info);
@@ -88,7 +88,7 @@ pub(crate) fn reader_info(at: ReaderInfo) -> Bytes {
     out.freeze()
 }
 
-/// The number of the newest event; -1 when there never was one.
+/// Returns the number of the newest event; -1 when there never was one.
 pub(crate) fn last_sequence(info: PartitionInfo) -> i64 {
     let next = i64::try_from(info.next_sequence.get()).unwrap_or(i64::MAX);
     next.saturating_sub(1)

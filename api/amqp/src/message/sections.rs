@@ -6,7 +6,7 @@ use roost_model::{Event, SystemProperty, Timestamp};
 use crate::codec::message::{MessageId, Properties};
 use crate::codec::{Map, Symbol, Timestamp as Moment, Value};
 
-/// A time of the hub.
+/// Converts a hub timestamp to an AMQP value.
 pub(super) fn moment(at: Timestamp) -> Value {
     Value::Timestamp(milliseconds(at))
 }
@@ -15,8 +15,8 @@ fn milliseconds(at: Timestamp) -> i64 {
     i64::try_from(at.as_millis()).unwrap_or(i64::MAX)
 }
 
-/// The standard's properties of an event; none when it has none of them. A section that is there at
-/// all makes the Python tools look for a content type in it.
+/// Returns an event's standard properties, or `None` if it has none: the Python tools expect a content type whenever
+/// the section is present.
 pub(super) fn properties(event: &Event) -> Option<Properties> {
     let text = |property| event.system_property(property).map(str::to_owned);
     let id = |property| text(property).map(MessageId::String);
@@ -39,7 +39,7 @@ pub(super) fn properties(event: &Event) -> Option<Properties> {
     (properties != Properties::default()).then_some(properties)
 }
 
-/// The application's own properties; none when there are none.
+/// Returns an event's application properties, if it has any.
 pub(super) fn application(event: &Event) -> Option<Map> {
     let entry = |(name, value): &(String, Option<String>)| {
         let value = value.clone().map_or(Value::Null, Value::String);

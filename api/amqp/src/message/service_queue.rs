@@ -16,11 +16,11 @@ const FEEDBACK_TYPE: &str = "application/vnd.microsoft.iothub.feedback.json";
 struct Delivery {
     lock: LockToken,
     enqueued_at: Timestamp,
-    /// Of the deliveries before this one.
+    /// The number of earlier deliveries.
     count: u8,
 }
 
-/// The sections of a batch of feedback.
+/// Returns the sections of a batch of feedback.
 pub(crate) fn feedback(hub: &HubName, received: &ReceivedFeedback) -> Bytes {
     let records = received.batch.records.iter().map(record).collect();
     let delivery = Delivery {
@@ -31,7 +31,7 @@ pub(crate) fn feedback(hub: &HubName, received: &ReceivedFeedback) -> Bytes {
     sections(hub, &delivery, FEEDBACK_TYPE, &Json::Array(records))
 }
 
-/// The sections of a file notification.
+/// Returns the sections of a file notification.
 pub(crate) fn file_notification(hub: &HubName, received: &ReceivedFileNotification) -> Bytes {
     let notification = &received.notification;
     let delivery = Delivery {
@@ -55,7 +55,7 @@ fn sections(hub: &HubName, delivery: &Delivery, content_type: &'static str, body
     let message = Message {
         message_annotations: Some(annotations),
         properties: Some(Properties {
-            // The C# SDK reads it without asking whether it is there.
+            // The C# SDK reads this field without a null check.
             user_id: Some(Bytes::copy_from_slice(hub.as_str().as_bytes())),
             content_type: Some(content_type.into()),
             content_encoding: Some("utf-8".into()),

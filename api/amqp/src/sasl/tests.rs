@@ -23,7 +23,7 @@ fn plain_is_three_parts_and_the_password_may_hold_anything() {
 }
 
 #[test]
-fn plain_without_a_password_is_nothing() {
+fn plain_without_a_password_is_rejected() {
     for response in [&b""[..], b"user", b"\0user", b"\0user\xff\0x"] {
         assert_eq!(
             Mechanism::Plain.credentials(&Bytes::from_static(response)),
@@ -33,7 +33,7 @@ fn plain_without_a_password_is_nothing() {
 }
 
 #[test]
-fn mssbcbs_is_anonymous_and_external_names_the_other_self() {
+fn mssbcbs_is_anonymous_and_external_carries_an_authzid() {
     let anonymous = Mechanism::named(&Symbol::from("MSSBCBS")).unwrap();
     assert_eq!(
         anonymous.credentials(&Bytes::new()),

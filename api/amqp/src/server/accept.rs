@@ -1,4 +1,4 @@
-//! From an accepted socket to a connection.
+//! The TLS handshake or tunnel preface of an accepted socket.
 
 use std::io::ErrorKind;
 use std::net::SocketAddr;
@@ -15,16 +15,16 @@ use super::Server;
 use crate::connection::{self, Peer};
 use crate::metrics;
 
-/// Why a tunnelled connection does not begin.
+/// A failure to read the tunnel preface.
 enum NoPreface {
     Wrong(PrefaceError),
-    /// Gone before it said anything.
+    /// The peer disconnected before the preface was complete.
     Gone,
 }
 
 impl Server {
     pub(super) async fn over_tls(&self, mut socket: TcpStream, peer: SocketAddr) {
-        // Small answers are what most of this protocol is made of.
+        // Most AMQP traffic consists of small responses.
         let _ = socket.set_nodelay(true);
         self.context.edge.wait_for_admission().await;
         let limit = self.context.config.handshake_timeout;
@@ -100,7 +100,7 @@ impl Server {
     }
 }
 
-/// A handshake came to nothing.
+/// Logs and counts a failed TLS handshake.
 fn refuse(arrival: &Arrival, error: &std::io::Error) {
     let peer = arrival.client;
     match error.kind() {

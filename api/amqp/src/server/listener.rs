@@ -8,14 +8,14 @@ use roost_edge::{Acceptor, Listener, listen, tunnel};
 use super::ServeError;
 use crate::AmqpConfig;
 
-/// Connections that the kernel completes before they are taken.
+/// The listen backlog.
 const BACKLOG: u32 = 4096;
 
 /// Sockets that are bound but not served yet.
 #[derive(Debug)]
 pub(super) struct Listeners {
     pub(super) tls: Vec<Acceptor>,
-    /// Those of `tls`.
+    /// The local addresses of `tls`.
     pub(super) addresses: Vec<SocketAddr>,
     pub(super) tunnel: Option<Acceptor>,
 }
@@ -43,7 +43,7 @@ impl Listeners {
     }
 }
 
-/// The remedy for a bind error.
+/// Returns the remedy for a bind error.
 pub(super) fn hint(error: &io::Error) -> &'static str {
     match error.kind() {
         ErrorKind::AddrInUse => "stop the program that listens there, or choose another port",

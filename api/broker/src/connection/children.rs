@@ -15,10 +15,10 @@ use super::Connection;
 use crate::profile::Profile;
 use crate::task::{self, Task};
 
-/// How long a name that is no device counts as unknown without a new look-up.
+/// How long a failed device lookup is cached.
 const UNKNOWN_CHILD_TTL: Duration = Duration::from_secs(5);
 const MAX_UNKNOWN_CHILDREN: usize = 4096;
-/// Children that are attached at the same time.
+/// Maximum number of concurrent child attaches.
 pub(super) const ATTACH_CONCURRENCY: usize = 32;
 const LIST_PAGE: usize = 1000;
 
@@ -62,7 +62,7 @@ impl Children {
         .await;
     }
 
-    /// The session of a child, unless the hub has ended it.
+    /// Returns the session of a child, unless the hub has ended it.
     fn live_session(&self, id: &DeviceId) -> Option<&Arc<Session>> {
         let session = &self.attached.get(id)?.session;
         session.closed().now_or_never().is_none().then_some(session)
@@ -84,7 +84,7 @@ impl Children {
 }
 
 impl Connection {
-    /// The session of the child that a topic names; none if no device has that name.
+    /// Returns the session of the child that a topic names, or `None` if no device has that name.
     ///
     /// # Errors
     /// 401002 for a device that is not this gateway's child or is disabled, 403002 past the limit on children.
@@ -160,7 +160,7 @@ impl Connection {
             match attached {
                 Ok(session) => drop(children.insert(&edge, session)),
                 Err(refusal) if refusal.is_transient() => return Err(refusal),
-                // A child that is disabled, or has just been deleted, does not keep the others out.
+                // A child that is disabled, or has just been deleted, does not block the others.
                 Err(_) => {}
             }
         }

@@ -34,7 +34,7 @@ enum Content {
     Direct(Box<Publish>),
 }
 
-/// Stands for a message until the client has it.
+/// A handle with which a delivered message is acknowledged or rejected.
 #[derive(Debug)]
 pub struct Acknowledgement(Source);
 
@@ -46,7 +46,7 @@ enum Source {
     Shared(Ticket),
 }
 
-/// What ends a [`Connection::wait`].
+/// The reason [`Connection::wait`] woke up.
 enum Wakeup {
     Feed,
     SaveDue,
@@ -56,7 +56,7 @@ enum Wakeup {
 }
 
 impl Outgoing {
-    /// The message. Its QoS and retain flag are the publisher's.
+    /// Returns the message. Its QoS and retain flag are the publisher's.
     pub fn publish(&self) -> &Publish {
         self.content.publish()
     }
@@ -71,7 +71,7 @@ impl Content {
     }
 }
 
-/// Waits for the future, or for ever if there is none.
+/// Waits for the future, or forever if there is none.
 async fn optional<T>(future: Option<impl Future<Output = T>>) -> T {
     match future {
         Some(future) => future.await,
@@ -132,7 +132,7 @@ impl Connection {
         Ok(())
     }
 
-    /// The next message, if one is ready.
+    /// Returns the next message, if one is ready.
     ///
     /// # Errors
     /// The connection must end: 403002 for a subscriber that is too slow.
@@ -164,12 +164,12 @@ impl Connection {
         }
     }
 
-    /// Notes that the client has a message.
+    /// Marks a message as delivered.
     pub fn acknowledge(&mut self, acknowledgement: Acknowledgement) {
         self.settle(acknowledgement, Settlement::Complete);
     }
 
-    /// Gives up a message that the client cannot take. A command is dead-lettered.
+    /// Discards a message that cannot be sent to the client. A command is dead-lettered.
     pub fn reject(&mut self, acknowledgement: Acknowledgement) {
         self.settle(acknowledgement, Settlement::Reject);
     }
@@ -226,7 +226,8 @@ impl Connection {
             .filter(move |subscription| subscription.filter.matches(topic))
     }
 
-    /// One message for all matching subscriptions; none without any, or outside the rights.
+    /// Builds one outgoing message for all matching subscriptions. Returns `None` if there are none or the client may
+    /// not receive the topic.
     fn address(
         &self,
         content: Content,
@@ -255,7 +256,7 @@ impl Connection {
         })
     }
 
-    /// Sends a message that is not in the log. False if no subscription matches.
+    /// Sends a message that is not in the log. Returns `false` if no subscription matches.
     pub(super) fn send_direct(&mut self, publish: Publish) -> bool {
         let matching: Vec<_> = self
             .matching(&publish.topic)

@@ -1,4 +1,4 @@
-//! Topics that stand for a twin or for direct methods.
+//! Topics that are mapped to twins and direct methods.
 
 use std::sync::Arc;
 
@@ -67,7 +67,7 @@ impl OpenMethods {
     }
 }
 
-/// JSON as it is, and any other text as a JSON string.
+/// Returns valid JSON unchanged, and any other text as a JSON string.
 fn as_json(text: &str) -> String {
     match serde_json::from_str::<&RawValue>(text) {
         Ok(json) => json.get().to_owned(),
@@ -114,7 +114,8 @@ impl Connection {
         reports
     }
 
-    /// The values of the placeholders for this connection or one of its children; none if the template is not theirs.
+    /// Returns the values of the placeholders for this connection or one of its children, or `None` if the template
+    /// does not apply to `target`.
     fn placeholders<'a>(
         &'a self,
         template: &Template,
@@ -126,7 +127,7 @@ impl Connection {
         applies.then_some([(DEVICE, own.device.as_str()), (CHILD, id)])
     }
 
-    /// The channels of this connection, or of a child, for which there is a matching filter.
+    /// Returns the channels of this connection, or of a child, for which there is a matching filter.
     pub(super) fn wanted_channels(&self, target: &Identity) -> Channels {
         let is_wanted = |template: &Template| {
             let mapped = self
@@ -160,8 +161,8 @@ impl Connection {
             .collect()
     }
 
-    /// Tells the leaders what to send for `targets`. Those that begin to want desired properties, or whose topic one of
-    /// the `new_filters` matches, get all of them.
+    /// Updates the channel subscriptions of `targets`. A target is sent its full desired properties if it newly
+    /// subscribes to them or one of `new_filters` matches their topic.
     pub(super) async fn map_outbound(
         &mut self,
         targets: Vec<Identity>,
@@ -196,7 +197,7 @@ impl Connection {
         Ok(())
     }
 
-    /// The session, channels and last desired version of this connection or a child.
+    /// Returns the session, channels and last desired version of this connection or a child.
     fn outbound_state(
         &mut self,
         target: &Identity,
@@ -240,7 +241,7 @@ impl Connection {
     pub(super) fn on_method(&mut self, target: &Identity, request: MethodRequest) {
         self.methods.calls.retain(|call| !call.reply.is_over());
         self.methods.last_rid += 1;
-        // With the epoch, a late response to an earlier connection's call answers none of this one.
+        // The epoch keeps late responses to an earlier connection from matching this one's calls.
         let rid = format!(
             "{:x}-{:x}",
             self.session.epoch().get(),

@@ -28,7 +28,7 @@ fn denied(reason: impl Into<String>) -> Refusal {
 }
 
 impl Connection {
-    /// Must run on the hub's runtime.
+    /// Authenticates a client and attaches its session. Must run on the hub's runtime.
     pub(crate) async fn open(
         hub: Arc<Hub>,
         device: DeviceId,
@@ -78,7 +78,7 @@ impl Connection {
             clean_start: request.clean_start,
         };
         if active.profile.has_children() {
-            // The profile may have got its children after the device got the profile.
+            // Children may have been added to the profile after it was assigned to the device.
             make_gateway(edge.client(), &device).await?;
         }
         let session = edge.connect_plain(authenticated, options).await?;
@@ -162,7 +162,7 @@ impl Connection {
     }
 }
 
-/// A password counts before a certificate.
+/// Takes the request's credential. A password has precedence over a certificate.
 fn secret(request: &mut ConnectRequest) -> Result<Secret, Refusal> {
     let password = request
         .password
@@ -202,7 +202,7 @@ fn will_event(
             Refusal::new(refusal.code(), format!("the will is refused: {refusal}"))
         })?;
     if queueing_devices(settings, &publish.topic).next().is_some() {
-        // No queue takes a will. With QoS 0 it reaches a connected device from the log.
+        // Wills are never queued as commands. With QoS 0, a connected device receives the will from the log.
         publish.qos = 0;
     }
     Ok(publish.into_will(is_delayed))

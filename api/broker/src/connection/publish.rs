@@ -142,7 +142,7 @@ impl Future for Receipt {
 
     fn poll(mut self: Pin<&mut Self>, context: &mut Context<'_>) -> Poll<Self::Output> {
         while let Some(report) = self.reports.last_mut() {
-            // A report notes its own failure, and the event stays.
+            // A failed report logs its own error and does not undo the event.
             let _ = ready!(Pin::new(report).poll(context));
             self.reports.pop();
         }

@@ -17,7 +17,7 @@ const READ_AHEAD: usize = 16;
 
 type Item = Result<Box<Publish>, Refusal>;
 
-/// Reads nothing until [`Replay::next`] is first called.
+/// A lazy scan of retained messages, started by the first call to [`Replay::next`].
 #[derive(Debug)]
 pub(super) struct Replay {
     pub(super) filter: Filter,
@@ -37,7 +37,7 @@ impl Replay {
         }
     }
 
-    /// The next retained message; none after the last. Cancel-safe.
+    /// Returns the next retained message, or `None` after the last. Cancel-safe.
     pub(super) async fn next(&mut self, edge: &Edge, rights: &Rights) -> Option<Item> {
         let (messages, _) = self.reading.get_or_insert_with(|| {
             let (sender, messages) = mpsc::channel(READ_AHEAD);

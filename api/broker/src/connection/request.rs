@@ -1,4 +1,4 @@
-//! What a client says when it connects, and the hub and device that it means.
+//! A client's connect request, and the selection of its hub and device.
 
 use std::time::Duration;
 
@@ -56,7 +56,8 @@ impl std::fmt::Debug for ConnectRequest {
     }
 }
 
-/// The hub is the one after the user name's last `@`, else the one that SNI names, else the first.
+/// Returns the hub and device of a request. The hub is the one after the user name's last `@`, else the one that SNI
+/// names, else the first.
 pub(crate) fn select_hub(
     edge: &Edge,
     request: &ConnectRequest,

@@ -63,7 +63,8 @@ impl Connection {
         }
     }
 
-    /// Starts a save if the cursors have moved or the heartbeat is due. A save that fails is made up for by the next.
+    /// Starts a save if the cursors have moved or the heartbeat is due. A failed save is not retried, because the next
+    /// one supersedes it.
     pub(super) fn save_if_due(&mut self) {
         let state = self.state();
         let Some(saver) = &mut self.saver else {

@@ -19,7 +19,7 @@ use crate::subscription::{
 use crate::tail::Subscriber;
 use crate::task;
 
-/// Shared subscriptions of one connection. Each reads the log by itself.
+/// Maximum number of shared subscriptions per connection. Each reads the log by itself.
 const MAX_SHARED_SUBSCRIPTIONS: usize = 16;
 /// Messages of shared subscriptions that wait for the connection.
 const SHARED_QUEUE: usize = 32;

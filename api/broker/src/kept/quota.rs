@@ -49,7 +49,7 @@ pub(super) async fn release(edge: &Edge, identity: &Identity) -> Result<(), Refu
     released.await
 }
 
-/// The listed sessions that have expired, or were deleted with their device.
+/// Returns the listed sessions that have expired, or were deleted with their device.
 async fn ended_sessions(edge: &Edge, listed: Listed) -> Result<Listed, Refusal> {
     let mut ended = Listed::new();
     for (name, at) in listed {

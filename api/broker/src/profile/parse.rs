@@ -8,7 +8,7 @@ use thiserror::Error;
 use super::{Methods, Offline, Profile, Reported};
 use crate::template::{CHILD, DEVICE, METHOD, RID, Template};
 
-/// Entries of one list. Each publish is compared with all of them.
+/// Maximum number of entries per list. Each publish is compared with all of them.
 const MAX_ENTRIES: usize = 100;
 const MAX_TEMPLATE_BYTES: usize = 1024;
 
@@ -27,7 +27,7 @@ const FIELDS: [&str; 12] = [
     "createChildren",
 ];
 
-/// Why JSON is no profile.
+/// A validation error in a profile.
 #[derive(Debug, Clone, PartialEq, Eq, Error)]
 #[error("invalid profile: {field}: {problem}")]
 pub struct InvalidProfile {
@@ -178,7 +178,7 @@ impl Profile {
             let problem = format!("{CHILD} in {text:?} requires a template in \"children\"");
             return Err(invalid(field, problem));
         }
-        // The placeholder stands for itself: no literal level equals it.
+        // Leave `{device}` unsubstituted: no literal level can equal it.
         let filter = |template: &Template| template.filter(&[(DEVICE, DEVICE)]);
         let is_covered = filter(template).is_some_and(|mapped| {
             rights

@@ -20,7 +20,7 @@ pub struct Rights {
 }
 
 impl Rights {
-    /// The rights of a device with this profile.
+    /// Returns the rights of a device with this profile.
     ///
     /// # Errors
     /// 401002 for an id that would act as a wildcard, or would name the hub's own topics.
@@ -70,12 +70,12 @@ impl Rights {
         )))
     }
 
-    /// Whether the device may receive messages of a topic.
+    /// Returns whether the device may receive messages of a topic.
     pub fn may_receive(&self, topic: &str) -> bool {
         self.subscribe.iter().any(|right| right.matches(topic))
     }
 
-    /// The parts of a filter that the device may receive; empty if there are none.
+    /// Returns the parts of a filter that the device may receive; empty if there are none.
     pub fn restrict(&self, filter: &Filter) -> Vec<Filter> {
         self.subscribe
             .iter()
@@ -83,7 +83,7 @@ impl Rights {
             .collect()
     }
 
-    /// Whether the device may receive all that a filter matches.
+    /// Returns whether the device may receive all that a filter matches.
     pub(crate) fn covers(&self, filter: &Filter) -> bool {
         self.subscribe.iter().any(|right| right.covers(filter))
     }
@@ -93,7 +93,7 @@ fn denied(reason: String) -> Refusal {
     Refusal::new(ErrorCode::IotHubUnauthorizedAccess, reason)
 }
 
-/// Whether a topic is one on which the hub delivers events that no plain client has published.
+/// Returns whether a topic is one on which the hub delivers events that no plain client has published.
 fn is_reserved(topic: &str) -> bool {
     let mut levels = topic.split('/');
     match levels.next() {

@@ -34,7 +34,7 @@ struct Lease {
     holder: Option<String>,
 }
 
-/// A connection that takes part.
+/// A connected member of a group.
 #[derive(Debug, Clone)]
 pub(super) struct Member {
     pub(super) name: String,
@@ -61,7 +61,7 @@ pub(super) struct Assignment {
 }
 
 impl Group {
-    /// Whether no member's session is left.
+    /// Returns `true` if the sessions of all members have expired.
     pub(super) fn is_expired(&self, now: Timestamp) -> bool {
         self.members.values().all(|member| member.kept_until <= now)
     }
@@ -148,7 +148,7 @@ impl Group {
         }
     }
 
-    /// Notes that a member is online. False if a newer connection has its name.
+    /// Notes that a member is online. Returns `false` if a newer connection has its name.
     fn touch(&mut self, member: &Member, now: Timestamp) -> bool {
         let known = self.members.get(&member.name);
         if known.is_some_and(|known| known.epoch > member.epoch && known.online_until > now) {

@@ -51,7 +51,7 @@ pub(super) struct PartitionReader {
 }
 
 impl Ticket {
-    /// Whether the partition has moved to another member, which will deliver the message.
+    /// Returns whether the partition has moved to another member, which will deliver the message.
     pub(crate) fn is_void(&self) -> bool {
         self.progress.lock().is_lost
     }
@@ -85,7 +85,7 @@ impl PartitionReader {
         }
     }
 
-    /// Hands out no more messages.
+    /// Stops delivering messages.
     pub(super) fn stop(&self) {
         self.progress
             .lock()
@@ -164,7 +164,7 @@ async fn read(
     }
 }
 
-/// Moves the reader on, past the message `handed_out`. False if it was stopped.
+/// Advances the reader to `next` and marks `handed_out` as unacknowledged. Returns `false` if the reader was stopped.
 fn advance(progress: &Mutex<Progress>, next: u64, handed_out: Option<u64>) -> bool {
     let mut progress = progress.lock();
     if progress.stopped_at.is_none() {

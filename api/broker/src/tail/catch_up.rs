@@ -13,7 +13,7 @@ use super::{READ_BACKOFF, Tails, has_gap, read_page};
 use crate::message::Message;
 use crate::metrics;
 
-/// Starts the reader of a feed whose `behind` has just got its first partition. It ends when that is empty again.
+/// Starts the catch-up task for a feed that has just fallen behind. It ends when no partition is behind.
 pub(super) fn start(tails: &Arc<Tails>, feed: &Arc<Feed>) {
     let permit = match feed.is_durable {
         true => None,
@@ -64,7 +64,7 @@ async fn catch_up(tails: &Tails, feed: &Feed) {
     }
 }
 
-/// Waits for room in the feed, and picks the partition after `previous`. None when the feed has ended.
+/// Waits for room in the feed, and picks the partition after `previous`. Returns `None` when the feed has ended.
 async fn next_turn(feed: &Feed, previous: Option<PartitionId>) -> Option<(PartitionId, u64)> {
     loop {
         {
@@ -85,7 +85,7 @@ async fn next_turn(feed: &Feed, previous: Option<PartitionId>) -> Option<(Partit
     }
 }
 
-/// Adds the matching events of a page to the feed. True if the feed has rejoined all tails with that.
+/// Adds the matching events of a page to the feed. Returns `true` if the feed has caught up in all partitions.
 fn append(
     tails: &Tails,
     feed: &Feed,

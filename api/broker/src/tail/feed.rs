@@ -11,7 +11,7 @@ use tokio::sync::Notify;
 use crate::filter::Filter;
 use crate::message::Message;
 
-/// A subscriber with this many bytes waiting leaves the tails.
+/// Queue size in bytes at which a subscriber switches to reading the log from its own cursor.
 const MAX_QUEUED_BYTES: usize = 1 << 20;
 
 /// A bounded queue. What does not fit stays in the log, and is read again from a cursor in `behind`.
@@ -48,7 +48,7 @@ impl Feed {
         }
     }
 
-    /// Takes a message from a tail, once however many filters match. True if the feed begins to lag with it.
+    /// Queues a message once, however many filters match. Returns `true` if the feed has just fallen behind.
     pub(super) fn offer(&self, message: &Arc<Message>) -> bool {
         let mut state = self.state.lock();
         let (partition, sequence) = (message.partition, message.sequence);
@@ -66,7 +66,7 @@ impl Feed {
         false
     }
 
-    /// Leaves the tail of a partition. True if the feed begins to lag with that.
+    /// Switches a partition to catch-up reading. Returns `true` if the feed was not behind before.
     pub(super) fn fall_behind(&self, partition: PartitionId, sequence: u64) -> bool {
         self.state.lock().fall_behind(partition, sequence)
     }

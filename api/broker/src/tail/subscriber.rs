@@ -35,7 +35,7 @@ impl Subscriber {
         }
     }
 
-    /// Goes back to the cursors of a kept session. To be called before it has filters, and while the tails run.
+    /// Rewinds to the cursors of a kept session. Call it before setting filters, while the tails are running.
     pub(crate) fn resume(&self, cursors: &[u64], filters: Vec<Filter>) {
         let partitions = (0..).map(PartitionId);
         let was_live = {
@@ -71,7 +71,7 @@ impl Subscriber {
         }
     }
 
-    /// The next message, if one waits.
+    /// Returns the next message, if one waits.
     ///
     /// # Errors
     /// 403002 when the subscriber was too slow, after the messages that were queued.

@@ -13,8 +13,8 @@ use tokio::sync::oneshot;
 use super::error::ClientError;
 use super::link::Link;
 
-/// Resolves when the broker has acknowledged a message, or every message of a batch. Dropping it takes
-/// nothing back.
+/// Resolves when the broker has acknowledged a message, or every message of a batch. Dropping it does not cancel the
+/// publish.
 #[derive(Debug)]
 pub struct Ack(Option<Waiting>);
 
@@ -25,7 +25,7 @@ struct Waiting {
 }
 
 impl Ack {
-    /// For what needs no acknowledgement.
+    /// Returns an `Ack` that is already resolved.
     pub(super) fn immediate() -> Self {
         Self(None)
     }
@@ -86,7 +86,7 @@ pub(super) enum Waiter {
     Unsubscribe(oneshot::Sender<()>),
 }
 
-/// An answer to a packet id.
+/// An acknowledgement from the broker.
 #[derive(Debug)]
 pub(super) enum Answer {
     Publish,
@@ -95,12 +95,12 @@ pub(super) enum Answer {
 }
 
 impl Waiter {
-    /// Whether this packet takes a place in the publish window.
+    /// Returns whether this packet counts against the publish window.
     pub(super) fn is_publish(&self) -> bool {
         matches!(self, Self::Publish(_) | Self::Batch(_))
     }
 
-    /// False if the answer belongs to another kind of packet.
+    /// Wakes the waiter. Returns `false` if the acknowledgement is of the wrong kind.
     pub(super) fn answer(self, answer: Answer) -> bool {
         match (self, answer) {
             (Self::Publish(sender), Answer::Publish)

@@ -10,7 +10,7 @@ use thiserror::Error;
 
 pub(super) use self::decode::decode;
 
-/// Quality of service. A hub knows no QoS 2.
+/// Quality of service. A hub does not support QoS 2.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]
 pub enum QoS {
     #[default]
@@ -26,7 +26,7 @@ impl QoS {
         }
     }
 
-    /// Of a SUBACK code; None for a refusal.
+    /// Converts a SUBACK return code. Returns `None` for a refusal.
     pub(super) fn from_grant(code: u8) -> Option<Self> {
         match code {
             0 => Some(Self::AtMostOnce),
@@ -57,7 +57,7 @@ pub(super) struct Publish {
     pub dup: bool,
 }
 
-/// Why bytes are not a packet that a client can receive.
+/// An error in a packet from the broker.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Error)]
 pub enum DecodeError {
     #[error("a packet is longer than {0} bytes")]
@@ -71,7 +71,7 @@ pub enum DecodeError {
 /// Why a packet can't be written.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Error)]
 pub enum EncodeError {
-    #[error("a text is longer than 65535 bytes")]
+    #[error("a string is longer than 65535 bytes")]
     TextTooLong,
     #[error("the packet is longer than 268435455 bytes")]
     PacketTooLong,

@@ -22,7 +22,7 @@ pub enum ConnectError {
     Io(#[from] io::Error),
     #[error("the broker's answer can't be read: {0}")]
     Decode(#[from] DecodeError),
-    #[error("the connection can't be asked for: {0}")]
+    #[error("cannot encode CONNECT: {0}")]
     Encode(#[from] EncodeError),
 }
 

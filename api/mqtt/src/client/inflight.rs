@@ -7,19 +7,19 @@ use super::ack::{Answer, Waiter};
 /// Packet ids run from 1 to 65535.
 const IDS: u64 = 65_535;
 
-/// Packets without an answer, in the order in which they were sent.
+/// Unacknowledged packets, in send order.
 ///
-/// Ids are given out one after the other, so that the place of an id in the queue is a subtraction.
-/// A place is free again when everything before it has been answered too, which keeps ids unique.
+/// Ids are consecutive, so an id's index is found by subtraction. A slot is freed only when all earlier packets are
+/// acknowledged too, which keeps ids unique.
 #[derive(Debug, Default)]
 pub(super) struct Inflight {
     /// Number of the packet at the front.
     first: u64,
-    queue: VecDeque<Place>,
+    queue: VecDeque<Slot>,
 }
 
 #[derive(Debug)]
-struct Place {
+struct Slot {
     waiter: Option<Waiter>,
     is_publish: bool,
 }
@@ -27,9 +27,9 @@ struct Place {
 /// The effect of an acknowledgement.
 #[derive(Debug, PartialEq, Eq)]
 pub(super) enum AckEffect {
-    /// So many publishes have left the front of the queue.
+    /// This many publishes have left the front of the queue.
     Freed(usize),
-    /// No such packet waits, or it waits for another kind of answer.
+    /// The id is not in flight, or expects another kind of acknowledgement.
     Unknown,
 }
 
@@ -38,20 +38,20 @@ impl Inflight {
         self.queue.len()
     }
 
-    /// The id for a new packet, or None while all ids are in use.
+    /// Returns the id for a new packet, or None while all ids are in use.
     pub(super) fn push(&mut self, waiter: Waiter) -> Option<u16> {
         if self.queue.len() as u64 >= IDS {
             return None;
         }
         let number = self.first + self.queue.len() as u64;
-        self.queue.push_back(Place {
+        self.queue.push_back(Slot {
             is_publish: waiter.is_publish(),
             waiter: Some(waiter),
         });
         u16::try_from(number % IDS + 1).ok()
     }
 
-    /// Takes back the last packet, which was not sent.
+    /// Removes the last packet, which was not sent.
     pub(super) fn pop(&mut self) {
         let _ = self.queue.pop_back();
     }
@@ -63,17 +63,13 @@ impl Inflight {
         let waiter = self
             .queue
             .get_mut(index)
-            .and_then(|place| place.waiter.take());
+            .and_then(|slot| slot.waiter.take());
         if !waiter.is_some_and(|waiter| waiter.answer(answer)) {
             return AckEffect::Unknown;
         }
         let mut freed = 0;
-        while self
-            .queue
-            .front()
-            .is_some_and(|place| place.waiter.is_none())
-        {
-            freed += usize::from(self.queue.pop_front().is_some_and(|place| place.is_publish));
+        while self.queue.front().is_some_and(|slot| slot.waiter.is_none()) {
+            freed += usize::from(self.queue.pop_front().is_some_and(|slot| slot.is_publish));
             self.first += 1;
         }
         AckEffect::Freed(freed)
@@ -102,7 +98,7 @@ mod tests {
     }
 
     #[test]
-    fn answers_in_order_free_one_place_each() {
+    fn acknowledgements_in_order_free_one_slot_each() {
         let mut inflight = Inflight::default();
         let ids: Vec<_> = (0..3).map(|_| inflight.push(publish()).unwrap()).collect();
         assert_eq!(ids, [1, 2, 3]);
@@ -113,7 +109,7 @@ mod tests {
     }
 
     #[test]
-    fn an_early_answer_frees_its_place_when_its_turn_comes() {
+    fn a_slot_is_freed_only_after_all_earlier_ones() {
         let mut inflight = Inflight::default();
         let (sender, mut receiver) = oneshot::channel();
         let first = inflight.push(publish()).unwrap();
@@ -138,7 +134,7 @@ mod tests {
     }
 
     #[test]
-    fn answers_that_nobody_waits_for_are_found_out() {
+    fn unexpected_acknowledgements_are_detected() {
         let mut inflight = Inflight::default();
         assert_eq!(inflight.answer(1, Answer::Publish), AckEffect::Unknown);
         assert_eq!(inflight.answer(0, Answer::Publish), AckEffect::Unknown);

@@ -61,8 +61,6 @@ impl Link {
         }
     }
 
-    // === what handles do ===
-
     pub(super) async fn publish(
         self: &Arc<Self>,
         topic: &str,
@@ -81,7 +79,7 @@ impl Link {
             .map_err(|_| self.ended_error())?;
         let (sender, receiver) = oneshot::channel();
         self.send(|state| state.publish(topic, payload, Waiter::Publish(sender)))?;
-        // given back when the acknowledgement arrives
+        // The permit is restored when the acknowledgement arrives.
         permit.forget();
         Ok(Ack::new(receiver, Arc::clone(self)))
     }
@@ -192,8 +190,6 @@ impl Link {
         result
     }
 
-    // === what the tasks do ===
-
     pub(super) fn next_work(&self) -> WriterStep {
         let mut state = self.state.lock();
         if !state.buffer.is_empty() {
@@ -213,11 +209,11 @@ impl Link {
         self.outgoing.notified().await;
     }
 
-    /// False if the packet id is unknown.
+    /// Completes the packet with `id`. Returns `false` if the id is unknown.
     pub(super) fn answer(&self, id: u16, answer: Answer) -> bool {
         match self.state.lock().inflight.answer(id, answer) {
-            AckEffect::Freed(places) => {
-                self.window.add_permits(places);
+            AckEffect::Freed(slots) => {
+                self.window.add_permits(slots);
                 true
             }
             AckEffect::Unknown => false,
@@ -231,7 +227,7 @@ impl Link {
         });
     }
 
-    /// False if the last ping is still unanswered.
+    /// Sends a PINGREQ. Returns `false` if the previous one is still unanswered.
     pub(super) fn ping(&self) -> bool {
         if self.ping_pending.swap(true, Ordering::AcqRel) {
             return false;
@@ -247,9 +243,7 @@ impl Link {
         self.ping_pending.store(false, Ordering::Release);
     }
 
-    // === the end ===
-
-    /// The first reason stays.
+    /// Ends the connection and wakes all waiters. Only the first reason is kept.
     pub(super) fn end(&self, reason: Ended) {
         let first = self.ended.send_if_modified(|ended| {
             let first = ended.is_none();
@@ -287,7 +281,7 @@ impl State {
         })
     }
 
-    /// Gives the packet an id; takes it back if the packet can't be written.
+    /// Allocates a packet id and encodes the packet. Frees the id if encoding fails.
     fn request(
         &mut self,
         waiter: Waiter,

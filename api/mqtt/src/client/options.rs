@@ -9,7 +9,7 @@ use rustls_pki_types::ServerName;
 
 use super::codec::QoS;
 
-/// How to reach a broker and what to say in CONNECT.
+/// The broker's address and the fields of CONNECT.
 #[derive(Clone)]
 pub struct ConnectOptions {
     /// `host:port`.
@@ -33,7 +33,7 @@ pub struct ConnectOptions {
     pub timeout: Duration,
 }
 
-/// Keys and trust of a TLS connection.
+/// The TLS settings of a connection.
 #[derive(Debug, Clone)]
 pub struct Tls {
     pub config: Arc<rustls::ClientConfig>,
@@ -71,7 +71,7 @@ impl ConnectOptions {
 }
 
 impl fmt::Debug for ConnectOptions {
-    /// Without the password.
+    /// Omits the password.
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.debug_struct("ConnectOptions")
             .field("address", &self.address)

@@ -31,7 +31,7 @@ const OUTBOUND: &[OutboundTopic] = &[
     stream::RESPONSES,
 ];
 
-/// The features' state on one connection, idle ones included.
+/// The per-connection state of all features. Idle connections hold it too.
 #[derive(Default)]
 pub(super) struct FeatureState {
     messages: devicebound::OpenMessages,
@@ -50,7 +50,7 @@ enum InboundTopic<'a> {
 }
 
 impl<'a> InboundTopic<'a> {
-    /// None for a topic that `identity` may not publish to.
+    /// Parses a topic. Returns `None` if `identity` may not publish to it.
     fn parse(topic: &'a str, identity: &Identity) -> Option<Self> {
         telemetry::parse_topic(topic, identity)
             .map(Self::Telemetry)
@@ -94,7 +94,7 @@ pub(crate) async fn deliver(connection: &Rc<Connection>, delivery: Delivery) {
     }
 }
 
-/// The channels whose topics `filter` matches, each once; none for a filter that `identity` may not have.
+/// Returns the channels whose topics `filter` matches, each once; none for a filter that `identity` may not have.
 /// [`Channel::DeviceBound`] stands for messages of either quality of service.
 pub(crate) fn channels(filter: &str, identity: &Identity) -> Vec<Channel> {
     let mut found = Vec::new();

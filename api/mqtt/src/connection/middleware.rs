@@ -1,4 +1,4 @@
-//! Sees a session's packets in the order of their arrival, before the framework handles them.
+//! Intercepts a session's packets in the order of their arrival, before the framework handles them.
 
 use std::rc::Rc;
 
@@ -11,11 +11,11 @@ use crate::connection::feature::devicebound;
 
 type Session = v3::Session<Rc<Connection>>;
 
-/// Takes acknowledgements, and counts SUBSCRIBE packets.
+/// Middleware that consumes PUBACKs and counts pending SUBSCRIBE packets.
 #[derive(Debug, Clone, Copy)]
 pub(crate) struct Intercept;
 
-/// The service for the packets that go on.
+/// The service that forwards all other packets.
 pub(crate) struct Others<S>(S);
 
 impl<S> Middleware<S, Session> for Intercept {

@@ -14,7 +14,7 @@ pub(super) struct PendingSubscribes {
     none_left: Notify,
 }
 
-/// One such packet; it is counted until this is dropped.
+/// A guard that counts one SUBSCRIBE as pending.
 pub(super) struct Pending<'a>(&'a PendingSubscribes);
 
 impl PendingSubscribes {

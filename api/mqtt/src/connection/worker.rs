@@ -14,7 +14,7 @@ use crate::config::MqttConfig;
 use crate::metrics::Metrics;
 use crate::transport::Transport;
 
-/// A session without packets for this long, or up to twice as long, gives its buffers back.
+/// A session without packets for this long, or up to twice as long, frees its buffers.
 const IDLE_PERIOD: Duration = Duration::from_secs(10);
 
 /// A connection of any dialect, as its worker sees it.
@@ -22,7 +22,7 @@ pub(crate) trait Served {
     /// Closes it because the node stops.
     fn stop(&self);
 
-    /// Gives back its write pages if it has been idle since the last call.
+    /// Frees its write pages if it has been idle since the last call.
     fn release_if_idle(&self);
 }
 
@@ -41,7 +41,7 @@ pub(crate) struct Worker {
 }
 
 impl Worker {
-    /// Must run on the worker's thread: it starts the task that looks after idle sessions.
+    /// Creates a worker and spawns its idle check. Must be called on the worker's thread.
     pub(crate) fn start(
         edge: Edge,
         broker: Broker,
@@ -87,7 +87,7 @@ impl Worker {
         self.stopping.get()
     }
 
-    /// The number under which the session can be removed.
+    /// Registers a session and returns the number by which it can be removed.
     pub(crate) fn add<C: Served + 'static>(&self, connection: &Rc<C>) -> u64 {
         let weak: Weak<C> = Rc::downgrade(connection);
         let number = self.next_number.get();
@@ -117,7 +117,7 @@ impl Worker {
                 continue;
             }
             let turn = self.edge.drain_delay();
-            // sleeping is for 16 ms at least: several go at a time then
+            // The timer's resolution is 16 ms, so several sessions may close at once.
             if !turn.is_zero() {
                 sleep(Millis::from(turn)).await;
             }

@@ -17,9 +17,9 @@ use crate::dialect::Version;
 
 /// A message that is too large is read and dropped up to this size. A disconnect would make its sender loop.
 const MAX_DROPPED_BYTES: usize = 4 << 20;
-/// Room in a packet for a topic and what stands around it.
+/// Bytes reserved in a packet for the topic and other header fields.
 const HEADER_BYTES: usize = 65_535 + 16;
-/// A long payload is taken off the socket in pieces of this size.
+/// Long payloads are read in chunks of at least this size.
 const CHUNK_BYTES: u32 = 4096;
 
 /// The framework's codec of one version.
@@ -68,7 +68,7 @@ pub(super) struct Connect {
 /// A PUBLISH packet.
 #[derive(Debug)]
 pub(super) struct Inbound {
-    /// Without its payload if that is too large.
+    /// The payload is omitted if it is too large.
     pub(super) publish: Publish,
     pub(super) payload_bytes: usize,
     pub(super) packet_id: Option<NonZeroU16>,
@@ -381,7 +381,7 @@ fn connect_v5(packet: v5::Connect) -> Result<Box<Connect>, Ending> {
     }))
 }
 
-/// The will is encoded now and published at an unknown time, so its expiry interval is not kept.
+/// Converts a will. It is encoded now and published at an unknown time, so its expiry interval is not kept.
 fn will_v5(will: &v5::LastWill) -> Result<Will, Ending> {
     Ok(Will {
         publish: Publish {

@@ -18,7 +18,7 @@ use super::ending::{Ending, disconnect_code};
 /// Topic aliases that a client may set.
 pub(super) const MAX_TOPIC_ALIASES: u16 = 16;
 
-/// What CONNACK says to an accepted client.
+/// The fields of a successful CONNACK.
 pub(super) struct Accepted<'a> {
     pub(super) connection: &'a Connection,
     pub(super) assigned_id: Option<String>,
@@ -33,7 +33,7 @@ impl Codec {
             Wire::V5(codec) => io.encode(v5().into(), codec),
         };
         if let Err(error) = written {
-            // The client's Maximum Packet Size leaves no room for an answer that it waits for.
+            // The client's Maximum Packet Size leaves no room for a response that it waits for.
             tracing::debug!(%error, "cannot encode a packet");
             io.close();
         }
@@ -79,7 +79,7 @@ impl Codec {
             _ => (Old::NotAuthorized, New::NotAuthorized),
         };
         let reason = match new {
-            // The cause would tell which ids exist.
+            // The specific cause would reveal which ids exist.
             New::BadUserNameOrPassword => {
                 ByteString::from_static("unknown user name, or wrong password or certificate")
             }
@@ -101,7 +101,7 @@ impl Codec {
         }
     }
 
-    /// PUBACK or PUBREC. Only MQTT 5 can carry a refusal.
+    /// Sends a PUBACK or PUBREC. Only MQTT 5 can carry a refusal.
     pub(super) fn acknowledge(
         &self,
         io: &IoRef,
@@ -133,7 +133,7 @@ impl Codec {
         });
     }
 
-    /// PUBCOMP.
+    /// Sends a PUBCOMP.
     pub(super) fn complete(&self, io: &IoRef, packet_id: NonZeroU16, is_known: bool) {
         self.send(
             io,

@@ -22,7 +22,7 @@ pub(super) enum Ending {
     /// The client has broken the protocol.
     #[error("{1}")]
     Violation(Code, String),
-    /// A request of the client was refused, and that has been noted.
+    /// A request of the client was refused, and the refusal is already logged.
     #[error("{1}")]
     Refused(Code, Refusal),
     /// The hub has ended the session.
@@ -35,7 +35,7 @@ impl Ending {
         Self::Violation(Code::ProtocolError, reason.to_owned())
     }
 
-    /// The reason code of the server's DISCONNECT; none if it sends none.
+    /// Returns the reason code of the server's DISCONNECT, or `None` if it sends none.
     pub(super) fn code(&self) -> Option<Code> {
         match self {
             Self::Disconnected { .. } | Self::PeerGone | Self::WriteTimeout => None,
@@ -82,7 +82,7 @@ impl From<DecodeError> for Ending {
     }
 }
 
-/// The reason code for a refusal. Acknowledgements have the same numbers.
+/// Returns the reason code for a refusal. Acknowledgements have the same numbers.
 pub(super) fn disconnect_code(refusal: &Refusal) -> Code {
     match refusal.code() {
         ErrorCode::ConnectionForcefullyClosedOnNewConnection => Code::SessionTakenOver,

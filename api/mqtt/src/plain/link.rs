@@ -25,16 +25,16 @@ use super::decode::{Codec, Connect, Incoming};
 use super::ending::Ending;
 use crate::connection::{Served, Worker, release_write_pages};
 
-/// Messages of QoS 1 that wait for a client's PUBACK, unless it allows fewer.
+/// Maximum number of unacknowledged QoS 1 messages, unless the client sets a lower limit.
 const MAX_IN_FLIGHT: u16 = 256;
-/// Publishes of any QoS that wait for the log.
+/// Maximum number of publishes, of any QoS, that wait to be stored.
 const MAX_PENDING: usize = 2048;
 /// Messages that are written before the socket is read again.
 const WRITE_BATCH: usize = 64;
-/// Filters of one packet. They are checked on a thread that serves other devices.
+/// Maximum number of filters per packet. They are checked on a thread that serves other devices.
 const MAX_FILTERS: usize = 512;
 
-/// A client that takes nothing off its full socket for this long is cut off.
+/// How long writes may stay blocked before the client is disconnected.
 const WRITE_TIMEOUT: Duration = Duration::from_secs(60);
 
 /// An accepted connection.
@@ -218,7 +218,7 @@ impl Link {
         filters: Vec<(String, SubscriptionOptions)>,
     ) -> Result<(), Ending> {
         check_filter_count(filters.len())?;
-        // The subscription sees what this connection has retained before it.
+        // Finish earlier publishes first, so that the subscription sees their retained messages.
         self.answer_all().await?;
         let results = self
             .connection
@@ -333,7 +333,7 @@ impl Link {
     }
 }
 
-/// The next packet. While the client does not read, neither does this side; the end of that counts as progress.
+/// Polls for the next packet. Reading pauses under write back-pressure, whose end is reported as progress.
 fn poll_socket(
     io: &IoBoxed,
     codec: &Codec,

@@ -11,7 +11,7 @@ pub(super) enum Request<'a> {
     Poll(&'a str),
 }
 
-/// The request of a topic, and its `$rid`.
+/// Returns the request of a topic, and its `$rid`.
 pub(super) fn parse(topic: &str) -> Option<(Request<'_>, &str)> {
     let (path, query) = topic.strip_prefix("$dps/registrations/")?.split_once('?')?;
     let value = |name: &str| {
@@ -32,7 +32,7 @@ pub(super) fn is_answer_filter(filter: &str) -> bool {
         || matches!(filter, "$dps/registrations/#" | "$dps/#")
 }
 
-/// The topic of an answer. The SDK for Python splits it at `$`, and that for Node expects this order.
+/// Returns the topic of a response. The SDK for Python splits it at `$`, and that for Node expects this order.
 pub(super) fn answer(status: u16, request_id: &str) -> String {
     let topic = format!("$dps/registrations/res/{status}/?$rid={request_id}");
     match status {

@@ -1,4 +1,4 @@
-//! The services that take accepted sockets to MQTT.
+//! The per-transport services between an accepted socket and MQTT.
 
 use std::convert::Infallible;
 use std::future::{Future, poll_fn};
@@ -73,8 +73,8 @@ impl TlsFront {
         }
     }
 
-    /// An acceptor whose records have at most so many bytes of plaintext. Rustls ignores a client's wish for that,
-    /// and small devices have no room for more.
+    /// Returns an acceptor that limits records to `bytes` of plaintext. Rustls ignores the client's
+    /// `max_fragment_length`, and small devices cannot buffer larger records.
     fn with_short_records(&self, bytes: usize) -> Tls {
         let mut config = rustls::ServerConfig::clone(&self.config);
         config.max_fragment_size = Some(bytes + RECORD_HEADER_BYTES);
@@ -101,7 +101,7 @@ impl Service<(), Io> for TlsFront {
             return Ok(());
         };
         if let Some(alert) = arrival.alert() {
-            // The framework loses an alert about bytes that were there before its TLS.
+            // Send the alert here: ntex drops alerts about bytes that were read before its TLS filter was added.
             let reason = rustls::Error::PeerIncompatible(PeerIncompatible::NoCipherSuitesInCommon);
             let error = std::io::Error::new(ErrorKind::InvalidData, reason);
             self.back.refuse_tls(&arrival, &error);
@@ -159,7 +159,7 @@ impl Service<(), Io> for TunnelFront {
                 self.back.worker.metrics.refused("Preface");
                 tracing::warn!("tunnelled connection refused: {error}");
             }
-            // gone before it said anything
+            // The peer disconnected or timed out before the preface.
             Ok(Ok(None) | Err(Either::Right(_))) | Err(()) => {}
         }
         Ok(())
@@ -207,9 +207,9 @@ impl Back {
         }
     }
 
-    /// Waits for the turn of a new TCP connection, and for its first bytes. None if it is gone or refused.
+    /// Waits for admission and for the connection's first bytes. Returns `None` if it is closed or refused.
     async fn admit(&self, io: &Io) -> Option<Arrival> {
-        // only a socket that is closed has none
+        // Only a closed socket has no peer address.
         let PeerAddr(peer) = io.query::<PeerAddr>().get()?;
         let worker = &self.worker;
         tokio::select! {
@@ -232,7 +232,7 @@ impl Back {
             }
             Err(()) => {
                 worker.metrics.refused("TlsHandshake");
-                tracing::warn!(%peer, "TLS handshake failed: the client said nothing in time");
+                tracing::warn!(%peer, "TLS handshake failed: the client sent nothing in time");
             }
         }
         None
@@ -262,7 +262,7 @@ impl Back {
         }
     }
 
-    /// Waits for CONNECT, and leaves it unread. None if the connection is gone or refused.
+    /// Waits for CONNECT, and leaves it unread. Returns `None` if the connection is gone or refused.
     async fn dialect(&self, client: &Client, io: &Io<impl Filter>) -> Option<Dialect> {
         let (peer, is_plaintext) = (&client.peer, self.worker.transport == Transport::Plaintext);
         let codec = DialectCodec {
@@ -312,7 +312,7 @@ impl Back {
         }
     }
 
-    /// A connection that ended before its CONNECT could be answered.
+    /// Logs and counts a connection that ended before CONNACK.
     fn refuse(&self, peer: &str, result: Result<(), MqttError<Infallible>>) {
         match result {
             Err(MqttError::Connect(MqttConnectError::Disconnected(_))) | Ok(()) => {
@@ -357,7 +357,7 @@ impl Back {
     }
 }
 
-/// The dialect of IoT Hub, in MQTT 3.1.1 and nothing else: other protocol levels are answered with CONNACK 1.
+/// Builds the service for the IoT Hub dialect, which requires MQTT 3.1.1. Other protocol levels get CONNACK 1.
 fn mqtt(worker: Rc<Worker>) -> Mqtt {
     let server = v3::MqttServer::<Rc<Slot>, Rc<Connection>, Infallible, _, _, _>::with(publish)
         .protocol(protocol)
@@ -367,7 +367,7 @@ fn mqtt(worker: Rc<Worker>) -> Mqtt {
     Pipeline::new((), server)
 }
 
-/// The client certificates, if there are any. A resumed session brings what the first one brought.
+/// Returns the client certificates, if any. A resumed TLS session has those of the original handshake.
 fn certificates(io: &Io<Layer<TlsServerFilter>>) -> Option<Certificates> {
     let shown = io.query::<PeerCertChain<'_>>();
     let shown = shown.as_ref().filter(|shown| !shown.0.is_empty())?;

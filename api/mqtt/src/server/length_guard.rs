@@ -10,12 +10,13 @@ use ntex::io::{FilterBuf, FilterLayer};
 
 use crate::error::PacketTooLong;
 
-/// Bytes of a packet other than CONNECT and PUBLISH: room for the longest filter that MQTT allows, and more. Ours.
+/// Maximum size in bytes of packets other than CONNECT and PUBLISH. Specific to Roost; it fits the longest legal
+/// filter.
 const MAX_CONTROL_PACKET: u32 = 128 << 10;
 const CONNECT: u8 = 1;
 const PUBLISH: u8 = 3;
 
-/// Passes all bytes on, and follows the fixed headers (MQTT 3.1.1, 2.2) of those that come in.
+/// A pass-through filter that tracks the fixed headers (MQTT 3.1.1, 2.2) of incoming packets.
 #[derive(Debug, Default)]
 pub(super) struct LengthGuard(Cell<Next>);
 

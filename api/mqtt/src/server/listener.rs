@@ -8,14 +8,14 @@ use roost_edge::{Listener, listen, tunnel};
 use super::ServeError;
 use crate::MqttConfig;
 
-/// Connections that the kernel completes before a worker takes them.
+/// The listen backlog.
 const BACKLOG: u32 = 4096;
 
 /// Sockets that are bound but not served yet.
 #[derive(Debug, Clone)]
 pub(super) struct Listeners {
     pub tls: Vec<Listener>,
-    /// Those of `tls`.
+    /// The local addresses of `tls`.
     pub addresses: Vec<SocketAddr>,
     pub plaintext: Vec<Listener>,
     pub plaintext_addresses: Vec<SocketAddr>,
@@ -46,7 +46,7 @@ fn bind_all(addresses: &[SocketAddr]) -> Result<(Vec<SocketAddr>, Vec<Listener>)
     addresses.iter().map(bind).collect()
 }
 
-/// The remedy for a bind error.
+/// Returns the remedy for a bind error.
 pub(super) fn hint(error: &io::Error) -> &'static str {
     match error.kind() {
         ErrorKind::AddrInUse => "stop the program that listens there, or choose another port",

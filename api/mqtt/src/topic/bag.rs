@@ -32,14 +32,14 @@ const SYSTEM: [(&str, SystemProperty); 14] = [
 /// Ids that the hub itself stamps on an event; a device can't choose them.
 const STAMPED_BY_THE_HUB: [&str; 2] = ["$.cdid", "$.cmid"];
 
-/// The key of a property in the bag of a message to a device, behind `$.`. None for `to`, which the hub
-/// writes itself, and for what has no key.
+/// Returns a property's key in an outgoing bag, without `$.`. Returns `None` if it has no key, and for `to`, which the
+/// hub writes itself.
 pub(crate) fn key_of(property: SystemProperty) -> Option<&'static str> {
     let (key, _) = SYSTEM.iter().find(|(_, known)| *known == property)?;
     key.strip_prefix("$.").filter(|key| *key != "to")
 }
 
-/// Whether this is the key of a property that only the hub or an SDK sets.
+/// Returns whether this is the key of a property that only the hub or an SDK sets.
 pub(crate) fn is_system(key: &str) -> bool {
     STAMPED_BY_THE_HUB.contains(&key) || SYSTEM.iter().any(|(known, _)| *known == key)
 }
@@ -94,7 +94,7 @@ impl Bag {
             .push((key.into_owned(), value.map(Cow::into_owned)));
     }
 
-    /// The last of several values of one system property counts.
+    /// Sets a system property, replacing any earlier value.
     fn insert_system(&mut self, property: SystemProperty, value: String) {
         match self.system.iter_mut().find(|(known, _)| *known == property) {
             Some((_, known)) => *known = value,
@@ -103,7 +103,7 @@ impl Bag {
     }
 }
 
-/// Percent-decoded; text whose decoded bytes are not UTF-8 was not encoded and stays as it is.
+/// Percent-decodes `text`. If the result is not UTF-8, assumes that it was not encoded and returns it unchanged.
 fn decode(text: &str) -> Cow<'_, str> {
     percent_decode_str(text)
         .decode_utf8()

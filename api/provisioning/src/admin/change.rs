@@ -17,7 +17,7 @@ use crate::store::{Store, encode, key};
 const MAX_GROUPS: usize = 200;
 /// Enrollments that are read, and then written, together.
 const BATCH: usize = 256;
-/// Bytes after which a transaction takes no further enrollment.
+/// Size in bytes at which a transaction is full.
 const TRANSACTION_BYTES: usize = 512 * 1024;
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -65,7 +65,7 @@ impl Administration {
         outcome.map_or(Ok(None), |(_, outcome)| outcome)
     }
 
-    /// Makes changes of different ids, and gives the outcome of each, in any order.
+    /// Applies changes to distinct ids and returns their outcomes, in any order.
     pub(super) async fn apply<'c>(
         &self,
         kind: EnrollmentKind,
@@ -123,7 +123,7 @@ impl Administration {
         changes.iter().copied().zip(outcomes).collect()
     }
 
-    /// Makes as many of the changes as fit into one transaction, and gives their outcomes.
+    /// Applies as many of the changes as fit into one transaction, and returns their outcomes.
     async fn commit_some(
         &self,
         parser: &Parser<'_>,

@@ -44,7 +44,7 @@ impl Administration {
         Ok(self.find(kind, id).await?.0.attestation.show(true))
     }
 
-    /// Creates or replaces an enrollment, and gives it with its keys.
+    /// Creates or replaces an enrollment, and returns it with its keys.
     ///
     /// # Errors
     /// 400004 with the name of an invalid field, 401002 for a twin or webhook without the permission, 409000 for the
@@ -100,7 +100,7 @@ impl Administration {
         self.apply_one(kind, change).await.map(drop)
     }
 
-    /// Makes many changes, each for itself.
+    /// Applies a batch of changes, each of which succeeds or fails independently.
     ///
     /// # Errors
     /// 400004 for an unknown mode, and for no or too many changes.
@@ -258,7 +258,7 @@ fn id_in(kind: EnrollmentKind, document: &api::Enrollment) -> Option<&str> {
     }
 }
 
-/// The mode, and whether the documents' entity tags count. `update` also creates.
+/// Parses a bulk mode, and whether it checks entity tags. `update` also creates.
 fn bulk_mode(name: &str) -> Result<(Mode, bool), Error> {
     match name.to_ascii_lowercase().as_str() {
         "create" => Ok((Mode::Create, false)),
@@ -285,7 +285,7 @@ fn bulk_error(kind: EnrollmentKind, id: &str, error: &Error) -> api::BulkEnrollm
     }
 }
 
-/// Takes the forms of "all" that the SDKs' samples and `az` write.
+/// Accepts the select-all queries that the SDK samples and `az` send.
 fn check_query(query: &str) -> Result<(), Error> {
     let lower = query.to_ascii_lowercase();
     match lower.split_whitespace().collect::<Vec<_>>().as_slice() {

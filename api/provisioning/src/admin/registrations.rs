@@ -13,7 +13,7 @@ use crate::store::{Cursor, Row, Store, decode, group_prefix};
 const NAME: &str = "registration";
 
 impl Administration {
-    /// The state of a device's last registration.
+    /// Returns the state of a device's last registration.
     ///
     /// # Errors
     /// 404201 if there is none.
@@ -24,7 +24,7 @@ impl Administration {
         Ok(row.value.state(&self.edge))
     }
 
-    /// Forgets a registration. The identity stays.
+    /// Deletes a registration, but not its identity.
     ///
     /// # Errors
     /// 404201 if there is none, 412001 when the precondition fails, 409000 while it is being assigned.

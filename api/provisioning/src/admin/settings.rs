@@ -15,7 +15,7 @@ use crate::store::Store;
 const MAX_LINKS: usize = 50;
 
 impl Administration {
-    /// The settings and the counts. The first call generates the id scope.
+    /// Returns the settings and the counts. The first call generates the id scope.
     ///
     /// # Errors
     /// 409000 before the cluster's upgrade is finished, 503001 without a leader.
@@ -154,7 +154,7 @@ impl Administration {
         .map(drop)
     }
 
-    /// The settings, which are stored on first use.
+    /// Returns the settings, which are stored on first use.
     pub(super) async fn settings(&self) -> Result<Settings, Error> {
         self.change_settings(|_| Ok(())).await
     }

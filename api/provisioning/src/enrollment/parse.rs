@@ -33,7 +33,7 @@ pub(crate) struct Parser<'a> {
 }
 
 impl Parser<'_> {
-    /// The enrollment that replaces `stored`. Secrets that the document leaves out are kept.
+    /// Returns the enrollment that replaces `stored`. Secrets that the document leaves out are kept.
     pub(crate) fn parse(
         &self,
         id: &Id,
@@ -99,7 +99,7 @@ impl Parser<'_> {
         }
     }
 
-    /// A hub that was unlinked may stay, so that the enrollment can still be disabled.
+    /// Resolves hub names. A hub that was unlinked may stay, so that the enrollment can still be disabled.
     fn hubs(
         &self,
         field: &str,
@@ -259,7 +259,7 @@ impl Parser<'_> {
     }
 }
 
-/// SDKs write an empty string for an absent one.
+/// Treats an empty string as absent, as the SDKs do.
 fn given(text: Option<String>) -> Option<String> {
     text.filter(|text| !text.is_empty())
 }
@@ -399,7 +399,7 @@ fn certificates(
     Ok(list)
 }
 
-/// The first certificate of PEM text, of DER in base64, or of PEM in base64.
+/// Returns the first certificate of PEM text, of DER in base64, or of PEM in base64.
 fn certificate(text: &str) -> Result<Certificate, String> {
     let unwrapped = || {
         let bytes = STANDARD.decode(text.replace(is_blank, "")).ok()?;

@@ -32,8 +32,9 @@ pub(crate) struct Placement<'a> {
     pub(crate) operation: &'a Operation,
 }
 
-/// Whether a status reason says that an operation has disabled the identity, and will enable it. An operator's write must
-/// not carry one, or a device that the operator disables by reading and writing back its identity would be enabled.
+/// Returns whether a status reason says that an operation has disabled the identity, and will enable it. An operator's
+/// write must not carry one, or a device that the operator disables by reading and writing back its identity would be
+/// enabled.
 pub fn is_reserved_status_reason(reason: &str) -> bool {
     reason == LEAVING || reason.starts_with(ARRIVING)
 }
@@ -56,7 +57,7 @@ impl Placement<'_> {
         self.row?.value.assignment.as_ref()
     }
 
-    /// The assignment that the device leaves. One in a hub that is deleted or unlinked is forgotten.
+    /// Returns the previous assignment if the device is changing hubs. Ignores a hub that is deleted or unlinked.
     pub(super) fn former(&self) -> Option<&Assignment> {
         let is_left = |one: &&Assignment| {
             one.hub != self.operation.target && self.settings.has_hub(self.own, &one.hub)
@@ -64,7 +65,7 @@ impl Placement<'_> {
         self.current().filter(is_left)
     }
 
-    /// The identity of the former assignment, with its hub.
+    /// Returns the identity of the former assignment, with its hub.
     pub(super) async fn old_identity(&self) -> Result<Option<(Edge, IdentityRecord)>, Error> {
         let Some(former) = self.former() else {
             return Ok(None);
@@ -74,7 +75,7 @@ impl Placement<'_> {
         let Some(record) = record else {
             return Ok(None);
         };
-        // One that was restored from a backup has a new generation.
+        // An identity restored from a backup has a new generation.
         let is_same =
             record.generation == former.generation || self.accepts_proof(&hub, &record)?;
         Ok(is_same.then_some((hub, record)))
@@ -90,7 +91,7 @@ impl Placement<'_> {
         ))
     }
 
-    /// Refuses to give a gateway, and with it its children, to a new credential of an enrollment that is not for gateways.
+    /// Prevents a non-gateway enrollment from replacing a gateway's credential, which would expose its children.
     pub(super) fn protect_gateway(&self, hub: &Edge, record: &IdentityRecord) -> Result<(), Error> {
         let is_allowed = !record.iot_edge || self.operation.iot_edge || self.settings.overwrite;
         if is_allowed || self.accepts_proof(hub, record)? {
@@ -103,7 +104,7 @@ impl Placement<'_> {
         Err(Error::new(ErrorCode::GenericConflict, cause))
     }
 
-    /// The identity with the device's id in a hub.
+    /// Returns the identity with the device's id in a hub.
     pub(super) async fn read(&self, hub: &Edge) -> Result<Option<IdentityRecord>, Error> {
         read(hub, &Identity::device(self.operation.device.clone())).await
     }
@@ -135,8 +136,8 @@ impl Placement<'_> {
         created.ok_or_else(|| Error::changed("identity", device.as_str()))
     }
 
-    /// Gives an existing identity the device's credential. It keeps its parent, modules and status, and its twin unless
-    /// one is given. Also tells whether anything was written.
+    /// Sets an existing identity's credential to the device's. It keeps its parent, modules and status, and its twin
+    /// unless one is given. Also returns whether anything was written.
     pub(super) async fn adopt(
         &self,
         hub: &Edge,
@@ -322,7 +323,7 @@ fn put(
     }
 }
 
-/// The draft that changes nothing.
+/// Returns the draft that changes nothing.
 fn draft_of(record: &IdentityRecord) -> IdentityDraft {
     IdentityDraft {
         identity: record.identity.clone(),
@@ -336,7 +337,7 @@ fn draft_of(record: &IdentityRecord) -> IdentityDraft {
     }
 }
 
-/// The update that reproduces a twin in another hub, with its versions and times.
+/// Returns the update that reproduces a twin in another hub, with its versions and times.
 pub(super) async fn copy_of_twin(
     from: &Edge,
     identity: &Identity,

@@ -1,4 +1,4 @@
-//! The steps of an operation. Each gives the row that follows it.
+//! The steps of an operation. Each returns the row that follows it.
 
 use roost_model::kv::MoveLock;
 use roost_model::{IdentityRecord, Status};
@@ -10,7 +10,7 @@ use crate::registration::{Operation, Placed, Progress, Registration, Step, Subst
 use crate::service::Service;
 use crate::webhook::WebhookCall;
 
-/// What a step leads to.
+/// The result of a step.
 enum Next {
     Step(Step),
     Allocated(Box<Operation>),
@@ -92,7 +92,7 @@ async fn allocate(placement: Placement<'_>, call: &WebhookCall) -> Result<Next, 
 }
 
 async fn disable_old(placement: Placement<'_>) -> Result<Next, Error> {
-    // A link that has ended must not cost the device its connection.
+    // Check the link to the target first, so that a revoked link does not disconnect the device.
     placement.target()?;
     while let Some((hub, old)) = placement.old_identity().await? {
         placement.protect_gateway(&hub, &old)?;
@@ -245,7 +245,7 @@ async fn roll_back(placement: Placement<'_>, number: u64) -> Result<(), Error> {
 }
 
 impl Placement<'_> {
-    /// The step that follows the choice of the hub.
+    /// Returns the step that follows the choice of the hub.
     pub(crate) fn first_step(&self) -> Step {
         match self.former() {
             Some(_) => Step::DisableOld,
@@ -261,8 +261,8 @@ impl Placement<'_> {
         }
     }
 
-    /// Does all in one write, where no second identity can come of it: the identity is there already, or there is no
-    /// other hub. Gives the identity and whether it was written; none if the operation needs its steps.
+    /// Assigns the device in a single write if that cannot create a second identity: the identity already exists, or
+    /// there is no other hub. Returns the identity and whether it was written, or `None` if the full steps are needed.
     pub(crate) async fn place_at_once(&self) -> Result<Option<(Placed, bool)>, Error> {
         if self.former().is_some() {
             return Ok(None);

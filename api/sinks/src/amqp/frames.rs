@@ -1,5 +1,5 @@
-//! Checks each frame of a server with the hub's own bounded decoder before the client library gets it: that one
-//! recurses without a limit.
+//! Checks each frame of a server with the hub's own bounded decoder before the client library sees it, because the
+//! library recurses without a limit.
 
 use std::io;
 use std::pin::Pin;
@@ -43,7 +43,7 @@ pub(super) struct CheckedFrames<S> {
 }
 
 impl Fault {
-    /// The stream's own reason if it has one, else the library's.
+    /// Returns the stream's own reason if it has one, else the library's.
     pub(super) fn or(&self, failure: Failure) -> Failure {
         (self.0.get()).map_or(failure, |reason| {
             Failure::new(FailureKind::InternalError, reason)
@@ -61,7 +61,7 @@ impl<S> CheckedFrames<S> {
         }
     }
 
-    /// Takes the next frame or protocol header, if it has come whole.
+    /// Returns the next frame or protocol header, if it is complete.
     fn next_frame(&mut self) -> Result<Option<Bytes>, BadFrame> {
         let Some(mut header) = self.unchecked.get(..HEADER_BYTES) else {
             return Ok(None);

@@ -9,7 +9,7 @@ use roost_model::{HubName, SystemProperty};
 
 use crate::forms::{authentication, global_id, headers};
 
-/// Source: Azure documentation, "Service Bus quotas". Its refusal looks like a passing error.
+/// Source: Azure documentation, "Service Bus quotas". Checked here, because its refusal looks like a transient error.
 const MAX_PROPERTY_BYTES: usize = 32 << 10;
 const MAX_PROPERTIES_BYTES: usize = 64 << 10;
 

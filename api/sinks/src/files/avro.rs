@@ -17,14 +17,14 @@ const SCHEMA: &str = concat!(
     r#"{"name":"SystemProperties","type":{"type":"map","values":"string"}},"#,
     r#"{"name":"Body","type":["null","bytes"]}]}"#,
 );
-/// The place of `bytes` in the body's union.
+/// The index of `bytes` in the body's union.
 const BYTES_BRANCH: usize = 1;
-/// A block ends with the record that reaches it.
+/// A block is closed once it reaches this size.
 const BLOCK_BYTES: usize = 256 << 10;
 
 #[derive(Debug)]
 pub(super) struct Container {
-    /// Made of the file's name and not drawn, so that every leader writes the same bytes.
+    /// Derived from the file name instead of random, so that every leader writes the same bytes.
     sync_marker: [u8; 16],
     deflates: bool,
     has_header: bool,
@@ -89,7 +89,7 @@ impl Container {
     }
 }
 
-/// A `long` that is not negative: zig-zag doubles it.
+/// Writes a non-negative `long`, which zig-zag encoding doubles.
 fn put_count(out: &mut Vec<u8>, count: usize) {
     let mut rest = count << 1;
     while rest >= 0x80 {

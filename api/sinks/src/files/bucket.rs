@@ -1,4 +1,4 @@
-//! An endpoint's object store as the place to which devices' uploads are copied.
+//! An endpoint's object store as a destination for device uploads.
 
 use std::io;
 use std::ops::Range;
@@ -18,14 +18,14 @@ use super::object::failure;
 use super::store::OpenStore;
 use crate::failure::transient;
 
-/// For one request with its retries. A part has 8 MiB.
+/// Timeout for one request with its retries. A part has 8 MiB.
 const REQUEST_TIMEOUT: Duration = Duration::from_secs(120);
 
 pub(super) struct Bucket {
     pub(super) store: OpenStore,
     /// Empty, or ending with a slash.
     pub(super) prefix: String,
-    /// For the secrets to mask.
+    /// Used to redact secrets from errors.
     pub(super) endpoint: Endpoint,
 }
 
@@ -60,7 +60,7 @@ impl ObjectStore for Bucket {
     ) -> BoxFuture<'a, Result<bool, Failure>> {
         Box::pin(async move {
             let path = self.path(key)?;
-            // This spares sending a large file in vain. The write has a condition of its own.
+            // Only an optimization that avoids a useless upload. The write itself is conditional.
             if self
                 .request(async { Ok(self.store.objects.head(&path).await.is_ok()) })
                 .await?

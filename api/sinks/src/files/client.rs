@@ -1,4 +1,4 @@
-//! The HTTP client under the library of object stores. It dials as the node allows, limits answers, and retries a part.
+//! The HTTP client for `object_store`. It enforces denied networks, limits response sizes and retries upload parts.
 
 use std::time::Duration;
 
@@ -10,11 +10,12 @@ use object_store::client::{
     HttpClient, HttpConnector, HttpError, HttpErrorKind, HttpRequest, HttpResponse, HttpService,
 };
 
-/// The most that is read of a file with one request.
+/// Maximum size of a range read.
 pub(super) const MAX_RANGE_BYTES: usize = 2 << 20;
-/// The limit of every other answer; that of an error is cut there.
+/// Maximum size of any other response. Error responses are truncated to it.
 const MAX_ANSWER_BYTES: usize = 16 << 10;
-/// Before each further attempt at a part. A file has up to 63 parts, and the lane would begin it anew.
+/// Delays between attempts to upload a part. Without these retries, the route worker would restart a file of up to 63
+/// parts.
 const PART_BACKOFFS: [Duration; 3] = [
     Duration::from_millis(250),
     Duration::from_secs(1),
@@ -69,7 +70,7 @@ impl HttpService for StoreClient {
         if request.method() == Method::PUT && (has("partNumber=") || has("blockid=")) {
             for backoff in PART_BACKOFFS {
                 match self.execute(request.clone()).await {
-                    Ok(answer) if !may_pass(answer.status()) => return Ok(answer),
+                    Ok(answer) if !is_retryable(answer.status()) => return Ok(answer),
                     _ => tokio::time::sleep(backoff).await,
                 }
             }
@@ -96,7 +97,6 @@ impl HttpConnector for StoreClient {
     }
 }
 
-/// Whether the same request may get through later.
-fn may_pass(status: StatusCode) -> bool {
+fn is_retryable(status: StatusCode) -> bool {
     status.is_server_error() || status == StatusCode::TOO_MANY_REQUESTS
 }

@@ -1,5 +1,4 @@
-//! The bytes of a file. They depend on its messages alone, not on how these come in pages, so that the next leader
-//! knows its predecessor's file by them.
+//! Encodes files deterministically, regardless of paging, so that a new leader recognizes its predecessor's file.
 
 use std::fmt::Write as _;
 
@@ -9,7 +8,7 @@ use roost_model::routing::{Encoding, RoutedMessage};
 use super::avro::Container;
 use crate::forms::{JsonRecord, write_json};
 
-/// As many bytes of a digest go into a name.
+/// The number of digest bytes in a file name.
 const NAME_DIGEST_BYTES: usize = 8;
 
 pub(super) struct Encoder {
@@ -36,7 +35,7 @@ impl Encoder {
         }
     }
 
-    /// The next bytes of the file. Avro holds back what does not fill a block.
+    /// Returns the next bytes of the file. Avro holds back what does not fill a block.
     pub(super) fn encode(&mut self, messages: &[RoutedMessage]) -> Vec<u8> {
         let mut out = Vec::new();
         for message in messages {
@@ -51,7 +50,7 @@ impl Encoder {
         self.count(out)
     }
 
-    /// The last bytes of the file.
+    /// Returns the last bytes of the file.
     pub(super) fn flush(&mut self) -> Vec<u8> {
         let mut out = Vec::new();
         if let Some(avro) = &mut self.avro {
@@ -79,13 +78,13 @@ impl Encoder {
 }
 
 impl Content {
-    /// Whether `read` was given these bytes.
+    /// Returns `true` if `read` has the digest of this content.
     pub(super) fn matches(&self, read: Context) -> bool {
         read.finish().as_ref() == self.digest.as_ref()
     }
 }
 
-/// A file's name with the digest of this content before its extension, instead of any other; or without one.
+/// Removes any digest from a file name, then inserts that of `content`, if given, before the extension.
 pub(super) fn name_with(name: &str, content: Option<&Content>) -> String {
     let (stem, extension) = name.rsplit_once('.').unwrap_or((name, ""));
     // Without a digest a stem ends with a dash and an event's number.

@@ -14,10 +14,10 @@ use tokio::task::spawn_blocking;
 use super::content::Content;
 use crate::failure::transient;
 
-/// The file in a further hub's folder that has the hub's identity.
+/// The file that records which hub owns a folder. The first hub has none.
 const OWNER_FILE: &str = ".roost-hub";
 
-/// Dropping it removes the staged name.
+/// A file under a temporary name, which is removed on drop.
 pub(super) struct StagedFile(Arc<Staged>);
 
 struct Staged {
@@ -27,7 +27,8 @@ struct Staged {
 }
 
 impl StagedFile {
-    /// `root` is not created: a share that is not mounted must not be replaced by the local disk.
+    /// Creates the file and its parent folders. `root` is not created: a share that is not mounted must not be replaced
+    /// by the local disk.
     pub(super) async fn create(
         root: PathBuf,
         hub: String,
@@ -62,14 +63,14 @@ impl StagedFile {
         self.run(move |it| (&it.file).write_all(&bytes)).await
     }
 
-    /// False if the name is taken.
+    /// Syncs the file and moves it to its final name. Returns `false` if that name exists.
     pub(super) async fn publish(&self) -> Result<bool, Failure> {
         self.run(|it| {
             it.file.sync_all()?;
             match fs::hard_link(&it.staged, &it.path) {
                 Ok(()) => fs::remove_file(&it.staged)?,
                 Err(_) if it.path.try_exists()? => return Ok(false),
-                // Some shares have no links.
+                // Some network shares do not support hard links.
                 Err(_) => fs::rename(&it.staged, &it.path)?,
             }
             sync_parent(&it.path).map(|()| true)
@@ -120,7 +121,7 @@ impl Drop for StagedFile {
     }
 }
 
-/// Steps into a folder, which is made durably if it is missing.
+/// Appends `name` to `folder`, and creates that directory durably if it is missing.
 fn enter(folder: &mut PathBuf, name: &str) -> Result<(), Failure> {
     folder.push(name);
     match fs::create_dir(&folder).and_then(|()| sync_parent(folder)) {
@@ -129,7 +130,7 @@ fn enter(folder: &mut PathBuf, name: &str) -> Result<(), Failure> {
     }
 }
 
-/// Marks a further hub's folder as its own, unless it is somebody else's: an owner chooses the hub's name.
+/// Claims `folder` for a confined hub unless another hub owns it. This is needed because owners choose their hub names.
 fn claim(folder: &Path, confinement: &Confinement) -> Result<(), Failure> {
     let Some(identity) = confinement
         .identity
@@ -149,7 +150,7 @@ fn claim(folder: &Path, confinement: &Confinement) -> Result<(), Failure> {
         if !owner.is_empty() || has_content && confinement.is_enforced {
             return Ok(owner.trim() == identity);
         }
-        // The lanes of one hub may do this at once, and all write the same.
+        // Route workers of one hub may race here, but they all write the same bytes.
         let mut file = File::options()
             .write(true)
             .create(true)

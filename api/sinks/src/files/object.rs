@@ -13,7 +13,7 @@ use super::content::Content;
 use super::turns;
 use crate::failure::{Deadline, describe, transient};
 
-/// A smaller file is one request. S3 wants at least 5 MiB in a part, and some stores parts of one size.
+/// The part size. Smaller files take one request. S3 requires at least 5 MiB, and some stores require equal parts.
 const PART_BYTES: usize = 8 << 20;
 
 /// Dropping it aborts an upload that is not complete.
@@ -22,7 +22,7 @@ pub(super) struct Upload {
     path: Path,
     buffer: Vec<u8>,
     parts: Option<Box<dyn MultipartUpload>>,
-    /// The file's name among those of all stores, if this store completes an upload whether the name is free or not.
+    /// The key of a node-local lock on the file name, if the store cannot complete multipart uploads conditionally.
     turn: Option<String>,
 }
 
@@ -63,7 +63,8 @@ impl Upload {
         Ok(())
     }
 
-    /// False if the name is taken. It asks first, because not every store honours a condition on every write.
+    /// Completes the upload, or returns `false` if the name exists. Checks with HEAD first, because not every store
+    /// honours conditional writes.
     pub(super) async fn publish(&mut self, is_named_by_content: bool) -> Result<bool, Failure> {
         let rest = std::mem::take(&mut self.buffer);
         if let Some(parts) = self.parts.as_mut().filter(|_| !rest.is_empty()) {
@@ -76,7 +77,7 @@ impl Upload {
         let is_known_free = match self.store.head(&self.path).await {
             Ok(_) => return Ok(false),
             Err(Error::NotFound { .. }) => true,
-            // Credentials that can only write depend on the condition. Without one, the name may be taken.
+            // Write-only credentials rely on a conditional write. Without one, assume that the name exists.
             Err(Error::PermissionDenied { .. } | Error::Unauthenticated { .. }) => {
                 if turn.is_some() && !is_named_by_content {
                     return Ok(false);
@@ -84,7 +85,7 @@ impl Upload {
                 false
             }
             Err(error) if self.parts.is_some() => return Err(failure(error)),
-            // The answer to the write has a reason, which that to HEAD has not.
+            // Attempt the write anyway: unlike HEAD, its error response includes a reason.
             Err(_) => false,
         };
         let written = match &mut self.parts {
@@ -113,7 +114,7 @@ impl Upload {
         Ok(true)
     }
 
-    /// Completes it, whether the name is taken or not. Only Azure's stores are asked to.
+    /// Completes the upload, overwriting any existing object. Used only for Azure.
     pub(super) async fn replace(&mut self) -> Result<(), Failure> {
         let rest = std::mem::take(&mut self.buffer);
         match &mut self.parts {
@@ -130,7 +131,7 @@ impl Upload {
         Ok(())
     }
 
-    /// None if the credentials cannot read.
+    /// Returns whether the existing object starts with `content`, or `None` if the credentials cannot read.
     pub(super) async fn existing_begins_with(
         &mut self,
         content: &Content,
@@ -168,7 +169,7 @@ impl Drop for Upload {
     }
 }
 
-/// S3, Azure and Google explain a refusal in XML, of which code and message are kept.
+/// Converts a store error, extracting the code and message from the XML that S3, Azure and Google return.
 pub(super) fn failure(error: Error) -> Failure {
     let kind = match error {
         Error::NotFound { .. } => FailureKind::NotFound,

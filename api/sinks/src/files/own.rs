@@ -53,12 +53,12 @@ impl OwnFile {
         })
     }
 
-    /// If the store has given up, [`OwnFile::publish`] says why.
+    /// Appends `bytes`. Errors are reported by [`OwnFile::publish`].
     pub(super) async fn write(&mut self, bytes: Vec<u8>) {
         let _ = self.pieces.send(Some(bytes.into())).await;
     }
 
-    /// False if the name is taken.
+    /// Completes the file. Returns `false` if the name exists.
     pub(super) async fn publish(&mut self) -> Result<bool, Failure> {
         let _ = self.pieces.send(None).await;
         match (&mut self.stored).await.map_err(transient)? {

@@ -40,7 +40,7 @@ pub(super) enum Store {
 
 pub(super) struct Remote {
     service: Url,
-    /// Or the container.
+    /// The bucket or container name.
     bucket: String,
     tls: Tls,
     builder: Builder,
@@ -120,7 +120,7 @@ impl Location {
 
 impl Remote {
     pub(super) fn open(self, dialer: &Dialer) -> Result<OpenStore, Failure> {
-        // The lane retries a file, and the client a part.
+        // Disable the library's retries: the route worker retries files, and `StoreClient` retries parts.
         let once = RetryConfig {
             max_retries: 0,
             ..RetryConfig::default()
@@ -230,7 +230,7 @@ fn azure(parts: ConnectionParts<'_>, container: &str) -> Result<(Url, Builder), 
         None => (AzureConfigKey::AccessKey, part("AccountKey")?),
     };
     let account = match parts.get("BlobEndpoint") {
-        // A signature with an address needs no account's name.
+        // A SAS with an explicit endpoint needs no account name.
         Some(_) if credential == AzureConfigKey::SasKey => "account",
         _ => plain("AccountName", part("AccountName")?)?,
     };
@@ -248,8 +248,8 @@ fn azure(parts: ConnectionParts<'_>, container: &str) -> Result<(Url, Builder), 
     Ok((service, Builder::Azure(Box::new(builder))))
 }
 
-fn service_url(given: Option<&str>, usual: String) -> Result<Url, InvalidSetting> {
-    let url = Url::parse(given.unwrap_or(&usual)).ok();
+fn service_url(given: Option<&str>, default_url: String) -> Result<Url, InvalidSetting> {
+    let url = Url::parse(given.unwrap_or(&default_url)).ok();
     let is_bare = |url: &Url| {
         ["https", "http"].contains(&url.scheme())
             && url.username().is_empty()
@@ -263,7 +263,7 @@ fn service_url(given: Option<&str>, usual: String) -> Result<Url, InvalidSetting
     })
 }
 
-/// A name that stays itself in a path, a host name and a header.
+/// Checks that `name` needs no escaping in a path, host name or header.
 fn plain<'t>(field: &'static str, name: &'t str) -> Result<&'t str, InvalidSetting> {
     match name.is_ascii() && is_name(name) {
         true => Ok(name),
@@ -274,7 +274,7 @@ fn plain<'t>(field: &'static str, name: &'t str) -> Result<&'t str, InvalidSetti
     }
 }
 
-/// A segment of a URL's path, decoded and with its slash.
+/// Decodes and validates a URL path segment, and appends a slash.
 fn folder(segment: &str) -> Result<String, InvalidSetting> {
     let name = percent_decode_str(segment).decode_utf8_lossy();
     match is_name(&name) {

@@ -1,5 +1,5 @@
-//! Lets the writers of one name take turns, for stores that cannot refuse to replace a file of several parts. Two
-//! endpoints with one place end their files at the same moment, on the node that leads the partition.
+//! Per-name locks for stores that cannot complete multipart uploads conditionally. Two endpoints with the same
+//! destination finish their files at the same time, both on the partition's leader.
 
 use std::collections::BTreeMap;
 use std::sync::{Arc, Weak};
@@ -8,7 +8,7 @@ use tokio::sync::{Mutex, OwnedMutexGuard};
 
 static NAMES: Mutex<BTreeMap<String, Weak<Mutex<()>>>> = Mutex::const_new(BTreeMap::new());
 
-/// Waits until no other lane of this node holds the guard of this name.
+/// Acquires this node's lock for `name`.
 pub(super) async fn wait_for(name: String) -> OwnedMutexGuard<()> {
     let mut names = NAMES.lock().await;
     names.retain(|_, lock| lock.strong_count() > 0);

@@ -8,12 +8,12 @@ use serde_json::Value as Json;
 /// A body with long names around many values would grow without bound, since each field repeats its path.
 const MAX_LINE_BYTES: usize = 1 << 20;
 const NANOS_PER_MILLI: u64 = 1_000_000;
-/// A float holds every whole number up to it.
+/// The limit up to which an `f64` represents every integer exactly.
 const MAX_EXACT: f64 = (1u64 << 53) as f64;
-/// No field and no enrichment gets one of these names. InfluxDB keeps `time` for itself.
+/// Names that fields and enrichments may not use. InfluxDB reserves `time`.
 const RESERVED: [&str; 3] = ["deviceId", "moduleId", "time"];
 
-/// Why a message makes no point.
+/// The reason a message cannot be converted to a point.
 #[derive(Debug, PartialEq, Eq, thiserror::Error)]
 pub(crate) enum NoPoint {
     #[error("its body is not JSON")]
@@ -25,14 +25,14 @@ pub(crate) enum NoPoint {
 }
 
 struct Fields<'m> {
-    /// Each with a comma before it.
+    /// The encoded fields, each preceded by a comma.
     written: String,
     path: String,
     tags: Vec<&'m str>,
 }
 
-/// The sender and the enrichments are its tags. The nanoseconds of its time come from the sequence number, so that a
-/// repeat replaces the point and no two events share one.
+/// Encodes a message as a point, tagged with its sender and enrichments. The nanoseconds of its time come from the
+/// sequence number, so that a duplicate replaces the point and no two events share one.
 pub(crate) fn of(measurement: &str, message: &RoutedMessage) -> Result<String, NoPoint> {
     let text = message.text().ok_or(NoPoint::NotJson)?;
     let body: Json = serde_json::from_str(&text).map_err(|_| NoPoint::NotJson)?;
@@ -80,8 +80,8 @@ pub(crate) fn of(measurement: &str, message: &RoutedMessage) -> Result<String, N
 }
 
 impl Fields<'_> {
-    /// All numbers are floats: a field has one type, and devices write 20 for 20.0. `quoted` is the same value with
-    /// its long integers as strings, which are written beside their floats.
+    /// Flattens `value` into fields. All numbers are floats: a field has one type, and devices write 20 for 20.0.
+    /// `quoted` is the same value with its long integers as strings, which are written beside their floats.
     fn write(&mut self, value: &Json, quoted: &Json) -> Result<(), NoPoint> {
         match value {
             Json::Object(members) => (members.iter())
@@ -118,7 +118,7 @@ impl Fields<'_> {
         Ok(())
     }
 
-    /// A field that had the name of a tag would hide the tag from queries.
+    /// Writes one field. Renames it if it has a tag's name, because it would hide the tag from queries.
     fn write_one(&mut self, suffix: &str, value: &str) -> Result<(), NoPoint> {
         let path = if self.path.is_empty() {
             "value"
@@ -137,7 +137,7 @@ impl Fields<'_> {
     }
 }
 
-/// Valid JSON with quotes around the integers that a float may round. None if it has no such integer.
+/// Quotes the integers in valid JSON that a float could round. Returns `None` if there are none.
 fn quote_long_integers(json: &str) -> Option<String> {
     let (bytes, mut quoted) = (json.as_bytes(), String::new());
     let (mut at, mut copied, mut is_in_string) = (0, 0, false);
@@ -169,7 +169,8 @@ fn quote_long_integers(json: &str) -> Option<String> {
     (copied > 0).then(|| quoted + &json[copied..])
 }
 
-/// The protocol cannot write a line break or a final backslash in a name, so both kinds become `_`.
+/// Escapes a name. Control characters and backslashes become `_`, because the protocol cannot represent line breaks or
+/// a trailing backslash.
 fn escape(name: &str, special: &str) -> String {
     name.chars().fold(String::new(), |mut text, character| {
         if special.contains(character) {

@@ -1,10 +1,10 @@
-//! TLS for Kafka's client where a broker shows its own CA certificate, which that client cannot be made to trust.
+//! A TLS relay for brokers that present a CA certificate as their own, which the Kafka client cannot be made to trust.
 //!
 //! ```text
 //!  client ── SOCKS 5 (RFC 1928, 1929) on the loopback ──► relay ── TLS, verified as for other kinds ──► broker
 //! ```
 //!
-//! The client takes no verifier and no stream, only a proxy. A random password keeps other local programs out.
+//! The client accepts no custom verifier or stream, only a proxy. A random password keeps other local programs out.
 
 use std::io::{self, ErrorKind};
 use std::net::{Ipv4Addr, Ipv6Addr};
@@ -65,7 +65,7 @@ impl Relay {
             failure: watch::Sender::new(None),
         });
         let failure = shared.failure.subscribe();
-        // After an error the client fails, and the lane connects anew.
+        // After an error the client fails, and the route worker connects again.
         let serve = async move {
             let mut connections = JoinSet::new();
             while let Ok((client, _)) = listener.accept().await {
@@ -82,7 +82,7 @@ impl Relay {
         })
     }
 
-    /// Why a broker could last not be reached; the client only learns that it could not.
+    /// Returns the last error in connecting to a broker, whose cause the Kafka client does not see.
     pub(super) fn last_failure(&self) -> Option<Failure> {
         self.failure.borrow().clone()
     }
@@ -100,20 +100,20 @@ impl Shared {
             })
         };
         let mut broker = timeout(HANDSHAKE_TIMEOUT, Box::pin(handshakes)).await??;
-        // Success, and an address that nobody reads.
+        // Reply with success and a dummy bound address.
         client
             .write_all(&[SOCKS, 0, 0, 1, 0, 0, 0, 0, 0, 0])
             .await?;
         copy_bidirectional(&mut client, &mut broker).await.map(drop)
     }
 
-    /// Signs the client in, and gives the broker that it asks for.
+    /// Authenticates the SOCKS client and returns the broker that it requests.
     async fn read_request(&self, client: &mut TcpStream) -> io::Result<Server> {
         require(client.read_u8().await? == SOCKS)?;
         require(read_counted(client).await?.contains(&BY_PASSWORD))?;
         client.write_all(&[SOCKS, BY_PASSWORD]).await?;
         let (version, _name) = (client.read_u8().await?, read_counted(client).await?);
-        // Digests are compared, so that the time tells nothing of the password.
+        // Compare digests, so that timing does not leak the password.
         let given = digest(&SHA256, &read_counted(client).await?);
         require(given.as_ref() == digest(&SHA256, self.password.as_bytes()).as_ref())?;
         client.write_all(&[version, 0]).await?;
@@ -130,7 +130,7 @@ impl Shared {
     }
 }
 
-/// Bytes after their count.
+/// Reads a byte string with a one-byte length prefix.
 async fn read_counted(client: &mut TcpStream) -> io::Result<Vec<u8>> {
     let mut bytes = vec![0; client.read_u8().await?.into()];
     client.read_exact(&mut bytes).await?;

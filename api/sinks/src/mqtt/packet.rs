@@ -14,11 +14,11 @@ const CONNACK: u8 = 0x20;
 const PUBLISH_QOS_1: u8 = 0x32;
 const PUBACK: u8 = 0x40;
 const DISCONNECT: u8 = 0xE0;
-/// The sink sends no pings. A lane closes an idle connection sooner, and opens one again that was closed.
+/// The sink sends no pings: the route worker closes idle connections sooner, and reopens closed ones.
 const KEEP_ALIVE_SECONDS: u16 = 120;
 const MAX_INCOMING_BYTES: usize = 64 << 10;
 
-/// With its protocol level.
+/// An MQTT version, whose discriminant is its protocol level.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) enum Version {
     Three = 4,
@@ -82,7 +82,7 @@ impl fmt::Display for Reason {
     }
 }
 
-/// With a clean session. `login` is the user name and the password.
+/// Encodes a CONNECT with a clean session. `login` is the user name and the password.
 pub(super) fn connect(version: Version, client_id: &str, login: [Option<&str>; 2]) -> Vec<u8> {
     let mut body = Vec::new();
     put_text(&mut body, "MQTT");
@@ -140,7 +140,7 @@ pub(super) async fn read(stream: &mut (impl AsyncRead + Unpin)) -> io::Result<Pa
     }
     let mut body = vec![0; length];
     stream.read_exact(&mut body).await?;
-    let reason = |place: usize| Reason(body.get(place).copied().unwrap_or(0));
+    let reason = |index: usize| Reason(body.get(index).copied().unwrap_or(0));
     Ok(match (first, &body[..]) {
         (CONNACK, [_, _, properties @ ..]) => Packet::ConnAck(reason(1), limits(properties).await?),
         (PUBACK, [high, low, ..]) => Packet::PubAck(u16::from_be_bytes([*high, *low]), reason(2)),

@@ -23,16 +23,16 @@ use crate::failure::transient;
 use crate::metered::{Meter, Metered};
 use crate::tls::{Stream, Tls};
 
-/// For a line of the protocol, and for a reply.
+/// Maximum size of a protocol line or a reply.
 const MAX_INCOMING_BYTES: usize = 64 << 10;
-/// For one of an endpoint's servers, so that there is time for the others.
+/// The timeout per server, which leaves time to try the others.
 const CONNECT_TIMEOUT: Duration = Duration::from_secs(10);
 
 pub(super) struct Connection {
     stream: BufReader<Metered<Box<dyn Stream>>>,
     meter: Meter,
     out: Vec<u8>,
-    /// Replies come to `{inbox}.{batch}.{place}`.
+    /// Replies come to `{inbox}.{batch}.{index}`.
     inbox: String,
     batch: u64,
     pub(super) max_payload: usize,
@@ -49,7 +49,7 @@ enum Incoming {
 }
 
 impl Connection {
-    /// `tls` comes with whether it is required.
+    /// Connects and authenticates. The flag in `tls` says whether TLS is required.
     pub(super) async fn open(
         dialer: &Dialer,
         server: &Server,
@@ -98,33 +98,33 @@ impl Connection {
         timeout(CONNECT_TIMEOUT, opening).await.map_err(silent)?
     }
 
-    /// Replies to earlier batches are passed over from now on.
+    /// Starts a new batch. Replies to earlier ones are ignored from now on.
     pub(super) fn begin_batch(&mut self) {
         self.meter.reset();
         self.batch += 1;
     }
 
     /// Queues a message; [`Self::next_reply`] sends it.
-    pub(super) fn publish(&mut self, subject: &str, place: usize, headers: &str, body: &[u8]) {
+    pub(super) fn publish(&mut self, subject: &str, index: usize, headers: &str, body: &[u8]) {
         let (inbox, batch, total) = (&self.inbox, self.batch, headers.len() + body.len());
         let _ = write!(
             self.out,
-            "HPUB {subject} {inbox}.{batch}.{place} {} {total}\r\n{headers}",
+            "HPUB {subject} {inbox}.{batch}.{index} {} {total}\r\n{headers}",
             headers.len()
         );
         self.out.extend_from_slice(body);
         self.out.extend_from_slice(b"\r\n");
     }
 
-    /// With the place of its message in the batch.
+    /// Returns the next reply, with its message's index in the batch.
     pub(super) async fn next_reply(&mut self) -> Result<(usize, Reply), Failure> {
         loop {
             if let Incoming::Message(subject, reply) = self.next().await?
-                && let [.., batch, place] = subject.split('.').collect::<Vec<_>>()[..]
+                && let [.., batch, index] = subject.split('.').collect::<Vec<_>>()[..]
                 && batch.parse() == Ok(self.batch)
-                && let Ok(place) = place.parse()
+                && let Ok(index) = index.parse()
             {
-                return Ok((place, reply));
+                return Ok((index, reply));
             }
         }
     }
@@ -215,7 +215,7 @@ async fn read_line(stream: &mut (impl AsyncBufRead + Unpin)) -> Result<String, F
     }
 }
 
-/// Of a line `-ERR 'reason'`.
+/// Converts a `-ERR 'reason'` line to a failure.
 fn refusal(line: &str) -> Failure {
     let reason = line
         .trim()

@@ -1,4 +1,4 @@
-//! How a connection to NATS signs in.
+//! NATS authentication.
 
 use base64::Engine as _;
 use base64::engine::general_purpose::URL_SAFE_NO_PAD;
@@ -45,7 +45,7 @@ impl Login {
         ))
     }
 
-    /// Its fields of `CONNECT`.
+    /// Returns the authentication fields of `CONNECT`.
     pub(super) fn fields(&self, nonce: &str) -> Json {
         match self {
             Self::None => json!({}),

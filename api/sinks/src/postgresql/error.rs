@@ -1,4 +1,4 @@
-//! Whose fault an error of PostgreSQL is.
+//! Classifies PostgreSQL errors as caused by a row or by the endpoint.
 //!
 //! Source: PostgreSQL manual, appendix A.
 
@@ -11,7 +11,8 @@ use crate::failure::describe;
 /// The columns in which the hub writes null for some messages.
 const OPTIONAL_COLUMNS: [&str; 3] = ["module_id", "body", "body_bytes"];
 
-/// Data exceptions and exceeded limits, except for an exhausted sequence and the stop before a wraparound.
+/// Returns `true` for data exceptions and exceeded limits, except for an exhausted sequence and the stop before a
+/// wraparound.
 pub(super) fn is_about_a_value(error: &Error) -> bool {
     error.as_db_error().is_some_and(|error| {
         let code = error.code();
@@ -21,8 +22,8 @@ pub(super) fn is_about_a_value(error: &Error) -> bool {
     })
 }
 
-/// Also violated constraints, except for two that the table's operator has to mend: a missing partition, which is a
-/// check violation without a constraint, and a further column without a default.
+/// Returns `true` for value errors and constraint violations, except two that the table's operator must fix: a missing
+/// partition (a check violation without a constraint) and an extra column without a default.
 pub(super) fn is_about_a_row(error: &Error) -> bool {
     is_about_a_value(error)
         || error
@@ -36,7 +37,7 @@ pub(super) fn is_about_a_row(error: &Error) -> bool {
             })
 }
 
-/// Without the detail, which repeats the row.
+/// Formats an error without its detail field, which repeats the row.
 pub(super) fn reason(error: &Error) -> String {
     match error.as_db_error() {
         Some(error) => format!("{} (SQLSTATE {})", error.message(), error.code().code()),

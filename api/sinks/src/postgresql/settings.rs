@@ -43,7 +43,8 @@ impl Settings {
     }
 }
 
-/// Whenever TLS is used, the server's certificate and name are verified. The lane has its own timeout.
+/// Applies a URL parameter. TLS always verifies the server's certificate and name. `connect_timeout` is ignored,
+/// because the route worker has its own.
 fn apply(config: &mut Config, name: &str, value: &str) -> Result<(), InvalidSetting> {
     match (name, value) {
         ("sslmode", "disable") => config.ssl_mode(SslMode::Disable),

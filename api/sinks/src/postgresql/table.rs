@@ -1,4 +1,4 @@
-//! The statements on an endpoint's table, whose columns stand in `docs/guides/endpoints.md`.
+//! The statements on an endpoint's table, whose columns are documented in `docs/guides/endpoints.md`.
 
 use std::borrow::Cow;
 use std::collections::{BTreeMap, HashSet};
@@ -12,7 +12,7 @@ use tokio_postgres::{Client, Error};
 
 use crate::forms::{Properties, SystemProperties, escaped_units, has_lone_surrogate, json_text};
 
-/// What follows `INSERT INTO table`. A conflict target would need the right to read, and exactly that index.
+/// The SQL after `INSERT INTO table`. It has no conflict target, which would require SELECT and that exact index.
 const INSERT: &str = "\
     (hub, partition, sequence, enqueued_at, source, device_id, module_id, properties, system_properties, body, body_bytes) \
     SELECT $1, $2, sequence, to_timestamp(millis / 1000.0), source, device, module, \
@@ -20,8 +20,8 @@ const INSERT: &str = "\
     FROM unnest($3, $4, $5, $6, $7, $8, $9, $10, $11) \
         AS given (sequence, millis, source, device, module, properties, system, body, bytes) \
     ON CONFLICT DO NOTHING";
-/// The unique indexes in which two different events can conflict: they have neither the event's id nor a column that
-/// counts or draws its values.
+/// Finds the unique indexes in which distinct events can conflict: those with neither the event id nor a serial,
+/// identity or UUID column.
 const OTHER_UNIQUE_INDEXES: &str = "\
     SELECT string_agg(indexrelid::regclass::text, ' or ') FROM pg_index i \
     WHERE indrelid = $1::regclass AND (indisunique OR indisexclusion) AND NOT (\
@@ -29,7 +29,7 @@ const OTHER_UNIQUE_INDEXES: &str = "\
             OR count(*) FILTER (WHERE attidentity <> '' OR attgenerated = '' AND pg_get_expr(adbin, adrelid) ~ 'nextval|uuid') > 0 \
         FROM pg_attribute LEFT JOIN pg_attrdef ON (adrelid, adnum) = (attrelid, attnum) \
         WHERE attrelid = i.indrelid AND attnum = ANY ((i.indkey::int2[])[0:i.indnkeyatts - 1]))";
-/// What follows `SELECT sequence FROM table`.
+/// The SQL after `SELECT sequence FROM table`.
 const STORED: &str = "\
     WHERE hub = $1 AND partition = $2 AND sequence = ANY ($3) \
     AND enqueued_at BETWEEN to_timestamp($4 / 1000.0 - 1) AND to_timestamp($5 / 1000.0 + 1)";
@@ -42,7 +42,7 @@ pub(super) struct Table {
     partition: i32,
 }
 
-/// Where bodies go.
+/// The column in which bodies are stored.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) enum Bodies {
     /// Into `body` if `jsonb` can hold them, else into `body_bytes`.
@@ -60,7 +60,7 @@ impl Table {
         }
     }
 
-    /// Gives the number of new rows.
+    /// Inserts a batch and returns the number of new rows.
     pub(super) async fn insert(
         &self,
         batch: &[RoutedMessage],
@@ -106,7 +106,7 @@ impl Table {
         self.client.execute_typed(&statement, &parameters).await
     }
 
-    /// Names the indexes for which a row is passed over although it is no repeat.
+    /// Returns the names of the indexes that can cause a row to be skipped although it is not a duplicate.
     pub(super) async fn other_unique_index(&self) -> Result<Option<String>, Error> {
         let row = self
             .client
@@ -115,7 +115,7 @@ impl Table {
         row.try_get(0)
     }
 
-    /// The events of a batch that the table has.
+    /// Returns the events of a batch that the table has.
     pub(super) async fn stored(
         &self,
         batch: &[RoutedMessage],
@@ -147,12 +147,12 @@ fn millis(message: &RoutedMessage) -> i64 {
     message.enqueued_at.as_millis().cast_signed()
 }
 
-/// `jsonb` cannot hold the character zero.
+/// Returns `true` if `json` contains an escaped NUL, which `jsonb` cannot store.
 fn has_zero(json: &str) -> bool {
     escaped_units(json).any(|(_, unit)| unit == 0)
 }
 
-/// Properties as JSON, with U+FFFD for each zero.
+/// Serializes properties as JSON, replacing NUL with U+FFFD.
 fn object(properties: &impl Serialize) -> Option<String> {
     let json = serde_json::to_string(properties).ok()?;
     if !has_zero(&json) {

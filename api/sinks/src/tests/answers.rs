@@ -1,4 +1,4 @@
-//! Servers whose answers are too long or too deep, come from an older protocol, or fail half of the way.
+//! Servers whose responses are too long or too deep, come from an older protocol, or fail half of the way.
 
 use std::time::Duration;
 
@@ -7,7 +7,7 @@ use tokio::net::TcpListener;
 
 use super::*;
 
-/// A server that sends `greeting`, and then `filler` for as long as it is read. Gives its address.
+/// A server that sends `greeting`, and then `filler` for as long as it is read. Returns its address.
 async fn server(greeting: Vec<u8>, filler: &'static [u8]) -> String {
     let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
     let address = listener.local_addr().unwrap().to_string();

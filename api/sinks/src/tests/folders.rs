@@ -14,7 +14,7 @@ fn sinks(root: &Path) -> Sinks {
     })
 }
 
-/// Writes each page as the lane does, and gives the name that the file has got.
+/// Writes each page as the route worker does, and returns the name that the file has got.
 async fn write(root: &Path, encoding: &str, pages: &[&[&str]]) -> String {
     let mut to = destination(
         EndpointKind::Objects,
@@ -89,7 +89,7 @@ async fn a_json_line_keeps_digits_and_is_one_line_that_every_reader_takes() {
 }
 
 #[tokio::test]
-async fn a_further_hub_writes_only_into_a_folder_of_its_own() {
+async fn a_confined_hub_writes_only_into_its_own_folder() {
     let root = tempfile::tempdir().unwrap();
     let (sinks, to) = (
         sinks(root.path()),

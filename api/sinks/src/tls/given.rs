@@ -52,7 +52,7 @@ impl ServerCertVerifier for GivenCertificates {
                 .as_roots
                 .verify_server_cert(shown, intermediates, name, ocsp, now);
         }
-        // `openssl req -x509` marks its certificate as a CA, which a path may not end in.
+        // `openssl req -x509` marks its certificate as a CA, which path validation rejects as a leaf.
         let facts = CertificateFacts::read(shown).map_err(|_| CertificateError::BadEncoding)?;
         if now.as_secs() < facts.not_before.as_secs() {
             return Err(CertificateError::NotValidYet.into());

@@ -8,13 +8,13 @@ use roost_model::limits::MAX_STREAM_NAME_CHARS;
 /// A target that services may connect to: `PORT`, `HOST:PORT`, or either after `NAME=`.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Allowed {
-    /// What services call it; the entry itself unless it has a name.
+    /// The name that services request. Defaults to the entry's text.
     pub name: String,
     /// `host:port`.
     pub address: String,
 }
 
-/// A text that is no [`Allowed`].
+/// An error from parsing an [`Allowed`].
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 pub enum InvalidAllowed {
     #[error("expected PORT, HOST:PORT or NAME=HOST:PORT, with a port from 1 to 65535")]

@@ -20,7 +20,7 @@ const CONNECT_TIMEOUT: Duration = Duration::from_secs(10);
 /// How long targets may take to read what arrived before the tunnel ended.
 const DRAIN_TIMEOUT: Duration = Duration::from_secs(60);
 
-/// Why a connection is not made, with the text for the service.
+/// The status and message with which a connection is refused.
 type Refusal = (Status, String);
 
 /// Serves the stream of `roost tunnel`.
@@ -28,16 +28,16 @@ pub(super) async fn multiplexed(socket: WebSocket, allowed: &[Allowed], id: &str
     tracing::info!(stream = id, "tunnel opened");
     let (ending, allowed) = (socket.ending(), Arc::<[Allowed]>::from(allowed));
     let mut multiplexer = mux::multiplexer(socket, Mode::Server);
-    let places = Arc::new(Semaphore::new(MAX_AGENT_CONNECTIONS));
+    let slots = Arc::new(Semaphore::new(MAX_AGENT_CONNECTIONS));
     let mut connections = JoinSet::new();
     while let Some(Ok(stream)) = poll_fn(|cx| multiplexer.poll_next_inbound(cx)).await {
         while connections.try_join_next().is_some() {}
-        let place = Arc::clone(&places).try_acquire_owned().ok();
+        let slot = Arc::clone(&slots).try_acquire_owned().ok();
         connections.spawn(connection(
             stream,
             Arc::clone(&allowed),
             id.to_owned(),
-            place,
+            slot,
         ));
     }
     drop(multiplexer);
@@ -48,7 +48,7 @@ pub(super) async fn multiplexed(socket: WebSocket, allowed: &[Allowed], id: &str
     let _ = timeout(DRAIN_TIMEOUT, connections.join_all()).await;
 }
 
-/// Serves the stream of an Azure SDK: its name picks the target, and any other name the first one.
+/// Serves the stream of an Azure SDK: its name selects the target, and an unknown name selects the first one.
 pub(super) async fn single(socket: WebSocket, allowed: &[Allowed], id: &str, name: &str) {
     let named = allowed.iter().find(|target| target.name == name);
     let Some(target) = named.or(allowed.first()) else {
@@ -70,7 +70,7 @@ async fn connection(
     mut stream: Stream,
     allowed: Arc<[Allowed]>,
     id: String,
-    place: Option<OwnedSemaphorePermit>,
+    slot: Option<OwnedSemaphorePermit>,
 ) {
     let Ok(Ok((version, name))) = timeout(CONNECT_TIMEOUT, mux::read_greeting(&mut stream)).await
     else {
@@ -81,7 +81,7 @@ async fn connection(
             let reason = format!("the agent speaks version {VERSION}, not {version}");
             Err((Status::UnknownVersion, reason))
         }
-        _ if place.is_none() => Err((Status::Busy, "the tunnel has too many connections".into())),
+        _ if slot.is_none() => Err((Status::Busy, "the tunnel has too many connections".into())),
         Some(target) => connect(target, &id).await,
         None => {
             let names = Vec::from_iter(allowed.iter().map(|target| &*target.name)).join(", ");

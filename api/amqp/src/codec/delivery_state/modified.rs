@@ -1,4 +1,4 @@
-//! The message was not dealt with and is changed [3.4.5].
+//! The `modified` outcome [3.4.5].
 
 use crate::codec::Map;
 use crate::codec::composite::composite;
@@ -8,7 +8,7 @@ composite! {
     pub struct Modified = MODIFIED {
         /// Count the delivery as failed.
         delivery_failed: bool => default(false),
-        /// Deliver it to someone else.
+        /// Do not redeliver the message on this link.
         undeliverable_here: bool => default(false),
         /// Annotations to merge in.
         message_annotations: Option<Map> => optional,

@@ -1,4 +1,4 @@
-//! How much has arrived [3.4.1].
+//! The `received` state [3.4.1].
 
 use crate::codec::composite::composite;
 

@@ -1,10 +1,10 @@
-//! The message is invalid [3.4.3].
+//! The `rejected` outcome [3.4.3].
 
 use crate::codec::amqp_error::AmqpError;
 use crate::codec::composite::composite;
 
 composite! {
-    /// Why a message is not taken.
+    /// The message is invalid and cannot be processed.
     pub struct Rejected = REJECTED {
         /// The cause of the rejection.
         error: Option<AmqpError> => optional,

@@ -3,11 +3,11 @@
 use crate::codec::composite::composite;
 
 composite! {
-    /// The message is dealt with.
+    /// The message was processed.
     pub struct Accepted = ACCEPTED {}
 }
 
 composite! {
-    /// The message was not and will not be dealt with.
+    /// The message was not and will not be processed.
     pub struct Released = RELEASED {}
 }

@@ -7,7 +7,7 @@ use crate::codec::{Decode, DecodeError, Descriptor, Encode, Value, encode};
 /// The body. Its content is validated once, and not decoded.
 #[derive(Debug, Clone, PartialEq, Eq, Default)]
 pub enum Body {
-    /// There is none; the standard wants one and not every client cares.
+    /// No body. The standard requires one, but some clients omit it.
     #[default]
     Empty,
     /// The content of each data section; more than one in a batch.
@@ -26,11 +26,11 @@ impl Body {
         Body::Value(value.to_bytes())
     }
 
-    /// The value of an amqp-value body.
+    /// Returns the value of an amqp-value body.
     ///
     /// # Errors
     ///
-    /// There are too many values in it; that the bytes are well formed is known.
+    /// Fails if the body has too many values or an invalid one. Its structure was checked when the message was decoded.
     pub fn to_value(&self) -> Option<Result<Value, DecodeError>> {
         match self {
             Body::Value(bytes) => Some(Value::from_bytes(bytes)),

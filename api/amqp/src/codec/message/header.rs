@@ -8,13 +8,13 @@ composite! {
     pub struct Header = HEADER {
         /// Whether it is to survive a restart.
         durable: bool => default(false),
-        /// Higher goes first; 4 is usual.
+        /// The priority; higher is more urgent. Defaults to 4.
         priority: Option<u8> => optional,
-        /// Milliseconds for which it is of use.
+        /// Time to live in milliseconds.
         ttl: Option<u32> => optional,
-        /// Whether nobody had it before.
+        /// Whether no other link has acquired the message.
         first_acquirer: bool => default(false),
-        /// Deliveries before this one that failed.
+        /// The number of earlier failed delivery attempts.
         delivery_count: u32 => default(0),
     }
 }

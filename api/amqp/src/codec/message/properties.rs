@@ -10,36 +10,36 @@ composite! {
     /// The properties section.
     #[derive(Default)]
     pub struct Properties = PROPERTIES {
-        /// Name of the message.
+        /// The message id.
         message_id: Option<MessageId> => optional,
         /// The user who produced the message.
         user_id: Option<Bytes> => optional,
-        /// The node it is for.
+        /// The destination address.
         to: Option<String> => optional,
         /// A summary of the content.
         subject: Option<String> => optional,
-        /// The node for the answer.
+        /// The address for replies.
         reply_to: Option<String> => optional,
-        /// Name of the message that this one answers.
+        /// The id of the message that this one replies to.
         correlation_id: Option<MessageId> => optional,
         /// MIME type of the body.
         content_type: Option<Symbol> => optional,
         /// Encoding of the body.
         content_encoding: Option<Symbol> => optional,
-        /// After this it is of no use.
+        /// The expiry time.
         absolute_expiry_time: Option<Timestamp> => optional,
-        /// When it was made.
+        /// The creation time.
         creation_time: Option<Timestamp> => optional,
         /// The group it belongs to.
         group_id: Option<String> => optional,
-        /// Its place in the group.
+        /// The sequence number within the group.
         group_sequence: Option<SequenceNo> => optional,
-        /// The group of the answer.
+        /// The group for replies.
         reply_to_group_id: Option<String> => optional,
     }
 }
 
-/// A message id in one of its four types [3.2.11]. An answer has to keep the type.
+/// A message id in one of its four types [3.2.11]. A response must preserve the type.
 #[derive(Debug, Clone, PartialEq, Eq, Hash)]
 pub enum MessageId {
     /// `ulong`

@@ -112,7 +112,7 @@ proptest! {
             }
         }
         if let Ok(read) = Message::decode(&bytes.freeze()) {
-            // The body was looked through, so that only its number of values can be too large.
+            // The body's structure was validated, so it cannot be truncated or too deep.
             let value = read.body.to_value();
             prop_assert!(matches!(
                 value,
@@ -163,7 +163,7 @@ fn a_batch_has_many_data_sections_that_share_the_payload() {
 }
 
 #[test]
-fn an_answer_with_nothing_in_it_is_a_null() {
+fn a_null_body_is_encoded_as_an_amqp_value() {
     let message = Message {
         body: Body::value(&Value::Null),
         ..Message::default()

@@ -1,4 +1,4 @@
-//! A link attaches [2.7.3].
+//! The `attach` performative [2.7.3].
 
 use crate::codec::composite::composite;
 use crate::codec::terminus::{Source, TargetArchetype};
@@ -9,7 +9,7 @@ composite! {
     pub struct Attach = ATTACH {
         /// Name of the link, unique in its direction between the two containers.
         name: String => required,
-        /// Number under which this side speaks of the link.
+        /// This side's handle for the link.
         handle: u32 => required,
         /// Role of this side.
         role: Role => required,
@@ -21,19 +21,19 @@ composite! {
         source: Option<Source> => optional,
         /// Where messages go to.
         target: Option<TargetArchetype> => optional,
-        /// Deliveries from before a link was lost; links are not resumed, so nobody looks at them.
+        /// Unsettled deliveries of a previous attachment. Ignored, because link resumption is not supported.
         unsettled: Option<Map> => optional,
         /// Whether `unsettled` did not fit into the frame.
         incomplete_unsettled: bool => default(false),
         /// The sender's count of deliveries at the start.
         initial_delivery_count: Option<SequenceNo> => optional,
-        /// Bytes of the largest message that this side takes; zero and null for no bound.
+        /// Maximum message size that this side accepts, in bytes. Zero or null means unlimited.
         max_message_size: Option<u64> => optional,
         /// Extensions this side has.
         offered_capabilities: Symbols => default(Symbols::default()),
         /// Extensions this side would use.
         desired_capabilities: Symbols => default(Symbols::default()),
-        /// `com.microsoft:client-version` and its like.
+        /// Link properties, such as `com.microsoft:client-version`.
         properties: Option<Map> => optional,
     }
 }

@@ -1,4 +1,4 @@
-//! A session begins [2.7.2].
+//! The `begin` performative [2.7.2].
 
 use crate::codec::composite::composite;
 use crate::codec::{Map, SequenceNo, Symbols};
@@ -10,17 +10,17 @@ composite! {
         remote_channel: Option<u16> => optional,
         /// Id of the next transfer frame of this side.
         next_outgoing_id: SequenceNo => required,
-        /// Transfer frames that this side takes for now.
+        /// The number of transfer frames that this side can currently receive.
         incoming_window: u32 => required,
         /// Transfer frames that this side may have to send.
         outgoing_window: u32 => required,
-        /// Highest handle that this side takes.
+        /// Highest handle that this side accepts.
         handle_max: u32 => default(u32::MAX),
         /// Extensions this side has.
         offered_capabilities: Symbols => default(Symbols::default()),
         /// Extensions this side would use.
         desired_capabilities: Symbols => default(Symbols::default()),
-        /// Anything else.
+        /// Session properties.
         properties: Option<Map> => optional,
     }
 }

@@ -1,4 +1,4 @@
-//! A connection closes [2.7.9].
+//! The `close` performative [2.7.9].
 
 use super::AmqpError;
 use crate::codec::composite::composite;
@@ -6,7 +6,7 @@ use crate::codec::composite::composite;
 composite! {
     /// The last frame of each side.
     pub struct Close = CLOSE {
-        /// Why, when something went wrong.
+        /// The error that closed the connection, if any.
         error: Option<AmqpError> => optional,
     }
 }

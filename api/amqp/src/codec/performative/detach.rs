@@ -1,4 +1,4 @@
-//! A link detaches [2.7.7].
+//! The `detach` performative [2.7.7].
 
 use super::AmqpError;
 use crate::codec::composite::composite;
@@ -6,11 +6,11 @@ use crate::codec::composite::composite;
 composite! {
     /// Frees a handle.
     pub struct Detach = DETACH {
-        /// The link, as this side numbers it.
+        /// This side's handle for the link.
         handle: u32 => required,
-        /// Whether the link is gone for good.
+        /// Whether the link is closed permanently.
         closed: bool => default(false),
-        /// Why, when something went wrong.
+        /// The error that detached the link, if any.
         error: Option<AmqpError> => optional,
     }
 }

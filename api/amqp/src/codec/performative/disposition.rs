@@ -1,4 +1,4 @@
-//! States of deliveries change [2.7.6].
+//! The `disposition` performative [2.7.6].
 
 use crate::codec::composite::composite;
 use crate::codec::delivery_state::DeliveryState;
@@ -7,17 +7,17 @@ use crate::codec::{Role, SequenceNo};
 composite! {
     /// One state for all deliveries from `first` to `last`.
     pub struct Disposition = DISPOSITION {
-        /// Role of the side that speaks.
+        /// The role of the side that sends this frame.
         role: Role => required,
         /// The first delivery.
         first: SequenceNo => required,
         /// The last delivery; null for the first alone.
         last: Option<SequenceNo> => optional,
-        /// Whether this side forgets the deliveries.
+        /// Whether this side has settled the deliveries.
         settled: bool => default(false),
         /// Their state; null for none.
         state: Option<DeliveryState> => optional,
-        /// Whether the peer may wait with its answer.
+        /// Whether the peer may delay its response.
         batchable: bool => default(false),
     }
 }

@@ -1,4 +1,4 @@
-//! A session ends [2.7.8].
+//! The `end` performative [2.7.8].
 
 use super::AmqpError;
 use crate::codec::composite::composite;
@@ -6,7 +6,7 @@ use crate::codec::composite::composite;
 composite! {
     /// Frees a channel.
     pub struct End = END {
-        /// Why, when something went wrong.
+        /// The error that ended the session, if any.
         error: Option<AmqpError> => optional,
     }
 }

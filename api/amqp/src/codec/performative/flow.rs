@@ -8,31 +8,31 @@ composite! {
     pub struct Flow = FLOW {
         /// Transfer frame that this side expects next; null before it has seen the peer's begin.
         next_incoming_id: Option<SequenceNo> => optional,
-        /// Transfer frames that this side takes from there on.
+        /// The number of transfer frames that this side accepts, counted from `next_incoming_id`.
         incoming_window: u32 => required,
         /// Transfer frame that this side sends next.
         next_outgoing_id: SequenceNo => required,
         /// Transfer frames that this side may have to send.
         outgoing_window: u32 => required,
-        /// The link, as this side numbers it; null for the session alone.
+        /// This side's handle for the link, or null for a session-only flow.
         handle: Option<u32> => optional,
         /// Deliveries of the sender so far, as this side knows it.
         delivery_count: Option<SequenceNo> => optional,
-        /// Deliveries that the receiver takes from there on.
+        /// The number of deliveries that the receiver accepts, counted from `delivery_count`.
         link_credit: Option<u32> => optional,
         /// Deliveries that wait at the sender.
         available: Option<u32> => optional,
-        /// The receiver wants its credit used up at once, one way or the other.
+        /// Whether the sender must use or return all credit immediately.
         drain: bool => default(false),
         /// The peer is to answer with its own state.
         echo: bool => default(false),
-        /// Anything else.
+        /// Link state properties.
         properties: Option<Map> => optional,
     }
 }
 
 impl Flow {
-    /// Without a word about a link.
+    /// Creates a flow that carries only session state.
     pub(crate) fn session(
         next_incoming_id: SequenceNo,
         incoming_window: u32,

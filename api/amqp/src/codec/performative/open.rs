@@ -8,13 +8,13 @@ composite! {
     pub struct Open = OPEN {
         /// The id of the sending container.
         container_id: String => required,
-        /// The host that the client means, as in SNI.
+        /// The target host name, as in SNI.
         hostname: Option<String> => optional,
-        /// Largest frame in bytes that this side takes.
+        /// Largest frame in bytes that this side accepts.
         max_frame_size: u32 => default(u32::MAX),
-        /// Highest channel that this side takes.
+        /// Highest channel that this side accepts.
         channel_max: u16 => default(u16::MAX),
-        /// Milliseconds of silence after which this side gives up; zero and null for none.
+        /// The idle timeout in milliseconds. Zero or null disables it.
         idle_time_out: Option<u32> => optional,
         /// Languages this side writes texts in.
         outgoing_locales: Symbols => default(Symbols::default()),

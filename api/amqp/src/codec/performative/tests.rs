@@ -1,4 +1,4 @@
-//! Each performative in the bytes of the standard, every field of it.
+//! Tests of the performatives' wire encoding.
 
 use bytes::{Bytes, BytesMut};
 use proptest::prelude::*;
@@ -195,7 +195,7 @@ fn short_lists_and_surplus_fields_are_read() {
 
 #[test]
 fn integers_of_another_width_are_read() {
-    // handle as ulong, as one client writes it; and one that no uint holds.
+    // One client encodes the handle as a ulong. It is accepted if it fits in a uint.
     let wide = Bytes::from_static(&[0x00, 0x53, 0x16, 0xc0, 3, 1, 0x53, 9]);
     assert_eq!(Detach::from_bytes(&wide).map(|detach| detach.handle), Ok(9));
     let large = Bytes::from_static(&[0x00, 0x53, 0x16, 0xc0, 10, 1, 0x80, 1, 0, 0, 0, 0, 0, 0, 0]);

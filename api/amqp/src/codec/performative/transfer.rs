@@ -9,11 +9,11 @@ use crate::codec::{ReceiverSettleMode, SequenceNo};
 composite! {
     /// The performative in front of a message, or of a part of it.
     pub struct Transfer = TRANSFER {
-        /// The link, as the sender numbers it.
+        /// The sender's handle for the link.
         handle: u32 => required,
-        /// Number of the delivery in the session; may be null in the parts behind the first.
+        /// The delivery's id within the session. May be null in continuation frames.
         delivery_id: Option<SequenceNo> => optional,
-        /// Name of the delivery on the link; may be null in the parts behind the first.
+        /// The delivery's tag on the link. May be null in continuation frames.
         delivery_tag: Option<Bytes> => optional,
         /// Zero for an ordinary message.
         message_format: Option<u32> => optional,
@@ -21,15 +21,15 @@ composite! {
         settled: Option<bool> => optional,
         /// Whether another part follows.
         more: bool => default(false),
-        /// Which end settles first, in place of what the link says.
+        /// Overrides the link's receiver settle mode.
         rcv_settle_mode: Option<ReceiverSettleMode> => optional,
         /// State of the delivery at the sender.
         state: Option<DeliveryState> => optional,
-        /// Whether this goes on with a delivery from before the link was lost.
+        /// Whether this resumes a delivery of a previous attachment.
         resume: bool => default(false),
-        /// Whether the sender gives the delivery up.
+        /// Whether the sender aborts the delivery.
         aborted: bool => default(false),
-        /// Whether the receiver may wait with the disposition.
+        /// Whether the receiver may delay the disposition.
         batchable: bool => default(false),
     }
 }

@@ -5,9 +5,9 @@ use bytes::Bytes;
 use crate::codec::composite::composite;
 
 composite! {
-    /// In the terms of the mechanism.
+    /// The `sasl-challenge` frame.
     pub struct SaslChallenge = SASL_CHALLENGE {
-        /// The question.
+        /// Mechanism-specific challenge data.
         challenge: Bytes => required,
     }
 }

@@ -6,13 +6,13 @@ use crate::codec::Symbol;
 use crate::codec::composite::composite;
 
 composite! {
-    /// The mechanism and the first words in it.
+    /// The `sasl-init` frame.
     pub struct SaslInit = SASL_INIT {
-        /// Its name.
+        /// The selected mechanism.
         mechanism: Symbol => required,
         /// The mechanism's first message.
         initial_response: Option<Bytes> => optional,
-        /// The host that the client means.
+        /// The target host name.
         hostname: Option<String> => optional,
     }
 }

@@ -6,7 +6,7 @@ use crate::codec::composite::composite;
 composite! {
     /// The mechanisms, as an array even when there is one.
     pub struct SaslMechanisms = SASL_MECHANISMS {
-        /// Their names, at least one: a server that asks for none offers `ANONYMOUS`.
+        /// At least one name. A server that requires no authentication offers `ANONYMOUS`.
         sasl_server_mechanisms: Symbols => required_some,
     }
 }
@@ -19,7 +19,7 @@ mod tests {
     use crate::codec::{Decode, DecodeError, Encode, Symbol, Symbols};
 
     #[test]
-    fn an_offer_of_nothing_is_no_offer() {
+    fn an_empty_mechanism_list_is_rejected() {
         let missing = Err(DecodeError::MissingField("sasl_server_mechanisms"));
         let null = b"\x00\x53\x40\xc0\x02\x01\x40";
         let empty = b"\x00\x53\x40\xc0\x06\x01\xe0\x02\x00\xa3\x00";

@@ -1,4 +1,4 @@
-//! How it ends [5.3.3.5].
+//! The outcome of a SASL exchange [5.3.3.5].
 
 use bytes::{Bytes, BytesMut};
 
@@ -8,9 +8,9 @@ use crate::codec::{Decode, DecodeError, Encode, Reader};
 composite! {
     /// The last frame of the layer.
     pub struct SaslOutcome = SASL_OUTCOME {
-        /// How it ended.
+        /// The result code.
         code: SaslCode => required,
-        /// In the terms of the mechanism.
+        /// Mechanism-specific data.
         additional_data: Option<Bytes> => optional,
     }
 }
@@ -18,15 +18,15 @@ composite! {
 /// How authentication ended [5.3.3.6].
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum SaslCode {
-    /// The client is who it says.
+    /// Authentication succeeded.
     Ok,
     /// The credentials are wrong.
     Auth,
-    /// Something failed.
+    /// A system error.
     Sys,
-    /// Something failed and will again.
+    /// A permanent system error.
     SysPerm,
-    /// Something failed and may work later.
+    /// A transient system error.
     SysTemp,
 }
 

@@ -5,9 +5,9 @@ use bytes::Bytes;
 use crate::codec::composite::composite;
 
 composite! {
-    /// In the terms of the mechanism.
+    /// The `sasl-response` frame.
     pub struct SaslResponse = SASL_RESPONSE {
-        /// The answer.
+        /// Mechanism-specific response data.
         response: Bytes => required,
     }
 }

@@ -11,7 +11,7 @@ use crate::codec::{Decode, DecodeError, Descriptor, Encode, Reader};
 pub enum TargetArchetype {
     /// A node.
     Target(Target),
-    /// Transactions; what they would be able to do is not looked at.
+    /// A transaction coordinator. Its capabilities are ignored.
     Coordinator,
 }
 

@@ -4,28 +4,28 @@ use crate::codec::composite::composite;
 use crate::codec::{Map, Symbol, Symbols, Value};
 
 composite! {
-    /// A node from which messages come, and which of them.
+    /// The source terminus of a link.
     #[derive(Default)]
     pub struct Source = SOURCE {
         /// The node.
         address: Option<Value> => optional,
         /// 0 none, 1 configuration, 2 unsettled state.
         durable: u32 => default(0),
-        /// When the terminus is forgotten.
+        /// When the expiry timer of the terminus starts.
         expiry_policy: Option<Symbol> => optional,
-        /// Seconds after that.
+        /// The expiry timeout in seconds.
         timeout: u32 => default(0),
-        /// Whether the node is to be made.
+        /// Whether the peer should create the node.
         dynamic: bool => default(false),
-        /// Properties of a node that is to be made.
+        /// Properties of a dynamically created node.
         dynamic_node_properties: Option<Map> => optional,
         /// `move` or `copy`.
         distribution_mode: Option<Symbol> => optional,
         /// Names and described filters.
         filter: Option<Map> => optional,
-        /// Outcome of deliveries whose receiver says nothing, a described value.
+        /// The outcome of deliveries that are settled without one, as a described value.
         default_outcome: Option<Value> => optional,
-        /// Outcomes that can be.
+        /// The supported outcomes.
         outcomes: Symbols => default(Symbols::default()),
         /// Extensions.
         capabilities: Symbols => default(Symbols::default()),
@@ -41,7 +41,7 @@ impl Source {
         }
     }
 
-    /// The address when it is text, as every client's is.
+    /// Returns the address when it is text, as every client's is.
     pub fn address(&self) -> Option<&str> {
         self.address.as_ref().and_then(Value::as_text)
     }

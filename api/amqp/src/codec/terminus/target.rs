@@ -11,13 +11,13 @@ composite! {
         address: Option<Value> => optional,
         /// 0 none, 1 configuration, 2 unsettled state.
         durable: u32 => default(0),
-        /// When the terminus is forgotten.
+        /// When the expiry timer of the terminus starts.
         expiry_policy: Option<Symbol> => optional,
-        /// Seconds after that.
+        /// The expiry timeout in seconds.
         timeout: u32 => default(0),
-        /// Whether the node is to be made.
+        /// Whether the peer should create the node.
         dynamic: bool => default(false),
-        /// Properties of a node that is to be made.
+        /// Properties of a dynamically created node.
         dynamic_node_properties: Option<Map> => optional,
         /// Extensions.
         capabilities: Symbols => default(Symbols::default()),
@@ -33,7 +33,7 @@ impl Target {
         }
     }
 
-    /// The address when it is text, as every client's is.
+    /// Returns the address when it is text, as every client's is.
     pub fn address(&self) -> Option<&str> {
         self.address.as_ref().and_then(Value::as_text)
     }

@@ -46,12 +46,12 @@ impl Array {
         Array(strings.into_iter().map(Value::String).collect())
     }
 
-    /// The array's elements.
+    /// Returns the array's elements.
     pub fn elements(&self) -> &[Value] {
         &self.0
     }
 
-    /// The array's elements.
+    /// Returns the array's elements.
     pub fn into_elements(self) -> Vec<Value> {
         self.0
     }

@@ -13,7 +13,7 @@ impl Decode for Value {
     fn decode(reader: &mut Reader<'_>) -> Result<Value, DecodeError> {
         let code = reader.byte()?;
         if code != code::DESCRIBED {
-            return behind(code, reader);
+            return decode_value(code, reader);
         }
         reader.charge()?;
         reader.deeper(|reader| {
@@ -24,8 +24,8 @@ impl Decode for Value {
     }
 }
 
-/// The value behind its constructor.
-fn behind(code: u8, reader: &mut Reader<'_>) -> Result<Value, DecodeError> {
+/// Decodes the value that follows the constructor `code`.
+fn decode_value(code: u8, reader: &mut Reader<'_>) -> Result<Value, DecodeError> {
     reader.charge()?;
     match Layout::of(code).ok_or(DecodeError::UnknownConstructor(code))? {
         Layout::Fixed(_) => fixed(code, reader),
@@ -42,7 +42,7 @@ fn fixed(code: u8, reader: &mut Reader<'_>) -> Result<Value, DecodeError> {
         code::FALSE => Value::Boolean(false),
         code::UINT_0 => Value::Uint(0),
         code::ULONG_0 => Value::Ulong(0),
-        // A level like any list, however it is written.
+        // An empty list counts as a nesting level in every encoding.
         code::LIST_0 => reader.deeper(|_| Ok(Value::List(Vec::new())))?,
         code::UBYTE => Value::Ubyte(reader.byte()?),
         code::BYTE => Value::Byte(i8::from_be_bytes(reader.take()?)),
@@ -121,7 +121,7 @@ fn array(wide: bool, reader: &mut Reader<'_>) -> Result<Array, DecodeError> {
         }
         let mut elements = Vec::new();
         for _ in 0..extent.count {
-            elements.push(behind(element, reader)?);
+            elements.push(decode_value(element, reader)?);
         }
         if reader.remaining() > 0 {
             return Err(DecodeError::SizeMismatch);

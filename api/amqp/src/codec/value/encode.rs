@@ -49,13 +49,13 @@ impl Encode for Value {
     }
 }
 
-/// Constructor and value in the form that every value of the type has.
+/// Writes `value` in the widest encoding of its type.
 fn wide(value: &Value, out: &mut BytesMut) {
     out.put_u8(wide_code(value));
     element(value, out);
 }
 
-/// The constructor with which each value of the type can be written.
+/// Returns the constructor with which each value of the type can be written.
 fn wide_code(value: &Value) -> u8 {
     match value {
         Value::Null => code::NULL,
@@ -86,7 +86,7 @@ fn wide_code(value: &Value) -> u8 {
     }
 }
 
-/// The value behind [`wide_code`].
+/// Writes `value` in the encoding of [`wide_code`], without the constructor.
 fn element(value: &Value, out: &mut BytesMut) {
     match value {
         Value::Null => {}
@@ -136,7 +136,7 @@ fn counted(count: usize, out: &mut BytesMut, write: impl FnOnce(&mut BytesMut)) 
 }
 
 impl Array {
-    /// Constructor of the elements and the elements.
+    /// Writes the element constructor, then the elements.
     fn content(&self, out: &mut BytesMut) {
         let elements = self.elements();
         let Some(first) = elements.first() else {

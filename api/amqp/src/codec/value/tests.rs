@@ -108,7 +108,7 @@ fn a_count_beyond_a_byte_makes_the_wide_form() {
 }
 
 #[test]
-fn claims_that_the_bytes_do_not_back_are_refused() {
+fn sizes_and_counts_beyond_the_input_are_refused() {
     let huge_list = [
         0xd0, 0, 0, 0, 8, 0xff, 0xff, 0xff, 0xff, 0x40, 0x40, 0x40, 0x40,
     ];
@@ -144,7 +144,7 @@ fn nesting_is_bounded_in_every_form() {
 }
 
 #[test]
-fn as_deep_as_allowed_is_read() {
+fn nesting_is_accepted_up_to_the_limit() {
     let mut value = Value::Null;
     for _ in 0..limits::MAX_DEPTH {
         value = Value::List(vec![value]);
@@ -158,7 +158,7 @@ fn as_deep_as_allowed_is_read() {
 }
 
 #[test]
-fn a_list_of_nothing_is_as_deep_as_any() {
+fn an_empty_list_counts_as_a_nesting_level() {
     let described = [0x00, 0x44].repeat(limits::MAX_DEPTH.into());
     for nothing in [&b"\x45"[..], b"\xc0\x01\x00"] {
         let bytes = Bytes::from([&described[..], nothing].concat());

@@ -13,7 +13,7 @@ use crate::message;
 const MESSAGES_HELD: usize = 48;
 
 impl Connection {
-    /// Without a link for it the message's lock lapses, and it waits on.
+    /// Sends a cloud-to-device message. If the device has no link for it, it stays queued and its lock expires.
     pub(super) fn send_devicebound(&mut self, identity: &Identity, received: &ReceivedMessage) {
         let Some(device) = self.devices.get_mut(identity) else {
             return;
@@ -25,25 +25,25 @@ impl Connection {
             return;
         }
         if let Some(link) = self.links.get_mut(&link) {
-            // Its lock has lapsed while it waited for credit, and the device could not complete it any more.
+            // Drop an earlier copy whose lock expired while it waited for credit: the device could not complete it.
             link.outbox.retain(|(waiting, _)| {
                 let lock = device.messages.get(&waiting.token);
-                let lapsed = lock.is_some_and(|lock| lock.sequence() == received.lock.sequence());
-                if lapsed {
+                let expired = lock.is_some_and(|lock| lock.sequence() == received.lock.sequence());
+                if expired {
                     device.messages.remove(&waiting.token);
                 }
-                !lapsed
+                !expired
             });
             if link.outbox.len() >= MESSAGES_HELD
-                && let Some((lapsed, _)) = link.outbox.pop_front()
+                && let Some((expired, _)) = link.outbox.pop_front()
             {
-                device.messages.remove(&lapsed.token);
+                device.messages.remove(&expired.token);
             }
         }
         let token = device.token();
         device.messages.insert(token, received.lock);
         let outgoing = Outgoing {
-            // The C# SDK takes the tag for the lock token.
+            // The C# SDK uses the delivery tag as the lock token.
             tag: Some(*received.lock.as_bytes()),
             token,
             ..Outgoing::new(message::devicebound(identity, received))

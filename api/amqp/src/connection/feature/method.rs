@@ -1,4 +1,4 @@
-//! Direct methods over a pair of links: a request to the device, and its answer with the same correlation id.
+//! Direct methods over a pair of links: a request to the device, and its response with the same correlation id.
 
 use bytes::Bytes;
 use roost_edge::MethodRequest;
@@ -19,7 +19,7 @@ impl Connection {
             return;
         };
         let Some(link) = device.receiver(DeviceNode::Methods) else {
-            // The reply goes, and its caller hears that the connection ended.
+            // Dropping the reply tells the caller that the connection ended.
             return;
         };
         device.methods.retain(|_, reply| !reply.is_over());
@@ -37,7 +37,7 @@ impl Connection {
         self.send(link, Outgoing::new(message.to_bytes()), None);
     }
 
-    /// A device's answer to a method.
+    /// Forwards a device's method response to the caller.
     pub(super) fn on_method_answer(&mut self, identity: &Identity, delivery: &Delivery) {
         let answered = read_answer(&delivery.payload);
         let state = match &answered {
@@ -62,7 +62,7 @@ impl Connection {
     }
 }
 
-/// The correlation id of an answer, whose request had a UUID.
+/// Parses a response's correlation id as a UUID.
 pub(super) fn correlation_uuid(id: MessageId) -> Option<[u8; 16]> {
     Some(match id {
         MessageId::Uuid(id) => id,

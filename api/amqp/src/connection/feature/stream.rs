@@ -1,4 +1,4 @@
-//! Device streams over a pair of links: a request to the device, and its answer with the same correlation id.
+//! Device streams over a pair of links: a request to the device, and its response with the same correlation id.
 
 use bytes::Bytes;
 use roost_edge::StreamOffer;
@@ -21,7 +21,7 @@ impl Connection {
         };
         let (Some(link), Some(session)) = (device.receiver(DeviceNode::Streams), &device.session)
         else {
-            // The reply goes, and the service hears that the connection ended.
+            // Dropping the reply tells the service that the connection ended.
             return;
         };
         // The C SDK refuses a request with a property that is no string.
@@ -45,7 +45,7 @@ impl Connection {
         self.send(link, Outgoing::new(message.to_bytes()), None);
     }
 
-    /// Hands a device's answer to the service. One that nobody waits for is discarded.
+    /// Forwards a device's stream response to the service, or discards it if no request is pending.
     pub(super) fn on_stream_answer(&mut self, identity: &Identity, delivery: &Delivery) {
         let answer = read_answer(&delivery.payload);
         let state = match answer {

@@ -32,7 +32,7 @@ impl Connection {
         let before = device.queued.replace(next);
         self.start_work(async move {
             if let Some(before) = before {
-                // A dropped sender means room, too.
+                // The previous delivery drops its sender once it is queued.
                 let _ = before.await;
             }
             let receipts = queue(&session, events).await;
@@ -50,10 +50,10 @@ impl Connection {
         });
     }
 
-    /// The events in a delivery, checked against the hub's limits.
+    /// Returns the events in a delivery, checked against the hub's limits.
     fn events(&self, delivery: &Delivery) -> Result<Vec<Event>, Refusal> {
-        let most = self.edge.limits().max_batch_messages;
-        let unfolded = message::unfold(delivery.message_format, &delivery.payload, most);
+        let limit = self.edge.limits().max_batch_messages;
+        let unfolded = message::unfold(delivery.message_format, &delivery.payload, limit);
         let mut events =
             unfolded.map_err(|invalid| Refusal::new(invalid.code(), invalid.to_string()))?;
         self.check(&events)?;
@@ -61,7 +61,7 @@ impl Connection {
         Ok(events)
     }
 
-    /// A batch counts as one message with regard to its size.
+    /// Checks the size of each event and the total size of a batch.
     fn check(&self, events: &[Event]) -> Result<(), Refusal> {
         let limits = self.edge.limits();
         let too_large = |reason: String| Refusal::new(ErrorCode::MessageTooLarge, reason);
@@ -69,22 +69,22 @@ impl Connection {
             .iter()
             .find(|event| event.size() > limits.max_message_bytes)
         {
-            let (size, most) = (event.size(), limits.max_message_bytes);
+            let (size, limit) = (event.size(), limits.max_message_bytes);
             return Err(too_large(format!(
-                "the message has {size} bytes; at most {most} are allowed"
+                "the message has {size} bytes; at most {limit} are allowed"
             )));
         }
         let total: usize = events.iter().map(Event::size).sum();
         if events.len() > 1 && total > limits.max_batch_bytes {
-            let most = limits.max_batch_bytes;
-            return Err(too_large(format!("a batch has at most {most} bytes")));
+            let limit = limits.max_batch_bytes;
+            return Err(too_large(format!("a batch has at most {limit} bytes")));
         }
         Ok(())
     }
 }
 
-/// Above a rate a message is refused at once, so that it takes no room from the other devices of its connection. A
-/// batch that has begun waits instead: it must not be stored in part.
+/// Queues events. If the first is rate limited it is refused immediately, so that it does not hold up the connection's
+/// other devices. Later events wait instead, because a batch must not be stored partially.
 async fn queue(session: &Session, events: Vec<Event>) -> Result<Vec<Receipt>, Refusal> {
     let mut receipts = Vec::with_capacity(events.len());
     for event in events {

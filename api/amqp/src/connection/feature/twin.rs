@@ -26,7 +26,7 @@ enum Request {
         patch: Bytes,
         expected: Option<u64>,
     },
-    /// To be told of desired properties, or not any more.
+    /// Subscribes to or unsubscribes from desired property updates.
     Notify(bool),
 }
 
@@ -74,7 +74,7 @@ impl Connection {
         });
     }
 
-    /// Sends something on the device's receiver, be it the answer to a request.
+    /// Sends a response or notification on the device's twin link.
     pub(in crate::connection) fn twin_message(
         &mut self,
         identity: &Identity,
@@ -87,7 +87,7 @@ impl Connection {
         }
     }
 
-    /// Tells the device of its desired properties.
+    /// Sends a desired properties patch.
     pub(super) fn send_desired(&mut self, identity: &Identity, version: u64, patch: Bytes) {
         let annotations = Map::new()
             .symbol("resource", "/properties/desired")
@@ -130,7 +130,7 @@ fn request(message: &Message) -> Result<Request, Refusal> {
         ("DELETE", Some(resource)) if resource.eq_ignore_ascii_case(NOTIFICATIONS) => {
             Ok(Request::Notify(false))
         }
-        _ => Err(invalid("operation and resource are none of a twin")),
+        _ => Err(invalid("unknown twin operation or resource")),
     }
 }
 
@@ -185,7 +185,7 @@ fn refused(session: &Session, refusal: &Refusal) -> TwinResponse {
     }
 }
 
-/// The C SDK looks at the types: the status is an int and the version a long.
+/// Encodes a response. The C SDK requires the status to be an int and the version a long.
 fn encode(correlation: Option<MessageId>, answered: TwinResponse) -> Bytes {
     let mut annotations = Map::new().symbol("status", answered.status);
     if let Some(version) = answered.version {

@@ -1,4 +1,4 @@
-//! Attaching links or not.
+//! Accepting and refusing links.
 
 use super::Gone;
 use crate::codec::performative::{AmqpError, condition};
@@ -11,24 +11,23 @@ use crate::engine::{Engine, LinkId};
 /// How a link is attached.
 #[derive(Debug, Clone, PartialEq, Default)]
 pub struct Accept {
-    /// Where messages come from; an empty one for `None`, since without one it would be a refusal.
+    /// The source. `None` is sent as an empty source, because null would refuse the link.
     pub source: Option<Source>,
-    /// Where messages go to; likewise.
+    /// The target. `None` is sent as an empty target.
     pub target: Option<Target>,
-    /// Largest message in bytes; `None` for the one of the engine.
+    /// Largest message in bytes; `None` for the engine's default.
     pub max_message_size: Option<u64>,
-    /// Whether outcomes of deliveries to the client mean nothing to the host, as with a log that
-    /// many read: none is kept and no disposition is reported. The Python SDK of Event Hubs asks for
-    /// unsettled deliveries and never settles one.
+    /// Whether to ignore the outcomes of outgoing deliveries, as for a shared log: no delivery is tracked and no
+    /// disposition is reported. The Python SDK of Event Hubs asks for unsettled deliveries and never settles one.
     pub ignore_outcomes: bool,
     /// Extensions that the client may use.
     pub offered_capabilities: Symbols,
-    /// Anything else.
+    /// Link properties.
     pub properties: Option<Map>,
 }
 
 impl Accept {
-    /// As the client wants it. Most clients want both ends to come back as they sent them.
+    /// Echoes the client's source and target, as most clients require.
     pub fn as_asked(attaching: &mut Attaching) -> Accept {
         Accept {
             source: attaching.source.take(),
@@ -44,7 +43,7 @@ impl Engine {
     ///
     /// # Errors
     ///
-    /// The client has given it up.
+    /// The client has detached the link, or the attach does not fit in a frame.
     pub fn accept(&mut self, link: LinkId, accept: Accept) -> Result<(), Gone> {
         let default_size = self.config.max_message_size;
         let session = self.sessions.get_mut(&link.channel).ok_or(Gone)?;
@@ -76,7 +75,7 @@ impl Engine {
                 sending.is_asked_to_drain()
             }
         };
-        // Clients give credit without waiting for the answer.
+        // Clients give credit without waiting for our attach.
         session.write_link(link.handle, &mut self.output, &mut self.events);
         if drains {
             self.events.push_back(crate::engine::Event::Drain { link });
@@ -89,7 +88,7 @@ impl Engine {
     ///
     /// # Errors
     ///
-    /// The client has given it up.
+    /// The client has detached the link.
     pub fn refuse(&mut self, link: LinkId, error: AmqpError) -> Result<(), Gone> {
         self.detach(link, Some(error))
     }

@@ -34,8 +34,8 @@ impl Engine {
         Ok(())
     }
 
-    /// Answers [`Event::Drain`](super::super::Event::Drain) when there is no more to send: what
-    /// waits goes out, and the rest of the credit goes back.
+    /// Completes [`Event::Drain`](super::super::Event::Drain) when there is no more to send: queued deliveries are
+    /// written and the remaining credit is returned.
     ///
     /// # Errors
     ///
@@ -48,7 +48,7 @@ impl Engine {
         Ok(())
     }
 
-    /// Deliveries that the client takes now.
+    /// Returns how many deliveries can be sent now.
     pub fn available(&mut self, link: LinkId) -> u32 {
         self.sending(link).map_or(0, |sending| sending.available())
     }
@@ -59,7 +59,7 @@ impl Engine {
         Ok(())
     }
 
-    /// The receiving end of an attached link.
+    /// Returns the receiving end of an attached link.
     fn receiving(&mut self, link: LinkId) -> Result<&mut Receiving, Gone> {
         match &mut self.attached(link)?.end {
             LinkEnd::Receiving(receiving) => Ok(receiving),
@@ -67,7 +67,7 @@ impl Engine {
         }
     }
 
-    /// The sending end of an attached link.
+    /// Returns the sending end of an attached link.
     pub(super) fn sending(&mut self, link: LinkId) -> Result<&mut Sending, Gone> {
         match &mut self.attached(link)?.end {
             LinkEnd::Sending(sending) => Ok(sending),

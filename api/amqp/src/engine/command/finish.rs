@@ -1,4 +1,4 @@
-//! Ends of links, sessions and the connection.
+//! Closing links, sessions and the connection.
 
 use std::time::Instant;
 
@@ -7,7 +7,7 @@ use crate::codec::performative::AmqpError;
 use crate::engine::{Engine, LinkId, SessionId};
 
 impl Engine {
-    /// Detaches a link for good. With `amqp:link:redirect` the info of the error says where to go.
+    /// Closes a link. For `amqp:link:redirect`, the error's info carries the new address.
     ///
     /// # Errors
     ///
@@ -34,8 +34,7 @@ impl Engine {
         Ok(())
     }
 
-    /// Closes the connection. The host goes on as before until
-    /// [`is_finished`](Engine::is_finished).
+    /// Closes the connection. The host keeps polling until [`is_finished`](Engine::is_finished).
     pub fn close(&mut self, now: Instant, error: Option<AmqpError>) {
         self.write_close(now, error);
     }

@@ -5,7 +5,7 @@ use thiserror::Error;
 use crate::engine::link::Outgoing;
 use crate::engine::{Engine, LinkId};
 
-/// Why a delivery is not taken.
+/// An error returned by [`Engine::send`].
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Error)]
 pub enum SendError {
     /// The link is gone, or not one on which the client receives.
@@ -13,20 +13,20 @@ pub enum SendError {
     Gone,
     /// The client has given no credit, settles too little, or reads too slowly;
     /// [`Event::Credit`](super::super::Event::Credit) tells when that changes.
-    #[error("the client takes no delivery now")]
+    #[error("the link has no credit")]
     NoCredit,
-    /// The client has said that it takes no message of this size.
-    #[error("the message exceeds what the client takes")]
+    /// The message exceeds the client's `max-message-size`.
+    #[error("the message exceeds the client's size limit")]
     TooLarge,
 }
 
 impl Engine {
-    /// Sends a message. It is written at once, in as many frames as the client wants, or waits
-    /// for the client's session window in the order of the link.
+    /// Sends a message, split to fit the client's frame size. While the session window is closed, it is queued in
+    /// order.
     ///
     /// # Errors
     ///
-    /// It is not sent, and the client knows nothing of it.
+    /// Returns a [`SendError`] if the link cannot accept the message. Nothing is written in that case.
     pub fn send(&mut self, link: LinkId, outgoing: Outgoing) -> Result<(), SendError> {
         let tag = self.next_tag;
         let sending = self.sending(link).map_err(|_| SendError::Gone)?;

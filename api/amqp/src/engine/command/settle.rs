@@ -1,4 +1,4 @@
-//! Outcomes.
+//! Settling deliveries.
 
 use super::Gone;
 use crate::codec::Role;
@@ -7,9 +7,9 @@ use crate::engine::link::LinkEnd;
 use crate::engine::{DeliveryId, Engine, Event, LinkId};
 
 impl Engine {
-    /// Settles a delivery in either direction: one from the client with its outcome, or one to the
-    /// client with the outcome that the client has asked for. Neighbours with the same outcome go
-    /// into one frame. Nothing happens to a delivery that is settled.
+    /// Settles a delivery in either direction: one from the client with its outcome, or one to the client with the
+    /// outcome that the client has asked for. Consecutive deliveries with the same outcome share one frame. Settling
+    /// twice is a no-op.
     ///
     /// # Errors
     ///

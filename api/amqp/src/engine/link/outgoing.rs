@@ -11,14 +11,13 @@ use crate::engine::output::Output;
 /// one message share it; each frame copies its part of them once, into the bytes to write.
 #[derive(Debug, Clone, PartialEq, Eq, Default)]
 pub struct Outgoing {
-    /// The delivery tag; `None` for a number of the engine's, in 16 bytes as well. The C# and Java
-    /// SDKs take no other length.
+    /// The delivery tag, or `None` to generate one. The C# and Java SDKs require 16 bytes.
     pub tag: Option<[u8; 16]>,
-    /// Comes back with each disposition.
+    /// An opaque value that is returned with each disposition.
     pub token: u64,
     /// Zero for an ordinary message.
     pub message_format: u32,
-    /// Whether no outcome is awaited, on links whose sender decides that.
+    /// Whether to send the delivery settled. Applies only in the `mixed` settle mode.
     pub settled: bool,
     /// Sections for this consumer alone, in front of `payload`; may be empty.
     pub head: Bytes,
@@ -41,7 +40,7 @@ impl Outgoing {
     }
 }
 
-/// A delivery of which something is still to be written.
+/// A delivery that is not fully written yet.
 #[derive(Debug)]
 pub(in crate::engine) struct Waiting {
     /// Meaningless before the first frame.
@@ -74,13 +73,13 @@ impl Waiting {
         }
     }
 
-    /// Whether no frame of it has been written.
+    /// Returns whether no frame of it has been written.
     pub(in crate::engine) fn is_new(&self) -> bool {
         self.frames == 0
     }
 
-    /// Writes one frame and says whether it was the last. Each frame says everything about the
-    /// delivery: some clients look at the last one.
+    /// Writes one frame and returns `true` if it was the last. Every frame repeats all delivery fields, because some
+    /// clients read them from the last one.
     pub(in crate::engine) fn write(&mut self, link: LinkId, output: &mut Output) -> bool {
         self.frames += 1;
         let mut transfer = Transfer {

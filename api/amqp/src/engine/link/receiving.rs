@@ -1,11 +1,11 @@
-//! The end of a link at which deliveries arrive.
+//! The receiving end of a link.
 
 use bytes::{Bytes, BytesMut};
 
 use crate::codec::SequenceNo;
 use crate::codec::performative::{Flow, Transfer};
 
-/// Credit that the client has, and the delivery that it is in the midst of.
+/// The client's credit and its partial delivery, if any.
 #[derive(Debug)]
 pub(in crate::engine) struct Receiving {
     /// Deliveries of the client so far.
@@ -16,19 +16,19 @@ pub(in crate::engine) struct Receiving {
     pub(in crate::engine) partial: Option<Box<Partial>>,
 }
 
-/// A delivery of which more is to come.
+/// A partially received delivery.
 #[derive(Debug)]
 pub(in crate::engine) struct Partial {
     pub(in crate::engine) delivery_id: SequenceNo,
     pub(in crate::engine) tag: Bytes,
     pub(in crate::engine) message_format: u32,
     pub(in crate::engine) settled: bool,
-    /// A copy: a slice would hold on to everything that was read along with it.
+    /// Copied, because a slice would keep the whole read buffer alive.
     pub(in crate::engine) payload: BytesMut,
 }
 
 impl Partial {
-    /// Whether a transfer says of the delivery what its first one said.
+    /// Returns `true` if `transfer` continues this delivery: its id and tag match or are absent.
     pub(in crate::engine) fn goes_on_with(&self, transfer: &Transfer) -> bool {
         transfer.delivery_id.is_none_or(|id| id == self.delivery_id)
             && transfer
@@ -49,7 +49,7 @@ impl Receiving {
         }
     }
 
-    /// A delivery begins; `false` when the client had no credit for it.
+    /// Consumes one credit. Returns `false` if there is none.
     pub(in crate::engine) fn use_credit(&mut self) -> bool {
         let Some(credit) = self.credit.checked_sub(1) else {
             return false;
@@ -65,16 +65,16 @@ impl Receiving {
         self.draining = false;
     }
 
-    /// Asks for an end of the credit; `false` when there is none.
+    /// Starts a drain. Returns `false` if there is no credit to drain.
     pub(in crate::engine) fn drain(&mut self) -> bool {
         self.draining = self.credit > 0;
         self.draining
     }
 
-    /// The client says how far it is. True when it has done what a drain asked for.
+    /// Applies the client's delivery count. Returns `true` if this completes a drain.
     pub(in crate::engine) fn update(&mut self, flow: &Flow) -> bool {
         if let Some(count) = flow.delivery_count {
-            // Credit can be given back and not be made.
+            // A sender can return credit but cannot create it.
             let given_back = count.ahead_of(self.delivery_count).min(self.credit);
             self.credit -= given_back;
             self.delivery_count = self.delivery_count.plus(given_back);

@@ -1,4 +1,4 @@
-//! The end of a link from which deliveries leave.
+//! The sending end of a link.
 
 use std::collections::VecDeque;
 
@@ -17,10 +17,10 @@ pub(in crate::engine) struct Sending {
     /// Bytes; `None` for no bound.
     max_message_size: Option<u64>,
     pub(in crate::engine) waiting: VecDeque<Waiting>,
-    /// Deliveries that are written or wait, and that the client has to settle.
+    /// The number of written or queued deliveries that the client has yet to settle.
     unsettled: usize,
     max_unsettled: usize,
-    /// Whether the host does nothing with outcomes, so that they are not waited for.
+    /// Whether deliveries are sent without tracking their outcomes.
     pub(in crate::engine) ignores_outcomes: bool,
     /// Whether the host knows that it can send.
     offered: bool,
@@ -29,11 +29,11 @@ pub(in crate::engine) struct Sending {
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 enum Drain {
     No,
-    /// The client asks.
+    /// The client requested a drain.
     Asked,
-    /// The host has no more; what waits goes out first.
+    /// The host has nothing more to send. Queued deliveries are written first.
     Done,
-    /// The credit is given back; our flows say so until the client asks for something else.
+    /// The credit was returned. Our flows keep the drain flag until the client clears it.
     Finished,
 }
 
@@ -77,20 +77,20 @@ impl Sending {
         u32::try_from(available).unwrap_or(u32::MAX)
     }
 
-    /// How many, when the host does not know yet that it can send.
+    /// Returns the number of deliveries that can be sent, if it has risen from zero since the last call.
     pub(in crate::engine) fn newly_available(&mut self) -> Option<u32> {
         let available = self.available();
         let before = std::mem::replace(&mut self.offered, available > 0);
         (available > 0 && !before).then_some(available)
     }
 
-    /// Whether the client would take a message of this size.
+    /// Returns whether the client would take a message of this size.
     pub(in crate::engine) fn takes(&self, size: usize) -> bool {
         self.max_message_size
             .is_none_or(|max_size| size as u64 <= max_size)
     }
 
-    /// Lines a delivery up.
+    /// Queues a delivery.
     pub(in crate::engine) fn push(&mut self, outgoing: Outgoing, tag: [u8; 16]) {
         let settled = match self.settle_mode {
             SenderSettleMode::Settled => true,
@@ -103,7 +103,7 @@ impl Sending {
             .push_back(Waiting::new(outgoing, tag, settled, tracked));
     }
 
-    /// The delivery to write a frame of; one that begins now gets `id` and uses up credit.
+    /// Returns the next delivery to write. A new one is assigned `id` and consumes one credit.
     pub(in crate::engine) fn next_delivery(&mut self, id: SequenceNo) -> Option<&mut Waiting> {
         let front = self.waiting.front_mut()?;
         if !front.started {
@@ -114,27 +114,26 @@ impl Sending {
         Some(front)
     }
 
-    /// Whether something could be written if the client's window were open. A link without credit
-    /// does not stand in the row; the flow that brings credit puts it back.
+    /// Returns `true` if only the session window blocks the link. A link without credit leaves the write queue until a
+    /// flow grants more.
     pub(in crate::engine) fn waits_for_window(&self) -> bool {
         self.waiting
             .front()
             .is_some_and(|front| front.started || self.credit > 0)
     }
 
-    /// The client has settled one.
+    /// Records that a delivery was settled.
     pub(in crate::engine) fn settled(&mut self) {
         self.unsettled = self.unsettled.saturating_sub(1);
     }
 
-    /// The client says how much more it takes [2.6.7]. True when it asks for a drain that the host
-    /// has not heard of.
+    /// Applies the client's link credit [2.6.7]. Returns `true` if the host must be notified of a drain request.
     pub(in crate::engine) fn update(&mut self, flow: &Flow) -> bool {
         if let Some(credit) = flow.link_credit {
             // Without a count the client has not seen our attach, in which the count was zero.
             let counted = flow.delivery_count.unwrap_or_default();
-            let on_the_way = self.delivery_count.ahead_of(counted);
-            self.credit = credit.saturating_sub(on_the_way);
+            let in_flight = self.delivery_count.ahead_of(counted);
+            self.credit = credit.saturating_sub(in_flight);
         }
         self.drain = match (flow.drain, self.drain) {
             (false, _) => Drain::No,
@@ -153,14 +152,14 @@ impl Sending {
         self.drain == Drain::Asked
     }
 
-    /// The host has no more for a client that drains.
+    /// Records that the host has nothing more to send for the current drain.
     pub(in crate::engine) fn drained(&mut self) {
         if self.drain == Drain::Asked {
             self.drain = Drain::Done;
         }
     }
 
-    /// Gives the credit back once nothing waits; true when the client is to hear of it.
+    /// Completes a drain once the queue is empty. Returns `true` if a flow must be sent.
     pub(in crate::engine) fn finish_drain(&mut self) -> bool {
         if self.drain != Drain::Done || !self.waiting.is_empty() {
             return false;

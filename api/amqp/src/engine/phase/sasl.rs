@@ -29,7 +29,7 @@ impl Engine {
             ) => self.ask_host(mechanism, hostname, &response.response),
             _ => Err(Fault::connection(
                 condition::ILLEGAL_STATE,
-                "this SASL frame is not awaited",
+                "this SASL frame is not expected",
             )),
         }
     }
@@ -66,7 +66,7 @@ impl Engine {
         response: &Bytes,
     ) -> Handled {
         let credentials = mechanism.credentials(response).ok_or_else(|| {
-            Fault::connection(condition::INVALID_FIELD, "the SASL response makes no sense")
+            Fault::connection(condition::INVALID_FIELD, "the SASL response is malformed")
         })?;
         self.phase = Phase::SaslOutcome;
         self.events.push_back(Event::Authenticate {

@@ -25,14 +25,14 @@ impl Engine {
             return Err(Fault::session(condition::HANDLE_IN_USE, description));
         }
         if attach.name.len() > limits::MAX_LINK_NAME {
-            // Detaching it would mean to repeat the name.
+            // End the session, because refusing only the link would require echoing its name.
             let description = "the name of a link is too long";
             return Err(Fault::session(
                 condition::RESOURCE_LIMIT_EXCEEDED,
                 description,
             ));
         }
-        // Refused ones are there until the client has said so, too, and it may never do that.
+        // Refused links count until the client detaches them, which it may never do.
         if self.links >= 2 * self.config.max_links {
             let description = "there are too many links, most of them refused";
             return Err(Fault::connection(
@@ -51,7 +51,7 @@ impl Engine {
         session.links.insert(handle, Box::new(pending));
         self.links += 1;
         if let Some(error) = self.unattachable(&attach, over_peer_max) {
-            // The host has not heard of the link, so it hears of no end either.
+            // The link was never reported to the host, so emit no event.
             self.detach_link(channel, handle, Some(error));
             return Ok(());
         }
@@ -75,7 +75,7 @@ impl Engine {
         Ok(())
     }
 
-    /// Why a link is refused whatever the host may think of it.
+    /// Returns the error for a link that the engine refuses without consulting the host.
     fn unattachable(&self, attach: &Attach, over_peer_max: bool) -> Option<AmqpError> {
         if self.links > self.config.max_links || over_peer_max {
             let description = "there are too many links";

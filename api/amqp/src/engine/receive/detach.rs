@@ -42,7 +42,7 @@ impl Engine {
         Ok(())
     }
 
-    /// Breaks a link off. The host hears of it, unless it has not been asked about it either.
+    /// Detaches a link with `error` and notifies the host, unless it is already detaching.
     pub(in crate::engine) fn fail_link(&mut self, channel: u16, handle: u32, error: AmqpError) {
         let Some(link) = self.detach_link(channel, handle, Some(error.clone())) else {
             return;
@@ -82,7 +82,7 @@ impl Engine {
     }
 }
 
-/// A link has to be attached before it can be detached; without source and target it is refused.
+/// Writes a refusing attach (no source or target) for a pending link, because an attach must precede the detach.
 fn answer_attach(link: &mut Link, output: &mut Output) {
     if let LinkState::Pending(pending) = &link.state {
         let refusal = link.attach(pending);

@@ -39,13 +39,13 @@ impl Engine {
             Role::Sender if disposition.settled => {
                 forget(session, disposition, &mut self.events);
             }
-            // The sender's state while it waits for us is nothing that the hub could use.
+            // The hub has no use for a sender's unsettled state.
             Role::Sender => {}
         }
     }
 }
 
-/// The client says what became of deliveries that it received, and waits for the host to settle them.
+/// Reports the client's unsettled outcomes to the host, which must settle them.
 fn report_outcomes(session: &mut Session, disposition: &Disposition, events: &mut Events) {
     let Some(outcome) = bare_state(disposition).filter(DeliveryState::is_outcome) else {
         return;
@@ -64,7 +64,7 @@ fn report_outcomes(session: &mut Session, disposition: &Disposition, events: &mu
     }
 }
 
-/// The client has settled deliveries that it received.
+/// Reports the outgoing deliveries that the client has settled.
 fn report_settlements(session: &mut Session, disposition: &Disposition, events: &mut Events) {
     let state = bare_state(disposition);
     while let Some((delivery, link, token)) = session.outbound.pop(disposition) {
@@ -87,7 +87,7 @@ fn report_settlements(session: &mut Session, disposition: &Disposition, events: 
     }
 }
 
-/// The client has forgotten deliveries that it sent.
+/// Removes and reports the incoming deliveries that the client has settled.
 fn forget(session: &mut Session, disposition: &Disposition, events: &mut Events) {
     while let Some((delivery, link, ())) = session.inbound.unsettled.pop(disposition) {
         if session.is_attached(link) {
@@ -97,7 +97,7 @@ fn forget(session: &mut Session, disposition: &Disposition, events: &mut Events)
     }
 }
 
-/// The state without its texts: one frame can be about thousands of deliveries.
+/// Returns the state without error or annotations, because it may be cloned for thousands of deliveries.
 fn bare_state(disposition: &Disposition) -> Option<DeliveryState> {
     disposition.state.as_ref().map(DeliveryState::bare)
 }

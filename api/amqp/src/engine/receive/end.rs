@@ -18,7 +18,7 @@ impl Engine {
         self.events.push_back(Event::Ended { session, error });
     }
 
-    /// Breaks a session off.
+    /// Ends a session with `error` and notifies the host.
     pub(in crate::engine) fn fail_session(&mut self, channel: u16, error: AmqpError) {
         let Some(session) = self
             .sessions

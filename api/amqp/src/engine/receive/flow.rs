@@ -28,7 +28,7 @@ impl Engine {
                     }
                 }
                 LinkEnd::Sending(sending) => {
-                    // Before the attach is answered the host hears nothing of the link.
+                    // A drain on a pending link is reported when the host accepts the link.
                     if sending.update(flow) && attached {
                         self.events.push_back(Event::Drain { link: id });
                     }

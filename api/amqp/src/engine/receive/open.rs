@@ -37,7 +37,7 @@ impl Engine {
         Ok(())
     }
 
-    /// Our open, the same for everybody.
+    /// Writes our open frame, which does not depend on the client's.
     pub(in crate::engine) fn write_open(&mut self) {
         let announced = self.config.idle_timeout.as_millis() / 2;
         let open = Open {
@@ -52,7 +52,7 @@ impl Engine {
             desired_capabilities: Default::default(),
             properties: self.config.properties.clone(),
         };
-        // The operator chooses name and properties, and 512 bytes hold sensible ones.
+        // The configured name and properties normally fit in the minimum frame size of 512 bytes.
         if !self.output.frame(0, &open) {
             let _ = self.output.frame(
                 0,

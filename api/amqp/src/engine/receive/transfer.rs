@@ -60,7 +60,7 @@ impl Engine {
     }
 }
 
-/// Adds a frame to the delivery of a link, and hands the delivery out when it is whole.
+/// Appends a frame to the link's partial delivery. Returns the delivery once it is complete.
 fn assemble(
     link: LinkId,
     receiving: &mut Receiving,
@@ -72,7 +72,7 @@ fn assemble(
     if let Some(partial) = &started
         && !partial.goes_on_with(&transfer)
     {
-        let description = "a delivery begins before the one before it has ended";
+        let description = "a delivery begins before the previous one has ended";
         return Err(Fault::link(
             link.handle,
             condition::NOT_ALLOWED,
@@ -85,7 +85,7 @@ fn assemble(
         None => Box::new(first(link.handle, receiving, transfer)?),
     };
     if aborted {
-        // It is as if it had never been, and it is settled.
+        // An aborted delivery is discarded and implicitly settled.
         return Ok(None);
     }
     partial.settled |= settled.unwrap_or(false);
@@ -114,7 +114,7 @@ fn assemble(
     Ok(Some(whole(link, *partial, payload)))
 }
 
-/// The delivery with the payload of its last frame.
+/// Completes a delivery with the payload of its last frame.
 fn whole(link: LinkId, partial: Partial, last: Bytes) -> Delivery {
     let payload = if partial.payload.is_empty() {
         last
@@ -133,7 +133,7 @@ fn whole(link: LinkId, partial: Partial, last: Bytes) -> Delivery {
     }
 }
 
-/// The first frame of a delivery.
+/// Validates the first frame of a delivery and consumes one credit.
 fn first(handle: u32, receiving: &mut Receiving, transfer: Transfer) -> Result<Partial, Fault> {
     if transfer.resume {
         let description = "links are not resumed";

@@ -1,4 +1,4 @@
-//! The direction from the client.
+//! The incoming half of a session.
 
 use super::unsettled::Unsettled;
 use crate::codec::SequenceNo;
@@ -34,7 +34,7 @@ impl Inbound {
         self.window
     }
 
-    /// A transfer frame has arrived.
+    /// Counts a transfer frame against the window. Fails if the window is closed.
     pub(in crate::engine) fn count(&mut self) -> Handled {
         let Some(window) = self.window.checked_sub(1) else {
             let description = "a transfer exceeds the incoming window";
@@ -45,13 +45,12 @@ impl Inbound {
         Ok(())
     }
 
-    /// The client says which transfer it sends next; frames come in order, so that there is nothing
-    /// between.
+    /// Adopts the client's next transfer id. Frames arrive in order, so no earlier transfer is in flight.
     pub(in crate::engine) fn expect(&mut self, next: SequenceNo) {
         self.next_incoming_id = next;
     }
 
-    /// Whether the client should hear that it may go on.
+    /// Returns `true` if at least half of the window is used.
     pub(in crate::engine) fn is_low(&self) -> bool {
         self.window <= self.full_window / 2
     }

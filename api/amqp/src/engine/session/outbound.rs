@@ -1,4 +1,4 @@
-//! The direction to the client.
+//! The outgoing half of a session.
 
 use super::unsettled::Unsettled;
 use crate::codec::SequenceNo;
@@ -15,11 +15,11 @@ const FIRST_OUTGOING_ID: SequenceNo = SequenceNo(0);
 pub(in crate::engine) struct Outbound {
     next_outgoing_id: SequenceNo,
     remote_window: u32,
-    /// Clients count on ids without gaps.
+    /// Clients rely on consecutive ids.
     next_delivery_id: SequenceNo,
     /// Deliveries without an outcome, with the host's tokens.
     pub(in crate::engine) undecided: Unsettled<u64>,
-    /// Deliveries whose outcome the host has heard of; it cannot change any more.
+    /// Deliveries whose outcome is final and was reported to the host.
     pub(in crate::engine) decided: Unsettled<u64>,
 }
 
@@ -38,7 +38,7 @@ impl Outbound {
         self.next_outgoing_id
     }
 
-    /// Whether a delivery with this id has gone out, not too long ago.
+    /// Returns `true` if `delivery` precedes the next id in serial number order.
     pub(in crate::engine) fn has_sent(&self, delivery: SequenceNo) -> bool {
         self.next_delivery_id.since(delivery) > 0
     }
@@ -48,7 +48,7 @@ impl Outbound {
         self.undecided.remove(delivery) || self.decided.remove(delivery)
     }
 
-    /// Removes one of the deliveries that a disposition names, and gives its id, link and token.
+    /// Removes one of the deliveries that a disposition names, and returns its id, link and token.
     pub(in crate::engine) fn pop(
         &mut self,
         disposition: &Disposition,
@@ -57,19 +57,19 @@ impl Outbound {
         decided.or_else(|| self.undecided.pop(disposition))
     }
 
-    /// The client says what it has received and how much more it takes [2.5.6].
+    /// Recomputes the remote window from the client's flow [2.5.6].
     pub(in crate::engine) fn update(&mut self, flow: &Flow) {
         let from = flow.next_incoming_id.unwrap_or(FIRST_OUTGOING_ID);
-        let on_the_way = self.next_outgoing_id.ahead_of(from);
-        self.remote_window = flow.incoming_window.saturating_sub(on_the_way);
+        let in_flight = self.next_outgoing_id.ahead_of(from);
+        self.remote_window = flow.incoming_window.saturating_sub(in_flight);
     }
 
-    /// Whether the client takes no frame now.
+    /// Returns `true` if the client's window is closed.
     pub(super) fn is_shut(&self) -> bool {
         self.remote_window == 0
     }
 
-    /// Writes what waits on a link, as far as window and credit go.
+    /// Writes a link's queued deliveries, as far as window and credit allow.
     pub(super) fn write(&mut self, link: LinkId, sending: &mut Sending, output: &mut Output) {
         while self.remote_window > 0 {
             let Some(delivery) = sending.next_delivery(self.next_delivery_id) else {

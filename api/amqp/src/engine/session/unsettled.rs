@@ -22,12 +22,12 @@ impl<T> Unsettled<T> {
         self.deliveries.insert(id, (link, value));
     }
 
-    /// False when the delivery is not known.
+    /// Removes a delivery. Returns `false` if it is unknown.
     pub(in crate::engine) fn remove(&mut self, id: SequenceNo) -> bool {
         self.deliveries.remove(&id).is_some()
     }
 
-    /// Whether a disposition names any of the deliveries.
+    /// Returns whether a disposition names any of the deliveries.
     pub(in crate::engine) fn overlaps(&self, disposition: &Disposition) -> bool {
         self.first_in(disposition).is_some()
     }

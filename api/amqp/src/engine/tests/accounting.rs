@@ -1,11 +1,11 @@
-//! Counters that run along with the tables come back to nothing with them.
+//! Tests that the link and reassembly counters stay consistent with the tables.
 
 use super::client::{Client, attach, begin, detach, transfer};
 use crate::codec::Role;
 use crate::codec::performative::End;
 
 #[test]
-fn links_and_unfinished_deliveries_are_counted_out_again() {
+fn link_and_reassembly_counters_return_to_zero() {
     let mut client = Client::running();
     client.say(1, &begin());
     client.events();

@@ -1,4 +1,4 @@
-//! Whatever a client sends, the engine neither panics nor forgets how to end.
+//! Tests that arbitrary input cannot make the engine panic or hang.
 
 use bytes::BytesMut;
 use proptest::prelude::*;
@@ -12,7 +12,7 @@ use crate::codec::sasl::SaslCode;
 use crate::engine::{Accept, Event, Outgoing};
 use crate::frame::{self, FrameKind, ProtocolHeader};
 
-/// A host that takes part in everything.
+/// Handles all events as a host that accepts everything.
 fn host(client: &mut Client) {
     for _ in 0..10_000 {
         let Some(event) = client.poll() else { break };
@@ -108,7 +108,7 @@ proptest! {
     #![proptest_config(ProptestConfig::with_cases(1_000))]
 
     #[test]
-    fn bytes_of_a_conversation_may_change(
+    fn a_corrupted_conversation_never_panics(
         changes in proptest::collection::vec((any::<proptest::sample::Index>(), any::<u8>()), 1..6),
         chunk in 1_usize..400,
     ) {
@@ -140,7 +140,7 @@ proptest! {
     }
 
     #[test]
-    fn bytes_of_nothing_may_come(bytes in proptest::collection::vec(any::<u8>(), 0..600)) {
+    fn arbitrary_bytes_never_panic(bytes in proptest::collection::vec(any::<u8>(), 0..600)) {
         for start in [&b""[..], ProtocolHeader::Amqp.bytes(), ProtocolHeader::Sasl.bytes()] {
             let mut client = Client::connect();
             client.raw(start);
@@ -151,7 +151,7 @@ proptest! {
 }
 
 #[test]
-fn the_conversation_as_it_is_ends_in_order() {
+fn the_unmodified_conversation_closes_cleanly() {
     let mut client = Client::connect();
     client.raw(&conversation());
     let mut deliveries = 0;

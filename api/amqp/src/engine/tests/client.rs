@@ -1,4 +1,4 @@
-//! A client that says exactly what a test wants it to say.
+//! A scripted client for engine tests.
 
 use std::sync::Arc;
 use std::time::Instant;
@@ -24,7 +24,7 @@ pub(super) struct Client {
 pub(super) type Seen = (u16, Performative, Bytes);
 
 impl Client {
-    /// Before the first byte.
+    /// Creates a client that has sent nothing yet.
     pub(super) fn connect() -> Client {
         Client::with(|_| {})
     }
@@ -40,7 +40,7 @@ impl Client {
         }
     }
 
-    /// With an open connection and a session on channel 0.
+    /// Creates a client with an open connection and a session on channel 0.
     pub(super) fn running() -> Client {
         Client::running_with(|_| {})
     }
@@ -114,7 +114,7 @@ impl Client {
         seen
     }
 
-    /// Attaches with the host's consent and forgets what was said about it.
+    /// Attaches and accepts a link, discarding the frames exchanged.
     pub(super) fn attached(&mut self, attach: &Attach) -> LinkId {
         self.say(0, attach);
         let events = self.events();
@@ -133,7 +133,7 @@ impl Client {
         attaching.link
     }
 
-    /// A link on which the client sends, with so much credit.
+    /// Attaches a client sender with the given credit.
     pub(super) fn sender(&mut self, handle: u32, credit: u32) -> LinkId {
         let link = self.attached(&attach(handle, Role::Sender));
         self.engine.grant(link, credit).unwrap();
@@ -141,7 +141,7 @@ impl Client {
         link
     }
 
-    /// A link on which the client receives, with so much credit.
+    /// Attaches a client receiver with the given credit.
     pub(super) fn receiver(&mut self, handle: u32, credit: u32) -> LinkId {
         let link = self.attached(&attach(handle, Role::Receiver));
         self.say(0, &flow(handle, 0, credit));
@@ -150,10 +150,10 @@ impl Client {
         link
     }
 
-    /// The error of the only frame of its kind that ends something.
+    /// Returns the name and error condition of the only detach, end or close written.
     pub(super) fn closing_frame(&mut self) -> (&'static str, String) {
         let frames = self.frames();
-        let farewells: Vec<_> = frames
+        let closing: Vec<_> = frames
             .iter()
             .filter_map(|(_, performative, _)| {
                 let error = match performative {
@@ -165,8 +165,8 @@ impl Client {
                 Some((performative.name(), condition(error.as_ref())))
             })
             .collect();
-        assert_eq!(farewells.len(), 1, "{frames:?}");
-        farewells[0].clone()
+        assert_eq!(closing.len(), 1, "{frames:?}");
+        closing[0].clone()
     }
 }
 

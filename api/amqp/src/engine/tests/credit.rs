@@ -43,7 +43,7 @@ fn credit_counts_from_what_the_client_has_seen() {
     for _ in 0..4 {
         client.engine.send(link, message()).unwrap();
     }
-    // The client had seen one of four when it said ten.
+    // The client had received one of four deliveries when it granted ten credits.
     client.say(0, &flow(0, 1, 10));
     client.events();
     assert_eq!(client.engine.available(link), 7);
@@ -137,7 +137,7 @@ fn a_drain_is_answered_when_the_host_has_no_more() {
 }
 
 #[test]
-fn a_drain_of_nothing_is_answered_at_once() {
+fn a_drain_without_credit_completes_immediately() {
     let mut client = Client::running();
     client.receiver(0, 0);
     let mut drain = flow(0, 0, 0);
@@ -166,7 +166,7 @@ fn the_client_is_drained_by_its_own_flow() {
         "{events:?}"
     );
     assert_eq!(client.engine.credit(link), 0);
-    // From there on new credit is counted from where the client is.
+    // New credit is counted from the client's delivery count.
     client.engine.grant(link, 5).unwrap();
     let frames = client.frames();
     let [(0, Performative::Flow(granted), _)] = &frames[..] else {

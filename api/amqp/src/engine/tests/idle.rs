@@ -21,14 +21,14 @@ fn open_with_idle(milliseconds: u32) -> Client {
 }
 
 #[test]
-fn half_of_our_patience_is_announced() {
+fn half_of_the_idle_timeout_is_advertised() {
     let mut client = open_with_idle(0);
     let frames = client.frames();
     let [(0, Performative::Open(open), _)] = &frames[..] else {
         panic!("{frames:?}")
     };
     assert_eq!(open.idle_time_out, Some(120_000));
-    // Nobody waits for a frame of ours.
+    // The client needs no heartbeats.
     assert_eq!(
         client.engine.next_deadline(),
         client.now + limits::IDLE_TIMEOUT
@@ -36,7 +36,7 @@ fn half_of_our_patience_is_announced() {
 }
 
 #[test]
-fn an_empty_frame_is_due_at_half_of_the_clients_patience() {
+fn a_heartbeat_is_due_at_half_of_the_clients_idle_timeout() {
     let mut client = open_with_idle(10_000);
     client.frames();
     client.now += Duration::from_secs(1);
@@ -72,7 +72,7 @@ fn an_empty_frame_of_the_client_keeps_it_alive() {
 }
 
 #[test]
-fn a_silent_client_is_given_up_without_a_word_that_would_keep_it_away() {
+fn an_idle_client_is_disconnected_without_a_close_frame() {
     let mut client = open_with_idle(0);
     client.frames();
     client.now += limits::IDLE_TIMEOUT;

@@ -1,4 +1,4 @@
-//! Every bound at it and one past it, with the numbers that listeners use.
+//! Tests each default limit at its boundary and one past it.
 
 use bytes::Bytes;
 
@@ -28,7 +28,7 @@ fn opened(open: &Open) -> Client {
 }
 
 #[test]
-fn a_frame_is_as_large_as_may_be_and_not_a_byte_larger() {
+fn the_frame_size_limit_is_exact() {
     let room = limits::MAX_FRAME_SIZE as usize - HEADER - transfer(0, 0).to_bytes().len();
     let with = |payload: usize| {
         let mut client = Client::running();
@@ -70,20 +70,20 @@ fn a_frame_of_the_sasl_layer_is_smaller() {
 }
 
 #[test]
-fn a_client_takes_frames_and_silence_that_are_long_enough() {
-    let least = limits::MIN_MAX_FRAME_SIZE;
+fn the_clients_frame_size_and_idle_timeout_have_minimums() {
+    let minimum = limits::MIN_MAX_FRAME_SIZE;
     let idle = u32::try_from(limits::MIN_PEER_IDLE_TIMEOUT.as_millis()).unwrap();
     for (open, fits) in [
         (
             Open {
-                max_frame_size: least,
+                max_frame_size: minimum,
                 ..open()
             },
             true,
         ),
         (
             Open {
-                max_frame_size: least - 1,
+                max_frame_size: minimum - 1,
                 ..open()
             },
             false,
@@ -111,7 +111,7 @@ fn a_client_takes_frames_and_silence_that_are_long_enough() {
 }
 
 #[test]
-fn the_name_of_a_link_and_the_tag_of_a_delivery_have_a_length() {
+fn link_names_and_delivery_tags_are_limited_in_length() {
     for (length, fits) in [
         (limits::MAX_LINK_NAME, true),
         (limits::MAX_LINK_NAME + 1, false),
@@ -160,9 +160,9 @@ fn a_session_sends_as_many_frames_as_its_window_is_wide() {
 }
 
 #[test]
-fn a_message_is_as_large_as_its_link_takes() {
-    let most = usize::try_from(limits::MAX_MESSAGE_SIZE).unwrap();
-    for (size, fits) in [(most, true), (most + 1, false)] {
+fn the_message_size_limit_is_exact() {
+    let limit = usize::try_from(limits::MAX_MESSAGE_SIZE).unwrap();
+    for (size, fits) in [(limit, true), (limit + 1, false)] {
         let mut client = Client::running();
         client.sender(0, 10);
         let payload = vec![b'x'; size];
@@ -181,11 +181,11 @@ fn a_message_is_as_large_as_its_link_takes() {
 }
 
 #[test]
-fn unfinished_deliveries_take_so_much_memory_and_no_more() {
-    let most = limits::MAX_ASSEMBLY_BYTES;
+fn reassembly_memory_is_limited() {
+    let limit = limits::MAX_ASSEMBLY_BYTES;
     let each = usize::try_from(limits::MAX_MESSAGE_SIZE).unwrap();
     let mut client = Client::running();
-    let links = u32::try_from(most / each).unwrap();
+    let links = u32::try_from(limit / each).unwrap();
     for handle in 0..=links {
         client.sender(handle, 10);
     }
@@ -200,7 +200,7 @@ fn unfinished_deliveries_take_so_much_memory_and_no_more() {
             assert!(client.events().is_empty());
         }
     }
-    assert_eq!(client.engine.assembled, most);
+    assert_eq!(client.engine.assembled, limit);
     client.frames();
     let one_more = Transfer {
         more: true,
@@ -213,7 +213,7 @@ fn unfinished_deliveries_take_so_much_memory_and_no_more() {
 }
 
 #[test]
-fn a_client_holds_as_many_unsettled_deliveries_as_may_be() {
+fn sending_stops_at_the_limit_of_unsettled_deliveries() {
     let mut client = opened(&open());
     client.say(
         0,

@@ -13,7 +13,7 @@ fn attach_frames(client: &mut Client) -> Attach {
 }
 
 #[test]
-fn an_accepted_link_comes_back_with_what_clients_look_at() {
+fn an_accepted_link_echoes_the_clients_attach() {
     let mut client = Client::running();
     let mut asked = attach(5, Role::Receiver);
     asked.snd_settle_mode = SenderSettleMode::Settled;
@@ -81,7 +81,7 @@ fn a_refused_link_is_attached_to_nothing_and_detached() {
     assert_eq!((&attach.source, &attach.target), (&None, &None));
     assert_eq!((detached.handle, detached.closed), (2, true));
     assert_eq!(detached.error, Some(error));
-    // The handle is free once the client has said so too.
+    // The handle is free once the client has detached too.
     client.say(0, &detach(2));
     assert!(client.events().is_empty());
     client.attached(&super::client::attach(2, Role::Receiver));
@@ -128,7 +128,7 @@ fn a_link_given_up_before_the_answer_is_gone() {
 }
 
 #[test]
-fn a_name_of_a_former_link_means_nothing_to_its_successor() {
+fn a_stale_link_id_does_not_match_a_reused_handle() {
     let mut client = Client::running();
     let former = client.sender(0, 10);
     client.say(0, &detach(0));
@@ -169,7 +169,7 @@ fn a_redirect_tells_where_to_go() {
 }
 
 #[test]
-fn a_long_error_loses_what_is_for_people_before_it_breaks_the_frame() {
+fn an_oversized_error_drops_its_description_first() {
     let mut client = Client::running();
     let link = client.attached(&attach(0, Role::Receiver));
     let info = Map::new().symbol("hostname", "other");
@@ -193,7 +193,7 @@ fn an_ended_session_takes_its_links_along_and_stray_frames_do_nothing() {
     let mut client = Client::running();
     let link = client.sender(0, 10);
     client.say(0, &End { error: None });
-    // pyamqp detaches behind the end; nobody has begun 9.
+    // pyamqp detaches after the end. Channel 9 has no session.
     client.say(0, &detach(0));
     client.say(9, &flow(0, 0, 10));
     let events = client.events();
@@ -215,7 +215,7 @@ fn an_ended_session_takes_its_links_along_and_stray_frames_do_nothing() {
 }
 
 #[test]
-fn a_session_ended_by_the_host_passes_over_what_was_on_the_way() {
+fn a_session_ended_by_the_host_ignores_frames_in_flight() {
     let mut client = Client::running();
     let link = client.sender(0, 10);
     let Some(session) = client.engine.sessions.get(&0).map(|session| session.id) else {

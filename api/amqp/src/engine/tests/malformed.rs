@@ -1,4 +1,4 @@
-//! What a client does wrong ends what the standard says, with the condition it says, and nothing else.
+//! Tests that each protocol violation has the scope and error condition that the standard prescribes.
 
 use bytes::BufMut;
 
@@ -12,7 +12,7 @@ const FRAMING: &str = "amqp:connection:framing-error";
 const DECODE: &str = "amqp:decode-error";
 const ILLEGAL: &str = "amqp:illegal-state";
 
-/// The connection ends with this condition; the host hears of it once.
+/// Asserts that the connection closes with the condition `wanted`, reported once.
 fn closes(mut client: Client, wanted: &str) {
     let events = client.events();
     let [
@@ -31,7 +31,7 @@ fn closes(mut client: Client, wanted: &str) {
     assert!(client.engine.sessions.is_empty());
 }
 
-/// The session ends with this condition and the connection goes on.
+/// Asserts that only the session ends, with the condition `wanted`.
 fn ends(mut client: Client, wanted: &str) {
     let events = client.events();
     let [.., Event::Ended { error, .. }] = &events[..] else {
@@ -43,7 +43,7 @@ fn ends(mut client: Client, wanted: &str) {
     assert!(matches!(client.events()[..], [Event::SessionBegun(_)]));
 }
 
-/// The link detaches with this condition and the session goes on.
+/// Asserts that only the link detaches, with the condition `wanted`.
 fn detaches(mut client: Client, wanted: &str) {
     let events = client.events();
     let [
@@ -59,7 +59,7 @@ fn detaches(mut client: Client, wanted: &str) {
     };
     assert_eq!(condition(error.as_ref()), wanted);
     assert_eq!(client.closing_frame(), ("detach", wanted.to_owned()));
-    // What was on the way is passed over.
+    // Transfers in flight are ignored.
     client.say_with(0, &transfer(0, 77), b"x");
     assert!(client.events().is_empty());
     client.sender(9, 1);
@@ -72,7 +72,7 @@ fn with_raw(bytes: &[u8]) -> Client {
 }
 
 #[test]
-fn bytes_that_are_no_frame() {
+fn malformed_frames_close_the_connection() {
     closes(with_raw(&[0, 0, 0, 7, 2, 0, 0, 0]), FRAMING);
     closes(with_raw(&[0, 0, 0, 8, 1, 0, 0, 0]), FRAMING);
     closes(with_raw(&[0, 0, 0, 8, 3, 0, 0, 0]), FRAMING);
@@ -91,7 +91,7 @@ fn after_a_broken_frame_nothing_is_read() {
 }
 
 #[test]
-fn bodies_that_are_no_performative() {
+fn malformed_performatives_close_the_connection() {
     let frame = |body: &[u8]| {
         let mut bytes = Vec::new();
         bytes.put_u32(u32::try_from(body.len()).unwrap() + 8);
@@ -273,7 +273,7 @@ fn numbers_beyond_what_was_agreed() {
 }
 
 #[test]
-fn handles_of_nothing_and_handles_twice() {
+fn unattached_and_duplicate_handles_end_the_session() {
     let unattached = "amqp:session:unattached-handle";
     let mut client = Client::running();
     client.say_with(0, &transfer(5, 0), b"x");
@@ -291,7 +291,7 @@ fn handles_of_nothing_and_handles_twice() {
 }
 
 #[test]
-fn a_name_that_is_a_load() {
+fn an_overlong_link_name_ends_the_session() {
     let mut client = Client::running();
     let mut asked = attach(0, Role::Sender);
     asked.name = "n".repeat(1_025);
@@ -300,7 +300,7 @@ fn a_name_that_is_a_load() {
 }
 
 #[test]
-fn more_than_the_window() {
+fn exceeding_the_window_ends_the_session() {
     let mut client = Client::running_with(|config| config.incoming_window = 3);
     client.sender(0, 100);
     for delivery in 0..4 {
@@ -310,7 +310,7 @@ fn more_than_the_window() {
 }
 
 #[test]
-fn more_than_the_credit() {
+fn exceeding_the_credit_detaches_the_link() {
     let mut client = Client::running();
     client.sender(0, 1);
     client.say_with(0, &transfer(0, 0), b"x");
@@ -319,7 +319,7 @@ fn more_than_the_credit() {
 }
 
 #[test]
-fn deliveries_that_are_none() {
+fn invalid_transfers_detach_the_link() {
     let mut untagged = transfer(0, 0);
     untagged.delivery_tag = None;
     let mut unnumbered = transfer(0, 0);
@@ -362,7 +362,7 @@ fn a_transfer_from_a_receiver() {
 }
 
 #[test]
-fn more_than_a_message_may_have() {
+fn an_oversized_message_detaches_the_link() {
     let mut client = Client::running_with(|config| config.max_message_size = 10);
     client.sender(0, 10);
     let mut part = transfer(0, 0);

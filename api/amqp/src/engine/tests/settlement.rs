@@ -96,7 +96,7 @@ fn a_range_of_the_client_is_one_event_for_each_delivery() {
     let link = client.receiver(0, 10);
     send(&mut client, link, 4);
     client.say(0, &disposition(Role::Receiver, 1, 2, true));
-    // Nothing is known of these any more, or was ever.
+    // Settled and unknown ids in the range are ignored.
     client.say(0, &disposition(Role::Receiver, 2, u32::MAX / 2, true));
     let tokens: Vec<_> = client
         .events()
@@ -161,7 +161,7 @@ fn a_client_that_settles_second_gets_an_answer() {
     else {
         panic!("{events:?}");
     };
-    // It may say so again; the host has heard it.
+    // A repeated outcome is not reported again.
     client.say(0, &disposition(Role::Receiver, 0, 0, false));
     assert!(client.events().is_empty());
     client
@@ -173,7 +173,7 @@ fn a_client_that_settles_second_gets_an_answer() {
 }
 
 #[test]
-fn outcomes_that_mean_nothing_are_not_kept_and_answered_all_the_same() {
+fn ignored_outcomes_are_settled_without_tracking() {
     let mut client = Client::running();
     client.say(0, &attach(0, Role::Receiver));
     let Some(Event::Attaching(attaching)) = client.poll() else {

@@ -3,7 +3,7 @@ use super::super::session::Session;
 use super::client::Client;
 use crate::engine::{Engine, Event};
 
-/// What a device costs while nothing happens: CBS pair, telemetry, messages, twin pair, method pair.
+/// Measures the memory of an idle device: CBS pair, telemetry, messages, twin pair, method pair.
 #[test]
 fn an_idle_device_takes_a_few_kilobytes() {
     let mut client = Client::running();

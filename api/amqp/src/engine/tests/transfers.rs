@@ -58,7 +58,7 @@ fn frames_become_one_message_and_settled_anywhere_is_settled() {
 }
 
 #[test]
-fn an_aborted_delivery_never_was() {
+fn an_aborted_delivery_is_discarded() {
     let mut client = Client::running();
     let link = client.sender(0, 10);
     let mut part = transfer(0, 0);
@@ -214,7 +214,7 @@ fn the_queue_for_the_window_is_bounded() {
 }
 
 #[test]
-fn settled_is_what_the_link_says_before_what_the_host_says() {
+fn the_links_settle_mode_overrides_the_hosts_flag() {
     for (mode, host, wire) in [
         (SenderSettleMode::Settled, false, true),
         (SenderSettleMode::Unsettled, true, false),

@@ -1,4 +1,4 @@
-//! The codec against that of the server's framework, which is another implementation.
+//! Tests the codec against ntex-mqtt's independent implementation.
 
 use bytes::BytesMut;
 use ntex::codec::{Decoder, Encoder};
@@ -170,7 +170,7 @@ proptest! {
         prop_assert_eq!(&publish.topic[..], &topic);
         prop_assert_eq!(&body[..], &payload[..]);
         prop_assert_eq!(publish.packet_id.map(std::num::NonZeroU16::get), id);
-        // every cut of the packet is waited for
+        // A truncated packet is incomplete, not an error.
         for cut in [0, 1, 2, out.len() - 1] {
             let mut part = BytesMut::from(&out[..cut]);
             prop_assert_eq!(decode(&mut part, MAX), Ok(None));

@@ -42,22 +42,26 @@ pub(super) async fn deliver(connection: &Rc<Connection>, message: ReceivedMessag
     let topic = ByteString::from(topic);
     let subscriptions = &connection.subscriptions;
     if subscriptions.has(Channel::DeviceBound) {
-        acknowledged(connection, topic, &message).await;
+        send_at_least_once(connection, topic, &message).await;
     } else if subscriptions.has(Channel::DeviceBoundUnacknowledged) {
         let body = Bytes::copy_from_slice(&message.content.body);
         let packet = connection.sink.publish(topic);
         if packet.send_at_most_once(body).await.is_ok() {
-            // Nobody will say more about it.
+            // QoS 0 has no acknowledgement, so complete the message now.
             connection.features.messages.note_done(lock);
             connection.session.settle(lock, Settlement::Complete);
             connection.worker.metrics.delivered(false);
         }
     }
-    // Not subscribed any more: the lock lapses, and the message waits on.
+    // If the client has unsubscribed, the lock expires and the message stays queued.
 }
 
-/// The client may leave any number of messages unacknowledged: how many are under way is up to the leader.
-async fn acknowledged(connection: &Rc<Connection>, topic: ByteString, message: &ReceivedMessage) {
+/// Sends a message with QoS 1. There is no local window: the leader limits the messages in flight.
+async fn send_at_least_once(
+    connection: &Rc<Connection>,
+    topic: ByteString,
+    message: &ReceivedMessage,
+) {
     // false when the connection is gone; waits while the client does not read
     if !connection.sink.ready().await {
         return;

@@ -1,4 +1,4 @@
-//! Direct methods: a request to the device, and its answer with the same request id.
+//! Direct methods: a request to the device, and its response with the same request id.
 
 mod open_methods;
 
@@ -23,8 +23,8 @@ pub(super) const REQUESTS: OutboundTopic = OutboundTopic {
 };
 
 /// Characters that a topic level cannot hold, or that a client would misread. No others are escaped: the SDKs for C,
-/// C#, Java and Node take the name as it stands there, and only the one for Python decodes it. A command of a
-/// component, `thermostat1*reboot`, must look so. Node reads a backslash as a slash.
+/// C#, Java and Node use the name verbatim, and only the one for Python decodes it. A component command such as
+/// `thermostat1*reboot` must stay unescaped. Node reads a backslash as a slash.
 const NOT_IN_A_NAME: &AsciiSet = &CONTROLS
     .add(b'/')
     .add(b'+')
@@ -41,22 +41,22 @@ pub(super) struct AnswerTopic<'a> {
     pub(super) rid: &'a str,
 }
 
-/// Asks the client. The leader knows that it has subscribed, maybe before SUBACK is on its way, which
-/// MQTT allows (3.8.4).
+/// Sends a method request. It may precede the SUBACK, which MQTT allows (3.8.4), because the leader learns of the
+/// subscription first.
 pub(super) async fn invoke(connection: &Connection, request: MethodRequest) {
     let rid = connection.features.methods.add(request.reply);
     let topic = topic(&request.name, rid);
     let packet = connection.sink.publish(ByteString::from(topic));
-    // the SDK for Node answers 400 to an empty body: it parses any as JSON
+    // The Node.js SDK parses every body as JSON and responds to an empty one with 400.
     let payload = match request.payload.is_empty() && connection.is_node_sdk {
         true => Bytes::from_static(b"null"),
         false => Bytes::copy_from_slice(&request.payload),
     };
-    // fails only if the connection is gone, and then the replies go with it
+    // Fails only if the connection is gone, which drops the pending replies too.
     let _ = packet.send_at_most_once(payload).await;
 }
 
-/// Nothing may follow the request id: the C and C# SDKs take all that is behind `$rid=`.
+/// Builds the request topic. The id must come last: the C and C# SDKs read everything after `$rid=`.
 fn topic(name: &str, rid: u64) -> String {
     let name = utf8_percent_encode(name, NOT_IN_A_NAME);
     format!("$iothub/methods/POST/{name}/?$rid={rid:x}")
@@ -71,7 +71,7 @@ pub(super) fn parse_topic(topic: &str) -> Option<AnswerTopic<'_>> {
     })
 }
 
-/// Hands a client's answer to the caller.
+/// Forwards a client's method response to the caller.
 pub(super) async fn on_answer(
     connection: &Connection,
     packet: &v3::Publish,
@@ -103,10 +103,9 @@ mod tests {
         assert_eq!(odd.split('/').count(), 5);
     }
 
-    /// Pulled out of the topic as the SDKs do it: `retrieveDeviceMethodRidInfo` of
-    /// `iothubtransport_mqtt_common.c`, `HandleIncomingMethodPostAsync` of `MqttTransportHandler.cs`,
-    /// `getMethodName` of `TopicParser.java`, `_parseMessage` of `mqtt.ts` and `get_method_name_from_topic`
-    /// of `mqtt_topic_iothub.py`.
+    /// Extracts the name as the SDKs do: `retrieveDeviceMethodRidInfo` of `iothubtransport_mqtt_common.c`,
+    /// `HandleIncomingMethodPostAsync` of `MqttTransportHandler.cs`, `getMethodName` of `TopicParser.java`,
+    /// `_parseMessage` of `mqtt.ts` and `get_method_name_from_topic` of `mqtt_topic_iothub.py`.
     #[test]
     fn every_sdk_finds_the_name_that_was_called() {
         for name in [
@@ -117,7 +116,7 @@ mod tests {
             let topic = topic(name, 0xa1);
             let levels: Vec<_> = topic.split('/').collect();
             assert_eq!((levels.len(), levels[3]), (5, name));
-            // C# cuts six characters off, C and Java look for their text
+            // C# skips six characters; C and Java search for the prefix.
             assert_eq!(&levels[4][6..], "a1");
             let decoded = percent_encoding::percent_decode_str(levels[3]);
             assert_eq!(decoded.decode_utf8().unwrap(), name, "Python");

@@ -1,4 +1,4 @@
-//! Device streams: a request with the URL and token of the device's WebSocket, and the device's answer.
+//! Device streams: a request with the URL and token of the device's WebSocket, and the device's response.
 
 use std::cell::RefCell;
 use std::fmt::Write as _;
@@ -31,11 +31,11 @@ pub(super) const RESPONSES: OutboundTopic = OutboundTopic {
     levels: &[Exact("streams"), Exact("res"), Any, Any],
 };
 
-/// The requests that await the client's answer. A request's id is that of its stream.
+/// The requests that await the client's response. A request's id is that of its stream.
 #[derive(Default)]
 pub(super) struct OpenOffers(RefCell<Vec<(StreamId, StreamReply)>>);
 
-/// A readable answer.
+/// A parsed stream response.
 #[derive(Debug, PartialEq, Eq)]
 struct Answer {
     id: StreamId,
@@ -54,16 +54,16 @@ pub(super) async fn offer(connection: &Connection, offer: StreamOffer) {
     }
     connection.features.streams.add(id, offer.reply);
     let packet = connection.sink.publish(ByteString::from(topic));
-    // fails only if the connection is gone, and then the replies go with it
+    // Fails only if the connection is gone, which drops the pending replies too.
     let _ = packet.send_at_most_once(Bytes::new()).await;
 }
 
-/// The rest of an answer's topic: `{status}/?$rid={rid}`.
+/// Returns the rest of a response's topic: `{status}/?$rid={rid}`.
 pub(super) fn parse_topic(topic: &str) -> Option<&str> {
     topic.strip_prefix("$iothub/streams/res/")
 }
 
-/// Hands a client's answer to the service. One that nobody waits for is discarded.
+/// Forwards a client's stream response to the service, or discards it if no request is pending.
 pub(super) async fn on_answer(
     connection: &Connection,
     packet: &v3::Publish,

@@ -13,7 +13,7 @@ use crate::topic::bag::Bag;
 /// Application property of a message with the RETAIN flag: the hub retains nothing.
 pub(crate) const RETAINED: (&str, &str) = ("mqtt-retain", "true");
 
-/// The text of the property bag; none unless the topic is for telemetry of this very identity.
+/// Returns the property bag if `topic` is the telemetry topic of `identity`.
 pub(crate) fn parse_topic<'a>(topic: &'a str, identity: &Identity) -> Option<&'a str> {
     match after_identity(topic, identity)?.strip_prefix("/messages/events")? {
         "" => Some(""),
@@ -21,7 +21,7 @@ pub(crate) fn parse_topic<'a>(topic: &'a str, identity: &Identity) -> Option<&'a
     }
 }
 
-/// The properties of a message or will with this property bag and RETAIN flag.
+/// Returns the properties of a message or will with this property bag and RETAIN flag.
 pub(crate) fn properties(bag: &str, retain: bool) -> Bag {
     let mut bag = Bag::parse(bag);
     if retain {
@@ -30,8 +30,8 @@ pub(crate) fn properties(bag: &str, retain: bool) -> Bag {
     bag
 }
 
-/// Resolves when a QoS 1 message is durable, and a QoS 0 message is in the hub's queue: nobody waits for
-/// more, and a burst of them does not fill the window.
+/// Stores a message. Resolves when it is durable for QoS 1, but as soon as it is queued for QoS 0, so that a burst does
+/// not fill the receive window.
 pub(super) async fn on_message(
     connection: &Connection,
     packet: v3::Publish,
@@ -53,7 +53,7 @@ pub(super) async fn on_message(
     Ok(())
 }
 
-/// Puts a message into the hub's queue, behind those that came before it.
+/// Queues a message at the hub, in order of arrival.
 async fn enqueue(
     connection: &Connection,
     packet: v3::Publish,

@@ -125,7 +125,7 @@ async fn respond_to_report(connection: &Connection, rid: &str, reported: Result<
     answer.send(connection).await;
 }
 
-/// Tells the device of its desired properties.
+/// Sends a desired properties patch.
 pub(super) async fn notify(connection: &Connection, version: u64, patch: &[u8]) {
     let topic = format!("$iothub/twin/PATCH/properties/desired/?$version={version}");
     let packet = connection.sink.publish(ByteString::from(topic));
@@ -162,7 +162,7 @@ impl TwinResponse {
         Self::error(rid, refusal, tracking, session.now())
     }
 
-    /// Node's SDK takes an answer for an error when its body has an `errorCode`, and shows `message`.
+    /// Builds an error response. The Node.js SDK detects errors by `errorCode` in the body, and displays `message`.
     fn error(rid: &str, refusal: &Refusal, tracking: Uuid, at: Timestamp) -> Self {
         let code = refusal.code();
         let body = json!({
@@ -174,7 +174,7 @@ impl TwinResponse {
         Self::new(code.http_status(), rid, None, body.to_string().into_bytes())
     }
 
-    /// Sends the answer if the client has subscribed to answers.
+    /// Sends the response if the client has subscribed to twin responses.
     async fn send(self, connection: &Connection) {
         if connection.subscriptions.has(Channel::TwinResponses) {
             let packet = connection.sink.publish(ByteString::from(self.topic));

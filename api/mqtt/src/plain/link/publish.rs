@@ -1,4 +1,4 @@
-//! A client's publishes, and their answers in order.
+//! Incoming publishes, which are acknowledged in order.
 
 use std::collections::VecDeque;
 use std::future::poll_fn;
@@ -65,7 +65,7 @@ impl Link {
             outcome,
         });
         if is_fatal {
-            // Earlier messages get their answers, and no later one is read.
+            // Acknowledge earlier messages and read no later ones.
             self.answer_all().await?;
         }
         Ok(())
@@ -90,7 +90,7 @@ impl Link {
         Ok(())
     }
 
-    /// Whether the connection stays after a refused publish. MQTT 3.1.1 can refuse QoS 1 and 2 only by closing.
+    /// Returns whether the connection stays after a refused publish. MQTT 3.1.1 can refuse QoS 1 and 2 only by closing.
     fn survives(&self, refusal: &Refusal, qos: u8) -> bool {
         let is_v5 = self.codec.is_v5();
         match (refusal.code(), disconnect_code(refusal)) {
@@ -116,7 +116,7 @@ impl Link {
             (Ok(()), Outcome::Queued(_, bytes)) => self.worker.metrics.accepted(qos > 0, bytes),
             (Ok(()), _) => {}
             (Err(refusal), _) => {
-                // The end of the session is the better reason, and no fault of the message.
+                // If the session has ended, report that instead of blaming the message.
                 self.connection.check()?;
                 self.connection.note_refused_message(refusal);
                 if !self.survives(refusal, qos) {
@@ -141,7 +141,7 @@ impl Link {
     }
 }
 
-/// The outcome of the oldest publish; pending for ever if there is none.
+/// Returns the outcome of the oldest publish; pending forever if there is none.
 pub(super) fn poll_oldest(
     pending: &mut VecDeque<Pending>,
     context: &mut Context<'_>,

@@ -1,9 +1,8 @@
 //! Acknowledgements of cloud-to-device messages.
 //!
-//! The SDK for C sends no PUBACK for a message that its application abandons, and one for each other
-//! message whenever the application is done with it. MQTT wants them in the order of the messages (3.1.1,
-//! 4.6), and the framework closes a connection that does not keep to it; the device would then get again
-//! what it has acknowledged. So they are taken here, by their packet ids, before the framework sees them.
+//! The C SDK sends a PUBACK whenever the application finishes a message, and none for an abandoned one. MQTT requires
+//! PUBACKs in message order (3.1.1, 4.6) and ntex-mqtt otherwise closes the connection, which would redeliver
+//! acknowledged messages. PUBACKs are therefore intercepted here and matched by packet id.
 
 use std::num::NonZeroU16;
 
@@ -14,7 +13,7 @@ use crate::connection::Connection;
 /// Completes the message of a PUBACK.
 pub(crate) fn acknowledge(connection: &Connection, packet_id: NonZeroU16) {
     connection.touch();
-    // An unknown one is late: the message was acknowledged before, or is to come again.
+    // An unknown id is stale: its message was already acknowledged or will be redelivered.
     if let Some(lock) = connection.features.messages.acknowledge(packet_id) {
         connection.session.settle(lock, Settlement::Complete);
     }

@@ -1,8 +1,7 @@
 //! Messages that a client has been sent and has not acknowledged.
 //!
-//! A packet id is made from the message's number in the device's queue, so a message that is sent again
-//! has the id that it had before, on another connection and from another node, too (MQTT 3.1.1, 4.4). An
-//! acknowledgement that comes later than its connection finds the same message, or none.
+//! Packet ids are derived from the sequence number in the device's queue, so a redelivered message keeps its id across
+//! connections and nodes (MQTT 3.1.1, 4.4). A PUBACK on a later connection matches the same message or none.
 
 use std::cell::RefCell;
 use std::collections::VecDeque;
@@ -10,12 +9,12 @@ use std::num::NonZeroU16;
 
 use roost_model::LockToken;
 
-/// Messages without an acknowledgement that are remembered: several times what the hub lets a session hold
-/// at once, so the locks of older ones have lapsed.
+/// The number of unacknowledged messages to track. It is several times what a session can hold, so the locks of older
+/// ones have expired.
 const MOST_OPEN: usize = 256;
 
-/// Acknowledged messages that are remembered. A new leader sends again what was under way, and what the
-/// client has acknowledged meanwhile may be among it: no more than a session holds.
+/// The number of acknowledged messages to remember. A new leader resends in-flight messages, which the client may have
+/// acknowledged meanwhile. This covers as many as a session can hold.
 const MOST_DONE: usize = 64;
 
 #[derive(Default)]
@@ -26,14 +25,13 @@ pub(crate) struct OpenMessages {
 }
 
 impl OpenMessages {
-    /// Whether the client has this message, or had it.
+    /// Returns `true` if the message is in flight, or was recently acknowledged, under this lock.
     pub(crate) fn knows(&self, lock: LockToken) -> bool {
         let is_open = self.open.borrow().iter().any(|(_, open)| *open == lock);
         is_open || self.done.borrow().contains(&lock)
     }
 
-    /// The packet id for a message that is about to be sent. A message that the client has under an earlier
-    /// lock keeps its id and goes on with the newer one.
+    /// Tracks a message and returns its packet id. A redelivered message keeps its id and replaces its old lock.
     pub(crate) fn add(&self, lock: LockToken) -> NonZeroU16 {
         let mut open = self.open.borrow_mut();
         open.retain(|(_, known)| known.sequence() != lock.sequence());
@@ -41,7 +39,7 @@ impl OpenMessages {
             open.pop_front();
         }
         let mut id = packet_id(lock.sequence());
-        // another message has it only when the queue has moved on by 65,535 since
+        // Ids collide only if their sequence numbers differ by a multiple of 65,535.
         while open.iter().any(|(taken, _)| *taken == id) {
             id = id.checked_add(1).unwrap_or(NonZeroU16::MIN);
         }
@@ -49,8 +47,8 @@ impl OpenMessages {
         id
     }
 
-    /// Takes an acknowledged message out. None for an id under which the client has nothing: it has
-    /// acknowledged the message before, or holds it from an earlier connection.
+    /// Removes an acknowledged message and returns its lock. Returns `None` if the id was already acknowledged or
+    /// belongs to an earlier connection.
     pub(crate) fn acknowledge(&self, id: NonZeroU16) -> Option<LockToken> {
         let mut open = self.open.borrow_mut();
         let at = open.iter().position(|(known, _)| *known == id)?;
@@ -72,7 +70,7 @@ impl OpenMessages {
     }
 }
 
-/// From 1 to 65,535, in the order of the queue.
+/// Maps a sequence number to a packet id from 1 to 65,535.
 fn packet_id(sequence: u64) -> NonZeroU16 {
     let offset = u16::try_from(sequence % u64::from(u16::MAX)).unwrap_or_default();
     NonZeroU16::MIN.saturating_add(offset)

@@ -2,16 +2,16 @@
 //!
 //! `devices/{d}/messages/devicebound/%24.to=…&%24.mid=…&iothub-ack=full&name=value`
 //!
-//! * There is always a slash and a bag behind `devicebound`, and no slash within the bag.
-//! * Every system property begins with the very text `%24.`, system properties come first, and the
+//! * There is always a slash and a bag after `devicebound`, and no slash within the bag.
+//! * Every system property begins with the exact text `%24.`, system properties come first, and the
 //!   first one is `%24.to`, which is always there: the Java SDK looks for the first `%24`.
 //! * Every pair has an equals sign and a value: the Java SDK fails on others, so a property without a
 //!   value is left out.
-//! * Everything but letters, digits, `-`, `.` and `_` is percent-encoded; a space is `%20`. The C SDK gives up
-//!   a message in which it finds a `~` as it is.
-//! * Times are written with seven digits of a second and a Z: the C# SDK reads no other form, and closes the
-//!   connection over one. What is no time is left out, whoever put it there.
-//! * An application's property has no name that the SDKs take for one of the system's.
+//! * Everything but letters, digits, `-`, `.` and `_` is percent-encoded; a space is `%20`. The C SDK discards
+//!   a message with a literal `~`.
+//! * Times are written with seven fractional digits and a Z: the C# SDK reads no other form, and closes the
+//!   connection otherwise. Invalid times are omitted, whatever their origin.
+//! * Application properties that the SDKs would read as system properties are omitted.
 //!
 //! Source: the device SDKs for C, C#, Java, Node and Python.
 
@@ -32,7 +32,7 @@ const ENCODED: &AsciiSet = &RESERVED.add(b'~');
 /// The property that says which feedback the sender wants.
 const ACKNOWLEDGE: &str = "iothub-ack";
 
-/// None when the properties make it longer than a topic can be.
+/// Builds the topic. Returns `None` if it exceeds the maximum topic length.
 pub(super) fn topic(identity: &Identity, message: &ReceivedMessage) -> Option<String> {
     let own = own_topic(identity);
     let mut topic = format!("{own}/messages/devicebound/");
@@ -61,7 +61,7 @@ pub(super) fn topic(identity: &Identity, message: &ReceivedMessage) -> Option<St
     (topic.len() <= MAX_TOPIC).then_some(topic)
 }
 
-/// The value as every SDK reads it; none for what would stop one of them.
+/// Normalizes a value so that every SDK can parse it. Returns `None` if it must be omitted.
 fn readable(property: SystemProperty, value: &str) -> Option<Cow<'_, str>> {
     match property {
         SystemProperty::AbsoluteExpiryTime | SystemProperty::CreationTimeUtc => {
@@ -123,7 +123,7 @@ mod tests {
     const TO: &str = "%24.to=%2Fdevices%2Fdev%2Fmessages%2FdeviceBound";
 
     #[test]
-    fn a_message_without_properties_still_says_to_whom_it_is() {
+    fn a_message_without_properties_still_names_its_recipient() {
         let topic = written("dev", &message(&[], &[]));
         assert_eq!(topic, format!("devices/dev/messages/devicebound/{TO}"));
     }
@@ -188,7 +188,7 @@ mod tests {
 
     /// `ConvertToSystemProperty` of the C# SDK's `MqttIotHubAdapter.cs` parses both with the format "o".
     #[test]
-    fn times_have_the_one_form_that_every_sdk_reads_and_what_is_no_time_is_left_out() {
+    fn times_are_normalized_and_invalid_ones_are_omitted() {
         let times = [
             SystemProperty::CreationTimeUtc,
             SystemProperty::AbsoluteExpiryTime,
@@ -231,7 +231,7 @@ mod tests {
         assert!(topic.ends_with("&%24.own=x"), "{topic}");
     }
 
-    /// `URL_Decode` of the C SDK's `urlencode.c`: what is neither encoded nor in its list ends the message.
+    /// `URL_Decode` of the C SDK's `urlencode.c`: an unencoded character outside its list fails the message.
     #[test]
     fn the_sdk_for_c_can_decode_every_value_of_ascii() {
         let all: String = (' '..='~').collect();

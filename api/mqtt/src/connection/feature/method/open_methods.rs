@@ -1,11 +1,10 @@
-//! The direct methods that await the answer of a client.
+//! Direct method calls that await a client's response.
 
 use std::cell::{Cell, RefCell};
 
 use roost_edge::MethodReply;
 
-/// Methods that a client was asked to do and has not answered. Request ids count up from 1, in
-/// hexadecimal.
+/// Pending method calls. Request ids count up from 1, in hexadecimal.
 #[derive(Default)]
 pub(crate) struct OpenMethods {
     last: Cell<u64>,
@@ -22,7 +21,7 @@ impl OpenMethods {
         rid
     }
 
-    /// The place for the answer to a request; none when it was answered, is over, or never was.
+    /// Removes and returns the reply handle for `rid`, or `None` if the call is unknown or has ended.
     pub(crate) fn take(&self, rid: &str) -> Option<MethodReply> {
         let rid = u64::from_str_radix(rid, 16).ok()?;
         let mut open = self.open.borrow_mut();
