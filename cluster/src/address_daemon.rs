@@ -1,4 +1,4 @@
-//! What the cluster layer needs of a machine's network to hold addresses.
+//! The interface through which the cluster layer manages floating IPs on a machine.
 
 use std::net::{IpAddr, SocketAddr};
 use std::time::Duration;
@@ -6,7 +6,7 @@ use std::time::Duration;
 use bincode::{Decode, Encode};
 use futures::future::BoxFuture;
 
-/// Further connections to one address are not listed, and so not tickled.
+/// Maximum connections listed per address. Connections beyond it get no tickle ACK.
 pub const MAX_LISTED_CONNECTIONS: usize = 250_000;
 
 /// Why a machine cannot hold an address, as an operator reads it.
@@ -14,7 +14,7 @@ pub const MAX_LISTED_CONNECTIONS: usize = 250_000;
 #[error("{0}")]
 pub struct KeeperError(pub String);
 
-/// The answer of an [`AddressKeeper`].
+/// The future returned by the methods of [`AddressKeeper`].
 pub type Kept<'a, T> = BoxFuture<'a, Result<T, KeeperError>>;
 
 /// A client's TCP connection to an address.
@@ -22,28 +22,28 @@ pub type Kept<'a, T> = BoxFuture<'a, Result<T, KeeperError>>;
 pub struct ClientConnection {
     /// The client.
     pub peer: SocketAddr,
-    /// The port that it has dialed.
+    /// The local port that the client connected to.
     pub port: u16,
 }
 
-/// Sets addresses on a machine's interfaces, or simulated ones. Orders take effect in the order in which they are given.
+/// Manages addresses on real or simulated network interfaces. Requests take effect in call order.
 pub trait AddressKeeper: Send + Sync + std::fmt::Debug + 'static {
-    /// Whether the machine could hold the address now.
+    /// Checks whether the machine could hold the address now.
     fn check(&self, ip: IpAddr) -> Kept<'_, ()>;
 
-    /// The hardware address of another machine on the link that answers for the address, if one does.
+    /// Returns the hardware address of another machine on the link that answers for `ip`, if any.
     fn probe(&self, ip: IpAddr) -> Kept<'_, Option<String>>;
 
-    /// Sets and announces the address, or renews it. It is gone when the machine's [uptime](crate::Clock::uptime)
-    /// reaches `until`, whatever becomes of the node.
+    /// Sets and announces the address, or renews it. It expires when the machine's [uptime](crate::Clock::uptime)
+    /// reaches `until`, even if the node hangs or exits.
     fn hold(&self, ip: IpAddr, until: Duration) -> Kept<'_, ()>;
 
-    /// Stops answering for the address, and then ends the connections to it. False if it was not held.
+    /// Removes the address, then closes the connections to it. Returns false if it was not held.
     fn release(&self, ip: IpAddr) -> Kept<'_, bool>;
 
-    /// The established connections to the address.
+    /// Lists the established connections to the address.
     fn connections(&self, ip: IpAddr) -> Kept<'_, Vec<ClientConnection>>;
 
-    /// Makes clients notice that their connections to a former holder of the address are gone.
+    /// Sends tickle ACKs, so that clients notice that their connections to the previous holder are dead.
     fn tickle(&self, ip: IpAddr, connections: Vec<ClientConnection>) -> Kept<'_, ()>;
 }

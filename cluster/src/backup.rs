@@ -1,8 +1,7 @@
 //! Reads a running hub for a backup, part by part.
 //!
-//! A part is a stream of pieces, and an empty piece is its end: a stream that stops without one has broken off. A
-//! replica at this node is read if it shows everything that was acknowledged, else one at another node, over the bulk
-//! lane.
+//! A part is a stream of chunks terminated by an empty one; a stream without it is truncated. The local replica is read
+//! if it has every acknowledged write, otherwise a remote one over the bulk lane.
 
 mod record;
 
@@ -27,7 +26,7 @@ const VERSION: u8 = 1;
 /// How long a replica may take to confirm that it is up to date.
 const CATCH_UP_TIMEOUT: Duration = Duration::from_secs(3);
 const PAGE_BYTES: usize = 512 << 10;
-/// Pieces that are read ahead of the socket.
+/// Number of chunks read ahead of the socket.
 const READ_AHEAD: usize = 2;
 
 /// A part of a backup. The order of variants is the encoding: append only.
@@ -37,7 +36,7 @@ pub enum BackupPart {
     Hub,
     /// A partition without its events, at one entry of its log.
     Rows(PartitionId),
-    /// Those of a partition's events that retention has left.
+    /// A partition's retained events in the given range.
     Events(PartitionId, Range<SequenceNumber>),
     /// A whole [`HubRecord`]. Until the cluster works at level 6 it is the same as [`BackupPart::Hub`].
     HubWithDocuments,
@@ -46,15 +45,15 @@ pub enum BackupPart {
 /// Why a part cannot be read at the moment.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 pub enum BackupUnavailable {
-    /// No replica can tell that it is up to date.
+    /// No replica can confirm that it is up to date.
     #[error("{0} has no leader with a quorum at the moment")]
     NoLeader(String),
-    /// The node that could be asked does not know the question.
+    /// The reachable node runs a release without backup support.
     #[error("node {0} runs a release without backups: upgrade it first")]
     OldRelease(NodeId),
 }
 
-/// A part as it is read at this node.
+/// A local reader of one backup part.
 enum Source {
     Hub(std::vec::IntoIter<Bytes>),
     Rows(Box<Export>),
@@ -64,7 +63,7 @@ enum Source {
 // === impl Hub ===
 
 impl Hub {
-    /// The pieces of a part, with everything that was acknowledged before the call. The last one is empty.
+    /// Streams the chunks of `part`, including every write acknowledged before the call. The last chunk is empty.
     ///
     /// # Errors
     /// [`BackupUnavailable`] when no replica can be read.
@@ -154,7 +153,7 @@ impl Hub {
         Some(pieces)
     }
 
-    /// None unless this node leads the meta group.
+    /// Reads the hub's record. Returns `None` unless this node leads the meta group.
     async fn hub_record(&self) -> Option<HubRecord> {
         let shared = self.shared();
         timeout(CATCH_UP_TIMEOUT, shared.meta_group()?.read_barrier())
@@ -175,7 +174,7 @@ impl Hub {
     }
 }
 
-/// Answers [`message_kinds::BACKUP`]. A node that cannot drops the stream, and the peer asks another one.
+/// Serves [`message_kinds::BACKUP`]. Drops the stream on failure, so that the peer tries another node.
 pub(crate) async fn serve_peer(hub: Hub, header: Bytes, mut stream: Stream) -> Option<()> {
     let (_, part) = codec::decode::<BackupPart>(VERSION, &header).ok()?;
     let mut pieces = hub.backup_here(&part).await?;

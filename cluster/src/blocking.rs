@@ -1,4 +1,4 @@
-//! Work that blocks, kept off the threads that everything else runs on.
+//! Runs blocking work off the async worker threads.
 
 use std::cell::Cell;
 use std::io;
@@ -8,10 +8,11 @@ use std::time::Duration;
 
 use tokio::runtime::{Builder, Handle, Runtime, RuntimeFlavor};
 
-/// Such a thread gets a tenth of what another one gets of a busy core (`sched(7)`), and all of an idle one.
+/// At this niceness a thread gets a tenth of a normal thread's share of a busy core (`sched(7)`), and all of an idle
+/// one.
 const BACKGROUND_NICENESS: i32 = 10;
 
-/// Only its threads for blocking work are used. On Linux each thread has a niceness of its own.
+/// A runtime used only for its low-priority blocking pool. On Linux, niceness is per thread.
 static BACKGROUND: LazyLock<io::Result<Runtime>> = LazyLock::new(|| {
     Builder::new_current_thread()
         .thread_name("background")
@@ -24,19 +25,18 @@ static BACKGROUND: LazyLock<io::Result<Runtime>> = LazyLock::new(|| {
 });
 
 thread_local! {
-    /// How long such work takes on this thread, if it is done in place.
+    /// Set if blocking work runs inline on this thread, to the simulated delay of each call.
     static IN_PLACE: Cell<Option<Duration>> = const { Cell::new(None) };
 }
 
-/// While it lives, work that blocks is done in place on this thread. A simulator says so, whose one
-/// thread has the order of everything in its hands.
+/// A guard that makes blocking work run inline on this thread, which keeps the simulation deterministic.
 #[derive(Debug)]
 pub struct InPlace {
-    /// Is about the thread that made it.
+    /// Ties the guard to the thread that created it.
     _thread: PhantomData<*const ()>,
 }
 
-/// Does work that blocks, on a thread that is there for it.
+/// Runs `work` on the blocking thread pool.
 ///
 /// # Errors
 /// When the work panicked, or the runtime is shutting down.
@@ -54,7 +54,7 @@ pub async fn run<T: Send + 'static>(
         .map_err(io::Error::other)
 }
 
-/// As [`run`], for a piece of a long copy: devices that wait for an acknowledgement get the processors first.
+/// Like [`run`], but at a low priority, so that bulk copies do not delay acknowledgements to devices.
 pub(crate) async fn run_in_background<T: Send + 'static>(
     work: impl FnOnce() -> T + Send + 'static,
 ) -> Result<T, io::Error> {
@@ -66,17 +66,16 @@ pub(crate) async fn run_in_background<T: Send + 'static>(
     run(work).await
 }
 
-/// Has work that [`run`] is asked for begin so much later from now on, in the runtime's time, where it is
-/// done in place: a simulated disk takes its time.
+/// Simulates disk latency by delaying each later [`run`] by `pace`. Has no effect without an [`InPlace`] guard.
 pub fn set_pace(pace: Duration) {
     if IN_PLACE.get().is_some() {
         IN_PLACE.set(Some(pace));
     }
 }
 
-/// Does work that blocks on the thread that runs this task, which gives its other tasks away first.
+/// Runs blocking work on the current thread, after handing its other tasks to another worker.
 pub(crate) fn here<T>(work: impl FnOnce() -> T) -> T {
-    // A runtime of one thread, as the simulation's, has no other to give them to.
+    // A single-threaded runtime, such as the simulation's, has no other worker.
     match Handle::try_current().map(|runtime| runtime.runtime_flavor()) {
         Ok(RuntimeFlavor::MultiThread) => tokio::task::block_in_place(work),
         _ => work(),

@@ -1,4 +1,4 @@
-//! Where time enters. Replicated code never reads a clock: it takes time from the envelope.
+//! The source of time. Replicated code never reads a clock: it takes time from the envelope.
 
 use std::time::Duration;
 
@@ -10,8 +10,7 @@ pub trait Clock: Send + Sync + std::fmt::Debug + 'static {
     /// Milliseconds since the Unix epoch. May jump; users must not rely on it going forward.
     fn now(&self) -> Timestamp;
 
-    /// How long the machine has been up, time asleep included. Nobody sets it: it goes forward, and a little
-    /// faster or slower than real time at worst.
+    /// Returns the time since boot, including suspension. It is monotonic and cannot be set, but may drift slightly.
     fn uptime(&self) -> Duration {
         let up = clock_gettime(ClockId::Boottime);
         Duration::new(up.tv_sec.max(0) as u64, up.tv_nsec.max(0) as u32)

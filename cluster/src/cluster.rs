@@ -12,7 +12,8 @@
 //!                        addresses ◄───────┘ holders renew their rights; the meta leader replaces lost ones
 //! ```
 //!
-//! With a [`ConsensusRuntime`] all of this runs on its threads, but for what calls into the layer above or reads many rows.
+//! With a [`ConsensusRuntime`], these tasks run on its threads, except those that call the layer above or read many
+//! rows.
 
 use std::sync::{Arc, OnceLock};
 
@@ -49,10 +50,10 @@ use crate::storage_error::StorageError;
 use crate::time::{Clocks, ClusterClock};
 use crate::zone::Zone;
 
-/// Why a node cannot take part.
+/// Why a node failed to start.
 #[derive(Debug, thiserror::Error)]
 pub enum StartError {
-    /// The configuration contradicts itself.
+    /// The configuration is inconsistent.
     #[error("{0}")]
     Config(String),
     /// The data directory cannot be used.
@@ -76,7 +77,7 @@ pub struct LaunchOptions {
 // === impl LaunchOptions ===
 
 impl LaunchOptions {
-    /// Runs Raft and the links between nodes there. Without it they share the caller's runtime.
+    /// Sets the runtime for Raft and the links between nodes. Defaults to the caller's runtime.
     #[must_use]
     pub fn runtime(mut self, runtime: ConsensusRuntime) -> LaunchOptions {
         self.runtime = Some(runtime);
@@ -107,7 +108,7 @@ impl Cluster {
         Cluster::launch_with(config, storage, transport, clock, first_unit, options).await
     }
 
-    /// As [`Cluster::launch`], with options. The services of hubs are called on the caller's runtime.
+    /// Like [`Cluster::launch`], with options. The services of hubs are called on the caller's runtime.
     pub async fn launch_with(
         config: ClusterSettings,
         storage: &StorageConfig,
@@ -121,7 +122,7 @@ impl Cluster {
         Cluster::launch_on_with(storage, config, transport, clock, first_unit, options).await
     }
 
-    /// As [`Cluster::launch`], on storage that is open already.
+    /// Like [`Cluster::launch`], on storage that is open already.
     pub async fn launch_on(
         storage: Storage,
         config: ClusterSettings,
@@ -133,7 +134,7 @@ impl Cluster {
         Cluster::launch_on_with(storage, config, transport, clock, first_unit, options).await
     }
 
-    /// As [`Cluster::launch_with`], on storage that is open already.
+    /// Like [`Cluster::launch_with`], on storage that is open already.
     pub async fn launch_on_with(
         storage: Storage,
         config: ClusterSettings,
@@ -152,7 +153,7 @@ impl Cluster {
         let Some(consensus) = consensus else {
             return started.await;
         };
-        // The tasks of links and replicas run where they are started.
+        // Link and replica tasks inherit the runtime that starts them.
         let started = consensus.handle().spawn(started).await;
         started.map_err(|error| StartError::Meta(error.into()))?
     }
@@ -162,12 +163,12 @@ impl Cluster {
         self.shared.me
     }
 
-    /// How often this node's data directory was opened.
+    /// Returns the number of times this node's data directory has been opened.
     pub fn incarnation(&self) -> Incarnation {
         self.shared.storage.start.incarnation
     }
 
-    /// The cluster's time: that of most of its clocks, not of this node's.
+    /// Returns the cluster clock, which follows the majority of the nodes' clocks.
     pub fn clock(&self) -> &Arc<dyn Clock> {
         &self.shared.time
     }
@@ -177,18 +178,17 @@ impl Cluster {
         self.shared.clock.view()
     }
 
-    /// Whether events may be dropped for their age: not for a while after the cluster's time has moved far.
+    /// Returns whether events may expire by age. False for a while after a large change in cluster time.
     pub fn may_drop_by_age(&self) -> bool {
         self.shared.clock.is_settled()
     }
 
-    /// The meta state, and every change of it.
+    /// Subscribes to the meta state.
     pub fn meta(&self) -> watch::Receiver<Arc<MetaState>> {
         self.shared.meta_state.clone()
     }
 
-    /// How late the timers are of the runtime that launched this node. A node that is late must give nobody up for
-    /// that time.
+    /// Returns the timer delay of the runtime that launched this node. Liveness timeouts must exclude this delay.
     pub fn lateness(&self) -> &Lateness {
         &self.shared.lateness
     }
@@ -206,7 +206,7 @@ impl Cluster {
             .any(|authority| is_within_authority(certificate, authority))
     }
 
-    /// Why this node must not go on, once that is so.
+    /// Subscribes to the fatal error, if any, for which this node must exit.
     pub fn failed(&self) -> watch::Receiver<Option<String>> {
         self.shared.failed.subscribe()
     }
@@ -310,7 +310,7 @@ impl Shared {
     async fn open_meta(self: &Arc<Shared>, machine: MetaMachine) -> std::io::Result<()> {
         let group = self.open_group(META_GROUP, Machine::Meta(machine)).await?;
         divergence::watch(self, &group);
-        // The one place that sets it.
+        // Cannot fail: nothing else sets it.
         let _ = self.meta.set(group);
         Ok(())
     }

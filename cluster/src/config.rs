@@ -1,4 +1,4 @@
-//! The configuration of the cluster layer.
+//! Configuration of the cluster layer.
 
 use std::net::SocketAddr;
 use std::num::NonZeroUsize;
@@ -25,24 +25,22 @@ pub struct ClusterSettings {
     /// The address that peers dial, `host:port`; the listen address when absent.
     #[serde(default)]
     pub advertise: Option<String>,
-    /// The nodes of the first start, this one included. A node that joins later lists any nodes
-    /// that it can reach the cluster through.
+    /// The initial nodes, including this one. A node that joins later lists any reachable members.
     pub peers: Vec<PeerConfig>,
     /// Mutual TLS between nodes.
     pub certificates: CertificatePaths,
     /// Raft's timings and log retention.
     #[serde(default)]
     pub raft: RaftTimings,
-    /// For how long no event is dropped for its age after the cluster's time has moved by more than a minute, and
-    /// after a start that found no running node. An operator may set wrong clocks right meanwhile.
+    /// How long expiry by age is suspended after cluster time moves by more than a minute, or after a start that found
+    /// no running node. Gives an operator time to correct wrong clocks.
     #[serde(default = "default_clock_settle", with = "humantime_serde")]
     pub clock_settle: Duration,
-    /// A node that knows no higher level behaves as one of the release that knew no higher one: the simulation
-    /// upgrades clusters.
+    /// The highest level that this node supports. The simulation lowers it to emulate older releases.
     #[serde(skip, default = "newest_level")]
     pub newest_level: Level,
-    /// Whether disks never lose what they said to hold. Then a replica that lacks what it has acknowledged is the
-    /// fault of this code, and is not helped: the simulation wants to see it. Real disks do such things.
+    /// Assumes that disks never lose synced writes, as real ones can. A replica that lacks acknowledged entries then
+    /// indicates a bug and is not repaired, so that the simulation detects it.
     #[serde(skip)]
     pub trusts_disks: bool,
 }
@@ -58,7 +56,7 @@ pub struct NodeSettings {
     /// Threads for Raft and the links between nodes; half of the cores and at least 2 when absent.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub consensus_threads: Option<NonZeroUsize>,
-    /// Whether the node's threads run under Linux's `SCHED_BATCH`; false when absent. It raises throughput on busy cores.
+    /// Whether the node's threads run under Linux's `SCHED_BATCH`; false when absent. Raises throughput on busy cores.
     /// Leave it off where other programs keep all cores busy, since the node then waits for their time slices.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub batch_scheduling: Option<bool>,
@@ -81,26 +79,23 @@ pub struct RaftTimings {
     /// How often a leader sends heartbeats to its followers.
     #[serde(with = "humantime_serde")]
     pub heartbeat: Duration,
-    /// A follower that still hears nothing for this long once the leader's lease has expired starts an
-    /// election, at the earliest.
+    /// Minimum election timeout, counted from the expiry of the leader's lease.
     #[serde(with = "humantime_serde")]
     pub election_min: Duration,
-    /// … and at the latest. Also the leader lease.
+    /// Maximum election timeout. Also the duration of the leader lease.
     #[serde(with = "humantime_serde")]
     pub election_max: Duration,
     /// How often the state is flushed so that the log up to it can be purged.
     #[serde(with = "humantime_serde")]
     pub flush_interval: Duration,
-    /// Entries by which a group's log must have grown since its last snapshot for a flush to take
-    /// another one.
+    /// Minimum number of new log entries between two snapshots of a group.
     pub snapshot_after: u64,
     /// Log entries kept after a flush for followers that lag a little.
     pub log_entries_kept: u64,
-    /// When the logs of this node have more bytes than this, or than the disk has left, no more than 64 entries of
-    /// each are kept for that.
+    /// If this node's logs exceed this size or the free disk space, each keeps at most 64 entries after a flush.
     pub log_bytes_kept: u64,
-    /// While a replica is away, and for two minutes more, the whole log is kept for it unless the logs of this
-    /// node have more bytes than this, or than the disk has left. Then it needs a snapshot of the partition.
+    /// While a replica is down and for two minutes afterwards, the whole log is retained for it, unless this node's
+    /// logs exceed this size or the free disk space. The replica then needs a snapshot.
     pub log_bytes_for_absent: u64,
 }
 
@@ -118,7 +113,7 @@ pub struct StorageConfig {
 // === impl ClusterSettings ===
 
 impl ClusterSettings {
-    /// How long events are kept whatever their age, unless configured otherwise.
+    /// The default for `clock_settle`.
     pub const CLOCK_SETTLE: Duration = Duration::from_secs(3600);
 
     /// This node.

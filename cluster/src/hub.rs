@@ -1,7 +1,7 @@
-//! One hub of the cluster, as the layer above uses it: its partitions, and messages to itself at other nodes.
+//! The per-hub API for the layer above: local partitions, and messages to the same hub on other nodes.
 //!
-//! A message of the first hub travels as release 0.1 sent it. That of any other hub travels in an envelope,
-//! `[unit u16][kind u8][message]`, so the layer above names no hub in its own messages and cannot mix two up.
+//! Messages of the first hub keep the format of release 0.1. Those of other hubs are wrapped in an envelope,
+//! `[unit u16][kind u8][message]`, so the layer above needs no hub id in its messages and cannot confuse hubs.
 
 mod leaders;
 pub(crate) mod reading;
@@ -54,7 +54,7 @@ impl Cluster {
         meta.units.keys().filter_map(|id| self.hub(*id)).collect()
     }
 
-    /// The hub that a message is for, with the kind and the bytes inside its envelope.
+    /// Returns the hub that a message is for, with the kind and the bytes inside its envelope.
     pub(crate) fn open_envelope(
         &self,
         kind: u8,
@@ -115,7 +115,7 @@ impl Hub {
         self.local.changes.subscribe()
     }
 
-    /// Sets the receiver of this hub's calls and streams; once.
+    /// Registers the handler of this hub's calls and streams. Call it once.
     pub fn serve(&self, service: Arc<dyn Service>) {
         self.local.set_service(service);
     }
@@ -145,7 +145,7 @@ impl Hub {
         self.open_on(to, Lane::Control, header).await
     }
 
-    /// As [`Hub::open`], on a lane of the caller's choice. Large transfers must stay off that of Raft.
+    /// Like [`Hub::open`], on a lane of the caller's choice. Large transfers must avoid Raft's lane.
     ///
     /// # Errors
     /// [`CallError`] when the peer cannot be reached.
@@ -159,7 +159,7 @@ impl Hub {
         self.shared().network.open(to, lane, kind, header).await
     }
 
-    /// As [`Hub::open`], on a connection that carries device streams only.
+    /// Like [`Hub::open`], on a connection that carries device streams only.
     ///
     /// # Errors
     /// [`CallError`] when the peer cannot be reached, or its release knows no device streams.
@@ -188,7 +188,7 @@ impl Hub {
         );
     }
 
-    /// The kind and the bytes with which a message of this hub travels.
+    /// Wraps a message in this hub's envelope, if it needs one. Returns the kind and bytes to send.
     pub(crate) fn envelope(&self, kind: u8, message: Bytes) -> (u8, Bytes) {
         if self.id() == FIRST_UNIT {
             return (kind, message);

@@ -5,13 +5,13 @@ use roost_model::{NodeId, PartitionId, UnitId};
 
 /// The scale unit of the hub with which a cluster was formed.
 pub const FIRST_UNIT: UnitId = UnitId(0);
-/// The groups of the next unit would wrap around to the meta group.
+/// The highest unit id. The next one's group ids would wrap around to the meta group.
 pub(crate) const LAST_UNIT: UnitId = UnitId(u16::MAX - 1);
 
 /// The group that every node holds.
 pub(crate) const META_GROUP: GroupId = GroupId(0);
 
-/// The group of a partition: the unit, counted from one, above sixteen bits of partition.
+/// Returns a partition's group id: `unit + 1` in the high 16 bits, the partition in the low 16.
 pub fn partition_group(unit: UnitId, partition: PartitionId) -> GroupId {
     GroupId((u32::from(unit.0) + 1) << 16 | u32::from(partition.get()))
 }
@@ -22,7 +22,7 @@ pub(crate) fn partition_of_group(group: GroupId) -> Option<(UnitId, PartitionId)
     Some((UnitId(unit), PartitionId(group.0 as u16)))
 }
 
-/// `node 2`, `nodes 1, 3`.
+/// Formats `node 2` or `nodes 1, 3`.
 pub(crate) fn list_nodes(nodes: impl IntoIterator<Item = NodeId>) -> String {
     let ids = Vec::from_iter(nodes.into_iter().map(|node| node.to_string()));
     let noun = if ids.len() == 1 { "node" } else { "nodes" };

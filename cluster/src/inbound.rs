@@ -67,7 +67,7 @@ impl Inbound {
         let Some(hubs) = &self.hubs else {
             return message.dispatch(&self.shared);
         };
-        // A stream that finds no room is dropped, and so reset.
+        // If the queue is full, a stream is dropped, which resets it.
         if let Some(Channel::Call(reply)) = hubs.push(message).map(|message| message.channel) {
             let refusal = Refused::new(Refused::OVERLOADED, "too many calls wait");
             reply.send(Err(refusal));
@@ -145,13 +145,13 @@ impl HubMessage {
     }
 }
 
-/// Holds the cluster weakly, too: a replica keeps the stream of its requests.
+/// Returns a lookup of each group's copy rate. It holds the cluster weakly, because a replica owns its request stream.
 fn rate_of(shared: &Arc<Shared>) -> impl Fn(GroupId) -> Option<u64> + use<> {
     let shared = Arc::downgrade(shared);
     move |group| moves::copy_rate(&*shared.upgrade()?, group)
 }
 
-/// Calls whose answers have to wait for something.
+/// Handles the calls that cannot be answered synchronously.
 async fn answer_slow_call(
     shared: &Arc<Shared>,
     from: NodeId,
@@ -199,7 +199,7 @@ fn on_hub_call(cluster: &Cluster, from: NodeId, kind: u8, payload: Bytes, reply:
     }
 }
 
-/// A stream that is dropped is reset, and the peer tries again or elsewhere.
+/// Dispatches a hub's stream. Dropping it resets it, and the peer retries here or elsewhere.
 fn on_hub_stream(cluster: &Cluster, from: NodeId, kind: u8, header: Bytes, stream: Stream) {
     let Ok((hub, kind, header)) = cluster.open_envelope(kind, header) else {
         return;

@@ -1,7 +1,7 @@
 //! Measures how late the timers of a runtime fire.
 //!
 //! A node that is overloaded or paused has not read what its peers sent meanwhile, so their silence proves nothing.
-//! Timeouts that declare somebody dead leave that time out.
+//! Liveness timeouts exclude that time.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -16,7 +16,7 @@ const TOLERATED_DELAY: Duration = Duration::from_millis(20);
 /// A delay stays recent for one or two periods of this length.
 const RECENT_PERIOD: Duration = Duration::from_secs(1);
 
-/// The delays of one runtime's timers. Cheap to clone and to ask.
+/// The delays of one runtime's timers. Cheap to clone and to query.
 #[derive(Debug, Clone, Default)]
 pub struct Lateness(Arc<Mutex<Samples>>);
 
@@ -36,14 +36,14 @@ struct Measuring<'a>(&'a Lateness);
 // === impl Lateness ===
 
 impl Lateness {
-    /// The sum of all delays since the node started, a delay that still lasts included. It never shrinks: note it when
-    /// a wait begins, and extend the deadline by its growth.
+    /// Returns the sum of all delays since startup, including an ongoing one. It is monotonic: record it when a wait
+    /// begins, and extend the deadline by its growth.
     pub fn total(&self) -> Duration {
         let samples = self.0.lock();
         samples.total + samples.current()
     }
 
-    /// The longest delay of the last one to two seconds; zero on a node that keeps its time.
+    /// Returns the longest delay of the last one to two seconds; zero on a healthy node.
     pub fn recent(&self) -> Duration {
         let samples = self.0.lock();
         samples.worst.into_iter().fold(samples.current(), Ord::max)

@@ -1,4 +1,4 @@
-//! One node's part in floating IPs.
+//! A node's local state for floating IPs.
 
 use std::collections::BTreeMap;
 use std::fmt;
@@ -14,14 +14,14 @@ use tokio_util::sync::CancellationToken;
 
 use crate::address_daemon::{AddressKeeper, ClientConnection};
 
-/// What a node says of an address.
+/// The state of an address at one node.
 #[derive(Debug, Clone, PartialEq, Eq, Encode, Decode)]
 pub(crate) enum AddressState {
     /// The node is not the holder, but could be.
     Able,
     /// The node cannot hold the address, for this reason.
     Unable(String),
-    /// The node is the holder, and waits for its lease or for the former holder to let go.
+    /// The node is the holder, and waits for its lease or for the former holder to release the address.
     Taking,
     /// The node has the address.
     Held,
@@ -31,7 +31,7 @@ pub(crate) enum AddressState {
     Contested(String),
 }
 
-/// The addresses that name this node, and what it knows of the others.
+/// This node's address leases, and the connection lists received from other holders.
 #[derive(Debug, Default)]
 pub(crate) struct LocalAddresses {
     /// Set once the node's listeners are up.
@@ -89,7 +89,7 @@ impl LocalAddresses {
         self.leases.lock().get(&ip).cloned()
     }
 
-    /// None unless this node is the holder.
+    /// Returns the state of `ip`, or `None` unless this node is its holder.
     pub(crate) fn state(&self, ip: IpAddr) -> Option<AddressState> {
         let lease = self.lease(ip).filter(|lease| !lease.stop.is_cancelled())?;
         Some(lease.state.lock().clone())
@@ -109,13 +109,13 @@ impl Lease {
         }
     }
 
-    /// Ends it. True if this node had the address until then, and no longer answers for it.
+    /// Ends the lease. Returns true if this node held the address and has released it.
     pub(crate) async fn end(&self) -> bool {
         self.stop.cancel();
         self.ended().await
     }
 
-    /// The same, when somebody else has ended it.
+    /// Waits for the lease to end. Returns the same as [`Lease::end`].
     pub(crate) async fn ended(&self) -> bool {
         let mut released = self.released.subscribe();
         let released = released.wait_for(Option::is_some).await;

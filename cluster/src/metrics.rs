@@ -180,7 +180,7 @@ fn describe_moves() {
     );
 }
 
-/// `offsets` are those of nodes that were just heard, in milliseconds.
+/// Records each node's clock offset, given in milliseconds, or NaN if it has no recent reading.
 pub(crate) fn clock_offsets<'a>(
     nodes: impl Iterator<Item = &'a NodeId>,
     offsets: &BTreeMap<NodeId, i64>,
@@ -264,7 +264,7 @@ pub(crate) fn snapshot_bytes_received(bytes: u64) {
     counter!("roost_raft_snapshot_received_bytes_total").increment(bytes);
 }
 
-/// Zeroes the gauges of a name that no hub has any more: an alert on them would never end.
+/// Zeroes the gauges of a deleted or renamed hub, so that alerts on them resolve.
 pub(crate) fn forget_hub(hub: &HubName, partition_count: u16) {
     partitions(hub, 0, 0, 0);
     partitions_differing(hub, 0);
@@ -290,7 +290,7 @@ pub(crate) fn dated_ahead(hub: &HubName, partition: PartitionId, ahead: Duration
     gauge!("roost_partition_dated_ahead_seconds", &labels).set(ahead.as_secs_f64());
 }
 
-/// Seconds since 1970.
+/// Records the expiry of the node's certificate, in seconds since the Unix epoch.
 pub(crate) fn certificate_not_after(at: Timestamp) {
     gauge!("roost_rpc_certificate_not_after_seconds").set(at.as_secs() as f64);
 }

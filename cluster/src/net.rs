@@ -1,4 +1,4 @@
-//! Messages between nodes: authenticated connections, calls and streams over them, and the numbers that they carry.
+//! Messages between nodes: authenticated connections, calls and streams over them, and their message codes.
 
 pub(crate) mod message_kinds;
 pub(crate) mod peer_call;

@@ -1,4 +1,4 @@
-//! Founds a new cluster on data that outlived the old one. No node runs meanwhile.
+//! Creates a new cluster offline, from the surviving data of an old one.
 //!
 //! ```text
 //!  a backup ───────────────► Restore ─┐
@@ -6,8 +6,8 @@
 //!  folders of survivors ───► Rescue ──┘
 //! ```
 //!
-//! Other nodes come with empty folders and are sent snapshots, as any new node is. The cluster has a new identity, so no
-//! node of the old one links with it.
+//! Other nodes start with empty folders and are sent snapshots, as any new node is. The cluster has a new identity, so
+//! no node of the old one links with it.
 //!
 //! A single hub is restored ([`HubRestore`]) or rescued ([`HubRescue`]) in the same way while its cluster runs.
 
@@ -36,7 +36,7 @@ pub use rescue::Rescue;
 pub use restore::Restore;
 pub use survivor::{Completeness, StoredReplica};
 
-/// Why no cluster was founded. The data that was there is as it was.
+/// Why a recovery failed. Existing data is unchanged.
 #[derive(Debug, thiserror::Error)]
 pub enum RecoveryError {
     /// A restore would replace a node's data.
@@ -61,7 +61,7 @@ pub enum RecoveryError {
     /// The backup's counters do not fit its rows.
     #[error("partition {0} of the backup is inconsistent: {1}")]
     Inconsistent(PartitionId, String),
-    /// A restore into a running node must leave it room to work.
+    /// The restore would leave the running node too little disk space.
     #[error("node {0} has too little free disk space for the hub")]
     NoRoom(NodeId),
     /// The running cluster has refused, or cannot be asked.

@@ -1,4 +1,4 @@
-//! Functions of release 0.1, whose clusters had one hub. They mean the first hub.
+//! Functions of release 0.1, whose clusters had one hub. They operate on the first hub.
 
 mod config;
 

@@ -1,4 +1,4 @@
-//! The replicas on one node: Raft groups, their databases, and the way into a partition's log.
+//! The replicas on one node: Raft groups, their databases, and proposals.
 
 pub(crate) mod confirm;
 pub(crate) mod group;

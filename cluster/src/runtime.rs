@@ -16,7 +16,7 @@ pub struct ConsensusRuntime {
     _owner: Arc<Owner>,
 }
 
-/// Lets the runtime be dropped in a task.
+/// Shuts the runtime down without blocking, so that it can be dropped in a task.
 #[derive(Debug)]
 struct Owner(Option<Runtime>);
 
@@ -39,7 +39,8 @@ impl ConsensusRuntime {
         })
     }
 
-    /// Calls `open` so that the sockets it opens are polled by these threads. The cluster's transport must be bound so.
+    /// Calls `open` so that the sockets it opens are polled by these threads. The cluster's transport must be bound
+    /// this way.
     pub fn within<T>(&self, open: impl FnOnce() -> T) -> T {
         let _entered = self.handle.enter();
         open()

@@ -49,10 +49,10 @@ pub(crate) struct Shared {
     pub(crate) consensus: Option<ConsensusRuntime>,
     /// The runtime of the layer above.
     pub(crate) serving: Handle,
-    /// The lateness of the serving runtime; the network has that of its own.
+    /// Timer delay of the serving runtime. The network measures its own runtime.
     pub(crate) lateness: Lateness,
     pub(crate) clock: Arc<ClusterClock>,
-    /// The same, for the layers above.
+    /// `clock` as a trait object, for the layers above.
     pub(crate) time: Arc<dyn Clock>,
     pub(crate) storage: Storage,
     pub(crate) network: Network,
@@ -61,17 +61,17 @@ pub(crate) struct Shared {
     pub(crate) confirmer: Arc<Confirmer>,
     pub(crate) meta: OnceLock<Group>,
     pub(crate) meta_state: watch::Receiver<Arc<MetaState>>,
-    /// The first hub, which is there before the cluster is formed. It stands in `units`, too.
+    /// The first hub, which exists before the cluster is formed. It is also in `units`.
     pub(crate) first_unit: Arc<HostedUnit>,
     /// A deleted hub stays until its replicas have stopped.
     pub(crate) units: RwLock<BTreeMap<UnitId, Arc<HostedUnit>>>,
-    /// The newest hub at the time when this start of the node was let in.
+    /// The newest hub when this start of the node was admitted.
     pub(crate) last_unit_at_start: OnceLock<UnitId>,
-    /// Nodes that said in which incarnation they are stopping.
+    /// The incarnations that have announced their shutdown, by node.
     pub(crate) leaving: Mutex<BTreeMap<NodeId, Incarnation>>,
     /// When each group was last seen with a leader.
     pub(crate) last_led: Mutex<BTreeMap<GroupId, Instant>>,
-    /// The subject and the end of each certificate that this node shows to clients.
+    /// The subject and expiry time of each certificate that this node presents to clients.
     pub(crate) server_certificates: Mutex<Vec<(String, Timestamp)>>,
     pub(crate) addresses: LocalAddresses,
     /// Held while replicas are opened or closed.
@@ -101,7 +101,7 @@ impl Cluster {
 // === impl Shared ===
 
 impl Shared {
-    /// The meta state of the moment.
+    /// Returns the current meta state.
     pub(crate) fn meta_state(&self) -> Arc<MetaState> {
         self.meta_state.borrow().clone()
     }
@@ -122,7 +122,7 @@ impl Shared {
         }
     }
 
-    /// This node's part of a hub; none if the meta state has no such hub.
+    /// Returns the local state of a hub, or `None` if the meta state has no such hub.
     pub(crate) fn unit(&self, id: UnitId) -> Option<Arc<HostedUnit>> {
         if id == self.first_unit.id {
             return Some(self.first_unit.clone());
@@ -185,10 +185,10 @@ impl Shared {
         Ok(group)
     }
 
-    /// Ends the node, which watches [`Cluster::failed`].
+    /// Publishes a fatal error through [`Cluster::failed`], which makes the node exit.
     pub(crate) fn fail(&self, reason: String) {
         tracing::error!(%reason, "this node cannot go on");
-        // The first reason is the cause of those that follow.
+        // Keep the first reason: later ones are its consequences.
         self.failed.send_if_modified(|failed| {
             let first = failed.is_none();
             failed.get_or_insert(reason);
@@ -196,9 +196,8 @@ impl Shared {
         });
     }
 
-    /// Dials the static peers and the nodes of the meta state, and turns removed nodes away. The cluster
-    /// knows a node's address from its last start; where that does not answer, the file may know better:
-    /// machines may all have got new addresses at once.
+    /// Dials all known peers and refuses removed nodes. The address from a node's last start is tried first, then the
+    /// configured one, in case all machines changed addresses at once.
     pub(crate) fn update_peers(&self) {
         let meta = self.meta_state();
         let mut peers: BTreeMap<NodeId, Vec<String>> = BTreeMap::new();
@@ -220,13 +219,13 @@ impl Shared {
         self.network.turn_away(&meta.retired);
     }
 
-    /// Runs a task until the node stops, which it does when the task panics.
+    /// Runs a task until the node stops. A panic in the task is fatal to the node.
     pub(crate) fn spawn(self: &Arc<Shared>, task: impl Future<Output = ()> + Send + 'static) {
         let consensus = self.consensus.as_ref().map(ConsensusRuntime::handle);
         self.spawn_on(consensus.unwrap_or(&self.serving), task);
     }
 
-    /// As [`Shared::spawn`], on a runtime of the caller's choice.
+    /// Like [`Shared::spawn`], on a runtime of the caller's choice.
     pub(crate) fn spawn_on(
         self: &Arc<Shared>,
         runtime: &Handle,

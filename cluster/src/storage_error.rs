@@ -8,7 +8,7 @@ use roost_model::{NodeId, codec};
 /// Why the data directory cannot be used.
 #[derive(Debug, thiserror::Error)]
 pub enum StorageError {
-    /// The file system said no.
+    /// A file system error.
     #[error("cannot use the data directory {dir}: {error}")]
     Io { dir: PathBuf, error: io::Error },
     /// A database did not open.
@@ -24,7 +24,7 @@ pub enum StorageError {
         found: NodeId,
         me: NodeId,
     },
-    /// The cluster uses what only a newer release knows.
+    /// The data was written at a level that this release does not support.
     #[error(
         "the data directory {0} was written by a newer release, and its cluster has finished the upgrade: start the \
          newer release"

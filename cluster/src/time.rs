@@ -1,7 +1,7 @@
-//! The cluster's time, which no single wrong clock moves.
+//! The cluster's time, which tolerates a minority of wrong clocks.
 //!
-//! Nodes tell each other their wall clocks once a second. The time runs on each machine's uptime, which nobody
-//! sets, and moves only when more than half of the voters' clocks say so, and no further than the nearest of them.
+//! Nodes exchange their wall clocks once a second. Cluster time is an offset from each machine's monotonic uptime. It
+//! is adjusted only when a majority of the voters' clocks is ahead or behind, and only up to the nearest of them.
 //!
 //! ```text
 //!  every node, once a second: what do your clocks say? ─► offsets of their wall clocks to this machine's uptime
@@ -9,7 +9,7 @@
 //!  entries, retention, expiry, tokens ◄─ ClusterClock::now ◄──┘ one offset: the cluster's time
 //! ```
 //!
-//! A node with a wrong clock goes on serving, by the right time, and is named in log, metrics and status.
+//! A node with a wrong clock keeps serving with the correct time, and is reported in the log, metrics and status.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -24,16 +24,16 @@ use tokio::sync::watch;
 
 use crate::clock::Clock;
 
-/// Stands for no offset: the time is that of the machine's own clock.
+/// Sentinel offset that selects the machine's own clock.
 const OWN: i64 = i64::MIN;
 
 /// The source of a node's time.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize)]
 #[serde(rename_all = "camelCase")]
 pub enum TimeSource {
-    /// Nothing yet: too few clocks were heard.
+    /// Not known yet: too few nodes have reported their clocks.
     None,
-    /// Its own clock, because most of the other nodes run a release that does not tell theirs.
+    /// Its own clock, because most of the other nodes run a release that does not report theirs.
     Own,
     /// A majority of the voters' clocks.
     Agreed,
@@ -46,19 +46,19 @@ pub enum TimeSource {
 pub struct Clocks {
     /// The source of its time.
     pub source: TimeSource,
-    /// By how many milliseconds the wall clocks of nodes that were just heard are ahead of the cluster's time;
-    /// negative for behind. Its own is among them.
+    /// How many milliseconds each recently read clock, including this node's, is ahead of cluster time; negative if
+    /// behind.
     pub offsets: BTreeMap<NodeId, i64>,
 }
 
 /// A clock that shows the cluster's time.
 #[derive(Debug)]
 pub(crate) struct ClusterClock {
-    /// The machine's own.
+    /// The machine's own clock.
     pub(crate) local: Arc<dyn Clock>,
-    /// The cluster's time less the machine's uptime, in milliseconds, or [`OWN`].
+    /// The cluster's time minus the machine's uptime, in milliseconds, or [`OWN`].
     offset: AtomicI64,
-    /// The uptime, in milliseconds, before which nothing is dropped for its age.
+    /// The uptime, in milliseconds, until which expiry by age is suspended.
     settled_at: AtomicU64,
     pub(crate) source: watch::Sender<TimeSource>,
     pub(crate) offsets: Mutex<BTreeMap<NodeId, i64>>,
@@ -84,8 +84,8 @@ impl ClusterClock {
         let _ = source.wait_for(|source| *source != TimeSource::None).await;
     }
 
-    /// Whether events may be dropped for their age. Not for a while after the time has moved far, or began without
-    /// a running node that knew it: a majority may be wrong together, and an operator may notice in time.
+    /// Returns whether events may expire by age. False for a while after a large time step or a cold start of the
+    /// cluster, so that an operator can notice if a majority of clocks is wrong.
     pub(crate) fn is_settled(&self) -> bool {
         millis(self.local.uptime()) >= self.settled_at.load(Ordering::Relaxed)
     }
@@ -97,7 +97,7 @@ impl ClusterClock {
         }
     }
 
-    /// The rest of the time for which nothing is dropped for its age.
+    /// Returns how much longer expiry by age is suspended.
     pub(crate) fn unsettled_for(&self) -> Duration {
         let settled_at = self.settled_at.load(Ordering::Relaxed);
         Duration::from_millis(settled_at.saturating_sub(millis(self.local.uptime())))
@@ -107,7 +107,7 @@ impl ClusterClock {
         Some(self.offset.load(Ordering::Relaxed)).filter(|offset| *offset != OWN)
     }
 
-    /// The machine's wall clock less its uptime, in milliseconds.
+    /// The machine's wall clock minus its uptime, in milliseconds.
     pub(crate) fn own_offset(&self) -> i64 {
         let (wall, uptime) = (self.local.now(), self.local.uptime());
         wall.as_millis() as i64 - millis(uptime) as i64

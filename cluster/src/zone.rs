@@ -13,7 +13,7 @@ const MAX_LENGTH: usize = 63;
 #[serde(try_from = "String")]
 pub struct Zone(String);
 
-/// A text that cannot name a zone.
+/// An invalid zone name.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 #[error("invalid zone {0:?}: must be 1 to {MAX_LENGTH} characters of A-Z, a-z, 0-9, `-._`")]
 pub struct InvalidZone(String);
@@ -24,8 +24,8 @@ impl Zone {
         self.folded() == other.folded()
     }
 
-    /// Whether one slip of the keyboard explains the difference: two neighbouring letters swapped, or a letter added,
-    /// dropped or replaced. Digits, last letters and letters that stand alone number zones, and do not count.
+    /// Returns whether the names differ by one typo: two adjacent letters swapped, or a letter added, dropped or
+    /// replaced. Ignores digits, final letters and standalone letters, which are used to number zones.
     pub(crate) fn is_one_typo_from(&self, other: &Zone) -> bool {
         let (own, other) = (self.0.to_ascii_lowercase(), other.0.to_ascii_lowercase());
         let (own, other) = (own.as_bytes(), other.as_bytes());
@@ -99,7 +99,7 @@ mod tests {
     }
 
     #[test]
-    fn typos_are_told_from_numbered_zones() {
+    fn typos_are_distinguished_from_numbered_zones() {
         assert!(zone("Rack_1").is_spelled_like(&zone("rack-1")));
         for typo in ["rakc-1", "rac-1", "raack-1", "rach-1", "tack-1"] {
             assert!(zone(typo).is_one_typo_from(&zone("rack-1")), "{typo}");

@@ -1,4 +1,4 @@
-//! Finds out whether the RocksDB that is linked has the corrections of scripts/correct-rocksdb.py.
+//! Detects whether the linked RocksDB has the patches of scripts/correct-rocksdb.py.
 
 use std::env;
 use std::path::Path;
@@ -7,7 +7,7 @@ fn main() {
     println!("cargo::rustc-check-cfg=cfg(uncorrected_rocksdb)");
     println!("cargo::rerun-if-env-changed=ROCKSDB_LIB_DIR");
     println!("cargo::rerun-if-env-changed=ROCKSDB_COMPILE");
-    // With this the crate of RocksDB compiles its own sources in any case.
+    // `ROCKSDB_COMPILE` forces the RocksDB crate to build its own, unpatched sources.
     let compile = env::var("ROCKSDB_COMPILE")
         .unwrap_or_default()
         .to_lowercase();

@@ -1,7 +1,7 @@
-//! A hub's share of the meta group in a backup: its bytes, and the checks of a restore.
+//! A hub's meta state in a backup: its encoding, and its validation on restore.
 //!
-//! A record is one piece of the backup. One that is too long for a frame is cut into fragments, each
-//! `[0][FIRST, MIDDLE or LAST][bytes]`; no record begins with the version 0.
+//! A record is one chunk of the backup. A record too large for a frame is split into fragments, each
+//! `[0][FIRST, MIDDLE or LAST][bytes]`; no record begins with version 0.
 
 use std::collections::BTreeSet;
 use std::net::IpAddr;
@@ -20,9 +20,9 @@ use roost_model::{CertificateAuthority, Level, NodeId, Permissions, Timestamp};
 
 use crate::meta::{self, Documents, HubCertificate, NewUnit};
 
-/// The longest piece. It leaves room for the heads of a frame between nodes.
+/// Maximum chunk size. Leaves room for the RPC frame headers.
 const PIECE_BYTES: usize = 15 << 20;
-/// The longest record that is put together from fragments.
+/// Maximum size of a reassembled record.
 const MAX_RECORD_BYTES: usize = 512 << 20;
 const FIRST: u8 = 0;
 const MIDDLE: u8 = 1;
@@ -33,7 +33,7 @@ const LAST: u8 = 2;
 pub struct HubRecord {
     /// The identity of the cluster that it was read from.
     pub cluster: u128,
-    /// When, by that cluster's time.
+    /// When it was read, in that cluster's time.
     pub at: Timestamp,
     /// Partitions, replicas, settings, policies, CAs and consumer groups.
     pub unit: NewUnit,
@@ -49,13 +49,13 @@ pub struct HubRecord {
     pub addresses: BTreeSet<IpAddr>,
 }
 
-/// Puts the pieces of records together.
+/// Reassembles records from backup chunks.
 #[derive(Debug, Default)]
 pub struct HubRecordReader {
     fragments: Vec<u8>,
 }
 
-/// A record holds something that no request could have stored.
+/// A record contains a value that the API would have rejected.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 #[error("its hub has an invalid {part}: {reason}")]
 pub struct InvalidHubRecord {
@@ -66,7 +66,7 @@ pub struct InvalidHubRecord {
 // === impl HubRecord ===
 
 impl HubRecord {
-    /// Its bytes, in the oldest version of the meta state that can hold it.
+    /// Encodes the record in the oldest meta state version that can represent it.
     pub fn to_bytes(&self) -> Bytes {
         let fields = (self.cluster, self.at, &self.unit);
         let later = (&self.documents, &self.home, &self.addresses);
@@ -99,10 +99,10 @@ impl HubRecord {
         let fragments = bytes
             .chunks(PIECE_BYTES)
             .enumerate()
-            .map(|(place, fragment)| {
-                let tag = match place {
+            .map(|(index, fragment)| {
+                let tag = match index {
                     0 => FIRST,
-                    _ if place == last => LAST,
+                    _ if index == last => LAST,
                     _ => MIDDLE,
                 };
                 [&[0, tag], fragment].concat().into()
@@ -110,10 +110,10 @@ impl HubRecord {
         fragments.collect()
     }
 
-    /// Applies the checks of the requests that store these things. A hub's owner may hand in any file as a backup.
+    /// Runs the same validation as the API, because a hub's owner can submit any file as a backup.
     ///
     /// # Errors
-    /// The first part that fails them.
+    /// Names the first invalid part.
     pub fn validate(&self) -> Result<(), InvalidHubRecord> {
         let NewUnit {
             partitions,
@@ -215,7 +215,7 @@ impl Decode<Version> for HubRecord {
 // === impl HubRecordReader ===
 
 impl HubRecordReader {
-    /// Takes the next piece, and returns the record once it is whole. A first fragment discards the earlier ones, as
+    /// Adds the next chunk and returns the record once it is complete. A first fragment discards the earlier ones, as
     /// after a broken connection.
     ///
     /// # Errors
@@ -229,7 +229,7 @@ impl HubRecordReader {
         }
         if self.fragments.len() + fragment.len() > MAX_RECORD_BYTES {
             return Err(CodecError::Malformed(
-                "the hub's record has no end".to_owned(),
+                "the hub's record exceeds the size limit".to_owned(),
             ));
         }
         self.fragments.extend_from_slice(fragment);
@@ -276,7 +276,7 @@ mod tests {
                 .iter()
                 .all(|piece| piece.len() <= crate::net::rpc::MAX_PAYLOAD)
         );
-        // The first attempt breaks off.
+        // The first attempt is truncated.
         let sent = pieces[..2].iter().chain(&pieces);
         let read = Vec::from_iter(sent.filter_map(|piece| reader.push(piece).unwrap()));
         assert!(read == [large]);
@@ -288,7 +288,7 @@ mod tests {
     }
 
     #[test]
-    fn what_no_request_could_store_is_refused_by_name() {
+    fn validation_names_the_invalid_part() {
         assert_eq!(record().validate(), Ok(()));
         let refusal = |change: fn(&mut NewUnit)| {
             let mut record = record();

@@ -7,13 +7,13 @@
 //!  holder ── twice a second: do you name me? ── a majority does: a lease for 3.5 s ─► daemon ─► kernel
 //! ```
 //!
-//! A lease is counted from before the question, on the holder's uptime. Nothing is written for it, no wall clock is
-//! read and no leader is needed, so an election takes nobody's address. A voter names one holder at a time: when a
-//! majority names the next one, the former has had its last yes.
+//! A lease is measured on the holder's uptime, from before the request is sent. It needs no log write, wall clock or
+//! leader, so it survives elections. A voter grants to one holder at a time: once a majority grants to the next holder,
+//! the previous one can no longer renew.
 //!
-//! The next holder takes the address when the former says that it has let go, or when probes on the link find nobody.
-//! Probes are wrong only where two nodes do not hear each other although clients hear both. Both answer then until the
-//! former's lease ends. That costs connections and never data: sessions and writes are fenced by the log.
+//! The next holder takes the address when the previous one confirms its release, or when probes on the link get no
+//! reply. Probes are wrong only if the two nodes cannot reach each other while clients reach both. Both then answer
+//! until the old lease expires. That can break connections but loses no data: the log fences sessions and writes.
 
 mod admin;
 mod connections;
@@ -29,8 +29,7 @@ pub(crate) use self::connections::receive_connections;
 pub(crate) use self::holders::replace_lost_holders;
 pub(crate) use self::question::answer;
 
-/// How long a lease lasts after the voters have granted it. The kernel counts whole seconds and is up to 0.3 s late, so this lets an
-/// address live for three.
+/// Duration of a lease. The kernel counts whole seconds and is up to 0.3 s late, so this gives the address a lifetime
+/// of three seconds.
 pub const ADDRESS_RIGHT: Duration = Duration::from_millis(3500);
-/// How often leases are renewed.
 const RENEWAL_INTERVAL: Duration = Duration::from_millis(500);

@@ -1,9 +1,8 @@
-//! The first minutes of a node: form the cluster, or find one's place in it.
+//! Node startup: forms a new cluster or joins an existing one.
 //!
-//! Nodes may start in any order. The meta group is initialized once a majority of the static
-//! peers is there and none of them belongs to a cluster already; doing it twice with the same
-//! peers is harmless. A node whose data is gone while the cluster remembers it stops: a replica
-//! that forgot what it acknowledged must come back under a new id.
+//! Nodes may start in any order. The meta group is initialized once a majority of the static peers is reachable and
+//! none of them belongs to a cluster already; doing it twice with the same peers is harmless. A node whose data is gone
+//! while the cluster remembers it exits: a replica that lost acknowledged writes must rejoin under a new id.
 
 use std::collections::BTreeSet;
 use std::sync::Arc;
@@ -26,9 +25,9 @@ use crate::net::message_kinds;
 use crate::replica::group::Role;
 use crate::shared::Shared;
 
-const PROBE_EVERY: Duration = Duration::from_millis(100);
-const PROBE_DEADLINE: Duration = Duration::from_secs(1);
-/// How often a new cluster tries to begin at the newest level.
+const PROBE_INTERVAL: Duration = Duration::from_millis(100);
+const PROBE_TIMEOUT: Duration = Duration::from_secs(1);
+/// Maximum attempts to raise a new cluster to the newest level.
 const LEVEL_ATTEMPTS: usize = 60;
 
 /// The answer to a peer that asks whether the cluster exists.
@@ -37,7 +36,7 @@ const LEVEL_ATTEMPTS: usize = 60;
 struct ProbeAnswer {
     /// This node's meta replica belongs to a cluster already.
     initialized: bool,
-    /// The last start of the caller that the cluster has let in.
+    /// The caller's last start that the cluster admitted.
     caller: Option<Start>,
 }
 
@@ -56,14 +55,14 @@ async fn initialize(shared: &Shared) {
         .iter()
         .map(|peer| NodeId(peer.id))
         .collect();
-    let mut told = false;
+    let mut logged = false;
     while !shared.meta_initialized().await {
         let answers = probe(shared, &static_peers).await;
         if let Some((peer, answer)) = answers.iter().find(|(_, answer)| answer.initialized) {
             if let Some(reason) = refusal(shared, answer) {
                 return shared.fail(reason);
             }
-            if !std::mem::replace(&mut told, true) {
+            if !std::mem::replace(&mut logged, true) {
                 let known = answer.caller.is_some();
                 tracing::info!(%peer, known, "found the cluster; waiting to be admitted");
             }
@@ -78,11 +77,11 @@ async fn initialize(shared: &Shared) {
                 initialize_meta(shared, &static_peers).await;
             }
         }
-        tokio::time::sleep(PROBE_EVERY).await;
+        tokio::time::sleep(PROBE_INTERVAL).await;
     }
 }
 
-/// Why this node must not take part, if the cluster remembers more of it than it does itself.
+/// Returns an error message if this node's data directory is older than the last start that the cluster admitted.
 fn refusal(shared: &Shared, answer: &ProbeAnswer) -> Option<String> {
     let me = shared.me;
     let known = answer.caller?;
@@ -102,21 +101,21 @@ async fn probe(shared: &Shared, peers: &BTreeSet<NodeId>) -> Vec<(NodeId, ProbeA
             let call =
                 shared
                     .network
-                    .call(*peer, message_kinds::PROBE, Bytes::new(), PROBE_DEADLINE);
+                    .call(*peer, message_kinds::PROBE, Bytes::new(), PROBE_TIMEOUT);
             let answer = codec::decode_versioned::<ProbeAnswer>(VERSION, &call.await.ok()?);
             Some((*peer, answer.ok()?))
         });
     join_all(calls).await.into_iter().flatten().collect()
 }
 
-/// Answers [`message_kinds::PROBE`].
+/// Handles [`message_kinds::PROBE`].
 pub(crate) async fn answer_probe(shared: &Shared, caller: NodeId) -> Bytes {
     let known = shared.meta_state();
     let answer = ProbeAnswer {
         initialized: shared.meta_initialized().await,
         caller: known.nodes.get(&caller).map(|record| record.start),
     };
-    // Of a node of any release.
+    // Use the oldest version: the caller may run any release.
     codec::encode(version_of(Level::FIRST), &answer).into()
 }
 
@@ -134,7 +133,7 @@ async fn initialize_meta(shared: &Shared, peers: &BTreeSet<NodeId>) {
     }
 }
 
-/// As the first leader, writes down what the cluster is made of.
+/// Waits until the cluster is formed, proposing its initial nodes and hub if this node leads.
 async fn form(shared: &Arc<Shared>, unit: NewUnit) {
     let Some(group) = shared.meta_group() else {
         return;
@@ -164,33 +163,33 @@ async fn form(shared: &Arc<Shared>, unit: NewUnit) {
     }
 }
 
-/// A cluster without a past has nothing to go back to. Its nodes are still finding each other, so this is tried for a
-/// while.
+/// Raises a new cluster to the newest level, since it has no release to roll back to. Retries while its nodes are still
+/// connecting.
 async fn begin_at_newest_level(shared: Arc<Shared>) {
     for _ in 0..LEVEL_ATTEMPTS {
         match shared.finish_upgrade().await {
             Ok(level) if level >= Level::DOCUMENTS => return turn_healing_on(&shared).await,
             Ok(_) => return,
             Err(UpgradeError::Older(_)) => break,
-            Err(_) => tokio::time::sleep(PROBE_EVERY * 5).await,
+            Err(_) => tokio::time::sleep(PROBE_INTERVAL * 5).await,
         }
     }
     tracing::warn!("the cluster starts at the level of release 0.1; see `roost cluster upgrade`");
 }
 
-/// A cluster that an earlier release has formed waits for its operator instead.
+/// Enables self-healing in a new cluster. In an upgraded cluster, the operator must enable it.
 async fn turn_healing_on(shared: &Shared) {
     let command = MetaCommand::Topology(TopologyCommand::InitializeHealing);
     while shared.propose_meta(command.clone()).await != Ok(MetaOutcome::Done) {
-        tokio::time::sleep(PROBE_EVERY * 5).await;
+        tokio::time::sleep(PROBE_INTERVAL * 5).await;
     }
 }
 
-/// Tells the cluster that this node has started, and remembers that it was let in.
+/// Announces this start to the cluster and persists its admission.
 async fn announce(shared: &Shared) {
-    // No partition is opened before this start is let in, and so none by a wrong time.
+    // Partitions open only after admission, so waiting here keeps them from using a wrong time.
     shared.clock.known().await;
-    if !is_let_in(shared).await {
+    if !request_admission(shared).await {
         return;
     }
     let (start, state) = (shared.storage.start, shared.storage.state.clone());
@@ -200,7 +199,7 @@ async fn announce(shared: &Shared) {
     }
 }
 
-async fn is_let_in(shared: &Shared) -> bool {
+async fn request_admission(shared: &Shared) -> bool {
     let command = MetaCommand::Announce {
         node: shared.me,
         start: shared.storage.start,
@@ -215,7 +214,7 @@ async fn is_let_in(shared: &Shared) -> bool {
                 return true;
             }
             Ok(MetaOutcome::Rejected(MetaRejection::UnknownNode(_))) => {
-                tokio::time::sleep(PROBE_EVERY * 5).await;
+                tokio::time::sleep(PROBE_INTERVAL * 5).await;
             }
             Ok(MetaOutcome::Rejected(rejection)) => {
                 shared.fail(rejection.to_string());
@@ -226,7 +225,7 @@ async fn is_let_in(shared: &Shared) -> bool {
     }
 }
 
-/// Whether the cluster knows this very start of this node.
+/// Returns whether the meta state records this node's current start.
 pub(crate) fn announced(shared: &Shared) -> bool {
     let meta = shared.meta_state();
     meta.nodes

@@ -1,4 +1,4 @@
-//! Asks the other nodes for their clocks, and lets the time follow them.
+//! Polls the other nodes' clocks and derives the cluster time from them.
 
 mod agreement;
 mod dates;
@@ -30,12 +30,12 @@ const SYNC_INTERVAL: Duration = Duration::from_secs(1);
 /// The interval while the time is unknown; the node does not serve until then.
 const INITIAL_SYNC_INTERVAL: Duration = Duration::from_millis(50);
 const QUERY_TIMEOUT: Duration = Duration::from_secs(1);
-/// Milliseconds by which the time moves without a word.
-const STEP: u64 = 1_000;
-/// Once the time has moved by so many milliseconds within the settling time, nothing is dropped for its age.
-const FAR: u64 = 60_000;
+/// Adjustments of the cluster time up to this size are not logged.
+const MAX_SILENT_STEP_MS: u64 = 1_000;
+/// A larger total adjustment within the settling period suspends expiry by age.
+const MAX_SETTLED_SHIFT_MS: u64 = 60_000;
 
-/// The voters on the time, and the latest readings of all nodes' clocks.
+/// State kept between synchronization rounds.
 struct Round {
     peers: BTreeMap<NodeId, PeerClock>,
     /// The offset and the uptime from which movements of the time are measured.
@@ -49,14 +49,14 @@ struct Vote {
     voters: BTreeSet<NodeId>,
     /// Offsets of wall clocks to this machine's uptime.
     heard: Vec<i64>,
-    /// Voters that can be reached and run release 0.1, which does not tell its clock.
+    /// Number of reachable voters on release 0.1, which does not report its clock.
     silent: usize,
 }
 
 pub(crate) async fn run(shared: Arc<Shared>) {
     let clock = &shared.clock;
     if shared.config.newest_level == Level::FIRST {
-        // As a node of that release.
+        // Emulate release 0.1, which uses only its own clock.
         clock.settle_for(Duration::ZERO);
         return clock.set_source(TimeSource::Own);
     }
@@ -84,7 +84,7 @@ pub(crate) async fn run(shared: Arc<Shared>) {
     }
 }
 
-/// Answers [`message_kinds::CLOCK`].
+/// Handles [`message_kinds::CLOCK`].
 pub(crate) fn answer_clock(clock: &ClusterClock) -> Bytes {
     let uptime = clock.local.uptime();
     let agreed = clock
@@ -102,12 +102,12 @@ pub(crate) fn answer_clock(clock: &ClusterClock) -> Bytes {
 // === impl Round ===
 
 impl Round {
-    /// Asks every reachable peer; each answer counts at once, however long the others take.
+    /// Polls every reachable peer and applies each response as it arrives.
     async fn ask(&mut self, shared: &Shared) {
         let links = shared.network.links().borrow().clone();
         self.peers.retain(|node, _| links.contains_key(node));
-        let tells = |node: &NodeId| shared.network.newest_level(*node) > Some(Level::FIRST);
-        let asked = links.into_iter().filter(|(node, _)| tells(node));
+        let reports_clock = |node: &NodeId| shared.network.newest_level(*node) > Some(Level::FIRST);
+        let asked = links.into_iter().filter(|(node, _)| reports_clock(node));
         let mut answers: FuturesUnordered<_> = asked
             .map(|(node, incarnation)| ask(shared, node, incarnation))
             .collect();
@@ -126,7 +126,7 @@ impl Round {
         }
     }
 
-    /// Lets the time follow the clocks that were heard.
+    /// Updates the cluster time from the latest clock readings.
     fn decide(&mut self, shared: &Shared) {
         let clock = &shared.clock;
         let vote = self.vote(shared);
@@ -144,7 +144,7 @@ impl Round {
                 self.settle(shared, offset - held, (heard, voters));
                 TimeSource::Agreed
             }
-            // Nobody knows better. A time that is behind drops nothing.
+            // With no previous time, take the lower bound: a time that is behind expires nothing early.
             (Some(range), None) => {
                 let offset = *range.start();
                 clock.set_offset(offset);
@@ -170,14 +170,14 @@ impl Round {
         let clock = &shared.clock;
         let (offset, now) = (clock.offset().unwrap_or_default(), clock.uptime());
         let (anchor, since) = self.anchor;
-        let went_far = (offset - anchor).unsigned_abs() > FAR;
+        let went_far = (offset - anchor).unsigned_abs() > MAX_SETTLED_SHIFT_MS;
         if went_far || now.saturating_sub(since) > shared.config.clock_settle {
             self.anchor = (offset, now);
         }
         if went_far {
             clock.settle_for(shared.config.clock_settle);
         }
-        if moved.unsigned_abs() > STEP {
+        if moved.unsigned_abs() > MAX_SILENT_STEP_MS {
             metrics::clock_stepped();
             let direction = if moved > 0 { "forward" } else { "back" };
             let by = amount(moved);
@@ -205,7 +205,7 @@ impl Round {
         }
     }
 
-    /// The offsets from the cluster's time of the clocks of all nodes that were just heard.
+    /// Returns the offset from cluster time of each node with a recent reading.
     fn offsets(&self, shared: &Shared) -> BTreeMap<NodeId, i64> {
         let Some(time) = shared.clock.offset() else {
             return BTreeMap::new();
@@ -232,7 +232,7 @@ async fn ask(
     Some((node, incarnation, reading, asked, shared.clock.uptime()))
 }
 
-/// Takes the time of a node that knows it, and the rest of what it waits.
+/// Adopts the peer's cluster time, if it has one, and its remaining settling period.
 fn adopt(clock: &ClusterClock, peer: &PeerClock, reading: &Reading) {
     if let Some(agreed) = reading.agreed {
         let by_peer = agreed.as_millis() as i64 - millis(reading.uptime) as i64;

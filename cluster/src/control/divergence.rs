@@ -1,8 +1,8 @@
-//! Decides which side of a contradiction between logs has to go.
+//! Decides which replica to fence when logs have diverged.
 //!
-//! The [guard](crate::replica::raft::guard) keeps replicas of two histories apart. A replica that a majority of its group
-//! contradicts is the one to go: its node notes that on its disk and exits, and refuses every later start. Its folder may
-//! hold acknowledged writes that no other one has, so nothing in it is replaced.
+//! The [guard](crate::replica::raft::guard) isolates replicas with different histories. If a majority of the group
+//! contradicts a replica, its node records that on disk, exits and refuses to start again. Its folder may hold the only
+//! copy of acknowledged writes, so nothing in it is overwritten.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -25,11 +25,11 @@ use crate::replica::storage;
 use crate::shared::Shared;
 use crate::storage_error::StorageError;
 
-/// The pause between two comparisons while a contradiction is undecided.
+/// Interval between comparisons while a contradiction is unresolved.
 const RECHECK_INTERVAL: Duration = Duration::from_millis(500);
-/// The same for a replica that was just opened, and that no majority has confirmed yet.
+/// Interval between comparisons until a majority confirms a newly opened replica.
 const CONFIRMATION_RETRY_INTERVAL: Duration = Duration::from_millis(50);
-/// After this time such a replica serves readers although its peers are silent.
+/// After this time, an unconfirmed replica serves reads even if its peers do not respond.
 const CONFIRMATION_TIMEOUT: Duration = Duration::from_secs(3);
 
 /// Compares a replica's history with all peers when it is opened, and again while one of them contradicts it.
@@ -78,7 +78,7 @@ async fn watch_until_fenced(shared: Arc<Shared>, group: Group) {
             let name = shared.meta_state().group_name(group.id);
             tracing::error!(%peer, index, "the logs of {name} at this node and at node {peer} contradict each other");
         }
-        // A peer that has exited contradicts nobody any more, until it asks again.
+        // Forget contradictions from disconnected peers. They compare again when they reconnect.
         group
             .guard
             .forget(|peer| !shared.network.is_up(peer) && is_trusted);

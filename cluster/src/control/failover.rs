@@ -1,11 +1,11 @@
-//! Elections without waiting: what a broken link to a leader sets off.
+//! Fast failover: starts an election as soon as the link to a leader breaks.
 //!
-//! A killed process closes its connections, so its peers know at once. Raft alone would wait for
-//! the leader's lease to expire. Instead a replica that lost the link asks the other voters
-//! whether they lost it too; when a majority did, it campaigns, and those voters do not honour
-//! the dead leader's lease. A single broken link between two live nodes moves nothing.
+//! A killed process closes its connections, so its peers know at once. Raft alone would wait for the leader's lease to
+//! expire. Instead a replica that lost the link asks the other voters whether they lost it too; when a majority did, it
+//! campaigns, and those voters do not honour the dead leader's lease. A single broken link between two live nodes
+//! triggers no election.
 //!
-//! This is why reads use ReadIndex and never the lease: the lease is not kept here.
+//! Because this breaks the lease, reads always use ReadIndex.
 
 use std::collections::{BTreeMap, BTreeSet, HashMap};
 use std::sync::Arc;
@@ -26,20 +26,20 @@ use crate::replica::raft::encoding::Malformed;
 use crate::replica::raft::types::{TypeConfig, Vote};
 use crate::shared::Shared;
 
-/// How long to go on asking whether the others have noticed, too.
+/// Maximum rounds of asking the other voters whether they lost the link too.
 const ASK_ROUNDS: usize = 15;
-const ASK_EVERY: Duration = Duration::from_millis(20);
-const ASK_DEADLINE: Duration = Duration::from_millis(200);
+const ASK_INTERVAL: Duration = Duration::from_millis(20);
+const ASK_TIMEOUT: Duration = Duration::from_millis(200);
 /// The next in line campaigns this much later, in case the one before it failed.
 const CAMPAIGN_STAGGER: Duration = Duration::from_millis(150);
-/// How often a node campaigns or makes way before it leaves the rest to Raft's own timeouts.
-const ROUNDS: usize = 6;
+/// Rounds in which a node campaigns or yields before it falls back to Raft's election timeout.
+const CAMPAIGN_ROUNDS: usize = 6;
 
 /// The candidacies of one node's replicas.
 type Candidacies = HashMap<GroupId, Candidacy>;
 
-/// A replica's log end and vote, by which candidates take turns. Only a hint, as it may have
-/// changed meanwhile: the vote itself compares logs and terms.
+/// A replica's log end and vote, used to order candidates. Only a hint, as it may have changed meanwhile: the vote
+/// itself compares logs and terms.
 #[derive(Debug, Clone, Copy)]
 struct Candidacy {
     /// Index after the last log entry.
@@ -73,7 +73,7 @@ async fn on_link_down(shared: Arc<Shared>, lost: NodeId) {
     let orphaned: Vec<Group> = shared
         .groups()
         .into_iter()
-        // No leader counts as well: its election may have been under way when it died.
+        // Include leaderless groups: the lost node may have been a candidate.
         .filter(|group| group.known_leader().is_none_or(|leader| leader == lost))
         .collect();
     if orphaned.is_empty() {
@@ -109,7 +109,7 @@ async fn on_link_down(shared: Arc<Shared>, lost: NodeId) {
         if waiting.is_empty() {
             return;
         }
-        tokio::time::sleep(ASK_EVERY).await;
+        tokio::time::sleep(ASK_INTERVAL).await;
     }
 }
 
@@ -141,7 +141,7 @@ fn candidacies_of(
         .collect()
 }
 
-/// Asks other nodes whether they lost their link to `lost`; those that did tell of their replicas.
+/// Asks `others` whether they lost their link to `lost`. Returns the candidacies of those that did.
 async fn ask_lost_link(
     shared: &Shared,
     lost: NodeId,
@@ -155,7 +155,7 @@ async fn ask_lost_link(
                 node,
                 message_kinds::LOST_LINK,
                 question.clone(),
-                ASK_DEADLINE,
+                ASK_TIMEOUT,
             );
             async move { (node, call.await) }
         })
@@ -169,8 +169,8 @@ async fn ask_lost_link(
         .await
 }
 
-/// Answers such a question: `[0]`, or `[1]` and for each group
-/// `[id u32][end u64][term u64][candidate u64]`.
+/// Handles `LOST_LINK`. Responds `[0]` if the link is up, otherwise `[1]` followed by
+/// `[id u32][end u64][term u64][candidate u64]` for each group.
 pub(crate) fn answer_lost_link(shared: &Shared, mut question: Bytes) -> Result<Bytes, Malformed> {
     let lost = NodeId(question.try_get_u64_le()?);
     let mut out = BytesMut::new();
@@ -228,7 +228,7 @@ async fn campaign(
         let first = group.id.0 as usize % line.len();
         line.rotate_left(first);
     }
-    // Stable: equals stay in their order.
+    // The sort is stable, so ties keep the rotated order.
     line.sort_by_key(|node| {
         std::cmp::Reverse(candidacies.get(node).map(|candidacy| candidacy.end))
     });
@@ -237,8 +237,8 @@ async fn campaign(
         .position(|node| *node == shared.me)
         .unwrap_or(line.len());
     tokio::time::sleep(CAMPAIGN_STAGGER * turn as u32).await;
-    let mut made_way = 0;
-    for _ in 0..ROUNDS {
+    let mut yielded_term = 0;
+    for _ in 0..CAMPAIGN_ROUNDS {
         // Somebody else may lead by now.
         if group.known_leader().is_some_and(|leader| leader != lost) {
             return;
@@ -247,8 +247,8 @@ async fn campaign(
             return; // the replica has stopped
         };
         let latest = voted.map_or(ballot, |voted| voted.max(ballot));
-        if latest.term > made_way && is_under_way(&shared, lost, latest) {
-            made_way = latest.term;
+        if latest.term > yielded_term && is_election_pending(&shared, lost, latest) {
+            yielded_term = latest.term;
         } else if let Err(error) = group.raft.trigger().elect(false).await {
             return tracing::warn!(group = group.id.0, %error, "cannot campaign");
         }
@@ -256,17 +256,17 @@ async fn campaign(
     }
 }
 
-/// Whether a vote is for a candidate that may lead at any moment, this node included. Another campaign
-/// would depose it just then, so it gets the time of a round: a node that stops hands its leadership over
-/// before its links break, and votes wait for disks.
-fn is_under_way(shared: &Shared, lost: NodeId, Ballot { candidate, .. }: Ballot) -> bool {
+/// Returns whether the vote is for a live candidate, possibly this node. Another campaign would depose it just as it
+/// wins, so it gets one round to finish. This happens because a stopping node transfers leadership before its links
+/// break, and votes wait for the disk.
+fn is_election_pending(shared: &Shared, lost: NodeId, Ballot { candidate, .. }: Ballot) -> bool {
     candidate != lost && (candidate == shared.me || shared.network.is_up(candidate))
 }
 
 // === impl Candidacy ===
 
 impl Candidacy {
-    /// As the replica published it last.
+    /// Reads the candidacy from the replica's latest metrics.
     fn of(group: &Group) -> Candidacy {
         let metrics = group.raft.metrics();
         let metrics = metrics.borrow_watched();
@@ -280,8 +280,7 @@ impl Candidacy {
 // === impl Ballot ===
 
 impl Ballot {
-    /// As it is once the replica has written what it was about to write, such as a vote. None when it has
-    /// stopped.
+    /// Returns the replica's vote after its pending writes, or `None` if it has stopped.
     async fn of(group: &Group) -> Option<Ballot> {
         let look = |state: &RaftState<TypeConfig>| Ballot::from(state.vote_ref());
         group.raft.with_raft_state(look).await.ok()

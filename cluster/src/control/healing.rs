@@ -1,4 +1,4 @@
-//! Self-healing: the meta leader gives the replicas of a node that stays away to other nodes.
+//! Self-healing: the meta leader reassigns the replicas of a node that stays down.
 //!
 //! ```text
 //!            away for the delay, and lost by a majority of the meta voters
@@ -7,8 +7,8 @@
 //!     └───────────────────────── back for the same delay ────────────────────────┘ node with room, if there is one
 //! ```
 //!
-//! Only the placement changes; [`hosting`](crate::control::hosting) and [`membership`](crate::control::membership) follow
-//! it. The node stays a member of the cluster. The delay on the way back keeps replicas off a node that comes and goes.
+//! Only the placement changes; [`hosting`](crate::control::hosting) and [`membership`](crate::control::membership)
+//! follow it. The node stays a member of the cluster. The delay before readmission keeps replicas off a flapping node.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -32,13 +32,13 @@ use crate::shared::{Cluster, Shared};
 const CHECK_INTERVAL: Duration = Duration::from_secs(1);
 /// How often replicas that no node could take are tried again.
 const RETRY_INTERVAL: Duration = Duration::from_secs(5);
-/// A node needs this much more room than the replicas have that it gets...
+/// Free space that a node needs, as a multiple of the size of its new replicas.
 const HEADROOM: f64 = 1.1;
-/// ...and must then still have this much free, or this share of a small disk.
+/// Space that must remain free after the copy, capped at `RESERVE_SHARE` of the disk.
 const RESERVE_BYTES: f64 = (1u64 << 30) as f64;
 const RESERVE_SHARE: f64 = 0.15;
 
-/// For how long each node has been away. Every node counts, so that a new meta leader need not begin again.
+/// How long each node has been unreachable. Tracked on every node, so that it survives a change of meta leader.
 #[derive(Debug, Default)]
 struct Absences(BTreeMap<NodeId, Duration>);
 
@@ -50,7 +50,7 @@ impl Cluster {
         self.shared().meta_state().topology.healing()
     }
 
-    /// Changes the parts of the setting that are given, and returns all of it.
+    /// Updates the given self-healing fields and returns the resulting setting.
     ///
     /// # Errors
     /// [`HubAdminError`], as before an upgrade is finished, or for a delay that [`Healing::check_delay`] refuses.
@@ -115,7 +115,7 @@ pub(crate) async fn run(shared: Arc<Shared>) {
     }
 }
 
-/// Whether any node was due.
+/// Readmits evacuated nodes that have been up for the healing delay. Returns whether there were any.
 async fn readmit(shared: &Shared, meta: &MetaState) -> bool {
     let delay = meta.topology.healing().delay();
     let is_back = |node: &NodeId| match *node == shared.me {
@@ -136,7 +136,7 @@ async fn readmit(shared: &Shared, meta: &MetaState) -> bool {
     true
 }
 
-/// A broken link between two nodes that others reach moves nothing.
+/// Returns the `nodes` that a majority cannot reach, so that a single broken link evacuates nothing.
 async fn lost_by_majority(
     shared: &Shared,
     group: &Group,
@@ -199,7 +199,7 @@ fn new_replicas(meta: &MetaState, change: TopologyCommand) -> Vec<(UnitId, Parti
     copies
 }
 
-/// A node whose disk cannot take the replicas that it would get. Each is as large as its partition's largest.
+/// Returns a node without disk space for its new replicas, each estimated at its partition's largest replica.
 fn overfilled(
     copies: &[(UnitId, PartitionId, NodeId)],
     usage: &BTreeMap<NodeId, NodeUsage>,
@@ -221,7 +221,7 @@ fn overfilled(
     })
 }
 
-/// Whether the change is made, and applied at this node. The callers look again later if it is not.
+/// Proposes `change` and returns whether it was applied locally. Callers retry later.
 async fn propose(shared: &Shared, change: TopologyCommand) -> bool {
     match shared.propose_meta(MetaCommand::Topology(change)).await {
         Ok(MetaOutcome::Revised(revision)) => {
@@ -234,7 +234,7 @@ async fn propose(shared: &Shared, change: TopologyCommand) -> bool {
 // === impl Absences ===
 
 impl Absences {
-    /// Adds one interval, however long it took: time in which this node stood still says nothing about others.
+    /// Adds one nominal interval to each node in `away`, so that a local stall does not count against peers.
     fn count(&mut self, away: impl Iterator<Item = NodeId>) {
         let so_far = |node| self.0.get(&node).map(|time| *time + CHECK_INTERVAL);
         let counted = away.map(|node| (node, so_far(node).unwrap_or_default()));
@@ -254,7 +254,7 @@ mod tests {
     use crate::meta::samples::nodes;
 
     #[test]
-    fn an_absence_begins_anew_when_the_node_was_seen() {
+    fn an_absence_resets_when_the_node_is_seen() {
         let mut absences = Absences::default();
         for away in [&[1, 2][..], &[1], &[1, 2], &[1, 2]] {
             absences.count(nodes(away).into_iter());

@@ -1,11 +1,10 @@
 //! Opens and closes partition replicas as the meta state's placement says.
 //!
-//! The placement is a plan. What a group counts on is its voters, and they follow the plan later, perhaps
-//! much later. So a replica that is to go stays, and is opened again after a restart, until its group has
-//! let it go.
+//! Placement is only the target: a group's quorum depends on its voters, which may follow much later. An unassigned
+//! replica therefore stays open, across restarts too, until its group has removed it from the membership.
 //!
-//! No replica is opened before the cluster has let this start of the node in: one on an older copy of its data
-//! would vote as if it had never acknowledged what it lacks.
+//! No replica opens before the cluster has admitted this start. A node on a stale copy of its data would otherwise vote
+//! without entries that it had acknowledged.
 
 mod eraser;
 
@@ -41,15 +40,15 @@ use crate::replica::raft::machine::Machine;
 use crate::replica::raft::types::TypeConfig;
 use crate::shared::Shared;
 
-/// How often to look whether a replica that should go may go.
+/// How often to check whether an unassigned replica can be removed.
 const POLL_INTERVAL: Duration = Duration::from_secs(1);
-const ASK_DEADLINE: Duration = Duration::from_millis(500);
-/// A group's second initial member initializes it this much after the first one should have.
+const ASK_TIMEOUT: Duration = Duration::from_millis(500);
+/// Delay between the attempts of successive initial members to initialize a group.
 const INITIALIZE_STAGGER: Duration = Duration::from_secs(2);
-/// How long a stopped replica may go on applying entries.
-const LAST_APPLY: Duration = Duration::from_secs(30);
-/// The other nodes open their replicas of a new hub meanwhile; a vote that found none would wait for a timeout.
-const PEERS_OPEN: Duration = Duration::from_millis(200);
+/// How long a stopped replica may continue applying entries.
+const FINAL_APPLY_TIMEOUT: Duration = Duration::from_secs(30);
+/// Time for peers to open their replicas of a new hub. An earlier election would have to time out.
+const PEER_OPEN_DELAY: Duration = Duration::from_millis(200);
 
 pub(crate) async fn run(shared: Arc<Shared>) {
     let mut meta = shared.meta_state.clone();
@@ -88,14 +87,14 @@ pub(crate) async fn run(shared: Arc<Shared>) {
     }
 }
 
-/// Whether this node has a part in a hub.
+/// Whether this node has a replica of a hub.
 enum Presence {
     Here,
     /// The node has no replica of the hub: none assigned, none open, and no log on disk.
     Gone,
 }
 
-/// Fails with the reason why the node must end.
+/// Opens and closes a hub's local replicas to match the placement. An error is fatal to the node.
 async fn reconcile(
     shared: &Arc<Shared>,
     meta: &MetaState,
@@ -109,14 +108,14 @@ async fn reconcile(
         let group = partition_group(unit.id, id);
         let cannot_open = |error| format!("cannot open {}: {error}", meta.group_name(group));
         let initial = record.initial.get(number).map_or(&[][..], Vec::as_slice);
-        // A first voter that was away until the placement changed has no log yet, and its group still counts on it.
+        // An initial voter that was down until the placement changed has no log yet, but is still a member.
         let wanted = meta.members(unit.id, id).contains(&shared.me)
             || (initial.contains(&shared.me)
                 && log_of(shared, group)
                     .and_then(|log| log.is_new())
                     .map_err(cannot_open)?);
         match unit.replica(id) {
-            // One with entries was not let go before the node stopped.
+            // A non-empty log means that the replica was not yet released when the node stopped.
             None if wanted
                 || (stored.contains(&group)
                     && !log_of(shared, group).map_err(cannot_open)?.is_empty()) =>
@@ -199,12 +198,12 @@ async fn open(
 /// All of them would write the same first entry, so a race is harmless.
 async fn initialize(me: NodeId, unit: UnitId, group: Group, initial: Vec<NodeId>) {
     let turn = initial.iter().position(|node| *node == me);
-    // A replica that was here before, and is back, gets the log from the others.
+    // A replica that returns to this node gets the log from its peers.
     let Some(turn) = turn.filter(|_| group.promised.is_none()) else {
         return;
     };
     if unit != FIRST_UNIT {
-        tokio::time::sleep(PEERS_OPEN).await;
+        tokio::time::sleep(PEER_OPEN_DELAY).await;
     }
     tokio::time::sleep(INITIALIZE_STAGGER * turn as u32).await;
     if group.raft.is_initialized().await.unwrap_or(true) {
@@ -216,8 +215,8 @@ async fn initialize(me: NodeId, unit: UnitId, group: Group, initial: Vec<NodeId>
     }
 }
 
-/// A first voter that has voted and has no entry knows no voters, so it stands for no election, and Raft refuses to
-/// initialize it. If its candidate is gone, it gets the first entry behind Raft's back; its vote stays.
+/// Unblocks an initial voter that has voted but has an empty log. It knows no membership, so it never campaigns, and
+/// Raft refuses to initialize it. If its candidate is down, writes the first entry directly, keeping the vote.
 async fn begin_if_stranded(
     shared: &Arc<Shared>,
     unit: &HostedUnit,
@@ -245,14 +244,14 @@ async fn begin_if_stranded(
     open(shared, unit, partition.id(), initial.to_vec()).await
 }
 
-/// Closes a replica once its group no longer counts on it, and removes its data.
+/// Closes a replica and deletes its data once it has left the group's membership.
 async fn close_when_released(shared: &Shared, unit: &HostedUnit, partition: PartitionHandle) {
     let group = &partition.inner.group;
-    // A leader that is to go hands over once the others know, and they would wait for long if it just went.
+    // Wait until leadership is transferred. Closing the leader would stall the group until an election timeout.
     if leads(group) {
         return;
     }
-    if counts_on(group, shared.me).await && !is_released(shared, &partition).await {
+    if is_member(group, shared.me).await && !is_released(shared, &partition).await {
         return;
     }
     let name = shared.meta_state().group_name(group.id);
@@ -271,14 +270,14 @@ async fn close_when_released(shared: &Shared, unit: &HostedUnit, partition: Part
     }
 }
 
-/// Returns when the replica writes no more, so that its data can be removed.
+/// Stops a replica and waits for its last write, so that its data can be removed.
 pub(crate) async fn stop_replica(shared: &Shared, unit: &HostedUnit, partition: &PartitionHandle) {
     let group = &partition.inner.group;
     unit.remove_replica(partition.id());
     shared.server.remove(group.id);
     shared.last_led.lock().remove(&group.id);
     group.shutdown().await;
-    let dropped = tokio::time::timeout(LAST_APPLY, group.machine_dropped.cancelled());
+    let dropped = tokio::time::timeout(FINAL_APPLY_TIMEOUT, group.machine_dropped.cancelled());
     if dropped.await.is_err() {
         tracing::warn!(
             group = group.id.0,
@@ -289,7 +288,7 @@ pub(crate) async fn stop_replica(shared: &Shared, unit: &HostedUnit, partition: 
 
 /// Whether `node` is in the group's newest membership, as the local replica knows it. Asks the core: a
 /// replica that was just opened has published nothing yet.
-async fn counts_on(group: &Group, node: NodeId) -> bool {
+async fn is_member(group: &Group, node: NodeId) -> bool {
     let look = move |state: &RaftState<TypeConfig>| {
         let newest = state.membership_state.effective();
         newest.get_node(&node.get()).is_some()
@@ -298,8 +297,8 @@ async fn counts_on(group: &Group, node: NodeId) -> bool {
     group.raft.with_raft_state(look).await.unwrap_or(true)
 }
 
-/// Asks the replicas that stay. A replica that leaves is often not told of the membership without it:
-/// the leader stops sending to it with that very entry.
+/// Asks the remaining replicas whether this one has been removed. It often never receives that membership entry,
+/// because the leader stops replicating to it at that entry.
 async fn is_released(shared: &Shared, partition: &PartitionHandle) -> bool {
     let question = Bytes::copy_from_slice(&partition.inner.group.id.0.to_le_bytes());
     let meta = shared.meta_state();
@@ -308,7 +307,7 @@ async fn is_released(shared: &Shared, partition: &PartitionHandle) -> bool {
             *node,
             message_kinds::RELEASED,
             question.clone(),
-            ASK_DEADLINE,
+            ASK_TIMEOUT,
         );
         if call.await.is_ok_and(|answer| answer[..] == [1]) {
             return true;
@@ -317,8 +316,7 @@ async fn is_released(shared: &Shared, partition: &PartitionHandle) -> bool {
     false
 }
 
-/// Answers such a question: 1 if this node leads the group and has committed a membership without the
-/// caller, else 0.
+/// Handles `RELEASED`. Responds 1 if this node leads and has committed a membership without `caller`, otherwise 0.
 pub(crate) fn answer_released(
     shared: &Shared,
     caller: NodeId,

@@ -1,7 +1,6 @@
 //! Creates and deletes hubs, and changes their certificates and the cluster key.
 //!
-//! A change is answered when every reachable node has applied it, so a new hub can be used at any node, and a
-//! replaced key at none.
+//! A change returns once every reachable node has applied it, so all of them accept a new hub or reject an old key.
 
 use std::collections::BTreeSet;
 use std::time::Duration;
@@ -28,10 +27,10 @@ pub const CLUSTER_KEY_NAME: &str = "clusteroperator";
 pub(crate) const FIRST_ELECTIONS: Duration = Duration::from_secs(10);
 const POLL_INTERVAL: Duration = Duration::from_millis(50);
 
-/// Why the hubs are as before, or it is not known whether they are.
+/// Why a change to the hubs failed or has an unknown outcome.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 pub enum HubAdminError {
-    /// Nodes may still go back to a release that does not know the change.
+    /// Nodes can still roll back to a release that does not support the change.
     #[error("{UPGRADE_UNFINISHED}")]
     UpgradeUnfinished,
     /// The meta group refused.
@@ -40,12 +39,12 @@ pub enum HubAdminError {
     /// The meta group did not answer.
     #[error(transparent)]
     Unavailable(#[from] MetaUnavailable),
-    /// The nodes cannot do it as they are: one is down, lacks room, or cannot hold an address.
+    /// A required node is down, lacks disk space, or cannot hold an address.
     #[error("{0}")]
     Impossible(String),
 }
 
-/// A random key for [`Cluster::set_cluster_key`].
+/// Generates a random key for [`Cluster::set_cluster_key`].
 pub fn new_cluster_key() -> SharedAccessPolicy {
     SharedAccessPolicy {
         name: CLUSTER_KEY_NAME.to_owned(),
@@ -66,7 +65,7 @@ impl Cluster {
         self.create_hub_on(unit, BTreeSet::new()).await
     }
 
-    /// The same for a hub that lives on these nodes only; on any if there are none.
+    /// Like [`Cluster::create_hub`], but confines the hub to the nodes in `home`, unless it is empty.
     ///
     /// # Errors
     /// As [`Cluster::create_hub`], and for unknown or too few nodes.
@@ -137,8 +136,8 @@ impl Cluster {
             .await
     }
 
-    /// Adds to a refusal for a name that is taken which hub has it, and how to free it. Only the cluster's operator may
-    /// learn the names of other hubs.
+    /// Extends a name conflict error with the hub that owns the name and how to free it. Only for the cluster's
+    /// operator: nobody else may learn the names of other hubs.
     pub fn name_the_holder(&self, error: HubAdminError) -> HubAdminError {
         let HubAdminError::Rejected(MetaRejection::NameTaken(name)) = &error else {
             return error;
@@ -181,7 +180,7 @@ impl Cluster {
 // === impl Shared ===
 
 impl Shared {
-    /// A node that does not answer learns of the change from the log.
+    /// Waits until all reachable nodes have applied `revision`. The others catch up from the log.
     async fn await_revision_everywhere(&self, revision: u64) {
         let question = Bytes::copy_from_slice(&revision.to_le_bytes());
         let meta = self.meta_state();
@@ -198,7 +197,7 @@ impl Shared {
         tokio::join!(here, join_all(peers.copied().map(ask)));
     }
 
-    /// Whether every partition of a hub has a leader with a majority within this time.
+    /// Waits up to `limit` for every partition of a hub to have a confirmed leader. Returns false on timeout.
     pub(crate) async fn await_leaders(&self, id: UnitId, limit: Duration) -> bool {
         timeout(limit, self.until_led(id)).await.is_ok()
     }
@@ -224,7 +223,7 @@ impl Shared {
     }
 }
 
-/// Answers [`message_kinds::AWAIT_REVISION`].
+/// Handles [`message_kinds::AWAIT_REVISION`].
 pub(crate) async fn answer_await_revision(
     shared: &Shared,
     mut question: Bytes,

@@ -1,4 +1,4 @@
-//! Taking a further node in, once it has shown that it is there.
+//! Adds a node to the cluster after checking that it is reachable.
 
 use roost_model::NodeId;
 
@@ -6,10 +6,10 @@ use crate::control::propose::MetaUnavailable;
 use crate::meta::{MetaCommand, MetaOutcome, MetaRejection};
 use crate::shared::{Cluster, Shared};
 
-/// Why a node was not taken in.
+/// Why a node could not join.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 pub enum JoinError {
-    /// It does not answer at the address, or will not have this cluster.
+    /// The node is unreachable at the address, or rejected the handshake.
     #[error(
         "node {node} does not answer at {address}: {reason}. Nothing has changed: start it first, and see its log"
     )]
@@ -29,8 +29,8 @@ pub enum JoinError {
 // === impl Cluster ===
 
 impl Cluster {
-    /// Takes a node in that runs and can be reached at `address`. Partitions count on their replicas, so one that is
-    /// not there would cost them a majority.
+    /// Adds a running node. It must be reachable at `address`, because placing replicas on a node that is down could
+    /// cost partitions their quorum.
     ///
     /// # Errors
     /// [`JoinError`]; unless the meta group did not answer, nothing has changed.
@@ -57,8 +57,8 @@ impl Cluster {
 // === impl Shared ===
 
 impl Shared {
-    /// Whether the command would change anything: the meta group refuses ids that are taken, and finds a node that
-    /// is in as wanted.
+    /// Returns whether a join could change the roster. Used ids are rejected, and joining an existing member is a
+    /// no-op.
     fn may_be_new(&self, node: NodeId, address: &str) -> bool {
         let meta = self.meta_state();
         let known = meta.nodes.get(&node);

@@ -1,5 +1,4 @@
-//! Looks after the databases: flushes the state, purges the logs up to it, and makes the node exit when one of
-//! them is out of service.
+//! Database maintenance: flushes the state, purges flushed log entries, and exits the node if a database fails.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -18,37 +17,36 @@ use crate::replica::group::Group;
 use crate::replica::node_jitter;
 use crate::shared::Shared;
 
-/// How long after its return a replica may still need the log that it missed. Only its leader knows how far
-/// it is, and another replica may lead next.
+/// How long to retain the log after a replica reconnects. Only the leader knows its progress, and any replica may
+/// become leader.
 const CATCH_UP_PERIOD: Duration = Duration::from_secs(120);
-/// Free bytes below which the log says so.
-const SCARCE: u64 = 1 << 30;
-/// Entries of a group that are kept even when logs have too many bytes: replicas that lack no more count as up to
-/// date.
-const LEAST_KEPT: u64 = membership::CLOSE_BEHIND;
-/// The same where hardly anything is written, and what a replica lacks it has a moment later.
-const LEAST_KEPT_QUIETLY: u64 = 8;
-/// Files are made smaller no more often than this.
-const TIDY_EVERY: Duration = Duration::from_secs(60);
-/// A node whose logs get fewer entries between two looks has nothing else to do than to tidy up.
-const FEW: u64 = 1_000;
-/// Bytes that logs may have on such a node.
-const LITTLE: u64 = 32 << 20;
+/// A warning is logged when free disk space falls below this.
+const LOW_DISK_BYTES: u64 = 1 << 30;
+/// Entries retained per group even when the logs are over budget. A replica within this lag counts as caught up.
+const MIN_ENTRIES_KEPT: u64 = membership::CLOSE_BEHIND;
+/// The lower minimum for an idle node, where replicas catch up at once.
+const MIN_ENTRIES_KEPT_IDLE: u64 = 8;
+/// Minimum interval between compactions of the log files.
+const COMPACTION_INTERVAL: Duration = Duration::from_secs(60);
+/// A node is idle if its logs grow by fewer entries than this between two checks.
+const IDLE_ENTRY_THRESHOLD: u64 = 1_000;
+/// Size budget for the logs of an idle node.
+const IDLE_LOG_BYTES: u64 = 32 << 20;
 
 /// The results of the last checks of the logs.
 #[derive(Debug, Default)]
 struct LogChecks {
-    /// The disk was nearly full, and the log says so.
+    /// The low disk space warning has been logged.
     warned: bool,
-    /// Where all logs together ended.
+    /// Sum of the last indexes of all logs.
     end: u64,
-    /// Nearly everything could be purged. It leaves the files later.
+    /// The last pass could purge nearly all entries. Compaction reclaims their space later.
     purged: bool,
-    /// When files were made smaller, and where the logs ended then.
-    tidied: Option<(Instant, u64)>,
+    /// Time of the last compaction, and the value of `end` then.
+    last_compaction: Option<(Instant, u64)>,
 }
 
-/// One flush serves every group: builders that run together share it.
+/// Flushes and purges periodically. Concurrent snapshot builders share one flush.
 pub(crate) async fn run(shared: Arc<Shared>) {
     let interval = shared.config.raft.flush_interval;
     let mut checks = LogChecks::default();
@@ -68,8 +66,8 @@ pub(crate) async fn run(shared: Arc<Shared>) {
                 tracing::warn!(group = group.id.0, %error, "cannot purge the log");
             }
         }
-        let owing = owing_room(&shared);
-        let due = |group: &&Group| is_flush_due(group, &timings) || owing.contains(&group.id);
+        let reclaimable = needing_compaction(&shared);
+        let due = |group: &&Group| is_flush_due(group, &timings) || reclaimable.contains(&group.id);
         for group in groups.iter().filter(due) {
             if let Err(error) = group.raft.trigger().snapshot().await {
                 tracing::warn!(group = group.id.0, %error, "cannot take a snapshot");
@@ -78,7 +76,7 @@ pub(crate) async fn run(shared: Arc<Shared>) {
         if checks.should_compact(room) {
             compact_log(&shared).await;
         }
-        checks.purged = room.is_crowded && !needed;
+        checks.purged = room.is_over_budget && !needed;
         tokio::time::sleep(until_turn(shared.me, shared.clock.now(), interval)).await;
     }
 }
@@ -90,41 +88,43 @@ impl LogChecks {
         let free = match shared.storage.log.free_bytes() {
             Ok(free) => free,
             Err(error) => {
-                tracing::warn!(%error, "cannot tell how much room the disk has");
+                tracing::warn!(%error, "cannot read the free disk space");
                 return Room::default();
             }
         };
         metrics::storage_free(free);
-        if free < SCARCE && !self.warned {
+        if free < LOW_DISK_BYTES && !self.warned {
             tracing::warn!(
                 free,
                 "the disk is nearly full; a node that cannot write exits"
             );
         }
-        self.warned = free < SCARCE;
+        self.warned = free < LOW_DISK_BYTES;
         let ends = groups.iter().map(|group| {
             let metrics = group.raft.data_metrics();
             metrics.borrow_watched().last_log.map_or(0, |id| id.index)
         });
         let end = ends.sum::<u64>();
-        let is_quiet = end.saturating_sub(std::mem::replace(&mut self.end, end)) < FEW;
-        room(shared, free, is_quiet)
+        let is_idle =
+            end.saturating_sub(std::mem::replace(&mut self.end, end)) < IDLE_ENTRY_THRESHOLD;
+        room(shared, free, is_idle)
     }
 
-    /// Whether files are to be made smaller now. On a busy node new entries see to that.
+    /// Returns whether to compact the log files now. On a busy node, new writes trigger compaction anyway.
     fn should_compact(&mut self, room: Room) -> bool {
-        let is_worth_it = self.tidied.is_none_or(|(at, end)| {
-            at.elapsed() >= TIDY_EVERY && self.end.saturating_sub(end) >= FEW
+        let is_worth_it = self.last_compaction.is_none_or(|(at, end)| {
+            at.elapsed() >= COMPACTION_INTERVAL
+                && self.end.saturating_sub(end) >= IDLE_ENTRY_THRESHOLD
         });
-        let is_time = room.is_crowded && room.is_quiet && self.purged && is_worth_it;
+        let is_time = room.is_over_budget && room.is_idle && self.purged && is_worth_it;
         if is_time {
-            self.tidied = Some((Instant::now(), self.end));
+            self.last_compaction = Some((Instant::now(), self.end));
         }
         is_time
     }
 }
 
-/// Gives the disk back what purged entries take up in files.
+/// Reclaims the disk space of purged entries.
 pub(crate) async fn compact_log(shared: &Shared) {
     let log = shared.storage.log.clone();
     if let Ok(Err(error)) = blocking::run(move || log.tidy()).await {
@@ -132,8 +132,8 @@ pub(crate) async fn compact_log(shared: &Shared) {
     }
 }
 
-/// Nodes look after their databases at different moments of the interval, so that a majority of a partition's
-/// replicas is not busy with a flush at the same time. Clocks that are wrong cost no more than that.
+/// Returns the time until this node's slot in the interval. Slots are staggered so that a majority of replicas does not
+/// flush at once. Clock skew only affects that staggering.
 fn until_turn(node: NodeId, now: Timestamp, interval: Duration) -> Duration {
     let interval = interval.as_millis().max(1) as u64;
     let moment = node_jitter::offset(node, interval);
@@ -141,59 +141,58 @@ fn until_turn(node: NodeId, now: Timestamp, interval: Duration) -> Duration {
     Duration::from_millis(interval - since)
 }
 
-/// A database that is out of service makes the node exit at once, whatever its replicas are doing: the others
-/// have everything whole.
+/// Exits the node as soon as a database fails. The other nodes have intact replicas.
 pub(crate) async fn watch_storage(shared: Arc<Shared>) {
     let error = shared.storage.failed().await;
     shared.fail(error.to_string());
 }
 
-/// The replicas for which logs may grow, by the free space.
+/// The log retention that the free disk space allows.
 #[derive(Debug, Default, Clone, Copy)]
 struct Room {
-    /// Replicas that are away, or were a moment ago.
+    /// Logs may grow for replicas that are down or have just reconnected.
     for_absent: bool,
-    /// Replicas that are there and lag. A snapshot helps them only if what comes after it is still
-    /// there when they have it; else they are sent one after the other for ever.
+    /// Logs may grow for connected replicas that lag. If the entries after a snapshot were purged during its transfer,
+    /// the replica would need one snapshot after another.
     for_present: bool,
     /// The logs exceed the size that they may have while no replica is behind.
-    is_crowded: bool,
+    is_over_budget: bool,
     /// Hardly anything is written.
-    is_quiet: bool,
+    is_idle: bool,
 }
 
-fn room(shared: &Shared, free: u64, is_quiet: bool) -> Room {
+fn room(shared: &Shared, free: u64, is_idle: bool) -> Room {
     let timings = &shared.config.raft;
     let held = shared.storage.log.file_bytes().unwrap_or(u64::MAX);
-    let most = match is_quiet {
-        true => LITTLE.min(timings.log_bytes_kept),
+    let limit = match is_idle {
+        true => IDLE_LOG_BYTES.min(timings.log_bytes_kept),
         false => timings.log_bytes_kept,
     };
     Room {
         for_absent: held < free.min(timings.log_bytes_for_absent),
         for_present: held < free,
-        is_crowded: held > free.min(most),
-        is_quiet,
+        is_over_budget: held > free.min(limit),
+        is_idle,
     }
 }
 
 impl Room {
-    /// When logs have too many bytes, everything is flushed, so that all but a few entries can go.
-    fn timings(self, usual: &RaftTimings) -> RaftTimings {
-        let least_kept = match (self.is_crowded, self.is_quiet) {
-            (false, _) => return usual.clone(),
-            (true, false) => LEAST_KEPT,
-            (true, true) => LEAST_KEPT_QUIETLY,
+    /// Returns the settings to use. Over budget, everything is flushed so that all but a few entries can be purged.
+    fn timings(self, configured: &RaftTimings) -> RaftTimings {
+        let min_kept = match (self.is_over_budget, self.is_idle) {
+            (false, _) => return configured.clone(),
+            (true, false) => MIN_ENTRIES_KEPT,
+            (true, true) => MIN_ENTRIES_KEPT_IDLE,
         };
         RaftTimings {
             snapshot_after: 1,
-            log_entries_kept: usual.log_entries_kept.min(least_kept),
-            ..usual.clone()
+            log_entries_kept: configured.log_entries_kept.min(min_kept),
+            ..configured.clone()
         }
     }
 }
 
-/// The other nodes that have a replica of a group, or are to have one.
+/// Returns the group's other voters and learners.
 fn others(shared: &Shared, group: &Group) -> impl Iterator<Item = NodeId> {
     let me = shared.me;
     let members = group.raft.voter_ids().chain(group.raft.learner_ids());
@@ -208,14 +207,15 @@ fn was_any_away(shared: &Shared, group: &Group) -> bool {
     })
 }
 
-/// Whether this node leads and has a replica to bring up to date that it can reach.
+/// Returns whether this node leads and a reachable replica lags.
 fn lags_any(shared: &Shared, group: &Group) -> bool {
     let lags = |node: NodeId| !membership::caught_up(group, node.get());
     membership::leads(group)
         && others(shared, group).any(|node| shared.network.is_up(node) && lags(node))
 }
 
-/// Up to where the log can go: what was flushed, but for some entries. None where that is hardly worth it.
+/// Returns the index to purge up to: the flushed index minus the retained entries. `None` if too little would be
+/// purged.
 fn purgeable(group: &Group, timings: &RaftTimings) -> Option<u64> {
     let upto = group.flushed.get()?.checked_sub(timings.log_entries_kept)?;
     let purged = group.raft.metrics().borrow_watched().purged;
@@ -223,17 +223,17 @@ fn purgeable(group: &Group, timings: &RaftTimings) -> Option<u64> {
     (upto >= purged + timings.snapshot_after).then_some(upto)
 }
 
-/// Partitions that have trimmed so much that a flush gives the disk much room back.
-fn owing_room(shared: &Shared) -> Vec<GroupId> {
+/// Returns the partitions that have trimmed enough events for a flush to reclaim significant disk space.
+fn needing_compaction(shared: &Shared) -> Vec<GroupId> {
     let partitions = shared.partitions();
-    let owing = partitions
+    let reclaimable = partitions
         .iter()
         .filter(|one| one.reader().needs_compaction());
-    owing.map(|one| one.inner.group.id).collect()
+    reclaimable.map(|one| one.inner.group.id).collect()
 }
 
-/// Whether enough was applied since the last flush. What that had before a start is not known: the log was
-/// purged up to it, but for some entries.
+/// Returns whether enough entries were applied since the last flush. After a restart, the flushed index is estimated
+/// from the purged one.
 fn is_flush_due(group: &Group, timings: &RaftTimings) -> bool {
     let metrics = group.raft.metrics();
     let metrics = metrics.borrow_watched();
@@ -249,7 +249,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn each_of_five_nodes_has_a_moment_of_its_own() {
+    fn five_nodes_flush_at_different_times() {
         let interval = Duration::from_secs(10);
         let first = |node| until_turn(NodeId(node), Timestamp(1_000_000_000), interval);
         let mut moments = [1, 2, 3, 4, 5].map(first);
@@ -260,7 +260,7 @@ mod tests {
     }
 
     #[test]
-    fn whoever_waits_for_the_moment_is_there_once_in_an_interval() {
+    fn a_node_flushes_once_per_interval() {
         let node = NodeId(2);
         let interval = Duration::from_millis(300);
         let mut now = Timestamp(77);

@@ -1,4 +1,4 @@
-//! Leaders fit their groups' voters to the placement, and hand leadership to the preferred node.
+//! Reconciles each group's membership with the placement, and transfers leadership to the preferred node.
 
 use std::collections::BTreeSet;
 use std::sync::Arc;
@@ -20,12 +20,12 @@ use crate::shared::Shared;
 const CHECK_INTERVAL: Duration = Duration::from_millis(500);
 /// A replica may lag this many entries and still be handed leadership.
 pub(crate) const CLOSE_BEHIND: u64 = 64;
-/// How long a change of members may take until it is tried again.
+/// A membership change that takes longer is retried.
 const MEMBERSHIP_CHANGE_TIMEOUT: Duration = Duration::from_secs(5);
 /// How long a stopping node waits for others to lead.
-const HAND_OVER: Duration = Duration::from_secs(3);
-/// How long it waits for them to know that it is leaving.
-const LEAVING_DEADLINE: Duration = Duration::from_millis(500);
+const HAND_OVER_TIMEOUT: Duration = Duration::from_secs(3);
+/// How long a stopping node waits for peers to acknowledge that it is leaving.
+const LEAVING_TIMEOUT: Duration = Duration::from_millis(500);
 
 pub(crate) async fn run(shared: Arc<Shared>) {
     let mut tick = tokio::time::interval(CHECK_INTERVAL);
@@ -42,7 +42,7 @@ pub(crate) async fn run(shared: Arc<Shared>) {
         if let Some(group) = shared.meta_group().filter(|group| leads(group)) {
             let nodes: Vec<NodeId> = meta.nodes.keys().copied().collect();
             let voters = meta.meta_voters(shared.me, &group.voters());
-            fit_members(&shared, group, &voters, &nodes).await;
+            reconcile_members(&shared, group, &voters, &nodes).await;
         }
         let partitions = shared.partitions();
         let led = partitions
@@ -51,7 +51,7 @@ pub(crate) async fn run(shared: Arc<Shared>) {
         let fits = led.clone().map(async |partition| {
             let (unit, id) = (partition.unit(), partition.id());
             let (voters, members) = (meta.replicas(unit, id), meta.members(unit, id));
-            fit_members(&shared, &partition.inner.group, voters, &members).await;
+            reconcile_members(&shared, &partition.inner.group, voters, &members).await;
         });
         let fits: Vec<_> = fits.collect();
         let led: Vec<_> = led
@@ -64,7 +64,7 @@ pub(crate) async fn run(shared: Arc<Shared>) {
             .collect();
         join_all(fits).await;
         let busy = catching_up(&shared, &led);
-        // One at a time: writes wait meanwhile, for longer when there are more.
+        // One transfer at a time: writes stall during a transfer, and concurrent transfers take longer.
         for (group, replicas) in led {
             if transfer_to_preferred(&shared, group, replicas, &busy).await {
                 break;
@@ -73,8 +73,8 @@ pub(crate) async fn run(shared: Arc<Shared>) {
     }
 }
 
-/// A removed node hears of it from the others, if not from the log. One that was down at the time,
-/// or was cut off before the entry came, is refused by every peer with that reason.
+/// Exits the node when a peer refuses it as removed. This covers a node that was down or disconnected before it
+/// received the removal entry.
 pub(crate) async fn watch_expulsion(shared: Arc<Shared>) {
     let mut expelled = shared.network.expelled();
     if expelled.wait_for(|expelled| *expelled).await.is_ok() {
@@ -86,8 +86,8 @@ fn removed(node: NodeId) -> String {
     format!("node {node} was removed from the cluster; join under a new id")
 }
 
-/// A replica that met a storage failure, or panicked, has stopped for good: the node must go, so that nobody
-/// counts on it, and start again from what is on its disk.
+/// Describes a replica that has stopped after a storage failure or a panic, if any. The node must then exit, so that
+/// peers stop relying on it, and restart from disk.
 fn stopped_replica(shared: &Shared) -> Option<String> {
     shared.groups().iter().find_map(|group| {
         let metrics = group.raft.metrics();
@@ -107,12 +107,11 @@ pub(crate) fn leads(group: &Group) -> bool {
     matches!(*group.role.borrow(), Role::Leader { .. })
 }
 
-/// Does what there is to do, as far as the group gets it done in time: one that has no majority at the
-/// moment holds up no other group.
-async fn fit_members(shared: &Shared, group: &Group, voters: &[NodeId], members: &[NodeId]) {
+/// Reconciles the membership with a timeout, so that a group without quorum does not block the others.
+async fn reconcile_members(shared: &Shared, group: &Group, voters: &[NodeId], members: &[NodeId]) {
     let fitted = timeout(
         MEMBERSHIP_CHANGE_TIMEOUT,
-        try_fit_members(shared, group, voters, members),
+        try_reconcile_members(shared, group, voters, members),
     );
     if fitted.await.is_err() {
         tracing::warn!(group = group.id.0, "voters cannot be changed at the moment");
@@ -120,7 +119,12 @@ async fn fit_members(shared: &Shared, group: &Group, voters: &[NodeId], members:
 }
 
 /// Adds missing members as learners, promotes them, and drops unwanted ones.
-async fn try_fit_members(shared: &Shared, group: &Group, voters: &[NodeId], members: &[NodeId]) {
+async fn try_reconcile_members(
+    shared: &Shared,
+    group: &Group,
+    voters: &[NodeId],
+    members: &[NodeId],
+) {
     if voters.is_empty() {
         return;
     }
@@ -167,8 +171,8 @@ async fn try_fit_members(shared: &Shared, group: &Group, voters: &[NodeId], memb
     }
 }
 
-/// Whether these are the voters, and no others. There are two sets of them while they change, and for ever if
-/// the leader that changed them stopped halfway: the majority of both is needed then.
+/// Returns whether `wanted` is the only voter set. A joint configuration needs a majority of two sets, and persists if
+/// its leader stopped halfway through the change.
 fn has_exactly_voters(group: &Group, wanted: &BTreeSet<u64>) -> bool {
     let metrics = group.raft.server_metrics();
     let metrics = metrics.borrow_watched();
@@ -176,7 +180,7 @@ fn has_exactly_voters(group: &Group, wanted: &BTreeSet<u64>) -> bool {
     matches!(sets.as_slice(), [only] if only == wanted)
 }
 
-/// Whether a node is there and has the log of a group that this node leads.
+/// Returns whether `node` is reachable and caught up in a group that this node leads.
 pub(crate) fn has_log(shared: &Shared, group: &Group, node: NodeId) -> bool {
     node == shared.me || (shared.network.is_up(node) && caught_up(group, node.get()))
 }
@@ -194,7 +198,7 @@ pub(crate) fn caught_up(group: &Group, node: u64) -> bool {
         .is_some_and(|id| id.index + CLOSE_BEHIND >= last)
 }
 
-/// Nodes that are behind in any of the groups that this node leads, and are being sent snapshots perhaps.
+/// Returns the nodes that lag in any group that this node leads. They may be receiving snapshots.
 fn catching_up(shared: &Shared, led: &[(&Group, &[NodeId])]) -> BTreeSet<NodeId> {
     let replicas = led
         .iter()
@@ -205,7 +209,7 @@ fn catching_up(shared: &Shared, led: &[(&Group, &[NodeId])]) -> BTreeSet<NodeId>
         .collect()
 }
 
-/// Hands leadership to the preferred leader once that one has nothing else to do.
+/// Transfers leadership to the preferred node unless it is in `busy`. Returns whether a transfer started.
 async fn transfer_to_preferred(
     shared: &Shared,
     group: &Group,
@@ -213,27 +217,26 @@ async fn transfer_to_preferred(
     busy: &BTreeSet<NodeId>,
 ) -> bool {
     let (meta, voters) = (shared.meta_state(), group.voters());
-    // A leader that is to go does not wait for the preferred one.
-    let heirs = if replicas.contains(&shared.me) {
+    // A leader that is no longer in the placement accepts any successor.
+    let candidates = if replicas.contains(&shared.me) {
         1
     } else {
         replicas.len()
     };
-    let heir = replicas.iter().take(heirs).find(|node| {
+    let successor = replicas.iter().take(candidates).find(|node| {
         **node != shared.me
             && voters.contains(node)
             && !busy.contains(node)
             && is_serving(&meta, **node)
     });
-    match heir {
-        Some(heir) => transfer(group, *heir).await,
+    match successor {
+        Some(successor) => transfer(group, *successor).await,
         None => false,
     }
 }
 
-/// Whether a voter can take leadership now. What it had before it went away does not count: a node that
-/// has just started takes calls before its replicas are open, and a leader that hands over to
-/// nobody takes no more writes until the others elect.
+/// Returns whether `voter` can take leadership now. Requires a heartbeat acknowledged since it reconnected: a restarted
+/// node accepts calls before its replicas are open, and a failed transfer blocks writes until an election.
 fn could_lead(shared: &Shared, group: &Group, voter: NodeId) -> bool {
     let heard = group.raft.metrics().borrow_watched().heartbeat.clone();
     let heard = heard.and_then(|heard| heard.get(&voter.get()).copied().flatten());
@@ -243,13 +246,13 @@ fn could_lead(shared: &Shared, group: &Group, voter: NodeId) -> bool {
         && !is_leaving(shared, voter)
 }
 
-/// Whether the node said that it stops, and has not started again.
+/// Returns whether the node's current incarnation has announced its shutdown.
 fn is_leaving(shared: &Shared, node: NodeId) -> bool {
     let said = shared.leaving.lock().get(&node).copied();
     said.is_some() && said == shared.network.links().borrow().get(&node).copied()
 }
 
-/// Takes note of what [`announce_leaving`] says.
+/// Records a peer's [`announce_leaving`] call.
 pub(crate) fn note_leaving(
     shared: &Shared,
     node: NodeId,
@@ -260,17 +263,17 @@ pub(crate) fn note_leaving(
     Ok(Bytes::new())
 }
 
-/// Tells the others not to hand back what this node hands over.
+/// Tells peers that this node is stopping, so that they do not transfer leadership back to it.
 async fn announce_leaving(shared: &Shared) {
     let peers: Vec<NodeId> = shared.network.links().borrow().keys().copied().collect();
     let incarnation = shared.storage.start.incarnation.get().to_le_bytes();
-    let told = peers.into_iter().map(|peer| {
+    let calls = peers.into_iter().map(|peer| {
         let incarnation = Bytes::copy_from_slice(&incarnation);
         let network = &shared.network;
-        network.call(peer, message_kinds::LEAVING, incarnation, LEAVING_DEADLINE)
+        network.call(peer, message_kinds::LEAVING, incarnation, LEAVING_TIMEOUT)
     });
     // A peer that misses the call may hand a leadership back; an election follows when it is not taken.
-    join_all(told).await;
+    join_all(calls).await;
 }
 
 fn is_serving(meta: &MetaState, node: NodeId) -> bool {
@@ -287,28 +290,30 @@ async fn transfer(group: &Group, to: NodeId) -> bool {
     }
 }
 
-/// Gives every leadership away before the node stops, and waits for the heirs to say that they lead: one that
-/// stops in the middle of an election takes its own vote with it.
+/// Transfers all leaderships before shutdown. Waits until the successors lead, since they may need this node's vote.
 pub(crate) async fn hand_over(shared: &Shared) {
     announce_leaving(shared).await;
-    if timeout(HAND_OVER, hand_over_in_turn(shared)).await.is_err() {
+    if timeout(HAND_OVER_TIMEOUT, hand_over_in_turn(shared))
+        .await
+        .is_err()
+    {
         tracing::warn!("stopping before every leadership was transferred");
     }
 }
 
-/// One after the other, as in [`run`]: a partition's writes wait for its own election then, and not for those of
-/// all. A group that exceeds its time slice is awaited after the others.
+/// Transfers one group at a time, as in [`run`], so that a partition's writes wait only for its own election. A group
+/// that exceeds its time slice is awaited after the others.
 async fn hand_over_in_turn(shared: &Shared) {
     let led: Vec<Group> = shared.groups().into_iter().filter(leads).collect();
-    let share = HAND_OVER / (led.len() as u32 + 1);
+    let share = HAND_OVER_TIMEOUT / (led.len() as u32 + 1);
     let mut late = Vec::new();
     for group in led {
-        let heir = group
+        let successor = group
             .voters()
             .into_iter()
             .find(|node| *node != shared.me && could_lead(shared, &group, *node));
-        if let Some(heir) = heir
-            && transfer(&group, heir).await
+        if let Some(successor) = successor
+            && transfer(&group, successor).await
             && timeout(share, has_successor(&group)).await.is_err()
         {
             late.push(group);
@@ -321,6 +326,6 @@ async fn hand_over_in_turn(shared: &Shared) {
 async fn has_successor(group: &Group) {
     let mut role = group.role.clone();
     let follows = |role: &Role| matches!(role, Role::Follower { leader: Some(_) });
-    // A replica that has stopped says nothing more.
+    // The channel closes if the replica has stopped.
     let _ = role.wait_for(follows).await;
 }

@@ -7,9 +7,9 @@
 //!  (end)       the old nodes drop their replicas, and free the disk space
 //! ```
 //!
-//! The meta state holds the phase, and [`hosting`](crate::control::hosting) and [`membership`](crate::control::membership) follow it as
-//! they follow any placement. The meta leader only ends a phase when the partitions' leaders report its work as done.
-//! So the death of any node delays a move and loses nothing of it.
+//! The meta state holds the phase, and [`hosting`](crate::control::hosting) and
+//! [`membership`](crate::control::membership) follow it as they follow any placement. The meta leader only ends a phase
+//! when the partitions' leaders report its work as done. A node failure therefore only delays a move.
 
 mod progress;
 
@@ -28,19 +28,19 @@ use crate::ids::partition_of_group;
 use crate::meta::{MetaCommand, MetaOutcome, MetaState, Move, MovePhase, PlacementCommand};
 use crate::shared::{Cluster, Shared};
 
-/// Bytes a second that a new node takes in, unless the operator says otherwise.
+/// Default copy rate for each new node, in bytes per second.
 pub const DEFAULT_MOVE_RATE: u64 = 50_000_000;
-/// A new node needs this much more room than the replicas have that it gets.
+/// Free space that a node needs, as a multiple of the size of its new replicas.
 const HEADROOM: f64 = 1.1;
-/// How long a new move waits for elections that are under way.
+/// How long a new move waits for ongoing elections.
 const LEADERS_TIMEOUT: Duration = Duration::from_secs(5);
 const CHECK_INTERVAL: Duration = Duration::from_millis(250);
 
 // === impl Cluster ===
 
 impl Cluster {
-    /// Begins to move a hub to these nodes, or to spread it over all if there are none. Each new node takes in `rate`
-    /// bytes a second at most. A hub that lives on these nodes already is only confined to them.
+    /// Starts moving a hub to the nodes in `to`, or to all nodes if it is empty. Each new node receives at most `rate`
+    /// bytes per second. A hub that is already on these nodes is only confined to them.
     ///
     /// # Errors
     /// [`HubAdminError`], as when a new node is down, lacks room, or none could hold a floating IP of the hub.
@@ -78,7 +78,7 @@ impl Cluster {
         self.change_hubs(command).await
     }
 
-    /// Changes the bytes a second of a move that is under way.
+    /// Changes the rate of a running move, in bytes per second.
     ///
     /// # Errors
     /// [`HubAdminError`], as when the hub is not moving.
@@ -89,7 +89,7 @@ impl Cluster {
         .await
     }
 
-    /// Gives a move up. The new nodes drop what they have.
+    /// Aborts a move. The new nodes discard their copies.
     ///
     /// # Errors
     /// [`HubAdminError`], as when the move has switched.
@@ -98,7 +98,7 @@ impl Cluster {
             .await
     }
 
-    /// How far a hub's move is; none if it is not moving.
+    /// Returns the progress of a hub's move, or `None` if it is not moving.
     pub async fn move_progress(&self, unit: UnitId) -> Option<MoveProgress> {
         self.shared().meta_state().move_of(unit)?;
         let usage = self.shared().ask_usage(Some(unit)).await;
@@ -189,7 +189,7 @@ async fn advance(shared: &Shared) {
     }
 }
 
-/// What the nodes that the hub moves to lack beside the log.
+/// Describes the data outside the log, such as files, that the target nodes still lack.
 async fn describe_incomplete(shared: &Shared, meta: &MetaState, moving: &Move) -> Option<String> {
     let nodes = match moving.phase {
         MovePhase::Copying => &moving.learners,

@@ -25,12 +25,12 @@ const CALL_TIMEOUT: Duration = Duration::from_secs(3);
 pub(crate) const APPLY_TIMEOUT: Duration = Duration::from_secs(3);
 const RETRY_DELAY: Duration = Duration::from_millis(50);
 
-/// The meta group did not answer in time, or it is not known whether it did what was asked.
+/// A meta proposal timed out or has an unknown outcome.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 #[error("the cluster has no leader at the moment: {0}")]
 pub struct MetaUnavailable(pub(crate) String);
 
-/// Why one attempt came to nothing.
+/// Why one attempt failed.
 enum Failure {
     /// Nothing was written.
     NotDone(String),
@@ -61,7 +61,7 @@ impl Shared {
         matches!(met, Ok(Ok(_)))
     }
 
-    /// The one way into the meta group's log, so the one place that checks a command's level and size.
+    /// Checks a command's level and size, and proposes it. All meta proposals go through here.
     pub(crate) async fn propose_meta(
         &self,
         command: MetaCommand,
@@ -83,10 +83,10 @@ impl Shared {
             )));
         }
         let deadline = Instant::now() + PROPOSAL_TIMEOUT;
-        // Why an earlier attempt may have been written.
+        // The error of an earlier attempt whose outcome is unknown.
         let mut doubt = None;
         loop {
-            // A leader that has lost its majority waits for it, and would for ever.
+            // A leader without a quorum would wait forever.
             let proposed = self.propose_meta_once(payload.clone());
             let reason = match timeout_at(deadline, proposed).await {
                 Err(_) => "no majority has confirmed it".to_owned(),
@@ -95,7 +95,7 @@ impl Shared {
                     let (_, outcome) =
                         decoded.map_err(|error| MetaUnavailable(error.to_string()))?;
                     return match (outcome, doubt) {
-                        // Refused perhaps because it was done before.
+                        // The rejection may be caused by the earlier attempt having succeeded.
                         (MetaOutcome::Rejected(_), Some(reason)) => Err(MetaUnavailable(reason)),
                         (outcome, _) => Ok(outcome),
                     };
@@ -113,8 +113,8 @@ impl Shared {
         }
     }
 
-    /// Asks the leader that this node knows of, and then every reachable peer. A leader that does not know
-    /// where this node is now cannot tell it that it leads.
+    /// Tries the known leader, then every reachable peer: if this node's address has changed, the leader cannot contact
+    /// it.
     async fn propose_meta_once(&self, payload: Bytes) -> Result<Bytes, Failure> {
         let leader = self.meta_group().and_then(|group| group.known_leader());
         let peers: Vec<NodeId> = self.network.links().borrow().keys().copied().collect();
@@ -168,7 +168,7 @@ impl Shared {
     }
 }
 
-/// Whether nothing was written for certain.
+/// Returns whether the error guarantees that nothing was written.
 fn is_harmless(error: &CallError) -> bool {
     match error {
         CallError::Unreachable | CallError::TooLarge(_) => true,

@@ -1,4 +1,4 @@
-//! Finds the partitions that cannot elect a leader while the nodes that are down stay so.
+//! Finds partitions that cannot elect a leader with the nodes that are running.
 
 use std::collections::BTreeSet;
 
@@ -9,7 +9,7 @@ use crate::ids::partition_group;
 use crate::meta::MetaState;
 use crate::replica::confirm::is_majority;
 
-/// A partition whose running voters are no majority.
+/// A partition without a majority of running voters.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(crate) struct QuorumLoss {
     pub(crate) unit: UnitId,
@@ -19,7 +19,7 @@ pub(crate) struct QuorumLoss {
 }
 
 impl QuorumLoss {
-    /// Goes by the voters that the best running replica knows, and by the placement where none runs.
+    /// Finds all quorum losses, using the voters of the most up-to-date running replica, or the placement if none runs.
     pub(crate) fn find(meta: &MetaState, reports: &Reports) -> Vec<QuorumLoss> {
         let running = BTreeSet::from_iter(reports.running().into_iter().map(NodeId::get));
         let losses = meta.placements().filter_map(|(unit, partition, _)| {
@@ -53,7 +53,7 @@ impl QuorumLoss {
     }
 }
 
-/// Whether the first voters of a partition without any log run, and are about to begin it.
+/// Returns whether a majority of a new partition's initial voters is running and about to initialize it.
 fn is_beginning(
     meta: &MetaState,
     unit: UnitId,
@@ -77,7 +77,7 @@ mod tests {
     use crate::control::report::{NodeReport, ReplicaReport};
     use crate::meta::samples::{nodes, with_spare_nodes};
 
-    /// These nodes run; the first ones have a replica of every partition, whose voters are 1, 2 and 3.
+    /// The first `with_replicas` nodes of `running` have a replica of every partition, whose voters are 1, 2 and 3.
     fn find(running: &[u64], with_replicas: usize) -> Vec<BTreeSet<NodeId>> {
         let meta = with_spare_nodes();
         let mut reports = Reports::default();

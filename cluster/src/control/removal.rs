@@ -1,9 +1,7 @@
-//! Taking a node out of the cluster, when the others can do without it.
+//! Removes a node from the cluster if every group keeps its quorum without it.
 //!
-//! A removed node is cut off at once, and the replicas that it held are made anew elsewhere afterwards.
-//! Removing another one before that has happened can leave a group without a majority of its
-//! voters, which can then never be changed. So the leaders of all groups are asked first who
-//! votes:
+//! A removed node is disconnected at once, and its replicas are rebuilt elsewhere afterwards. Removing another node
+//! before then can permanently cost a group its quorum. So all leaders are first asked for their voters:
 //!
 //! ```text
 //!  remove 4 ─► every node: which groups do you lead, who votes in them, whom do you reach?
@@ -33,14 +31,14 @@ use crate::replica::group::Group;
 use crate::shared::{Cluster, Shared};
 
 const VERSION: u8 = 1;
-/// How long a removal waits for elections and membership changes that are under way.
+/// How long a removal waits for ongoing elections and membership changes.
 const SETTLE_TIMEOUT: Duration = Duration::from_secs(10);
 const RETRY_DELAY: Duration = Duration::from_millis(100);
-/// A leader that has lost its majority does not confirm that it leads.
+/// Bounds the leadership check, which never completes without a quorum.
 const CONFIRMATION_TIMEOUT: Duration = Duration::from_secs(1);
-const ASK_DEADLINE: Duration = Duration::from_secs(2);
+const ASK_TIMEOUT: Duration = Duration::from_secs(2);
 
-/// Why a node stays.
+/// Why a node could not be removed.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 pub enum RemovalError {
     /// The meta group refused.
@@ -60,12 +58,12 @@ pub enum RemovalError {
         voters: String,
         others: String,
     },
-    /// Nobody can tell whether a group can do without the node.
+    /// A group has no leader to confirm that the removal is safe.
     #[error(
         "{0} has no leader at the moment, so nobody can tell whether it can do without the node"
     )]
     NoLeader(String),
-    /// A partition in which the node has a part has lost its quorum.
+    /// A partition with a replica on the node has lost its quorum.
     #[error(
         "{group} has lost its quorum, so it cannot replace a replica: bring {down} back; if the data there is gone for \
          good, run `roost hub rescue {hub}`"
@@ -86,7 +84,7 @@ pub enum RemovalError {
 #[derive(Debug, Clone, PartialEq, Eq, Encode, Decode)]
 pub(crate) struct Led {
     pub(crate) group: u32,
-    /// The sets of voters of which a majority each is needed: two while voters are being changed.
+    /// The voter sets that each need a majority. There are several during a membership change.
     pub(crate) voters: Vec<BTreeSet<NodeId>>,
     /// The voters that the leader reaches and that have its log, itself included.
     pub(crate) reached: BTreeSet<NodeId>,
@@ -95,8 +93,7 @@ pub(crate) struct Led {
 // === impl Cluster ===
 
 impl Cluster {
-    /// Takes a node out for good, once every group can do without it. Ready when the roster without it
-    /// is durable on a majority.
+    /// Permanently removes a node once no group needs it for a quorum. Returns when the removal is committed.
     ///
     /// # Errors
     /// [`RemovalError::NeedsIt`] or [`RemovalError::NoLeader`] when a group cannot do without it for ten
@@ -110,7 +107,7 @@ impl Cluster {
                 Ok(()) => return Ok(()),
                 Err(error) => error,
             };
-            let may_pass = match &error {
+            let is_transient = match &error {
                 RemovalError::NeedsIt { .. }
                 | RemovalError::NoLeader(_)
                 | RemovalError::NoQuorum { .. }
@@ -118,7 +115,7 @@ impl Cluster {
                 RemovalError::Rejected(rejection) => *rejection == MetaRejection::AnotherRemoval,
                 RemovalError::Unavailable(_) => false,
             };
-            if !may_pass || Instant::now() >= deadline {
+            if !is_transient || Instant::now() >= deadline {
                 return Err(error);
             }
             sleep(RETRY_DELAY).await;
@@ -149,7 +146,8 @@ impl Shared {
         }
     }
 
-    /// The bytes of files are not in the log. A node that is down has nothing to give, and holds up nothing.
+    /// Checks that the remaining replicas have all files, whose contents are not in the log. Skipped if `node` is down,
+    /// since nothing can be copied from it.
     async fn check_files(&self, node: NodeId, meta: &MetaState) -> Result<(), RemovalError> {
         for (id, unit) in meta.units.iter().filter(|_| self.reaches(node)) {
             let partitions = (0..).map(PartitionId).zip(&unit.placement);
@@ -180,7 +178,7 @@ impl Shared {
         }
         let call = self
             .network
-            .call(node, message_kinds::LED, Bytes::new(), ASK_DEADLINE);
+            .call(node, message_kinds::LED, Bytes::new(), ASK_TIMEOUT);
         let answer = call.await.ok();
         let decoded = answer.and_then(|bytes| codec::decode::<Vec<Led>>(VERSION, &bytes).ok());
         decoded.map(|(_, led)| led).unwrap_or_default()
@@ -203,7 +201,7 @@ impl Shared {
             let committed = metrics.committed_membership_config.membership().clone();
             (newest, committed)
         };
-        // Until the newest is committed, another leader may go back to the one before.
+        // Until the newest membership is committed, another leader may revert to the previous one.
         let sets = [newest.get_joint_config(), committed.get_joint_config()];
         let voters: Vec<BTreeSet<NodeId>> = sets
             .into_iter()
@@ -220,12 +218,12 @@ impl Shared {
     }
 }
 
-/// Answers [`message_kinds::LED`].
+/// Handles [`message_kinds::LED`].
 pub(crate) async fn answer_led(shared: &Shared) -> Bytes {
     codec::encode(VERSION, &shared.led().await).into()
 }
 
-/// Whether every group can do without `node`. `staying` are the nodes of the roster.
+/// Checks that every group keeps its quorum without `node`. `staying` is the current roster.
 pub(crate) fn check_dispensable(
     node: NodeId,
     staying: &BTreeSet<NodeId>,
@@ -260,8 +258,8 @@ pub(crate) fn check_dispensable(
     Ok(())
 }
 
-/// A group without a leader can do without a node that neither has nor is to have a replica of it, as far as its
-/// running replicas know.
+/// Checks that `node` neither holds nor is assigned a replica of a leaderless group, as far as its running replicas
+/// know.
 fn check_leaderless(
     node: NodeId,
     group: GroupId,
@@ -316,7 +314,7 @@ mod tests {
     use crate::ids::{FIRST_UNIT, partition_group};
     use crate::meta::samples::with_hubs;
 
-    /// No node has answered with a report.
+    /// Runs the check without node reports.
     fn check_dispensable(
         node: NodeId,
         staying: &BTreeSet<NodeId>,
@@ -342,7 +340,7 @@ mod tests {
     }
 
     #[test]
-    fn one_of_three_may_go_whether_it_is_there_or_not() {
+    fn one_of_three_nodes_can_be_removed_whether_up_or_down() {
         let staying = nodes([1, 2, 3]);
         let all = led(&[nodes([1, 2, 3])], nodes([1, 2, 3]));
         assert_eq!(
@@ -357,7 +355,7 @@ mod tests {
     }
 
     #[test]
-    fn nobody_goes_whose_group_still_counts_on_who_went_before() {
+    fn removal_is_refused_while_a_removed_node_is_still_a_voter() {
         // Node 1 was removed, and its replica has not moved to node 3 yet.
         let staying = nodes([2, 3, 4]);
         let group = led(&[nodes([1, 2, 4])], nodes([2, 4]));
@@ -374,14 +372,14 @@ mod tests {
     }
 
     #[test]
-    fn nobody_goes_who_is_needed_because_another_one_is_down() {
+    fn removal_is_refused_while_another_voter_is_down() {
         let staying = nodes([1, 2, 3]);
         let group = led(&[nodes([1, 2, 3])], nodes([1, 2]));
         assert!(check_dispensable(NodeId(2), &staying, &with_hubs(&[1]), &group).is_err());
     }
 
     #[test]
-    fn while_voters_change_both_sets_must_do_without_it() {
+    fn removal_must_leave_a_majority_in_both_joint_voter_sets() {
         let staying = nodes([2, 3, 4, 5]);
         let change = [nodes([1, 2, 3]), nodes([2, 3, 4])];
         let group = led(&change, nodes([2, 3, 4]));
@@ -393,7 +391,7 @@ mod tests {
     }
 
     #[test]
-    fn a_group_that_nobody_leads_lets_nobody_go() {
+    fn a_leaderless_group_blocks_removal() {
         let staying = nodes([1, 2, 3]);
         let group = led(&[nodes([1, 2, 3])], nodes([1, 2, 3]));
         let refused = check_dispensable(NodeId(3), &staying, &with_hubs(&[2]), &group);

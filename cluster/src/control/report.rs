@@ -29,7 +29,7 @@ impl PeerCall for AskForReport {
     type Answer = NodeReport;
 }
 
-/// One node's answer. Sizes are floats, whose encoding has one length: simulated runs must not depend on them.
+/// One node's report. Sizes are floats because their fixed-length encoding keeps the simulation deterministic.
 #[derive(Debug, Default, Encode, Decode)]
 pub(crate) struct NodeReport {
     pub(crate) release: String,
@@ -51,7 +51,7 @@ pub(crate) struct ReplicaReport {
     pub(crate) is_complete: bool,
     /// The peers whose logs contradict its own.
     pub(crate) contradicted_by: Vec<NodeId>,
-    /// At a leader that has found rows to differ: the nodes, grouped by what they hold.
+    /// If this replica leads and a scrub found a mismatch, the nodes grouped by checksum.
     pub(crate) difference: Vec<Vec<NodeId>>,
 }
 
@@ -85,7 +85,7 @@ impl Reports {
 }
 
 impl Shared {
-    /// Leaves out nodes that are down or run an earlier release.
+    /// Collects a report from each node, except those that are down or run an earlier release.
     pub(crate) async fn ask_reports(&self) -> Reports {
         let nodes = Vec::from_iter(self.meta_state().nodes.keys().copied());
         let answers = join_all(nodes.iter().map(|node| self.ask_report(*node))).await;

@@ -1,4 +1,4 @@
-//! The certificates that the nodes show to clients. Each node has its own files, so each has to be asked.
+//! The certificates that the nodes present to clients. Each node has its own files, so each has to be asked.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -18,7 +18,7 @@ const QUERY_TIMEOUT: Duration = Duration::from_secs(2);
 // === impl Cluster ===
 
 impl Cluster {
-    /// Sets the subject and the end of each certificate that this node shows to clients.
+    /// Sets the subject and expiry time of each certificate that this node presents to clients.
     pub fn publish_server_certificates(&self, certificates: Vec<(String, Timestamp)>) {
         *self.shared().server_certificates.lock() = certificates;
     }
@@ -46,7 +46,7 @@ async fn ask_peer(shared: &Shared, node: NodeId) -> Option<Vec<(String, Timestam
     Some(certificates)
 }
 
-/// Answers [`SERVER_CERTIFICATES`].
+/// Handles [`SERVER_CERTIFICATES`].
 pub(crate) fn answer_own(shared: &Shared) -> Bytes {
     codec::encode(VERSION, &*shared.server_certificates.lock()).into()
 }

@@ -1,4 +1,4 @@
-//! Finishing an upgrade: from then on the cluster uses what only the new release knows.
+//! Finishes an upgrade, which enables the features of the new release.
 //!
 //! ```text
 //!  all nodes run the old release   level 1
@@ -15,7 +15,7 @@ use crate::control::propose::{APPLY_TIMEOUT, MetaUnavailable};
 use crate::meta::{MetaCommand, MetaOutcome, MetaRejection, MetaState};
 use crate::shared::{Cluster, Shared};
 
-/// Why the cluster stays at its level.
+/// Why the cluster's level could not be raised.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 pub enum UpgradeError {
     /// Nodes run an older release.
@@ -38,8 +38,8 @@ pub enum UpgradeError {
 // === impl Cluster ===
 
 impl Cluster {
-    /// Raises the cluster to the highest level that this release knows, once every node knows it. From then on no
-    /// node can go back to the release before. Gives the level at which the cluster works.
+    /// Raises the cluster to this release's highest level if every node supports it, and returns the resulting level.
+    /// No node can roll back afterwards.
     ///
     /// # Errors
     /// [`UpgradeError`]; the level has not changed then, or it is not known whether it has.
@@ -63,7 +63,7 @@ impl Shared {
         };
         let mut asked = require_level(&meta, level, known)?;
         if asked.iter().any(|node| known(*node).is_none()) {
-            // Only a current meta state tells that the node has never started.
+            // Only an up-to-date meta state proves that the node has never started.
             let caught_up = self.catch_up_on_meta(Instant::now() + APPLY_TIMEOUT).await;
             let reason = "no majority has confirmed which nodes have started";
             caught_up.ok_or_else(|| UpgradeError::Unavailable(MetaUnavailable(reason.into())))?;
@@ -80,8 +80,8 @@ impl Shared {
     }
 }
 
-/// The nodes of the roster, if all know the level. One that never started is not waited for: an older release is
-/// refused then.
+/// Returns the roster if every node supports `level`. Ignores unreachable nodes that have never started: they are
+/// refused later if they run an older release.
 fn require_level(
     meta: &MetaState,
     level: Level,
@@ -104,7 +104,7 @@ fn require_level(
     Ok(meta.nodes.keys().copied().collect())
 }
 
-/// `node 2 runs`, `nodes 2, 3 run`.
+/// Formats `node 2 runs` or `nodes 2, 3 run`.
 fn name(nodes: &BTreeSet<NodeId>, one: &str, several: &str) -> String {
     let ids: Vec<String> = nodes.iter().map(NodeId::to_string).collect();
     match ids.as_slice() {
@@ -150,7 +150,7 @@ mod tests {
     }
 
     #[test]
-    fn a_cluster_goes_on_when_every_node_that_was_ever_there_knows_the_level() {
+    fn an_upgrade_needs_every_started_node_to_support_the_level() {
         let all = [1, 2, 3, 4].map(NodeId).into();
         assert_eq!(asked([Some(2), Some(2), Some(3), None]), Ok(all));
         assert_eq!(

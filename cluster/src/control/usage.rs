@@ -23,17 +23,17 @@ use crate::shared::Shared;
 const VERSION: u8 = 1;
 const QUERY_TIMEOUT: Duration = Duration::from_secs(2);
 /// A disk counts as full when less than this share of it is free...
-const LEAST_FREE: f64 = 0.15;
+const MIN_FREE_RATIO: f64 = 0.15;
 /// ...unless it could take all replicas of the fullest node and still have this many bytes free.
 const AMPLE_BYTES: f64 = (10u64 << 30) as f64;
-/// So many bytes of a replica weigh as much as an idle, empty one...
-const BYTES_A_WEIGHT: f64 = (1u64 << 30) as f64;
-/// ...and so do so many events a second.
-const RATE_A_WEIGHT: f64 = 100.0;
-/// The rate of events is their number over the time that they span, but no less than this.
-const SHORTEST_SPAN: Duration = Duration::from_secs(600);
+/// Replica size that adds one unit of weight. An idle, empty replica weighs one.
+const BYTES_PER_WEIGHT: f64 = (1u64 << 30) as f64;
+/// Events per second that add one unit of weight.
+const RATE_PER_WEIGHT: f64 = 100.0;
+/// Minimum period over which the event rate is averaged.
+const MIN_RATE_PERIOD: Duration = Duration::from_secs(600);
 
-/// One node's answer. Sizes are floats, whose encoding has one length: simulated runs must not depend on them.
+/// One node's usage. Sizes are floats because their fixed-length encoding keeps the simulation deterministic.
 #[derive(Debug, Default, Encode, Decode)]
 pub(crate) struct NodeUsage {
     pub(crate) free_bytes: f64,
@@ -47,10 +47,10 @@ pub(crate) struct ReplicaUsage {
     pub(crate) unit: UnitId,
     pub(crate) partition: u16,
     pub(crate) bytes: f64,
-    /// What has come of a snapshot that is under way.
+    /// Bytes received so far of an incoming snapshot.
     pub(crate) received_bytes: f64,
     pub(crate) events_a_second: f64,
-    /// At its leader.
+    /// Set if this replica leads.
     pub(crate) lead: Option<Lead>,
 }
 
@@ -66,7 +66,7 @@ pub(crate) struct Lead {
 // === impl Shared ===
 
 impl Shared {
-    /// The answers of the nodes that give one, about one hub or all.
+    /// Collects the usage of one hub, or of all hubs, from the nodes that respond.
     pub(crate) async fn ask_usage(&self, unit: Option<UnitId>) -> BTreeMap<NodeId, NodeUsage> {
         let meta = self.meta_state();
         let ask = async |node: &NodeId| {
@@ -90,7 +90,7 @@ impl Shared {
         }
         let usage = summarize(&self.ask_usage(None).await);
         if usage != self.meta_state().usage {
-            // Without a majority the decision fails, too, and says so.
+            // Without a quorum, the placement command that follows fails too and reports the error.
             let _ = self
                 .propose_meta(MetaCommand::Placement(PlacementCommand::Weigh(usage)))
                 .await;
@@ -98,18 +98,18 @@ impl Shared {
     }
 }
 
-/// A hub weighs as its heaviest replica does.
+/// Finds the full nodes and each hub's weight, which is that of its heaviest replica.
 fn summarize(nodes: &BTreeMap<NodeId, NodeUsage>) -> Usage {
     let mut usage = Usage::default();
     let held = |node: &NodeUsage| node.replicas.iter().map(|one| one.bytes).sum::<f64>();
     let ample = AMPLE_BYTES + nodes.values().map(held).fold(0.0, f64::max);
     for (node, report) in nodes {
-        if report.free_bytes < ample.min(report.disk_bytes * LEAST_FREE) {
+        if report.free_bytes < ample.min(report.disk_bytes * MIN_FREE_RATIO) {
             usage.full.insert(*node);
         }
         for replica in &report.replicas {
             let weight =
-                1.0 + replica.bytes / BYTES_A_WEIGHT + replica.events_a_second / RATE_A_WEIGHT;
+                1.0 + replica.bytes / BYTES_PER_WEIGHT + replica.events_a_second / RATE_PER_WEIGHT;
             if weight >= 2.0 {
                 let known = usage.weights.entry(replica.unit).or_default();
                 *known = (*known).max(weight as u32);
@@ -119,7 +119,7 @@ fn summarize(nodes: &BTreeMap<NodeId, NodeUsage>) -> Usage {
     usage
 }
 
-/// Answers [`message_kinds::USAGE`].
+/// Handles [`message_kinds::USAGE`].
 pub(crate) async fn answer_usage(shared: &Shared, question: Bytes) -> Result<Bytes, Refused> {
     let (_, unit) = codec::decode(VERSION, &question).map_err(|error| refused(MALFORMED, error))?;
     let usage = measure(shared, unit).await;
@@ -162,11 +162,11 @@ async fn measure_replica(
     })
 }
 
-/// The average over the events that are kept.
+/// Returns the average events per second over the retained events.
 fn event_rate(reader: &Reader, now: Timestamp) -> Result<f64, PartitionError> {
     let bounds = reader.bounds();
     let span = now.since(reader.oldest_enqueued_at()?.unwrap_or(now));
-    Ok((bounds.next.get() - bounds.begin.get()) as f64 / span.max(SHORTEST_SPAN).as_secs_f64())
+    Ok((bounds.next.get() - bounds.begin.get()) as f64 / span.max(MIN_RATE_PERIOD).as_secs_f64())
 }
 
 fn describe_lead(shared: &Shared, group: &Group) -> Lead {
@@ -198,7 +198,7 @@ mod tests {
         let replica = |unit, gibibytes: f64, events_a_second| ReplicaUsage {
             unit: UnitId(unit),
             partition: 0,
-            bytes: gibibytes * BYTES_A_WEIGHT,
+            bytes: gibibytes * BYTES_PER_WEIGHT,
             received_bytes: 0.0,
             events_a_second,
             lead: None,

@@ -1,4 +1,4 @@
-//! Where to send what is for a partition's leader.
+//! Routes requests to partition leaders.
 
 use roost_model::{NodeId, PartitionId};
 
@@ -8,8 +8,7 @@ use crate::replica::group::Role;
 // === impl Hub ===
 
 impl Hub {
-    /// The leader as far as it is known here, else a node that holds a replica and may know. None
-    /// during an election, when there is nobody to ask.
+    /// Returns the known leader, or else a replica that may know it. Returns `None` during an election.
     pub fn route(&self, partition: PartitionId) -> Option<NodeId> {
         let shared = self.shared();
         let meta = shared.meta_state();
@@ -18,7 +17,7 @@ impl Hub {
             let role = *local.role().borrow();
             let stays = replicas.contains(&shared.me);
             match role.leader(shared.me) {
-                // A replica that is about to go, or has just come, is not told everything.
+                // A replica that is joining or leaving may have stale leader information.
                 Some(leader) if stays || matches!(role, Role::Leader { .. }) => {
                     return Some(leader);
                 }
@@ -26,7 +25,7 @@ impl Hub {
                 _ => {}
             }
         }
-        // A node that a move has left may lead for a moment longer.
+        // After a move, an old node may briefly remain the leader.
         let others = meta.members(self.id(), partition).into_iter();
         let mut others = others.filter(|node| *node != shared.me && shared.network.is_up(*node));
         let hint = self.local.leader_hint(partition);
@@ -36,7 +35,7 @@ impl Hub {
         }
     }
 
-    /// The leader as far as it is known here.
+    /// Returns the last known leader.
     pub(crate) fn leader_hint(&self, partition: PartitionId) -> Option<NodeId> {
         let shared = self.shared();
         let local = self.partition(partition);
@@ -56,7 +55,7 @@ impl Hub {
     }
 }
 
-/// The replica to ask after `asked`, in turn.
+/// Returns the replica after `asked` in round-robin order, skipping `me`.
 fn after(replicas: &[NodeId], asked: NodeId, me: NodeId) -> Option<NodeId> {
     let at = replicas.iter().position(|node| *node == asked)?;
     let turn = replicas.iter().cycle().skip(at + 1).take(replicas.len());

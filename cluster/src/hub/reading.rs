@@ -1,7 +1,7 @@
-//! Which replicas may answer readers of events.
+//! Selects replicas for event reads.
 //!
-//! Applied entries are committed and never change, so any replica can answer. One that
-//! hears nothing, or lags, would let time stand still for its readers; these are better off elsewhere.
+//! Applied entries are committed and immutable, so any replica can serve them. An isolated or lagging replica would
+//! stall its readers, so others are preferred.
 
 use openraft::async_runtime::watch::WatchReceiver as _;
 use roost_model::{NodeId, PartitionId};
@@ -15,7 +15,7 @@ use crate::shared::Shared;
 
 pub(crate) mod barrier;
 
-/// The requirement on a replica that is to answer a reader.
+/// The condition that a replica must meet to serve reads.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Fitness {
     /// The replica hears from its leader and keeps up.
@@ -27,8 +27,7 @@ pub enum Fitness {
 // === impl Hub ===
 
 impl Hub {
-    /// This node's replica of a partition, if it may answer readers. One that has stopped, as after
-    /// damage, that is to go, or that has just come and is not a voter yet never may.
+    /// Returns the local replica if it may serve reads. Stopped, unassigned and non-voting replicas never may.
     pub fn reading_replica(
         &self,
         partition: PartitionId,
@@ -47,8 +46,7 @@ impl Hub {
         (in_touch || fitness == Fitness::Whole).then_some(local)
     }
 
-    /// The other nodes that hold a replica and can be reached, in the order in which readers of this
-    /// node ask them: the leader last, the others in an order that differs from node to node.
+    /// Returns the reachable remote replicas in the order to try: followers, rotated per node, and then the leader.
     pub fn other_replicas(&self, partition: PartitionId) -> Vec<NodeId> {
         let shared = self.shared();
         let meta = shared.meta_state();
@@ -72,7 +70,7 @@ fn in_order(mut replicas: Vec<NodeId>, leader: Option<NodeId>, turn: usize) -> V
     replicas
 }
 
-/// How far a replica is; none when it has stopped.
+/// Returns the replica's progress, or `None` if it has stopped.
 fn progress(shared: &Shared, replica: &PartitionHandle) -> Option<Progress> {
     let group = &replica.inner.group;
     let metrics = group.raft.metrics();

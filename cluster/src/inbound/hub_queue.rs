@@ -6,7 +6,7 @@ use tokio::runtime::Handle;
 use tokio::sync::mpsc;
 use tokio::sync::mpsc::error::TrySendError;
 
-/// Messages that may wait. The call window of each peer bounds their bytes.
+/// Maximum queued messages. The call window of each peer bounds their bytes.
 const CAPACITY: usize = 1 << 18;
 /// Messages that are dispatched before other tasks get a turn.
 const BATCH: usize = 1024;
@@ -34,7 +34,7 @@ impl<T: Send + 'static> HubQueue<T> {
         HubQueue(queue)
     }
 
-    /// Returns the message if there is no room for it.
+    /// Enqueues the message, or returns it if the queue is full.
     pub(super) fn push(&self, message: T) -> Option<T> {
         self.0.try_send(message).err().map(TrySendError::into_inner)
     }

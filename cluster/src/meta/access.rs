@@ -10,8 +10,8 @@ use roost_model::{
 use super::outcome::MetaRejection;
 use super::settings::HubSettings;
 
-/// A change of access rights. The proposer has checked certificates, proofs and lists;
-/// what is checked here is that they fit the state that they meet.
+/// A change of access rights. The proposer validates certificates, proofs and revocation lists; applying the command
+/// only checks it against the current state.
 #[derive(Debug, Clone, PartialEq, Encode, Decode)]
 pub enum AccessCommand {
     /// Creates or replaces a policy.
@@ -26,14 +26,14 @@ pub enum AccessCommand {
         name: String,
         precondition: Precondition,
     },
-    /// Gives a policy another key; the other one stays.
+    /// Replaces one of a policy's two keys.
     ReplacePolicyKey {
         name: String,
         slot: KeySlot,
         key: SymmetricKey,
         precondition: Precondition,
     },
-    /// Registers a CA, or another certificate for it, which must then be verified anew.
+    /// Registers a CA or replaces its certificate, which must then be verified again.
     PutAuthority {
         authority: Box<CertificateAuthority>,
         precondition: Precondition,
@@ -43,7 +43,7 @@ pub enum AccessCommand {
         name: String,
         precondition: Precondition,
     },
-    /// Asks for a proof of possession. A CA that is verified is so no more.
+    /// Requests a proof of possession and marks the CA as unverified.
     AskForProof {
         name: String,
         code: String,
@@ -57,7 +57,7 @@ pub enum AccessCommand {
         precondition: Precondition,
         at: Timestamp,
     },
-    /// Puts a revocation list of a CA in force, in the place of the one before.
+    /// Sets or replaces a CA's revocation list.
     PutRevocationList {
         name: String,
         /// The CA's certificate that the list was checked against.
@@ -69,7 +69,7 @@ pub enum AccessCommand {
 }
 
 impl HubSettings {
-    /// Makes the change; the new revision is the answer, and the version of what was changed.
+    /// Applies the change and returns the new revision, which is also the version of the changed item.
     pub(super) fn change_access(&mut self, change: AccessCommand) -> Result<u64, MetaRejection> {
         match change {
             AccessCommand::PutPolicy {
@@ -201,7 +201,7 @@ impl HubSettings {
             return Err(MetaRejection::PreconditionFailed);
         }
         match before {
-            // The same again: what was proven stays proven.
+            // An unchanged certificate keeps its verification status.
             Some(before) if before.certificate == authority.certificate => return Ok(()),
             Some(before) => {
                 authority.created_at = before.created_at;

@@ -35,12 +35,12 @@ pub enum MetaCommand {
         address: String,
         at: Timestamp,
     },
-    /// A further node may take part. Its id must never have been used.
+    /// Adds a node. Its id must never have been used.
     Join { node: NodeId, address: String },
-    /// A node leaves for good; its replicas move elsewhere, its id is retired.
+    /// Permanently removes a node, reassigns its replicas and retires its id.
     Remove {
         node: NodeId,
-        /// How many had left when it was decided that the others can do without it.
+        /// Number of retired nodes at the time of the safety check. Detects concurrent removals.
         after: u32,
     },
     /// Adds a consumer group to a unit's hub.
@@ -58,13 +58,13 @@ pub enum MetaCommand {
     Configure {
         unit: UnitId,
         configuration: Box<HubConfiguration>,
-        /// The version that it was made from.
+        /// The version that the change is based on.
         read: ETag,
     },
-    /// Finishes an upgrade: from now on the cluster uses what this level has. Known since level 2.
+    /// Finishes an upgrade by raising the cluster's level. Known since level 2.
     Raise {
         level: Level,
-        /// The nodes whose releases are known to know it.
+        /// The nodes confirmed to support the level.
         asked: BTreeSet<NodeId>,
     },
     /// Adds a hub. This command and those below are known since level 3.
@@ -87,7 +87,7 @@ pub enum MetaCommand {
         key: DocumentKey,
         /// None deletes it.
         bytes: Option<Arc<[u8]>>,
-        /// The version that the change was made from; none if there was no such document.
+        /// The version that the change is based on; `None` if the document did not exist.
         read: Option<ETag>,
     },
     /// Takes a step in the restore of a hub into the running cluster.
@@ -100,13 +100,13 @@ pub enum MetaCommand {
 #[derive(Debug, Clone, PartialEq, Encode, Decode)]
 #[bincode(decode_context = "Version")]
 pub enum RestoreCommand {
-    /// Reserves the next number of a hub, under which a node then writes the rows.
+    /// Reserves the next hub number, under which a node then writes the rows.
     Reserve(Reservation),
     /// Stores a document for a reserved number.
     Stage(UnitId, DocumentKey, StoredDocument),
     /// Turns a reservation into a hub.
     Commit(UnitId, Box<RestoredUnit>),
-    /// Gives a reservation up, and with it the rows. Changes nothing after its commit.
+    /// Cancels a reservation and discards its rows. A no-op after the commit.
     Release(UnitId),
 }
 
@@ -118,7 +118,7 @@ pub struct RestoredUnit {
     pub(crate) certificate: Option<HubCertificate>,
     pub(crate) routing: Option<Arc<HubRouting>>,
     pub(crate) home: BTreeSet<NodeId>,
-    /// The partitions count these nodes among their first voters.
+    /// Nodes that are among each partition's initial voters.
     pub(crate) placement: Vec<Vec<NodeId>>,
 }
 
@@ -126,7 +126,7 @@ pub struct RestoredUnit {
 #[derive(Debug, Clone, PartialEq, Encode, Decode)]
 #[bincode(decode_context = "Version")]
 pub enum PlacementCommand {
-    /// Replaces what placement knows of load and disks.
+    /// Updates the load and disk usage on which placement is based.
     Weigh(Usage),
     /// Adds a hub that lives on these nodes only.
     CreateUnitOn(Box<NewUnit>, BTreeSet<NodeId>),
@@ -134,12 +134,12 @@ pub enum PlacementCommand {
     BeginMove {
         unit: UnitId,
         to: BTreeSet<NodeId>,
-        /// Bytes a second for each new node.
+        /// Bytes per second for each new node.
         rate: u64,
     },
     /// Ends a phase of a move. The proposer has seen that its work is done.
     EndPhase { id: u64, phase: MovePhase },
-    /// Gives a hub's move up before its switch.
+    /// Aborts a hub's move before the switching phase.
     AbortMove(UnitId),
     /// Adds a hub whose events are numbered from `first_event`. This command and those below are known since level 6.
     CreateNumberedUnit {
@@ -150,23 +150,23 @@ pub enum PlacementCommand {
     },
     /// Confines a hub to the nodes on which it lives already.
     SetHome(UnitId, BTreeSet<NodeId>),
-    /// Changes the bytes a second of a hub's move.
+    /// Changes the rate of a hub's move, in bytes per second.
     SetRate(UnitId, u64),
 }
 
 /// A change of one address.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Encode, Decode)]
 pub enum AddressCommand {
-    /// Gives it to a hub.
+    /// Adds the address to a hub.
     Add { unit: UnitId, holder: NodeId },
-    /// Takes it from a hub.
+    /// Removes the address from a hub.
     Remove { unit: UnitId },
-    /// Names another holder, unless that was done since `epoch`.
+    /// Assigns another holder if the address is still at `epoch`.
     Move { epoch: u64, to: NodeId },
 }
 
 impl MetaCommand {
-    /// The level since which nodes know the command.
+    /// Returns the level that introduced the command.
     pub(crate) fn level(&self) -> Level {
         match self {
             MetaCommand::Form { .. }
@@ -229,7 +229,7 @@ impl MetaCommand {
         }
     }
 
-    /// Whether a cluster of this level may log it. The proposer of `Raise` has asked all nodes instead.
+    /// Returns whether a cluster at `level` may log the command. `Raise` is exempt: its proposer checks all nodes.
     pub(crate) fn is_allowed_at(&self, level: Level) -> bool {
         matches!(self, MetaCommand::Raise { .. }) || self.level() <= level
     }

@@ -8,7 +8,7 @@ use roost_model::limits::{MAX_DOCUMENT_BYTES, MAX_HUB_DOCUMENTS_BYTES};
 
 use super::outcome::MetaRejection;
 
-/// What a document costs besides its id and content, so that empty ones are bounded in number, too.
+/// Fixed cost charged per document, so that the budget also limits empty documents.
 const OVERHEAD_BYTES: usize = 128;
 
 /// The documents of one hub.

@@ -43,7 +43,7 @@ struct Row {
 // === impl MetaMachine ===
 
 impl MetaMachine {
-    /// Refuses what is above `newest_level`, as an older release does.
+    /// Loads the stored state. Rejects a state above `newest_level`, as an older release would.
     pub(crate) fn open(
         store: StateStore,
         group: GroupId,
@@ -92,7 +92,7 @@ impl MetaMachine {
         &self.applied
     }
 
-    /// One outcome for each entry that held a command.
+    /// Applies the entries and returns an outcome for each one that holds a command.
     pub(crate) fn apply(
         &mut self,
         entries: Vec<(Position, Payload)>,
@@ -133,7 +133,7 @@ impl MetaMachine {
     pub(crate) fn adopt(&mut self, bytes: &[u8]) -> io::Result<()> {
         let (applied, state) = decode(self.newest_level, bytes)?.into_parts();
         self.applied = applied;
-        // Stored before it is published: the data of a hub that it lacks is erased then.
+        // Flush before publishing, which triggers the erasure of hubs that the new state lacks.
         self.persist(None, &state)?;
         self.store.flush().map_err(io::Error::other)?;
         self.published.send_replace(Arc::new(state));
@@ -182,7 +182,7 @@ pub(crate) fn encode_command(command: &MetaCommand) -> Bytes {
     codec::encode(version_of(command.level()), command).into()
 }
 
-/// Reads a command as a release does that knows no level above `newest`.
+/// Decodes a command, rejecting versions above level `newest`.
 pub(crate) fn decode_command(newest: Level, bytes: &[u8]) -> Result<MetaCommand, CodecError> {
     codec::decode_versioned(version_of(newest), bytes)
 }

@@ -1,4 +1,4 @@
-//! The answers of the meta group.
+//! The outcomes of meta commands.
 
 use std::net::IpAddr;
 
@@ -12,10 +12,10 @@ use roost_model::limits::{
 /// Why a command of a later level is refused.
 pub(crate) const UPGRADE_UNFINISHED: &str = "the cluster's upgrade is not finished: when all nodes run this release, run `roost cluster upgrade`";
 
-/// The answer to one [`super::MetaCommand`].
+/// The outcome of one [`super::MetaCommand`].
 #[derive(Debug, Clone, PartialEq, Eq, Encode, Decode)]
 pub enum MetaOutcome {
-    /// The command changed the state, or found it as wanted.
+    /// The command was applied, or was a no-op.
     Done,
     /// The change has brought the hub's settings, or the cluster's list of hubs, to this revision.
     Revised(u64),
@@ -53,7 +53,7 @@ pub enum MetaRejection {
     /// No such consumer group.
     #[error("no such consumer group")]
     UnknownConsumerGroup,
-    /// The default consumer group stays.
+    /// The default consumer group cannot be deleted.
     #[error("the default consumer group cannot be deleted")]
     DefaultConsumerGroup,
     /// The entity tag asked for is not the current one.
@@ -62,40 +62,40 @@ pub enum MetaRejection {
     /// No such policy.
     #[error("there is no such shared access policy")]
     UnknownPolicy,
-    /// The hub has as many policies as it may.
+    /// The hub has reached its policy limit.
     #[error("too many shared access policies: a hub may have at most {0}")]
     TooManyPolicies(usize),
-    /// As many policies serve as may.
+    /// The hub has reached its limit of policies with ServiceConnect.
     #[error("at most {MAX_SERVICE_POLICIES} shared access policies may have ServiceConnect")]
     TooManyServicePolicies,
-    /// Nobody could change policies any more.
+    /// No policy with the right to change policies would remain.
     #[error("one shared access policy with all permissions must stay")]
     LastOwner,
     /// No such CA.
     #[error("there is no such certificate authority")]
     UnknownAuthority,
-    /// The hub has as many CAs as it may.
+    /// The hub has reached its CA limit.
     #[error("too many CAs: a hub may have at most {MAX_AUTHORITIES}")]
     TooManyAuthorities,
     /// The CA has changed since the proposer checked it.
     #[error("the certificate authority was changed meanwhile; try again")]
     AuthorityChanged,
-    /// The hub has as many consumer groups as it may.
+    /// The hub has reached its consumer group limit.
     #[error("too many consumer groups: a hub may have at most {0}, the default one included")]
     TooManyConsumerGroups(u32),
-    /// Whether the others can do without a node was decided before another one left.
+    /// Another node was removed after the safety check for this removal.
     #[error("another node was removed meanwhile; try again")]
     AnotherRemoval,
-    /// Nobody has asked a node that has just joined what its release knows.
+    /// A node joined after the proposer checked the nodes' levels.
     #[error("a node has joined meanwhile; try again")]
     AnotherNode,
     /// A name or alias belongs to another hub.
     #[error("another hub of this cluster has the name or alias {0}")]
     NameTaken(String),
-    /// The cluster has as many hubs as it may.
+    /// The cluster has reached its hub limit.
     #[error("too many hubs: a cluster may have at most {0}")]
     TooManyHubs(usize),
-    /// The partitions of all hubs together would be too many.
+    /// The total number of partitions would exceed the cluster's limit.
     #[error("too many partitions: the hubs of a cluster may have at most {0} together")]
     TooManyPartitions(usize),
     /// Numbers of hubs are never reused, and none is left.
@@ -106,10 +106,10 @@ pub enum MetaRejection {
         "invalid hub size: it must have 1 to {MAX_PARTITIONS} partitions, and at least one replica of each"
     )]
     InvalidShape,
-    /// The nodes' configuration files describe the first hub.
+    /// The first hub cannot be deleted, because the nodes' configuration files describe it.
     #[error("the hub with which the cluster was formed cannot be deleted")]
     FirstHub,
-    /// The first hub's owner has the rights over the cluster until it has a key of its own.
+    /// Without a cluster key, the first hub's owner would control the other hubs.
     #[error(
         "a cluster needs a key of its own before it gets a second hub: run `roost cluster key`"
     )]
@@ -125,10 +125,10 @@ pub enum MetaRejection {
     /// The move would change nothing.
     #[error("the hub lives on these nodes already")]
     AlreadyThere,
-    /// The room that a move needs is checked for one move at a time.
+    /// Another hub is moving. Disk space is checked for one move at a time.
     #[error("{0} is moving, and one hub moves at a time: wait for it, or abort it")]
     AnotherMove(String),
-    /// There is no move to go on with, or to abort.
+    /// There is no move to advance or abort.
     #[error("the hub is not moving")]
     NotMoving,
     /// The new nodes have taken over.
@@ -136,30 +136,30 @@ pub enum MetaRejection {
         "the move has switched to the new nodes and cannot be aborted: move the hub back when it has ended"
     )]
     MoveHasSwitched,
-    /// It is no address that one machine could have on a link.
+    /// The address is not a usable unicast address.
     #[error(
         "{0} cannot be a floating IP: it must be a unicast address that is neither loopback nor link-local"
     )]
     InvalidAddress(IpAddr),
-    /// A hub has it already.
+    /// The address already belongs to a hub.
     #[error("{0} is already a floating IP of {1}")]
     AddressTaken(IpAddr, String),
-    /// Nodes reach each other there.
+    /// The address is a node's own cluster address.
     #[error("{0} is the address of node {1} itself")]
     AddressOfNode(IpAddr, NodeId),
-    /// The hub does not have it.
+    /// The address does not belong to the hub.
     #[error("{0} is not a floating IP of the hub")]
     UnknownAddress(IpAddr),
-    /// The cluster has as many addresses as it may.
+    /// The cluster has reached its address limit.
     #[error("too many floating IPs: the hubs of a cluster may have at most {0} together")]
     TooManyAddresses(usize),
-    /// An address needs a place among the aliases.
+    /// An IPv4 address becomes an alias, and the hub has reached its alias limit.
     #[error("an IPv4 address becomes an alias of its hub, which has as many aliases as it may")]
     TooManyAliases,
-    /// Another holder was named since the proposer looked.
+    /// The address was reassigned since the proposer read it.
     #[error("{0} has moved meanwhile; try again")]
     AddressHasMoved(IpAddr),
-    /// Clients that dial an address write it as the hub's name.
+    /// The alias must stay, because clients that connect to a floating IP use it as the hub's name.
     #[error(
         "{0} is a floating IP of the hub and must stay among its aliases; `roost hub address remove` removes it"
     )]
@@ -191,7 +191,7 @@ pub enum MetaRejection {
          them first"
     )]
     DocumentsTooLarge(usize),
-    /// The command could not be sent to the other nodes. The proposer checks this.
+    /// The command is too large to replicate. The proposer checks this.
     #[error("the change takes {0} bytes, which is more than one entry of the log holds")]
     CommandTooLarge(usize),
     /// The cluster's operator does not allow the value.

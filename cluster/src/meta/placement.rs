@@ -1,6 +1,6 @@
-//! Which nodes hold which partition: a pure plan, the same on every node.
+//! Assigns partition replicas to nodes, deterministically.
 //!
-//! Earlier releases apply the same commands, so without zones and evacuated nodes the plan must stay exactly theirs.
+//! Earlier releases apply the same commands, so without zones and evacuated nodes the plan must match theirs exactly.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -8,14 +8,14 @@ use roost_model::NodeId;
 
 use super::topology::Topology;
 
-/// The nodes, and how much of other hubs each one has.
+/// The load that other hubs put on each node.
 #[derive(Debug, Clone)]
 pub(crate) struct Load {
     /// The sum of the weights of each node's replicas.
     replicas: BTreeMap<NodeId, usize>,
-    /// The same for the partitions that it should lead.
+    /// The sum of the weights of the partitions that each node should lead.
     leads: BTreeMap<NodeId, usize>,
-    /// Nodes that get a further replica only if no other node can take it.
+    /// Nodes that get another replica only if no other node can take it.
     full: BTreeSet<NodeId>,
     topology: Topology,
 }
@@ -55,9 +55,9 @@ impl Load {
         }
     }
 
-    /// Fits `current` to the nodes of `home`, or to all if that is empty: other nodes leave, missing replicas are
-    /// filled, replicas that share a zone move apart, and replicas move from the heaviest to the lightest node while that evens things out. As few replicas
-    /// move as that takes. The first node of each list is the preferred leader; those are spread evenly too.
+    /// Adapts `current` to the nodes in `home`, or to all nodes if it is empty, with as few moves as possible. Drops
+    /// other nodes, adds missing replicas, spreads replicas over zones, and balances the load. The first node of each
+    /// list is the preferred leader; leaders are balanced too.
     pub(crate) fn plan(
         &self,
         current: &[Vec<NodeId>],
@@ -80,8 +80,8 @@ impl Load {
         plan
     }
 
-    /// The nodes of `home`. Where removals have left too few for all replicas, others stand in: those that do so already,
-    /// then the best ranked.
+    /// Restricts the load to the nodes in `home`. If removals have left too few, adds substitutes: those already in use
+    /// first, then the best ranked.
     fn confined(&self, home: &BTreeSet<NodeId>, current: &[Vec<NodeId>], replication: u8) -> Load {
         let mut confined = self.clone();
         if !home.is_empty() {
@@ -97,7 +97,7 @@ impl Load {
         confined
     }
 
-    /// The lowest gets the next replica beside `others`.
+    /// Ranks `node` for a new replica of a partition that is on `others`. The lowest rank wins.
     fn rank(&self, node: NodeId, others: &[NodeId]) -> (bool, bool, usize, usize, NodeId) {
         (
             self.topology.avoids(node),
@@ -121,8 +121,8 @@ impl Load {
         }
     }
 
-    /// Replaces the replicas of evacuated nodes that are down, as far as nodes of `home` can take them. This load must
-    /// count `plan`. A partition without a quorum can copy nothing, and stays as it is.
+    /// Replaces the replicas of evacuated nodes that are down, as far as nodes of `home` can take them. `self` must
+    /// include `plan`. A partition without a quorum can copy nothing, and stays as it is.
     pub(crate) fn heal(
         &mut self,
         plan: &mut [Vec<NodeId>],
@@ -142,7 +142,7 @@ impl Load {
                 let spare = self.spare_nodes(replicas).filter(|node| {
                     (home.is_empty() || home.contains(node)) && !outage.no_room.contains(node)
                 });
-                // A node of the right zone that is down is worth the wait: it returns, or is evacuated in its turn.
+                // Prefer a node in the right zone even if it is down: it either returns or is evacuated too.
                 let best = spare.min_by_key(|node| {
                     let neighbours = self.topology.neighbours(*node, &others);
                     (
@@ -158,7 +158,7 @@ impl Load {
         }
     }
 
-    /// Moves replicas that share a zone to zones that have fewer of their partition.
+    /// Moves replicas that share a zone to zones that have fewer replicas of their partition.
     fn spread_over_zones(&mut self, plan: &mut [Vec<NodeId>], weight: usize) {
         for replicas in plan {
             while let Some((from, to)) = self.next_spreading(replicas) {
@@ -191,14 +191,16 @@ impl Load {
                 held.entry(key).or_default().push(index);
             }
         }
-        let takers = self.spare_nodes(&[]).filter(|id| !self.full.contains(id));
-        let takers = BTreeSet::from_iter(takers.map(|node| (self.replicas[&node], node)));
+        let targets = self.spare_nodes(&[]).filter(|id| !self.full.contains(id));
+        let targets = BTreeSet::from_iter(targets.map(|node| (self.replicas[&node], node)));
         let choices = match self.topology.zones.is_empty() {
             true => 1,
             false => usize::MAX,
         };
-        for ((most, from), partitions) in held.into_iter().rev().take(choices) {
-            let lighter = takers.iter().take_while(|(least, _)| most > least + weight);
+        for ((from_load, from), partitions) in held.into_iter().rev().take(choices) {
+            let lighter = targets
+                .iter()
+                .take_while(|(to_load, _)| from_load > to_load + weight);
             for (_, to) in lighter.take(choices) {
                 let mut partitions = partitions.iter().copied();
                 if let Some(index) = partitions.find(|at| self.may_move(&plan[*at], from, *to)) {
@@ -210,14 +212,14 @@ impl Load {
         false
     }
 
-    /// Whether the partition would be spread over zones no worse than it is.
+    /// Returns whether `to` can replace `from` without worsening the spread over zones.
     fn may_move(&self, replicas: &[NodeId], from: NodeId, to: NodeId) -> bool {
         let others = without(replicas, from);
         let neighbours = |node| self.topology.neighbours(node, &others);
         !replicas.contains(&to) && neighbours(to) <= neighbours(from)
     }
 
-    /// The nodes that may get a further replica of a partition.
+    /// The nodes that may get another replica of a partition.
     fn spare_nodes(&self, replicas: &[NodeId]) -> impl Iterator<Item = NodeId> {
         let nodes = self.replicas.keys().copied();
         nodes.filter(move |node| !replicas.contains(node) && !self.topology.avoids(*node))

@@ -1,4 +1,4 @@
-//! What the meta state holds about moves, restores, usage and addresses.
+//! Meta state records for moves, restores, usage and addresses.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -6,7 +6,7 @@ use bincode::{Decode, Encode};
 use roost_model::{Incarnation, NodeId, UnitId};
 use serde::{Deserialize, Serialize};
 
-/// A hub on its way to other nodes.
+/// An ongoing move of a hub to other nodes.
 #[derive(Debug, Clone, PartialEq, Eq, Encode, Decode)]
 pub struct Move {
     /// The revision of the meta state at which it was planned. It fences commands that were meant for an earlier plan.
@@ -15,12 +15,12 @@ pub struct Move {
     pub unit: UnitId,
     /// Its future home; empty for all nodes.
     pub to: BTreeSet<NodeId>,
-    /// Bytes a second that each new node takes in at most.
+    /// Maximum bytes per second that each new node receives.
     pub rate: u64,
-    /// How far it has come.
+    /// The current phase.
     pub phase: MovePhase,
-    /// For each partition the nodes that get its log beside the placement: the future placement before the switch, the
-    /// former one after it.
+    /// For each partition the nodes that receive its log in addition to the placement: the future placement before the
+    /// switch, the former one after it.
     pub learners: Vec<Vec<NodeId>>,
 }
 
@@ -36,20 +36,20 @@ pub enum MovePhase {
     Addresses,
 }
 
-/// A restore into the running cluster that is under way. It ends with the process that began it.
+/// An ongoing restore into the running cluster. It is abandoned if its node restarts.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Encode, Decode)]
 pub struct Reservation {
     /// The node that writes the rows.
     pub(crate) node: NodeId,
     pub(crate) incarnation: Incarnation,
-    /// Random; tells a repeated command from another restore.
+    /// A random value that distinguishes a retried command from another restore.
     pub(crate) token: u64,
 }
 
-/// What placement knows of load and disks. It is measured before each decision, and changes no placement by itself.
+/// Load and disk usage, measured before each placement decision. Updating it moves no replicas.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Encode, Decode)]
 pub struct Usage {
-    /// How many idle, empty replicas one replica of a hub counts for, where that is more than one.
+    /// The weight of each hub's replicas, if above 1. An idle, empty replica weighs 1.
     pub weights: BTreeMap<UnitId, u32>,
     /// Nodes whose disks are nearly full.
     pub full: BTreeSet<NodeId>,

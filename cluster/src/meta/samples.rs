@@ -19,7 +19,7 @@ pub(crate) fn new_unit(name: &str, partitions: u16) -> Box<NewUnit> {
     })
 }
 
-/// Three nodes with the hubs `hub0.local`, `hub1.local` and so on, of so many partitions each.
+/// Three nodes with the hubs `hub0.local`, `hub1.local` and so on, with the given partition counts.
 pub(crate) fn with_hubs(partitions: &[u16]) -> MetaState {
     let mut state = MetaState {
         level: Level::NEWEST,
@@ -85,7 +85,7 @@ pub(crate) fn set_zone(node: u64, zone: &str) -> MetaCommand {
     MetaCommand::Topology(TopologyCommand::SetZone(NodeId(node), zone.parse().ok()))
 }
 
-/// These nodes, and no others, have been away for the healing delay.
+/// Returns a command that evacuates `ids`, with all other nodes up.
 pub(crate) fn evacuate(ids: &[u64]) -> MetaCommand {
     MetaCommand::Topology(TopologyCommand::Evacuate {
         overdue: nodes(ids),
@@ -98,7 +98,7 @@ pub(crate) fn nodes(ids: &[u64]) -> BTreeSet<NodeId> {
     ids.iter().copied().map(NodeId).collect()
 }
 
-/// Stores a document of so many bytes, or deletes it.
+/// Returns a command that stores a document of the given size, or deletes it.
 pub(crate) fn put_document(
     unit: UnitId,
     id: &str,

@@ -1,4 +1,4 @@
-//! The settings of one hub: what all nodes go by.
+//! The replicated settings of one hub.
 
 mod layout;
 
@@ -76,8 +76,8 @@ impl HubSettings {
             .find(|group| group.eq_ignore_ascii_case(name))
     }
 
-    /// The stored bytes that count against the hub's budget. Versions and times are left out, so that a change that adds
-    /// nothing never counts as growth.
+    /// Returns the encoded size that counts against the hub's budget. Excludes versions and times, so that a change
+    /// that adds nothing never counts as growth.
     pub(crate) fn budgeted_bytes(&self) -> usize {
         let authorities = self.authorities.values();
         let authorities =
@@ -90,7 +90,7 @@ impl HubSettings {
         codec::encode(1, &all).len()
     }
 
-    /// Gives the revision that has the new group.
+    /// Adds a consumer group and returns the new revision.
     pub(super) fn create_consumer_group(
         &mut self,
         name: String,
@@ -99,7 +99,7 @@ impl HubSettings {
         if self.consumer_group(&name).is_some() {
             return Err(MetaRejection::ConsumerGroupExists);
         }
-        // The default one is not among them.
+        // The set does not include the default group.
         if self.consumer_groups.len() + 1 >= limit as usize {
             return Err(MetaRejection::TooManyConsumerGroups(limit));
         }
@@ -108,7 +108,7 @@ impl HubSettings {
         Ok(self.revision)
     }
 
-    /// Gives the revision that has the group no more.
+    /// Removes a consumer group and returns the new revision.
     pub(super) fn delete_consumer_group(&mut self, name: &str) -> Result<u64, MetaRejection> {
         if name.eq_ignore_ascii_case(DEFAULT_CONSUMER_GROUP) {
             return Err(MetaRejection::DefaultConsumerGroup);
@@ -120,8 +120,7 @@ impl HubSettings {
         Ok(self.revision)
     }
 
-    /// Replaces the configuration that had the version `read`. Gives the revision that has it: a command
-    /// that comes twice finds it as wanted.
+    /// Replaces the configuration if its version is `read`, and returns the revision. A repeated command is a no-op.
     pub(super) fn configure(
         &mut self,
         configuration: HubConfiguration,

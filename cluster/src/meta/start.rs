@@ -1,8 +1,8 @@
-//! How the starts of a node are told apart.
+//! Detects a node that starts from a stale copy of its data.
 //!
-//! A node may have acknowledged things until its last moment, so a data folder that is older than its last start
-//! must never serve again. A count does not tell: an older copy that is started often enough has counted as far. So
-//! each start that the cluster lets in has a mark, drawn by lot, and the next one names it.
+//! A data folder older than the node's last start may lack acknowledged writes, and must never serve again. A counter
+//! cannot detect that, because an old copy catches up if it is started often enough. So each admitted start has a
+//! random mark, which the next start must present.
 
 use bincode::de::Decoder;
 use bincode::error::DecodeError;
@@ -18,14 +18,14 @@ const ROW_VERSION: u8 = 1;
 /// The first layout of the meta state that has marks.
 const MARKED: Version = Version(3);
 
-/// A start of a node, as it tells the cluster of it.
+/// One start of a node, as announced to the cluster.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Encode)]
 pub struct Start {
     /// How often the data folder was opened, this time included; zero before the first time.
     pub incarnation: Incarnation,
-    /// Drawn anew once the cluster has let a start in; the same until then. Zero: unknown.
+    /// A random value, reused across restarts until the cluster admits a start with it. Zero if unknown.
     pub mark: u64,
-    /// The mark of the last start that was let in, as far as the folder knows; zero before there was one.
+    /// The mark of the last admitted start that the folder has recorded; zero if there is none.
     pub after: u64,
 }
 
@@ -33,14 +33,14 @@ pub struct Start {
 #[derive(Debug, Default, Encode, Decode)]
 struct Row {
     mark: u64,
-    /// The last mark of which the node knows that it was let in.
+    /// The last mark known to have been admitted.
     let_in: u64,
 }
 
 // === impl Start ===
 
 impl Start {
-    /// The start of a node that opens its folder for this time.
+    /// Creates the start for `incarnation`, persisting a new mark if the previous one was admitted.
     pub(crate) fn next(
         store: &StateStore,
         incarnation: Incarnation,
@@ -57,7 +57,7 @@ impl Start {
         })
     }
 
-    /// Remembers that the cluster has let this start in.
+    /// Records on disk that the cluster has admitted this start.
     pub(crate) fn let_in(&self, store: &StateStore) -> Result<(), StorageError> {
         let row = Row {
             mark: self.mark,
@@ -96,7 +96,7 @@ fn read(store: &StateStore) -> Result<Row, StorageError> {
     Ok(row.transpose()?.map(|(_, row)| row).unwrap_or_default())
 }
 
-/// On disk when this returns.
+/// Writes the row and flushes it to disk.
 fn write(store: &StateStore, row: &Row) -> Result<(), StorageError> {
     let mut batch = Batch::default();
     batch.put(

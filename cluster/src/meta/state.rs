@@ -36,7 +36,7 @@ use crate::meta::start::Start;
 pub struct MetaState {
     /// Random identity of the cluster; none before it is formed.
     pub cluster: Option<u128>,
-    /// The nodes that take part.
+    /// The cluster's members.
     pub nodes: BTreeMap<NodeId, NodeRecord>,
     /// Ids that were used and never will be again.
     pub retired: BTreeSet<NodeId>,
@@ -54,7 +54,7 @@ pub struct MetaState {
     pub certificates: BTreeMap<UnitId, HubCertificate>,
     /// The nodes to which hubs are confined. A hub without an entry may use all.
     pub homes: BTreeMap<UnitId, BTreeSet<NodeId>>,
-    /// The move that is under way.
+    /// The move in progress.
     pub moving: Option<Move>,
     /// Load and disks, as they were last measured.
     pub usage: Usage,
@@ -64,7 +64,7 @@ pub struct MetaState {
     pub routing: BTreeMap<UnitId, Arc<HubRouting>>,
     /// The documents of the hubs that have any.
     pub documents: BTreeMap<UnitId, Arc<Documents>>,
-    /// The number with which the streams of a hub began, where that is not the first one.
+    /// The initial sequence number of each hub whose streams do not begin at the default.
     pub first_events: BTreeMap<UnitId, SequenceNumber>,
     /// The numbers of hubs that are being restored.
     pub restores: BTreeMap<UnitId, Reservation>,
@@ -78,7 +78,7 @@ pub struct MetaState {
 pub struct NodeRecord {
     /// Where its peers reach it, `host:port`.
     pub address: String,
-    /// Its last start that was let in; none of its own before the first one.
+    /// Its last admitted start, or the default if it has never started.
     pub start: Start,
     /// When it last announced itself.
     pub announced_at: Timestamp,
@@ -230,7 +230,7 @@ impl MetaState {
         }
         match self.nodes.get_mut(&node) {
             Some(known) if known.address == address => return Ok(()),
-            // Nobody has come from there yet: the address was wrong.
+            // The node has never started, so its address may be corrected.
             Some(known) if !known.has_started() => known.address = address,
             Some(_) => return Err(MetaRejection::NodeIdUsed(node)),
             None => {
@@ -284,7 +284,7 @@ impl UnitRecord {
     /// The unit as another cluster would create it.
     pub(crate) fn without_placement(&self) -> NewUnit {
         NewUnit {
-            // It was formed from such a number.
+            // Cannot truncate: the placement was created from a `u16` count.
             partitions: self.placement.len() as u16,
             replication: self.replication,
             settings: self.settings.clone(),
@@ -303,7 +303,7 @@ impl NodeRecord {
         }
     }
 
-    /// Whether the node has ever come to the cluster.
+    /// Returns whether the node has ever announced a start.
     pub fn has_started(&self) -> bool {
         self.start.incarnation.0 > 0
     }

@@ -69,7 +69,7 @@ pub enum TopologyCommand {
 // === impl Topology ===
 
 impl Topology {
-    /// The topology of a restored or rescued cluster, whose nodes are others.
+    /// Returns an empty topology for a restored or rescued cluster, whose nodes are new.
     pub(crate) fn with_healing(healing: Option<Healing>) -> Topology {
         Topology {
             healing,

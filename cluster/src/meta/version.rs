@@ -6,17 +6,17 @@ use bincode::error::DecodeError;
 use roost_model::Level;
 use roost_model::codec::Version;
 
-/// Since 2 a hub has a configuration, with limits in it (see [`super::settings`]); since 3 starts have marks
-/// (see [`crate::meta::start`]); since 4 the state has a level; since 5 it may have further hubs; since 6 moves and
-/// addresses; since 7 routes; since 8 documents, zones, and a row for each hub.
+/// The current version. Version 2 added hub configuration with limits (see [`super::settings`]); 3, start marks (see
+/// [`crate::meta::start`]); 4, the level; 5, multiple hubs; 6, moves and addresses; 7, routes; 8, documents, zones and
+/// per-hub rows.
 pub(crate) const VERSION: u8 = version_of(Level::NEWEST);
 
-/// In which version a cluster of a level writes its state, and proposes the commands of that level.
+/// Returns the encoding version for the state and commands of `level`.
 pub(crate) const fn version_of(level: Level) -> u8 {
     level.0 + 2
 }
 
-/// Reads a field that is stored since a level; older bytes give its default.
+/// Decodes a field added in `level`, or returns its default for older versions.
 pub(crate) fn decode_since<T: Decode<Version> + Default>(
     level: Level,
     decoder: &mut impl Decoder<Context = Version>,

@@ -1,4 +1,4 @@
-//! The one registry of what travels between nodes. A number is never given to something else.
+//! The registry of message kinds between nodes. Numbers are never reused.
 //!
 //! A new call implements [`PeerCall`](crate::net::peer_call::PeerCall), which names its level.
 
@@ -16,15 +16,15 @@ pub(crate) const LOST_LINK: u8 = 5;
 pub(crate) const PROBE: u8 = 6;
 /// Call: a proposal for the meta group's leader.
 pub(crate) const META_PROPOSE: u8 = 7;
-/// Call: has a group, in the peer's knowledge as its leader, let the caller's replica go?
+/// Call: asks a group's leader whether the caller has been removed from the membership.
 pub(crate) const RELEASED: u8 = 8;
 /// Call: which groups does the peer lead, and who votes in them?
 pub(crate) const LED: u8 = 9;
-/// Call: which of its claims to lead do the peer's replicas stand by?
+/// Call: asks the peer to confirm the caller's leadership claims.
 pub(crate) const CONFIRM: u8 = 10;
-/// Call: how far must the caller's replicas of groups be that the peer leads, to show what is acknowledged?
+/// Call: fetches the read indexes of groups that the peer leads.
 pub(crate) const COMMIT_INDEXES: u8 = 11;
-/// Call: how far is the peer's replica of a partition, and what is its checksum as of an entry?
+/// Call: fetches a replica's applied index, and its checksum at a given entry.
 pub(crate) const CHECKSUM: u8 = 12;
 /// Call: the caller is stopping, and must not be handed leaderships any more.
 pub(crate) const LEAVING: u8 = 13;
@@ -46,7 +46,7 @@ pub(crate) const HISTORY: u8 = 21;
 pub(crate) const REPORT: u8 = 22;
 /// Call: the checksum of a slice of the peer's replica.
 pub(crate) const SCRUB: u8 = 23;
-/// Call: the peer is to let a partition go on from its replica.
+/// Call: tells the peer to rescue a partition by forking its replica.
 pub(crate) const FORK: u8 = 24;
 
 /// Stream: append requests of a group and their answers, in order.
@@ -57,13 +57,13 @@ pub(crate) const SNAPSHOT: u8 = 2;
 pub(crate) const BACKUP: u8 = 3;
 /// Stream: the connections to an address that the caller holds. Since level 4.
 pub(crate) const CONNECTIONS: u8 = 4;
-/// Stream: one of the layer above.
+/// Stream: a stream of the layer above.
 pub(crate) const SERVICE_STREAM: u8 = 16;
 
-/// Call or stream: one of another kind, for a hub other than the first. Since level 3.
+/// Call or stream: wraps another kind for a hub other than the first. Since level 3.
 pub(crate) const HUB_ENVELOPE: u8 = 17;
 
-/// Whether elections, leases or reads wait for a call, so that it must not wait for the calls of the layer above.
+/// Returns whether elections, leases or reads depend on the call, so that it takes priority over the layer above.
 pub(crate) fn is_urgent_call(kind: u8) -> bool {
     matches!(
         kind,

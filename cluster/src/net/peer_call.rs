@@ -11,17 +11,17 @@ use crate::net::rpc::{CallError, Network, Refused};
 
 const VERSION: u8 = 1;
 
-/// A question to another node.
+/// A request to another node.
 pub(crate) trait PeerCall: Encode + Decode<()> {
     /// Its number in [`crate::net::message_kinds`].
     const KIND: u8;
-    /// The level since which nodes know it.
+    /// The level that introduced the call.
     const LEVEL: Level;
     const TIMEOUT: Duration;
     type Answer: Encode + Decode<()>;
 }
 
-/// Why a call has no answer.
+/// Why a call failed.
 #[derive(Debug, thiserror::Error)]
 pub(crate) enum AskError {
     #[error("the node runs an older release")]
@@ -45,7 +45,7 @@ pub(crate) async fn ask<C: PeerCall>(
     Ok(codec::decode(VERSION, &answer)?.1)
 }
 
-/// Decodes a call, and encodes the answer that `answer` gives.
+/// Decodes a request, passes it to `answer` and encodes the response.
 pub(crate) async fn serve<C, F>(
     question: Bytes,
     answer: impl FnOnce(C) -> F,

@@ -14,7 +14,7 @@ pub(crate) const BEHIND: u16 = 4;
 pub(crate) const NOT_READY: u16 = 10;
 /// The node does not lead the group that the call is for.
 pub(crate) const NOT_LEADER: u16 = 11;
-/// The proposal may have been written all the same.
+/// The proposal may or may not have been written.
 pub(crate) const UNCERTAIN: u16 = 12;
 
 pub(crate) fn refused(code: u16, message: impl ToString) -> Refused {

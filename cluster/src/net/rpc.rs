@@ -13,8 +13,9 @@
 //! ```
 //!
 //! Guarantees:
-//! - Calls on one connection reach [`Acceptor::on_call`] in the order in which they were made, but for
-//!   [urgent](Acceptor::is_urgent_call) ones, which overtake the others; a stream's messages arrive in order, each once, or the stream ends with an error.
+//! - Calls on one connection reach [`Acceptor::on_call`] in the order in which they were made, except
+//!   [urgent](Acceptor::is_urgent_call) ones, which overtake the others; a stream's messages arrive in order, each
+//!   once, or the stream ends with an error.
 //! - Nothing is retried: [`CallError::Unreachable`] means that the peer has not seen the call,
 //!   [`CallError::Closed`] and [`CallError::TimedOut`] that it may have.
 //! - Every queue is bounded. A stream's receiver that does not read stalls that stream only.

@@ -25,28 +25,28 @@ pub type Incoming = BoxFuture<'static, Result<PeerStream, TransportError>>;
 ///
 /// A transport is bound to its listening address when it is made, and releases it when dropped.
 pub trait Transport: fmt::Debug + Send + Sync + 'static {
-    /// Connects to `address` and proves that node `to` answers there. The caller sets the time
-    /// limit; dropping the future abandons the attempt.
+    /// Connects to `address` and verifies that node `to` answers there. The caller sets the time limit; dropping the
+    /// future abandons the attempt.
     fn dial<'a>(
         &'a self,
         to: NodeId,
         address: &'a str,
     ) -> BoxFuture<'a, Result<PeerStream, TransportError>>;
 
-    /// The next connection of a peer. Cancel-safe; one caller at a time gets each connection.
+    /// Accepts the next connection of a peer. Cancel-safe; one caller at a time gets each connection.
     fn accept(&self) -> BoxFuture<'_, Result<Incoming, TransportError>>;
 
-    /// As [`accept`](Self::accept), with the dialer's address, for log lines.
+    /// Like [`accept`](Self::accept), with the dialer's address, for log lines.
     fn accept_from(&self) -> BoxFuture<'_, Result<(String, Incoming), TransportError>> {
         async move { Ok(("unknown".to_owned(), self.accept().await?)) }.boxed()
     }
 
-    /// This node's own credentials; none where nodes have no certificates.
+    /// Returns this node's certificate, if the transport uses one.
     fn certificate(&self) -> Option<CertificateDer<'static>> {
         None
     }
 
-    /// The CAs that nodes' certificates are below; none where nodes have no certificates.
+    /// Returns the CAs trusted for node certificates; empty if the transport uses none.
     fn authorities(&self) -> Vec<CertificateDer<'static>> {
         Vec::new()
     }
@@ -57,7 +57,7 @@ pub trait ByteStream: AsyncRead + AsyncWrite + Send + Unpin + 'static {}
 
 impl<T: AsyncRead + AsyncWrite + Send + Unpin + 'static> ByteStream for T {}
 
-/// A connection to a peer that has proved something about itself.
+/// A connection to an authenticated peer.
 pub struct PeerStream {
     io: Box<dyn ByteStream>,
     credential: Credential,
@@ -69,11 +69,11 @@ pub struct PeerStream {
 pub enum Credential {
     /// The peer holds the key of this end-entity certificate, which the cluster's CA signed.
     Certificate(CertificateDer<'static>),
-    /// The peer is this node; only transports that cannot be lied to say so.
+    /// The transport itself has verified the peer's node id.
     Node(NodeId),
 }
 
-/// Why there is no stream.
+/// Why a connection could not be established.
 #[derive(Debug, Error)]
 pub enum TransportError {
     /// The network or the TLS handshake failed.
@@ -95,7 +95,7 @@ pub enum TransportError {
     Closed,
 }
 
-/// When a certificate expires.
+/// Returns when a certificate expires.
 pub(crate) fn not_after(certificate: &CertificateDer<'_>) -> Option<Timestamp> {
     let facts = CertificateFacts::read(certificate).ok()?;
     Some(facts.not_after)
@@ -123,7 +123,7 @@ impl PeerStream {
         &self.address
     }
 
-    /// The bytes.
+    /// Returns the underlying byte stream.
     pub fn into_io(self) -> Box<dyn ByteStream> {
         self.io
     }
@@ -140,7 +140,7 @@ impl fmt::Debug for PeerStream {
 // === impl Credential ===
 
 impl Credential {
-    /// When the certificate expires, if it is one.
+    /// Returns the expiry time if the credential is a certificate.
     pub(crate) fn not_after(&self) -> Option<Timestamp> {
         match self {
             Credential::Certificate(certificate) => not_after(certificate),
@@ -148,7 +148,7 @@ impl Credential {
         }
     }
 
-    /// Whether the proof holds for this node: its certificate names `node-{id}.roost.internal`.
+    /// Returns whether the credential identifies `node`. A certificate must name `node-{id}.roost.internal`.
     pub fn proves(&self, node: NodeId) -> bool {
         match self {
             Credential::Certificate(certificate) => tls::names(certificate, node),

@@ -1,8 +1,7 @@
-//! Whether the replicas of a partition hold the same.
+//! Compares the contents of a partition's replicas.
 //!
-//! They do as of the same entry of the log, and only then. Where more is written all the time no two of them have
-//! applied the same when somebody asks, so an entry is named that is still to come, and each is looked at when it is
-//! there.
+//! Replicas are comparable only at the same log index. Under constant writes their applied indexes differ, so a future
+//! index is chosen, and each replica computes its checksum on reaching it.
 //!
 //! ```text
 //!  compare 3 ─► every holder: how far are you? ─► entry N ─► every holder: your checksum as of N
@@ -25,22 +24,22 @@ use crate::net::refusal::{MALFORMED, NOT_READY, refused};
 use crate::net::rpc::Refused;
 
 const VERSION: u8 = 1;
-/// By how many entries the named one is ahead of the newest, try by try: by none, which is right where nothing
-/// is written, and by more and more for those that run away.
-const AHEAD: [u64; 6] = [0, 16, 0, 256, 0, 4096];
-/// How long a replica waits for the named entry.
+/// Offset of the target index from the newest applied one, per attempt. Zero suits an idle partition, and the growing
+/// offsets suit busier ones.
+const INDEX_OFFSETS: [u64; 6] = [0, 16, 0, 256, 0, 4096];
+/// How long a replica waits for the target entry.
 const CATCH_UP_TIMEOUT: Duration = Duration::from_secs(3);
 /// How long a replica may take to read all its rows.
 const SCAN_TIMEOUT: Duration = Duration::from_secs(20 * 60);
-const ASK_DEADLINE: Duration = Duration::from_secs(2);
+const ASK_TIMEOUT: Duration = Duration::from_secs(2);
 
-/// Checksums of all replicas of a partition, of all rows as the same entry of the log left them.
+/// Checksums over all rows of each replica of a partition, at the same log index.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize)]
 #[serde(rename_all = "camelCase")]
 pub struct Comparison {
-    /// Its number.
+    /// The partition's number.
     pub partition: u16,
-    /// That entry.
+    /// The log index at which the checksums were taken.
     pub applied_index: u64,
     /// The fingerprints by node, in hexadecimal digits; null for one that did not answer.
     pub replicas: BTreeMap<u64, Option<String>>,
@@ -49,10 +48,10 @@ pub struct Comparison {
 /// Why replicas were not compared.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 pub enum ComparisonError {
-    /// None answers.
+    /// No replica responded.
     #[error("no replica of partition {0} answers")]
     Silent(PartitionId),
-    /// They never were at the same entry.
+    /// The replicas were never observed at the same entry.
     #[error(
         "the replicas of partition {0} were never at the same entry: one of them is behind, or too much is written"
     )]
@@ -62,7 +61,7 @@ pub enum ComparisonError {
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Encode, Decode)]
 struct Question {
     partition: u16,
-    /// The entry as of which a checksum is wanted, if one is.
+    /// The index at which to compute a checksum; `None` asks only for the position.
     at: Option<u64>,
 }
 
@@ -70,14 +69,14 @@ struct Question {
 struct ReplicaChecksum {
     /// The last applied entry.
     applied: u64,
-    /// None when none was asked for, or the entry was not the last one any more, or did not come.
+    /// `None` if not requested, or if the replica had passed the index or did not reach it.
     checksum: Option<u64>,
 }
 
 // === impl Hub ===
 
 impl Hub {
-    /// Has every replica of a partition read all its rows, as of the same entry.
+    /// Checksums all rows of every replica of a partition at the same log index.
     ///
     /// # Errors
     /// [`ComparisonError`]. A replica that does not answer is no error.
@@ -87,13 +86,17 @@ impl Hub {
     ) -> Result<Comparison, ComparisonError> {
         let shared = self.shared();
         let holders = shared.meta_state().replicas(self.id(), partition).to_vec();
-        for ahead in AHEAD {
-            let far = self.ask_holders(&holders, partition, None).await;
-            let newest = far.values().flatten().map(|told| told.applied).max();
+        for ahead in INDEX_OFFSETS {
+            let positions = self.ask_holders(&holders, partition, None).await;
+            let newest = positions
+                .values()
+                .flatten()
+                .map(|reported| reported.applied)
+                .max();
             let newest = newest.ok_or(ComparisonError::Silent(partition))?;
             let at = newest + ahead;
-            let told = self.ask_holders(&holders, partition, Some(at)).await;
-            if let Some(replicas) = checksums(&told) {
+            let reported = self.ask_holders(&holders, partition, Some(at)).await;
+            if let Some(replicas) = checksums(&reported) {
                 return Ok(Comparison {
                     partition: partition.get(),
                     applied_index: at,
@@ -115,25 +118,25 @@ impl Hub {
             at,
         };
         let asked = holders.iter().map(async |node| {
-            let told = match *node == self.shared().me {
+            let reported = match *node == self.shared().me {
                 true => self.local_checksum(question).await.ok(),
                 false => self.ask_holder(*node, question).await,
             };
-            (node.get(), told)
+            (node.get(), reported)
         });
         join_all(asked).await.into_iter().collect()
     }
 
     async fn ask_holder(&self, node: NodeId, question: Question) -> Option<ReplicaChecksum> {
         let deadline = match question.at {
-            None => ASK_DEADLINE,
+            None => ASK_TIMEOUT,
             Some(_) => SCAN_TIMEOUT,
         };
         let bytes = codec::encode(VERSION, &question).into();
         let (kind, bytes) = self.envelope(message_kinds::CHECKSUM, bytes);
         let answer = self.shared().network.call(node, kind, bytes, deadline);
-        let told = codec::decode::<ReplicaChecksum>(VERSION, &answer.await.ok()?);
-        told.ok().map(|(_, told)| told)
+        let reported = codec::decode::<ReplicaChecksum>(VERSION, &answer.await.ok()?);
+        reported.ok().map(|(_, reported)| reported)
     }
 
     /// The position and checksum of this node's replica.
@@ -158,20 +161,21 @@ impl Hub {
 
 /// The checksums by node; none if an answer has no checksum, or no node answered.
 fn checksums(
-    told: &BTreeMap<u64, Option<ReplicaChecksum>>,
+    reported: &BTreeMap<u64, Option<ReplicaChecksum>>,
 ) -> Option<BTreeMap<u64, Option<String>>> {
-    let mut answers = told.values().flatten().peekable();
+    let mut answers = reported.values().flatten().peekable();
     answers.peek()?;
-    let whole = answers.all(|told| told.checksum.is_some());
-    let digits = |told: &ReplicaChecksum| told.checksum.map(|sum| format!("{sum:016x}"));
+    let whole = answers.all(|reported| reported.checksum.is_some());
+    let digits = |reported: &ReplicaChecksum| reported.checksum.map(|sum| format!("{sum:016x}"));
     whole.then(|| {
-        let told = told.iter();
-        told.map(|(node, told)| (*node, told.as_ref().and_then(digits)))
+        let reported = reported.iter();
+        reported
+            .map(|(node, reported)| (*node, reported.as_ref().and_then(digits)))
             .collect()
     })
 }
 
-/// Answers [`message_kinds::CHECKSUM`].
+/// Handles [`message_kinds::CHECKSUM`].
 pub(crate) async fn answer_checksum(hub: &Hub, question: Bytes) -> Result<Bytes, Refused> {
     let question = codec::decode::<Question>(VERSION, &question);
     let (_, question) = question.map_err(|error| refused(MALFORMED, error))?;
@@ -184,18 +188,22 @@ mod tests {
 
     #[test]
     fn replicas_are_compared_when_all_that_answer_were_at_the_entry() {
-        let told = |checksum| {
+        let reported = |checksum| {
             Some(ReplicaChecksum {
                 applied: 7,
                 checksum,
             })
         };
-        let sums = |told: [Option<ReplicaChecksum>; 3]| checksums(&(1..).zip(told).collect());
-        let all = sums([told(Some(5)), told(Some(0xabc)), None]).unwrap();
+        let sums =
+            |reported: [Option<ReplicaChecksum>; 3]| checksums(&(1..).zip(reported).collect());
+        let all = sums([reported(Some(5)), reported(Some(0xabc)), None]).unwrap();
         let digits = |text: &str| Some(text.to_owned());
         let expected = [digits("0000000000000005"), digits("0000000000000abc"), None];
         assert_eq!(all, (1..).zip(expected).collect());
-        assert_eq!(sums([told(Some(5)), told(None), told(Some(5))]), None);
+        assert_eq!(
+            sums([reported(Some(5)), reported(None), reported(Some(5))]),
+            None
+        );
         assert_eq!(sums([None; 3]), None);
     }
 }

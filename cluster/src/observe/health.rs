@@ -1,6 +1,6 @@
-//! Whether this node serves, as far as it can tell at once.
+//! Readiness and health metrics, computed from local state.
 //!
-//! Raft remembers a leader for as long as no other one is elected, which without a majority is for ever. So a group
+//! Raft remembers a leader for as long as no other one is elected, which without a majority is forever. So a group
 //! counts as led only while this node has links to its leader and to a majority of its voters.
 
 use std::collections::{BTreeMap, BTreeSet};
@@ -26,10 +26,11 @@ use crate::time::TimeSource;
 
 /// How often the led partitions are counted while no link changes.
 const COUNT_INTERVAL: Duration = Duration::from_millis(500);
-/// An election takes less. All nodes are without a leader then, and a load balancer must not turn away from all.
+/// How long a leaderless group still counts as ready. An election affects all nodes, and must not make a load balancer
+/// drop them all.
 const ELECTION_GRACE: Duration = Duration::from_millis(1500);
 
-/// Peers call once a second, and dial again as often.
+/// How long to wait for a first call from a peer. Peers call and redial once a second.
 const CALL_BACK_TIMEOUT: Duration = Duration::from_secs(5);
 /// How often the log says that no peer reaches this node.
 const WARNING_INTERVAL: Duration = Duration::from_secs(60);
@@ -53,12 +54,12 @@ impl Readiness {
 // === impl Cluster ===
 
 impl Cluster {
-    /// Whether anybody may count on what this node's data folder holds: it has voted, or logged an entry.
+    /// Returns whether this node has voted or logged an entry, so that peers may depend on its data.
     pub fn has_taken_part(&self) -> bool {
         !self.shared().storage.log.groups().is_empty()
     }
 
-    /// When the certificates expire with which nodes make links, as far as this node has seen them.
+    /// Returns the expiry times of the node certificates that this node has seen.
     pub fn certificates(&self) -> BTreeMap<NodeId, Timestamp> {
         let shared = self.shared();
         let meta = shared.meta_state();
@@ -76,7 +77,7 @@ impl Cluster {
         if let Some(reason) = &*shared.failed.borrow() {
             waiting_for.push(reason.clone());
         }
-        if !meta.is_formed() && shared.is_further() {
+        if !meta.is_formed() && shared.needs_join() {
             let id = shared.me;
             waiting_for.push(format!("`roost cluster join --id {id}`"));
         } else if !meta.is_formed() {
@@ -84,7 +85,7 @@ impl Cluster {
         } else if !announced(shared) {
             waiting_for.push("the cluster to admit this node".to_owned());
         }
-        // Everything else follows from it.
+        // Report only the root cause.
         if let Some(reason) = shared.not_reached() {
             waiting_for.insert(0, reason);
             return Readiness { waiting_for };
@@ -119,7 +120,7 @@ impl Cluster {
 // === impl Shared ===
 
 impl Shared {
-    /// A group's leader, if the group can do something at this moment as far as this node can tell.
+    /// Returns the group's leader if this node reaches both it and a majority of the voters.
     pub(crate) fn live_leader(&self, group: &Group) -> Option<NodeId> {
         let leader = group.known_leader()?;
         let reached = leader == self.me || self.network.is_up(leader);
@@ -138,13 +139,13 @@ impl Shared {
         nodes.filter(reached).collect()
     }
 
-    /// Whether this node is none of those that form the cluster: an operator has to let it in.
-    fn is_further(&self) -> bool {
+    /// Returns whether this node is not an initial peer, so that an operator must add it.
+    fn needs_join(&self) -> bool {
         let mut founders = self.config.peers.iter();
         !founders.any(|peer| peer.id == self.me.get())
     }
 
-    /// How many of the nodes that should hold a replica of a group, which this node leads, lack it or some of its log.
+    /// Counts the `wanted` nodes that are not caught-up voters of a group that this node leads.
     fn copies_behind(&self, group: &Group, wanted: &[NodeId]) -> usize {
         let voters = group.voters();
         let is_whole = |node: &NodeId| voters.contains(node) && has_log(self, group, *node);
@@ -172,7 +173,7 @@ impl Shared {
             && replica.is_none_or(|replica| replica.inner.opened.elapsed() < FIRST_ELECTIONS)
     }
 
-    /// Says so when this node reaches its peers and none of them reaches it, as on a machine with a new IP address.
+    /// Returns a message if this node reaches its peers but none reaches it, as after a change of its IP address.
     fn not_reached(&self) -> Option<String> {
         if self.was_called.load(Ordering::Relaxed) {
             return None;
@@ -192,7 +193,7 @@ impl Shared {
         ))
     }
 
-    /// Says so when too few of the nodes are in reach for anything to be written.
+    /// Returns a message if no majority of the meta group's voters is reachable.
     fn lost_majority(&self) -> Option<String> {
         let group = self.meta_group()?;
         let voters: BTreeSet<u64> = group.voters().into_iter().map(NodeId::get).collect();
@@ -205,8 +206,7 @@ impl Shared {
     }
 }
 
-/// Counts what alerts are made of: the partitions that this node leads with a majority behind it, replicas that are not
-/// as they should be, nodes that are away.
+/// Periodically updates the metrics for alerts: partitions led with a quorum, lagging replicas and unreachable nodes.
 pub(crate) async fn run(shared: Arc<Shared>) {
     let mut tick = tokio::time::interval(COUNT_INTERVAL);
     let mut meta = shared.meta_state();

@@ -13,10 +13,10 @@ use crate::shared::Shared;
 use crate::zone::Zone;
 
 const CHECK_INTERVAL: Duration = Duration::from_secs(1);
-/// A warning is logged when so many checks in a row have found it: nodes report their zones one after the other.
+/// Consecutive checks that must report a finding before it is logged, since nodes report their zones one by one.
 const CHECKS_BEFORE_LOGGING: u32 = 3;
 
-/// What keeps the cluster from outliving the next loss of a node or zone.
+/// Conditions that could keep the cluster from surviving the next loss of a node or zone.
 #[derive(Debug, Default)]
 pub(crate) struct Findings {
     /// Replicas that are missing and cannot be recreated.
@@ -28,7 +28,7 @@ pub(crate) struct Findings {
 }
 
 impl Findings {
-    /// As this node sees the cluster.
+    /// Collects the findings from this node's view of the cluster.
     pub(crate) fn at(shared: &Shared, meta: &MetaState) -> Findings {
         let mut findings = Findings::of(meta, |node| shared.reaches(node));
         if shared.zone.is_some() && meta.is_formed() && meta.level < Level::DOCUMENTS {
@@ -97,7 +97,7 @@ impl Findings {
         for (node, zone) in &meta.topology.zones {
             zones.entry(zone).or_default().push(*node);
         }
-        // Where every node has a zone of its own, similar names are more likely a scheme than a slip.
+        // Where every node has a zone of its own, similar names are more likely deliberate than a typo.
         let are_shared = zones.values().any(|nodes| nodes.len() > 1);
         for (index, (zone, nodes)) in zones.iter().enumerate() {
             for (other, others) in zones.iter().skip(index + 1) {
@@ -188,7 +188,7 @@ mod tests {
     }
 
     #[test]
-    fn nothing_is_said_without_zones_or_with_enough_of_them() {
+    fn there_are_no_notes_without_zones_or_with_enough_of_them() {
         assert_eq!(notes(&["", "", ""]), "");
         assert_eq!(notes(&["r-1", "r-1", "r-2", "r-2", "r-3", "r-3"]), "");
         assert_eq!(notes(&["dca-1", "dcb-1", "dcc-1"]), "");

@@ -1,8 +1,8 @@
-//! Compares the rows of replicas in the background, slowly and all the time.
+//! Continuously compares the rows of replicas in the background, at a low rate.
 //!
 //! Once a second a node takes the next of the partitions that it leads, and all of its replicas read the next slice of
-//! their rows as of the same entry. A slice that differs is read again and again, so the difference stays in status and
-//! metrics until the replicas agree, also after a change of leader.
+//! their rows as of the same entry. A slice that differs is rechecked, so the difference stays in status and metrics
+//! until the replicas agree, also after a change of leader.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -26,9 +26,9 @@ use crate::{blocking, metrics};
 
 const SLICE_BYTES: usize = 1 << 20;
 const SLICE_INTERVAL: Duration = Duration::from_secs(1);
-/// The pause between two passes over one partition.
+/// The interval between two passes over one partition.
 const PASS_INTERVAL: Duration = Duration::from_secs(60);
-/// The entries that are applied in this time tell how far ahead the compared one must be.
+/// Period over which the apply rate is sampled, to choose how far ahead the compared entry is.
 const PACE_WINDOW: Duration = Duration::from_millis(50);
 /// How long a replica waits for the compared entry.
 const ENTRY_TIMEOUT: Duration = Duration::from_secs(1);
@@ -74,7 +74,7 @@ pub(crate) async fn run(shared: Arc<Shared>) {
     }
 }
 
-/// Leaves everything as it is unless two replicas or more are up to date, and all of these answer.
+/// Compares the next slice. Records nothing unless at least two replicas are caught up and all of those respond.
 async fn compare_slice(shared: &Shared, partition: &PartitionHandle) -> Option<()> {
     let group = &partition.inner.group;
     let mut nodes = group.voters();
@@ -143,7 +143,7 @@ pub(crate) async fn answer(
     let Some(view) = view.map_err(|error| refused(NOT_READY, error))? else {
         return Ok(None);
     };
-    // The view tells whether the entry has come.
+    // On timeout, the view reports that the entry was not reached.
     let _ = timeout(ENTRY_TIMEOUT, replica.inner.group.applied(question.index)).await;
     let read =
         blocking::run_in_background(move || view.checksum(&question.from, SLICE_BYTES)).await;

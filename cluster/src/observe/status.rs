@@ -31,7 +31,7 @@ pub struct ClusterStatus {
     pub hub: String,
     /// All partitions of that hub.
     pub partitions: Vec<PartitionStatus>,
-    /// The cluster's time, and what the answering node's knowledge of it rests on.
+    /// The cluster's time, as the answering node knows it.
     pub time: String,
     /// See [`TimeSource`].
     pub clock: TimeSource,
@@ -43,7 +43,7 @@ pub struct ClusterStatus {
     pub healing: Healing,
     /// Empty when every node is there and every partition of every hub has all its replicas.
     pub problems: Vec<String>,
-    /// Warnings that are no failure yet.
+    /// Warnings that are not yet failures.
     pub notes: Vec<String>,
 }
 
@@ -63,15 +63,15 @@ pub struct NodeStatus {
     pub leads: usize,
     /// Partitions of which it should hold a replica.
     pub replicas: usize,
-    /// By how much its wall clock is ahead of the cluster's time; null when it was not just heard.
+    /// How far its wall clock is ahead of cluster time; null without a recent reading.
     pub clock_offset_seconds: Option<f64>,
     /// The highest level that its release knows; null when it cannot be reached.
     pub newest_level: Option<u8>,
-    /// Why the hub cannot do without it at the moment; null when it may be stopped.
+    /// Why it cannot be stopped safely now; null if it can.
     pub needed: Option<String>,
     /// The version of its program; null when it cannot be reached.
     pub release: Option<String>,
-    /// The free space on the disk of its data; null when it has not told.
+    /// Free space on its data disk; null if not reported.
     pub free_bytes: Option<u64>,
     /// Its rack or site; null when it names none.
     pub zone: Option<String>,
@@ -93,7 +93,7 @@ pub struct HubStatus {
     pub partitions: u16,
     /// Wanted replicas of each partition.
     pub replication: u8,
-    /// The nodes that should hold some of them.
+    /// The nodes that are assigned replicas.
     pub nodes: Vec<u64>,
     /// Partitions with a leader.
     pub led: u16,
@@ -125,8 +125,7 @@ pub struct PartitionStatus {
     pub last_log_index: Option<u64>,
     /// Last applied index of the answering node's replica.
     pub applied_index: Option<u64>,
-    /// Last index that is no longer in the answering node's log. A replica that has not come as far
-    /// needs a snapshot.
+    /// Last index purged from the answering node's log. A replica behind it needs a snapshot.
     pub purged_index: Option<u64>,
     /// At the leader: up to which index each replica is known to have the log on its disk; null for one
     /// that has not answered this leader yet.
@@ -135,12 +134,14 @@ pub struct PartitionStatus {
     pub dated_ahead_seconds: Option<f64>,
 }
 
-/// The sentence for replicas whose rows differ. `sides` are the nodes, grouped by what they hold.
+/// Formats the message for replicas whose rows differ. `sides` groups the nodes by checksum.
 pub(crate) fn describe_difference(partition: &str, sides: &[Vec<NodeId>]) -> String {
     let mut sides = sides.to_vec();
     sides.sort_by_key(|side| std::cmp::Reverse(side.len()));
     let advice = match sides.as_slice() {
-        [most, few] if most.len() > few.len() => format!("replace {}", list_nodes(few.clone())),
+        [larger, smaller] if larger.len() > smaller.len() => {
+            format!("replace {}", list_nodes(smaller.clone()))
+        }
         _ => "no majority tells which is right".to_owned(),
     };
     let sides = Vec::from_iter(sides.into_iter().map(list_nodes)).join(" against ");
@@ -150,7 +151,7 @@ pub(crate) fn describe_difference(partition: &str, sides: &[Vec<NodeId>]) -> Str
 // === impl ClusterStatus ===
 
 impl ClusterStatus {
-    /// Sets everything that follows from the leaders of the groups.
+    /// Fills in the leader fields and counts.
     pub(crate) fn set_leaders(
         &mut self,
         meta: &MetaState,
@@ -216,7 +217,7 @@ impl HubStatus {
 // === impl Hub ===
 
 impl Hub {
-    /// The cluster with this hub's partitions, as this node knows them; [`Hub::survey`] asks the other nodes.
+    /// Returns the local view of the cluster and this hub's partitions. [`Hub::survey`] also asks the other nodes.
     pub fn status(&self) -> ClusterStatus {
         let shared = self.shared();
         let meta = shared.meta_state();

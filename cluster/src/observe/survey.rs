@@ -15,16 +15,16 @@ use crate::meta::MetaState;
 use crate::observe::redundancy::Findings;
 use crate::observe::status::{ClusterStatus, NodeStatus};
 
-/// Seconds by which a clock may be off without a word.
-const CLOCK_TOLERATED: f64 = 1.0;
-/// Seconds by which an event may be dated ahead without a word.
-const DATE_TOLERATED: f64 = 10.0;
+/// Clock skew above this is reported.
+const MAX_SKEW_SECONDS: f64 = 1.0;
+/// Events dated further ahead than this are reported.
+const MAX_DATED_AHEAD_SECONDS: f64 = 10.0;
 
 // === impl Hub ===
 
 impl Hub {
-    /// The cluster as the leaders of its groups know it, with this hub's partitions, the problems of all hubs, and
-    /// the nodes that it can do without. Takes a second or two when nodes do not answer.
+    /// Collects the cluster's status from the group leaders: this hub's partitions, the problems of all hubs, and which
+    /// nodes can be stopped. Takes a second or two if nodes do not respond.
     pub async fn survey(&self) -> ClusterStatus {
         let shared = self.shared();
         let meta = shared.meta_state();
@@ -40,7 +40,7 @@ impl Hub {
             leaders.extend(groups.iter().map(|led| (led.group, node.get())));
             led.extend(groups.into_iter().map(|led| (led.group, led)));
         }
-        // Read afterwards: an answer may have taken long.
+        // Read the state again, since the queries may have been slow.
         let (meta, mut status) = (shared.meta_state(), self.status());
         status.set_leaders(&meta, self.id(), |group| leaders.get(&group.0).copied());
         for partition in &mut status.partitions {
@@ -128,7 +128,7 @@ fn absence(node: &NodeStatus) -> Option<String> {
 fn notes(status: &ClusterStatus) -> Vec<String> {
     let clocks = status.nodes.iter().filter_map(|node| {
         let offset = node.clock_offset_seconds?;
-        (offset.abs() > CLOCK_TOLERATED).then(|| {
+        (offset.abs() > MAX_SKEW_SECONDS).then(|| {
             let direction = if offset > 0.0 { "ahead" } else { "behind" };
             let by = amount((offset * 1000.0) as i64);
             format!(
@@ -139,7 +139,7 @@ fn notes(status: &ClusterStatus) -> Vec<String> {
     });
     let dates = status.partitions.iter().filter_map(|partition| {
         let ahead = partition.dated_ahead_seconds?;
-        (ahead > DATE_TOLERATED).then(|| {
+        (ahead > MAX_DATED_AHEAD_SECONDS).then(|| {
             let by = amount((ahead * 1000.0) as i64);
             format!("partition {} has events dated {by} ahead", partition.id)
         })
@@ -159,7 +159,7 @@ fn notes(status: &ClusterStatus) -> Vec<String> {
     clocks.chain(dates).chain(upgrade).chain(moving).collect()
 }
 
-/// `partition 3`, `partitions 1, 2, 3 and 9 more`.
+/// Formats `partition 3` or `partitions 1, 2, 3 and 9 more`.
 fn list(mut partitions: impl ExactSizeIterator<Item = u16>) -> String {
     const SHOWN: usize = 8;
     let count = partitions.len();
@@ -184,7 +184,7 @@ mod tests {
     use crate::observe::status::PartitionStatus;
     use crate::time::TimeSource;
 
-    /// Three nodes and one partition, all of it as it should be.
+    /// A healthy cluster with three nodes and one partition.
     pub(super) fn status() -> ClusterStatus {
         let node = |id| NodeStatus {
             id,
@@ -243,7 +243,7 @@ mod tests {
     }
 
     #[test]
-    fn nothing_is_said_of_a_cluster_that_is_whole() {
+    fn a_healthy_cluster_has_no_problems_or_notes() {
         let none: [String; 0] = [];
         assert_eq!(
             problems(&status(), &with_hubs(&[1]), &led(&[1, 2, 3])),
@@ -253,7 +253,7 @@ mod tests {
     }
 
     #[test]
-    fn each_thing_that_is_wrong_is_named() {
+    fn every_problem_is_reported() {
         let mut broken = status();
         (broken.nodes[1].reachable, broken.nodes[2].reachable) = (false, false);
         broken.nodes[2].incarnation = 0;

@@ -1,4 +1,4 @@
-//! The databases of a new cluster's first node, put together beside whatever its folder holds.
+//! Builds the databases of a new cluster's first node in a work folder, next to any existing data.
 
 use std::collections::BTreeSet;
 use std::fs;
@@ -16,10 +16,10 @@ use crate::replica::raft::encoding::voters_bytes;
 use crate::replica::raft::log_store::LogStore;
 use crate::replica::storage::{self, LOG, STATE, switch};
 
-/// Dropped before its commit, it leaves nothing behind.
+/// The databases under construction. Dropping this before the commit removes them.
 #[derive(Debug)]
 pub(super) struct Founding {
-    /// Declared first, so that it is closed before its folder goes.
+    /// Declared first, so that it is closed before its folder is removed.
     pub(super) state: StateStore,
     work: WorkFolder,
     dir: PathBuf,
@@ -28,11 +28,11 @@ pub(super) struct Founding {
 /// The nodes of the new cluster.
 #[derive(Debug)]
 pub(super) struct Roster {
-    /// The one that has the data.
+    /// The node that has the data.
     pub(super) me: NodeId,
-    /// All with their addresses; the others are sent their replicas when they start.
+    /// All nodes with their addresses; the others are sent their replicas when they start.
     pub(super) nodes: Vec<(NodeId, String)>,
-    /// Ids that are turned away.
+    /// Ids that may never join.
     pub(super) retired: BTreeSet<NodeId>,
 }
 
@@ -61,13 +61,13 @@ impl Founding {
         })
     }
 
-    /// A folder for files on their way into the database.
+    /// Returns the folder for files to be ingested.
     pub(super) fn staging(&self) -> &Path {
         &self.work.0
     }
 
-    /// Forks every partition, gives each group an empty log with this node as its only voter, and makes both
-    /// databases those of the folder.
+    /// Forks every partition, gives each group an empty log with this node as its only voter, and moves both databases
+    /// into the data folder.
     pub(super) async fn commit(
         self,
         hubs: MetaState,
@@ -91,7 +91,7 @@ impl Founding {
         )?
         .found(&meta_state(hubs, roster), first, members)?;
         storage::clear_diverged(&self.state)?;
-        // It names the folder's node, and flushes everything.
+        // Records the folder's owner and flushes the state.
         storage::next_incarnation(&self.state, &self.dir, me)?;
         write_logs(&self.work.0.join(LOG), me, &positions).await?;
         drop(self.state);
@@ -110,7 +110,7 @@ fn meta_state(hubs: MetaState, roster: Roster) -> MetaState {
         retired: roster.retired,
         // Release 0.1 cannot read a fork.
         level: Level::NEWEST,
-        // They name nodes of the former cluster. Addresses stay, and get new holders.
+        // These refer to nodes of the former cluster. Addresses stay, and get new holders.
         restores: Default::default(),
         moving: None,
         usage: Default::default(),
@@ -129,7 +129,7 @@ fn meta_state(hubs: MetaState, roster: Roster) -> MetaState {
     state
 }
 
-/// Logs that are purged up to where the rows stand.
+/// Creates empty logs that continue after each group's applied position.
 async fn write_logs(
     path: &Path,
     me: NodeId,
@@ -147,7 +147,7 @@ async fn write_logs(
 
 impl Drop for WorkFolder {
     fn drop(&mut self) {
-        // It is gone after a commit; the next attempt removes what stays otherwise.
+        // After a commit the folder no longer exists. If removal fails, the next attempt cleans up.
         let _ = fs::remove_dir_all(&self.0);
     }
 }

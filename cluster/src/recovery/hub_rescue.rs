@@ -1,11 +1,11 @@
-//! Lets a hub go on whose partitions have lost their quorum for good, while the cluster serves its other hubs.
+//! Rescues a hub whose partitions have permanently lost their quorum, while the cluster serves its other hubs.
 //!
 //! ```text
 //!  retire the lost nodes ─► find the best surviving replica ─► its node applies its whole log, and forks it
 //! ```
 //!
-//! The retirement fences the old history: the lost nodes are turned away, and without them the old voters elect nobody.
-//! The fork's voters are its node and the partition's placement. Only that node has the fork, so it is elected and sends
+//! The retirement fences the old history: the lost nodes are refused, and without them the old voters elect nobody. The
+//! fork's voters are its node and the partition's placement. Only that node has the fork, so it is elected and sends
 //! the others snapshots. Partitions that still have a quorum are not touched. Every step can be repeated.
 
 use std::collections::BTreeSet;
@@ -34,8 +34,8 @@ use crate::replica::raft::encoding::{position, voters_bytes};
 use crate::replica::raft::types::Vote;
 use crate::shared::{Cluster, Shared};
 
-/// A fork's term is this far above its replica's. Nodes that once held a replica remember its last term, and vote for no
-/// log that is behind it.
+/// A fork's term is this far above its replica's. Nodes that once held a replica remember its last term, and never vote
+/// for a log behind it.
 const TERM_JUMP: u64 = 1_000_000;
 /// How long a rescue waits for the new leaders before it answers.
 const LEADERS_TIMEOUT: Duration = Duration::from_secs(20);
@@ -68,12 +68,12 @@ pub struct RescuedPartition {
     pub is_complete: bool,
 }
 
-/// Has a node fork its replica of a partition.
+/// Asks a node to fork its replica of a partition.
 #[derive(Debug, Encode, Decode)]
 pub(crate) struct ForkReplica {
     unit: UnitId,
     partition: PartitionId,
-    /// Where its log ended when it was chosen. Another rescue has come first if it has grown since.
+    /// The end of the log when the replica was chosen. If it has grown, another rescue came first.
     last: Option<Position>,
     voters: BTreeSet<u64>,
 }
@@ -123,7 +123,7 @@ impl HubRescue {
                 shared.await_meta(|meta| meta.retired.contains(&node)).await;
             }
         }
-        // The logs stand still from now on.
+        // Survey again, now that the logs can no longer grow.
         let (mut rescue, reports) = survey(cluster, unit).await?;
         rescue.lost.extend(lost);
         rescue.check(lost, accepted)?;
@@ -245,7 +245,7 @@ pub(crate) async fn answer(shared: &Shared, order: ForkReplica) -> Result<(), Re
         .map_err(|error| refused(STOPPED, error))
 }
 
-/// Leaves the replica closed. Hosting opens it again, as it has a log.
+/// Forks the local replica and leaves it closed. The hosting task reopens it because it has a log.
 async fn fork(shared: &Shared, order: ForkReplica) -> Result<(), RecoveryError> {
     let ForkReplica {
         unit,
@@ -264,7 +264,7 @@ async fn fork(shared: &Shared, order: ForkReplica) -> Result<(), RecoveryError> 
         return Err(Impossible("its log has grown since it was chosen".to_owned()).into());
     }
     let term = log.vote()?.map_or(0, |vote| vote.leader_id.term) + TERM_JUMP;
-    // Before the rows, which a crash may leave without the rest: openraft demands a vote that is no older than they are.
+    // Save the vote first: openraft requires it to be no older than the state, even after a crash in between.
     log.save_vote(&Vote::new(term, shared.me.get())).await?;
     let (meta, now) = (shared.meta_state(), shared.time.now());
     let name = meta.group_name(group);

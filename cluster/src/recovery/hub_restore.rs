@@ -26,9 +26,9 @@ use crate::replica::raft::encoding::voters_bytes;
 use crate::shared::{Cluster, Shared};
 
 /// A restore stops before it leaves the node less free space than this.
-const LEAST_FREE_BYTES: u64 = 256 << 20;
+const MIN_FREE_BYTES: u64 = 256 << 20;
 
-/// A restore into the running cluster. Dropped before its commit, it has every node erase what was written.
+/// A restore into the running cluster. Dropping it before the commit makes every node erase what was written.
 #[derive(Debug)]
 pub struct HubRestore {
     cluster: Cluster,
@@ -68,20 +68,20 @@ impl HubRestore {
         self.unit
     }
 
-    /// Blocks on the disk.
+    /// Writes rows of a partition. Blocks on disk I/O.
     ///
     /// # Errors
     /// A row is damaged, the disk is nearly full, or the database fails.
     pub fn write(&self, partition: PartitionId, rows: &[BackupRow]) -> Result<(), RecoveryError> {
         let shared = self.cluster.shared();
-        if shared.storage.log.free_bytes()? < LEAST_FREE_BYTES {
+        if shared.storage.log.free_bytes()? < MIN_FREE_BYTES {
             return Err(RecoveryError::NoRoom(shared.me));
         }
         let group = partition_group(self.unit, partition);
         Ok(self.writer.write(&shared.storage.state, group, rows)?)
     }
 
-    /// Forgets what was written of a partition. Blocks on the disk.
+    /// Deletes the rows written for a partition. Blocks on disk I/O.
     ///
     /// # Errors
     /// The database fails.
@@ -97,7 +97,7 @@ impl HubRestore {
     /// addresses are left to [`Cluster::add_address`].
     ///
     /// # Errors
-    /// A partition is not whole, or as [`HubRestore::begin`]. The cluster has no new hub then, unless the meta group
+    /// A partition is incomplete, or as [`HubRestore::begin`]. The cluster has no new hub then, unless the meta group
     /// was lost while it wrote the commit.
     pub async fn commit(
         self,
@@ -155,7 +155,7 @@ fn plan(shared: &Shared, hub: &HubRecord) -> Result<RestoredUnit, HubAdminError>
     Ok(restored)
 }
 
-/// Gives the position of each partition. All of it is on disk when this returns.
+/// Forks and flushes all partitions, and returns their positions.
 fn fork_all(
     shared: &Arc<Shared>,
     unit: UnitId,

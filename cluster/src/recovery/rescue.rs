@@ -1,4 +1,4 @@
-//! From the folders of a cluster's surviving nodes to one node that has the best replica of each group.
+//! Merges the folders of a cluster's surviving nodes into one node with the best replica of each group.
 
 use std::cmp::Reverse;
 use std::collections::BTreeSet;
@@ -38,15 +38,15 @@ pub struct Rescue {
     partitions: Vec<Replicas>,
 }
 
-/// The replicas of a group, each with the place of its survivor.
+/// The replicas of a group, each with the index of its survivor.
 #[derive(Debug, Default)]
 struct Replicas(Vec<(usize, StoredReplica)>);
 
 // === impl Replicas ===
 
 impl Replicas {
-    /// The one that Raft's voters would elect: it has everything that any of the others has committed. Of equal ones
-    /// the first.
+    /// Returns the replica that Raft would elect, which has everything that the others have committed. Ties go to the
+    /// first.
     fn best(&self) -> Option<&(usize, StoredReplica)> {
         self.0
             .iter()
@@ -89,20 +89,20 @@ impl Rescue {
         let (mut survivors, mut meta) = (Vec::new(), Replicas::default());
         let mut state = MetaState::default();
         let folders = [dir].into_iter().chain(others.iter().map(PathBuf::as_path));
-        for (place, dir) in folders.enumerate() {
+        for (index, dir) in folders.enumerate() {
             let survivor = Survivor::open(dir)?;
             let (found, me) = (survivor.node, config.me());
-            if place == 0 && found != me {
+            if index == 0 && found != me {
                 let dir = dir.to_owned();
                 return Err(StorageError::OtherNode { dir, found, me }.into());
             }
             let known = survivor.meta()?.filter(|(_, known)| known.is_formed());
             let (replica, known) = known.ok_or_else(|| no_data(dir))?;
-            if place > 0 && known.cluster != state.cluster {
+            if index > 0 && known.cluster != state.cluster {
                 return Err(RecoveryError::OtherCluster(dir.to_owned()));
             }
-            meta.0.push((place, replica));
-            if meta.best().is_some_and(|(best, _)| *best == place) {
+            meta.0.push((index, replica));
+            if meta.best().is_some_and(|(best, _)| *best == index) {
                 state = known;
             }
             survivors.push(survivor);
@@ -110,10 +110,10 @@ impl Rescue {
         let mut partitions = Vec::new();
         for (unit, id, _) in state.placements() {
             let mut replicas = Replicas::default();
-            for (place, survivor) in survivors.iter().enumerate() {
+            for (index, survivor) in survivors.iter().enumerate() {
                 replicas
                     .0
-                    .extend(survivor.replica(unit, id)?.map(|replica| (place, replica)));
+                    .extend(survivor.replica(unit, id)?.map(|replica| (index, replica)));
             }
             partitions.push(replicas);
         }
@@ -135,7 +135,7 @@ impl Rescue {
             .map(|unit| &unit.settings.configuration.name)
     }
 
-    /// The replicas of the meta group (none) and of each hub's partitions; the first one of each would be taken.
+    /// Lists the replicas of the meta group (`None`) and of each partition, with the one that a rescue would use first.
     pub fn replicas(
         &self,
     ) -> impl Iterator<Item = (Option<(&HubName, PartitionId)>, Vec<&StoredReplica>)> {
@@ -161,7 +161,7 @@ impl Rescue {
         !(self.meta.has_majority() && self.partitions.iter().all(Replicas::has_majority))
     }
 
-    /// Another node of the cluster that runs, as it proves by its certificate, and where.
+    /// Returns the id and address of another node that is still running, verified by its certificate.
     pub async fn find_living(&self, transport: &dyn Transport) -> Option<(NodeId, String)> {
         let dials = self.other_nodes().into_iter().map(async |(node, address)| {
             timeout(DIAL_TIMEOUT, transport.dial(node, &address))
@@ -173,8 +173,8 @@ impl Rescue {
         join_all(dials).await.into_iter().flatten().next()
     }
 
-    /// Makes this node a cluster of its own with the best replica of each group; a partition without one begins
-    /// empty. All other ids are retired. Gives the folder in which the node's old databases are kept.
+    /// Makes this node a cluster of its own with the best replica of each group; a partition without one begins empty.
+    /// All other ids are retired. Returns the folder in which the node's old databases are kept.
     ///
     /// # Errors
     /// A database fails, as when the disk is full.
@@ -186,8 +186,8 @@ impl Rescue {
         let own = self.survivors.first().map(|own| &own.state);
         let founding = Founding::begin(&self.dir, own)?;
         for ((unit, id, _), replicas) in self.state.placements().zip(&self.partitions) {
-            if let Some((place, _)) = replicas.best() {
-                self.take_replica(&founding, unit, id, *place)?;
+            if let Some((index, _)) = replicas.best() {
+                self.take_replica(&founding, unit, id, *index)?;
             }
         }
         let me = self.config.me();
@@ -200,24 +200,24 @@ impl Rescue {
                 .filter(|node| *node != me)
                 .collect(),
         };
-        // They name nodes whose ids are retired now.
+        // Homes refer to nodes that are now retired.
         self.state.homes.clear();
-        // Their databases are closed before one of them is moved.
+        // Close the survivors' databases before this node's are moved.
         drop(self.survivors);
         founding.commit(self.state, roster, now).await?;
         Ok(before)
     }
 
-    /// Brings a survivor's rows into the new database, which has this node's already, and applies the rest of its log.
+    /// Applies the rest of a survivor's log to the new database, first importing its rows unless it is this node.
     fn take_replica(
         &self,
         founding: &Founding,
         unit: UnitId,
         id: PartitionId,
-        place: usize,
+        index: usize,
     ) -> Result<(), RecoveryError> {
-        let (survivor, group) = (&self.survivors[place], partition_group(unit, id));
-        let is_own = place == 0;
+        let (survivor, group) = (&self.survivors[index], partition_group(unit, id));
+        let is_own = index == 0;
         if !is_own {
             Partition::destroy(&founding.state, group)?;
         }
@@ -239,7 +239,7 @@ impl Rescue {
         })
     }
 
-    /// Where the cluster and the configuration know the other nodes to be.
+    /// Returns the other nodes' addresses, from both the meta state and the configuration.
     fn other_nodes(&self) -> BTreeSet<(NodeId, String)> {
         let known = self
             .state

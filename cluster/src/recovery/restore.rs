@@ -1,4 +1,4 @@
-//! From the rows of a backup to a node's data folder.
+//! Restores a backup into a node's data folder.
 
 use std::collections::BTreeSet;
 use std::path::Path;
@@ -16,7 +16,7 @@ use crate::ids::partition_group;
 use crate::meta::{AddressCommand, Healing, MetaCommand, MetaRejection, MetaState, Topology};
 use crate::replica::storage::{LOG, STATE, switch};
 
-/// A restore that is under way. Its methods block on the disk; dropped before its commit, it leaves nothing behind.
+/// A restore in progress. Its methods block on the disk; dropped before its commit, it leaves nothing behind.
 #[derive(Debug)]
 pub struct Restore {
     founding: Founding,
@@ -49,7 +49,7 @@ impl Restore {
         Ok(self.writer.write(&self.founding.state, group, rows)?)
     }
 
-    /// Forgets what was written of a partition.
+    /// Deletes the rows written for a partition.
     ///
     /// # Errors
     /// As [`Restore::write`].
@@ -64,7 +64,7 @@ impl Restore {
     /// and the homes and addresses that their records name.
     ///
     /// # Errors
-    /// A partition is not whole, or as [`Restore::write`].
+    /// A partition is incomplete, or as [`Restore::write`].
     pub async fn commit(
         self,
         hubs: Vec<(HubRecord, impl AsRef<[PartitionBackup]>)>,
@@ -79,7 +79,7 @@ impl Restore {
             retired: BTreeSet::new(),
         };
         let mut state = MetaState {
-            // Else the first hub's owner would have rights over the others.
+            // Otherwise the first hub's owner would have rights over the others.
             cluster_key: (hubs.len() > 1).then(new_cluster_key),
             topology: Topology::with_healing(Some(Healing::ON)),
             ..MetaState::default()

@@ -5,8 +5,8 @@ use std::sync::atomic::{AtomicUsize, Ordering};
 use roost_engine::{GroupId, StateStore};
 use roost_partition::{BackupRow, PartitionError};
 
-/// Rows are flushed after so many bytes. A write that RocksDB stalls behind a failed flush waits for free space
-/// without end, whereas a flush reports the full disk.
+/// Rows are flushed after this many bytes. A write that RocksDB stalls behind a failed flush waits for free space
+/// indefinitely, whereas a flush reports the full disk.
 const FLUSH_STEP: usize = 32 << 20;
 
 #[derive(Debug, Default)]

@@ -31,7 +31,7 @@ pub(super) struct Survivor {
 /// A survivor's replica of one group.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct StoredReplica {
-    /// Whose it is.
+    /// The node that holds it.
     pub node: NodeId,
     /// The last entry of its log, committed or not.
     pub last: Position,
@@ -55,7 +55,7 @@ pub enum Completeness {
 }
 
 impl Survivor {
-    /// A running node, for those of its replicas that are closed.
+    /// Wraps a running node's storage. Use it only for closed replicas.
     pub(super) fn running(node: NodeId, storage: &Storage) -> Survivor {
         Survivor {
             node,
@@ -126,7 +126,7 @@ impl Survivor {
         }))
     }
 
-    /// Hands over all entries after `applied`. The commit mark on disk lags, so any of them may have been
+    /// Passes all entries after `applied` to `apply`. The commit index on disk lags, so any of them may have been
     /// acknowledged.
     pub(super) fn replay(
         &self,
@@ -181,7 +181,7 @@ impl Survivor {
         let members = get_membership(&mut members).map_err(io::Error::from)?;
         let log = LogStore::new(self.logs.group(group)?);
         let me = self.node.get();
-        // Learners of the meta group are there to stay, and follow it like voters.
+        // Meta group learners are permanent, and replicate like voters.
         let counts = group == META_GROUP || members.voter_ids().any(|voter| voter == me);
         let completeness = if !counts || Some(last) < log.promised()?.as_ref().map(position) {
             Completeness::Partial

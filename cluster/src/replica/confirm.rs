@@ -1,18 +1,16 @@
-//! Whether a leader still leads, which a read must know before it answers.
+//! Confirms leadership with a majority, for linearizable reads.
 //!
-//! The read index of openraft goes by the times at which requests were sent that followers have answered.
-//! It takes the answer to one request for the answer to the next one, too, when that one carries no
-//! entries. A process that stood still finds old answers in its sockets when it goes on: with one of them and
-//! a new, empty request it confirmed a leadership that was long over, and its readers saw the past. So
-//! followers are asked here, for nothing else. An answer counts for the reads that began before the question was
-//! sent, whenever the answer is read.
+//! openraft's ReadIndex relies on the send times of acknowledged requests, and credits one response to the next request
+//! too if that carries no entries. A process that resumed after a pause could thus confirm an expired leadership from
+//! an old response in its socket, and serve stale reads. This module uses a dedicated request instead. A response
+//! counts only for reads that began before its request was sent, however late it is read.
 //!
 //! ```text
 //!  readers of all groups ─► claims that wait ─► one question at a time ─► the peer's votes
 //!                           for a peer          with all of them
 //! ```
 //!
-//! A query that reads all partitions costs a node one question to each peer, not one for each partition.
+//! Claims are batched, so a query over all partitions costs one request per peer.
 
 use std::collections::{BTreeSet, HashMap};
 use std::sync::Arc;
@@ -51,21 +49,21 @@ pub(crate) struct Confirmer {
     peers: Mutex<HashMap<NodeId, Arc<Peer>>>,
 }
 
-/// The claims that the peer stands by.
+/// A request that resolves to the claims that the peer confirms.
 type Round = Shared<BoxFuture<'static, Arc<BTreeSet<Claim>>>>;
 
 #[derive(Debug)]
 struct Peer {
     id: NodeId,
     network: Network,
-    /// One question is under way at a time.
+    /// Allows one request in flight at a time.
     turn: tokio::sync::Mutex<()>,
-    /// The question that is sent next.
-    next: Mutex<Option<Gathering>>,
+    /// The claims batched for the next request.
+    next: Mutex<Option<PendingBatch>>,
 }
 
 #[derive(Debug)]
-struct Gathering {
+struct PendingBatch {
     claims: BTreeSet<Claim>,
     round: Round,
 }
@@ -81,19 +79,19 @@ impl Confirmer {
         }
     }
 
-    /// Whether a majority of the voters, this node among them, had voted in no later term at some moment
-    /// after the call. False, too, when no majority says so in time.
+    /// Returns whether a majority, including this node, had not voted in a later term at some point after the call.
+    /// Returns false on timeout.
     pub(crate) async fn is_confirmed(&self, claim: Claim, voters: &[BTreeSet<u64>]) -> bool {
         let others: BTreeSet<u64> = voters.iter().flatten().copied().collect();
         let others = others.into_iter().filter(|id| *id != self.me.get());
         let mut asking: FuturesUnordered<_> = others
             .map(async |id| (id, self.peer(NodeId(id)).confirms(claim).await))
             .collect();
-        let mut loyal = BTreeSet::from([self.me.get()]);
-        while !is_majority(voters, &loyal) {
+        let mut confirmed = BTreeSet::from([self.me.get()]);
+        while !is_majority(voters, &confirmed) {
             match asking.next().await {
                 None => return false,
-                Some((id, true)) => drop(loyal.insert(id)),
+                Some((id, true)) => drop(confirmed.insert(id)),
                 Some((_, false)) => {}
             }
         }
@@ -120,17 +118,17 @@ impl Peer {
     async fn confirms(self: Arc<Self>, claim: Claim) -> bool {
         let round = {
             let mut next = self.next.lock();
-            let gathering = next.get_or_insert_with(|| Gathering {
+            let batch = next.get_or_insert_with(|| PendingBatch {
                 claims: BTreeSet::new(),
                 round: self.begin(),
             });
-            gathering.claims.insert(claim);
-            gathering.round.clone()
+            batch.claims.insert(claim);
+            batch.round.clone()
         };
         round.await.contains(&claim)
     }
 
-    /// Asks in a task of its own, so that a reader that is dropped or not polled holds up no other one.
+    /// Sends the request from a separate task, so that a dropped or unpolled reader does not block the others.
     fn begin(self: &Arc<Self>) -> Round {
         let asking = tokio::spawn(Arc::clone(self).ask());
         async move { Arc::new(asking.await.unwrap_or_default()) }
@@ -140,9 +138,9 @@ impl Peer {
 
     async fn ask(self: Arc<Self>) -> BTreeSet<Claim> {
         let _turn = self.turn.lock().await;
-        // Claims from now on are later than this question, and wait for the next one.
-        let gathering = self.next.lock().take();
-        let claims = gathering.map(|gathering| gathering.claims);
+        // Later claims must wait for the next request.
+        let batch = self.next.lock().take();
+        let claims = batch.map(|batch| batch.claims);
         let claims = claims.unwrap_or_default();
         let question = question(&claims);
         let answer = self.network.call(
@@ -154,7 +152,7 @@ impl Peer {
         let answer = answer.await.unwrap_or_default();
         let answered = claims.into_iter().zip(answer);
         answered
-            .filter_map(|(claim, stands)| (stands == 1).then_some(claim))
+            .filter_map(|(claim, confirmation)| (confirmation == 1).then_some(claim))
             .collect()
     }
 }
@@ -183,7 +181,7 @@ pub(crate) fn answer_claims(
     Ok(answer.freeze())
 }
 
-/// Whether `some` are a majority of the voters: of the old and of the new ones while they change.
+/// Returns whether `some` contains a majority of every voter set.
 pub(crate) fn is_majority(voters: &[BTreeSet<u64>], some: &BTreeSet<u64>) -> bool {
     !voters.is_empty()
         && voters
@@ -204,25 +202,25 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn claims_that_wait_are_asked_for_together_and_answered_each() {
+    async fn pending_claims_are_batched_and_confirmed_individually() {
         let (_net, a, mut b) = pair(options(), options()).await;
         let confirmer = Arc::new(Confirmer::new(a.network.clone(), A));
-        let stands = |group: u32| {
+        let confirmation = |group: u32| {
             let confirmer = Arc::clone(&confirmer);
             let voters = [BTreeSet::from([1, 2, 3])];
             tokio::spawn(async move { confirmer.is_confirmed(claim(group), &voters).await })
         };
-        let first = stands(1);
-        let under_way = b.next_call().await;
-        assert_eq!(under_way.payload, question(&BTreeSet::from([claim(1)])));
-        let others = [2, 3, 4, 3].map(stands);
+        let first = confirmation(1);
+        let in_flight = b.next_call().await;
+        assert_eq!(in_flight.payload, question(&BTreeSet::from([claim(1)])));
+        let others = [2, 3, 4, 3].map(confirmation);
         let together: BTreeSet<Claim> = [2, 3, 4].map(claim).into();
         let peer = confirmer.peer(B);
         let waits = || peer.next.lock().as_ref().map(|next| next.claims.clone());
         while waits() != Some(together.clone()) {
             tokio::task::yield_now().await;
         }
-        under_way.reply.send(Ok(Bytes::from_static(&[1])));
+        in_flight.reply.send(Ok(Bytes::from_static(&[1])));
         assert!(first.await.unwrap());
         let next = b.next_call().await;
         assert_eq!(next.payload, question(&together));

@@ -28,7 +28,7 @@ use crate::replica::raft::state_machine::{Flushed, StateMachine};
 use crate::replica::raft::types::{LogId, TypeConfig};
 use crate::replica::storage::Storage;
 
-const LOOK_AGAIN: Duration = Duration::from_millis(20);
+const ROLE_RECHECK_DELAY: Duration = Duration::from_millis(20);
 
 /// A replica's role in its group.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -58,9 +58,9 @@ pub(crate) struct Group {
     pub(crate) guard: Arc<HistoryGuard>,
     /// Whether readers may use it: its history has been compared with those of its peers, and none contradicts it.
     pub(crate) is_trusted: Arc<AtomicBool>,
-    /// Up to where its log can be purged.
+    /// The index up to which the log can be purged.
     pub(crate) flushed: Flushed,
-    /// The last term in which it was told to hand over, and from then on wrote no more.
+    /// The last term in which it began a leadership transfer and stopped writing.
     handed_over: Arc<AtomicU64>,
     me: NodeId,
     confirmer: Arc<Confirmer>,
@@ -80,9 +80,9 @@ pub(crate) struct Host<'a> {
 /// A leader's own view of its leadership, not yet confirmed by a majority.
 pub(crate) struct LeadershipView {
     pub(crate) term: u64,
-    /// Whose majority must stand by it: of both sets while voters change.
+    /// The voter sets that must each confirm it by majority; two during a membership change.
     pub(crate) voters: Vec<BTreeSet<u64>>,
-    /// The last committed entry, once one of its own term is.
+    /// The commit index, once an entry of this term is committed.
     pub(crate) position: Option<u64>,
 }
 
@@ -128,8 +128,8 @@ impl Group {
         let promised = log.promised()?;
         let is_whole = log.last_log_id()? >= promised;
         config.enable_elect = is_whole;
-        // A disk that fails may have said that it holds what it has lost. Its replicas get that again; without
-        // this they would never follow again. Older copies of the data are refused at their start.
+        // A failing disk may lose acknowledged entries, and without this its replicas could never catch up. Stale
+        // copies of a data folder are refused at startup.
         config.allow_log_reversion = Some(!host.config.trusts_disks);
         let flushed = Flushed::default();
         let state_machine = StateMachine::new(machine, storage.staging.clone(), flushed.clone());
@@ -189,8 +189,7 @@ impl Group {
         })
     }
 
-    /// The position to wait for is taken first, in the belief that this replica leads; then a majority
-    /// says that it does, in the same term.
+    /// Takes the read index, confirms leadership in the same term, and waits for the index to be applied.
     async fn try_read_barrier(&self) -> Option<()> {
         let view = self.leadership_view().await?;
         let position = match view.position {
@@ -203,7 +202,7 @@ impl Group {
         self.applied(position).await
     }
 
-    /// Whether a majority of the voters stands by this leadership, at some moment after the call.
+    /// Returns whether a majority of the voters confirms this leadership after the call.
     pub(crate) async fn is_confirmed(&self, view: &LeadershipView) -> bool {
         let claim = Claim {
             group: self.id,
@@ -218,14 +217,14 @@ impl Group {
         applied.map(|applied| applied.index)
     }
 
-    /// This replica's view of its leadership; none if it does not take itself for the leader.
+    /// Returns this replica's view of its leadership, or `None` if it does not consider itself the leader.
     pub(crate) async fn leadership_view(&self) -> Option<LeadershipView> {
         let me = self.me.get();
         let look = move |state: &RaftState<TypeConfig>| LeadershipView::of(state, me);
         self.raft.with_raft_state(look).await.ok()?
     }
 
-    /// Waits until this replica has applied the log up to a place. None when it has stopped.
+    /// Waits until the log is applied up to `position`. Returns `None` if the replica has stopped.
     pub(crate) async fn applied(&self, position: u64) -> Option<()> {
         if self.applied_index() >= Some(position) {
             return Some(());
@@ -235,7 +234,7 @@ impl Group {
         applied.await.ok().map(drop)
     }
 
-    /// Where a leader's own term begins, which it has not committed anything of yet.
+    /// Returns the index of the first entry of `term`, for a leader that has not committed it yet.
     async fn first_position(&self, term: u64) -> Option<u64> {
         let unconfirmed = LinearizerOption::new(None, true);
         let linearizer = self.raft.get_read_linearizer(unconfirmed).await.ok()?;
@@ -251,20 +250,20 @@ impl Group {
         self.raft.trigger().transfer_leader(to.get()).await
     }
 
-    /// Whether a leadership of this replica was handed over, though nobody may have taken it yet.
+    /// Returns whether a transfer of the leadership of `term` has begun. It may not have completed.
     pub(crate) fn has_handed_over(&self, term: u64) -> bool {
         self.handed_over.load(Ordering::Relaxed) >= term
     }
 
-    /// Whether its log has everything again that an earlier log of it had, which was destroyed.
+    /// Returns whether the log has caught up with this replica's earlier, destroyed log.
     ///
-    /// A log that is sent anew tells first of memberships that are long over. In one of them this node may be a
-    /// majority by itself, so it stands for no election before.
+    /// Until then the replica must not campaign: a resent log starts with old memberships, in which this node alone may
+    /// be a majority.
     pub(crate) fn is_whole(&self) -> bool {
         self.raft.data_metrics().borrow_watched().last_log >= self.promised
     }
 
-    /// Whether it ended without being told to.
+    /// Returns whether the replica has stopped unexpectedly.
     pub(crate) fn has_panicked(&self) -> bool {
         self.role.has_changed().is_err()
     }
@@ -302,7 +301,7 @@ impl Group {
     }
 }
 
-/// This replica cannot answer for its group.
+/// The replica is not the confirmed leader of its group.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, thiserror::Error)]
 #[error("this replica does not lead")]
 pub struct NotLeading {
@@ -310,7 +309,7 @@ pub struct NotLeading {
     pub leader: Option<NodeId>,
 }
 
-/// Lets a replica stand for election from when it [is whole](Group::is_whole).
+/// Lets a replica stand for election once it [is whole](Group::is_whole).
 async fn elect_once_whole(raft: Raft, promised: Option<LogId>) {
     let mut metrics = raft.data_metrics();
     while metrics.borrow_watched().last_log < promised {
@@ -321,7 +320,7 @@ async fn elect_once_whole(raft: Raft, promised: Option<LogId>) {
     raft.runtime_config().elect(true);
 }
 
-/// Publishes the role for as long as the replica runs; one that has stopped leads nothing.
+/// Publishes the role while the replica runs, and a follower without a leader once it stops.
 async fn watch_role(raft: Raft, publish: watch::Sender<Role>, stop: CancellationToken) {
     follow_role(raft, &publish, stop).await;
     publish.send_replace(Role::Follower { leader: None });
@@ -349,7 +348,7 @@ async fn follow_role(raft: Raft, publish: &watch::Sender<Role>, stop: Cancellati
                 begun = has_begun(&raft, term) => {
                     if !begun {
                         // These metrics may not show yet that leadership was lost.
-                        tokio::time::sleep(LOOK_AGAIN).await;
+                        tokio::time::sleep(ROLE_RECHECK_DELAY).await;
                         continue;
                     }
                     publish.send_replace(Role::Leader { term });
@@ -397,7 +396,7 @@ fn raft_config(timings: &RaftTimings) -> Result<Config, openraft::ConfigError> {
         heartbeat_min_interval: Some(heartbeat * 4 / 5),
         election_timeout_min: timings.election_min.as_millis() as u64,
         election_timeout_max: timings.election_max.as_millis() as u64,
-        // A leader that reaches only a minority would keep it from electing with the others, for ever.
+        // Otherwise a leader that reaches only a minority would keep those nodes out of elections forever.
         quorum_loss_probe_interval: Some(2 * timings.election_max.as_millis() as u64),
         install_snapshot_timeout: 600_000,
         max_payload_entries: 256,

@@ -1,12 +1,12 @@
-//! Whether a replica can be expected to show readers what is new.
+//! Tracks whether a replica is fresh enough to serve reads.
 
 use std::time::Duration;
 
 use parking_lot::Mutex;
 use tokio::time::Instant;
 
-/// An election takes less as a rule. Readers of a replica stay with it for so long.
-const OUT_OF_TOUCH: Duration = Duration::from_secs(2);
+/// How long a replica serves reads without leader contact. Longer than a typical election.
+const LEADER_CONTACT_TIMEOUT: Duration = Duration::from_secs(2);
 /// A replica lags when it takes longer than this to apply a committed entry.
 const MAX_APPLY_LAG: Duration = Duration::from_secs(1);
 
@@ -19,7 +19,7 @@ pub(crate) enum LeaderContact {
     None,
 }
 
-/// Where a replica is, as indices of the log.
+/// A replica's progress, as log indexes.
 #[derive(Debug, Clone, Copy)]
 pub(crate) struct Progress {
     pub(crate) contact: LeaderContact,
@@ -31,32 +31,32 @@ pub(crate) struct Progress {
 /// The results of earlier checks of a replica. It is checked only when a reader wants it.
 #[derive(Debug, Default)]
 pub(crate) struct ReplicaHealth {
-    doubts: Mutex<Doubts>,
+    staleness: Mutex<Staleness>,
 }
 
 #[derive(Debug, Default)]
-struct Doubts {
-    /// Since when it was out of touch at every look.
+struct Staleness {
+    /// Since when every check has found no leader contact.
     silent: Option<Instant>,
-    /// When it was seen to lack something, and what it has to have applied to be rid of that.
+    /// When the replica was seen lagging, and the index that it must apply to clear that.
     behind: Option<(Instant, u64)>,
 }
 
 // === impl ReplicaHealth ===
 
 impl ReplicaHealth {
-    /// Whether the replica is in touch and keeps up.
+    /// Returns whether the replica has had recent leader contact and does not lag.
     pub(crate) fn is_fit(&self, progress: Progress, now: Instant) -> bool {
-        self.doubts.lock().is_fit(progress, now)
+        self.staleness.lock().is_fit(progress, now)
     }
 }
 
 // === impl Doubts ===
 
-impl Doubts {
+impl Staleness {
     fn is_fit(&mut self, progress: Progress, now: Instant) -> bool {
         if progress.contact == LeaderContact::Leads {
-            *self = Doubts::default();
+            *self = Staleness::default();
             return true;
         }
         self.silent = match progress.contact {
@@ -71,7 +71,9 @@ impl Doubts {
                 .or(Some((now, progress.committed)))
         };
         let since = |begin: Instant| now.saturating_duration_since(begin);
-        let is_silent = self.silent.is_some_and(|begin| since(begin) > OUT_OF_TOUCH);
+        let is_silent = self
+            .silent
+            .is_some_and(|begin| since(begin) > LEADER_CONTACT_TIMEOUT);
         let lags = self
             .behind
             .is_some_and(|(begin, _)| since(begin) > MAX_APPLY_LAG);
@@ -83,11 +85,11 @@ impl Doubts {
 mod tests {
     use super::*;
 
-    /// Looks: milliseconds since the beginning, contact, committed, applied, and whether it is fit.
-    fn story(looks: &[(u64, LeaderContact, u64, u64, bool)]) {
+    /// Each check is (elapsed milliseconds, contact, committed, applied, expected fitness).
+    fn assert_fitness(checks: &[(u64, LeaderContact, u64, u64, bool)]) {
         let health = ReplicaHealth::default();
         let begin = Instant::now();
-        for (at, contact, committed, applied, fit) in looks.iter().copied() {
+        for (at, contact, committed, applied, fit) in checks.iter().copied() {
             let progress = Progress {
                 contact,
                 committed,
@@ -99,8 +101,8 @@ mod tests {
     }
 
     #[test]
-    fn an_election_drives_no_reader_away_and_a_long_silence_does() {
-        story(&[
+    fn a_replica_stays_fit_through_an_election_but_not_a_long_silence() {
+        assert_fitness(&[
             (0, LeaderContact::Hears, 5, 5, true),
             (100, LeaderContact::None, 5, 5, true),
             (1_500, LeaderContact::None, 5, 5, true),
@@ -112,7 +114,7 @@ mod tests {
 
     #[test]
     fn a_replica_that_keeps_up_is_fit_however_much_is_written() {
-        story(&[
+        assert_fitness(&[
             (0, LeaderContact::Hears, 10, 9, true),
             (900, LeaderContact::Hears, 200, 150, true),
             (1_800, LeaderContact::Hears, 400, 390, true),
@@ -120,8 +122,8 @@ mod tests {
     }
 
     #[test]
-    fn a_replica_that_lags_is_not_until_it_has_caught_up() {
-        story(&[
+    fn a_lagging_replica_is_unfit_until_it_has_caught_up() {
+        assert_fitness(&[
             (0, LeaderContact::Hears, 1_000, 10, true),
             (1_100, LeaderContact::Hears, 2_000, 500, false),
             (1_200, LeaderContact::Hears, 2_000, 1_200, true),
@@ -132,7 +134,7 @@ mod tests {
 
     #[test]
     fn a_leader_is_always_fit() {
-        story(&[
+        assert_fitness(&[
             (0, LeaderContact::None, 9, 1, true),
             (5_000, LeaderContact::Leads, 9, 1, true),
             (5_100, LeaderContact::None, 9, 9, true),

@@ -1,4 +1,4 @@
-//! One node's part of one hub.
+//! A node's local state for one hub.
 
 use std::collections::BTreeMap;
 use std::fmt;
@@ -74,7 +74,7 @@ impl HostedUnit {
         }
     }
 
-    /// Ends the hub's tasks, and drops its service, which holds this value in turn.
+    /// Cancels the hub's tasks and drops its service, which breaks a reference cycle.
     pub(crate) fn mark_deleted(&self) {
         self.deleted.cancel();
         self.service.write().take();

@@ -31,12 +31,12 @@ pub(crate) struct Hosted {
     pub(crate) opened: Instant,
 }
 
-/// How far the background comparison of a partition's replicas has come.
+/// Progress of the background comparison of a partition's replicas.
 #[derive(Debug, Default)]
 pub(crate) struct ScrubState {
-    /// Followers note it, too, so that the next leader goes on from there.
+    /// The next slice to compare. Followers track it too, so that a new leader resumes there.
     pub(crate) cursor: RowCursor,
-    /// The nodes by the checksum that they have for the slice at the cursor; empty unless these differ.
+    /// The nodes grouped by their checksum of that slice; empty if all agree.
     pub(crate) difference: Vec<Vec<NodeId>>,
     /// When the last pass ended.
     pub(crate) finished: Option<Instant>,
@@ -55,7 +55,7 @@ impl PartitionHandle {
         self.inner.unit
     }
 
-    /// The replica's role, and every change of it.
+    /// Subscribes to the replica's role.
     pub fn role(&self) -> watch::Receiver<Role> {
         self.inner.group.role.clone()
     }
@@ -73,7 +73,7 @@ impl PartitionHandle {
     /// Waits until every acknowledged write is visible through [`PartitionHandle::reader`].
     ///
     /// # Errors
-    /// [`NotLeading`] when this replica cannot vouch for it.
+    /// [`NotLeading`] when this replica cannot confirm its leadership.
     pub async fn read_barrier(&self) -> Result<(), NotLeading> {
         self.inner.group.read_barrier().await
     }
@@ -83,12 +83,12 @@ impl PartitionHandle {
         self.inner.group.raft.is_leader()
     }
 
-    /// Whether a leadership ends because this node hands it over. Nothing is written under it any more.
+    /// Returns whether this node has begun to transfer its leadership of `term`. That term accepts no more writes.
     pub fn has_handed_over(&self, term: u64) -> bool {
         self.inner.group.has_handed_over(term)
     }
 
-    /// Proposes a command in `term`; the outcome is durable on a majority when it comes.
+    /// Proposes a command in `term`, and returns its outcome once it is durable on a majority.
     ///
     /// # Errors
     /// [`ProposeError`], telling whether the command may have been written.
@@ -109,8 +109,8 @@ impl PartitionHandle {
         self.inner.proposer.submit(term, command).await
     }
 
-    /// Proposes commands in `term`, together in one entry; their outcomes, in order, are durable on a
-    /// majority when they come. At least one command.
+    /// Proposes one or more commands in a single entry in `term`. Returns their outcomes, in order, once they are
+    /// durable on a majority.
     ///
     /// # Errors
     /// [`ProposeError`], telling whether the commands may have been written.

@@ -1,4 +1,4 @@
-//! The way into a partition's log: packs what is waiting into one entry, fenced by a term.
+//! Batches a partition's pending proposals into log entries, fenced by a term.
 //!
 //! ```text
 //!  commands ─┐                    ┌─ entry n   (in flight)
@@ -6,9 +6,9 @@
 //!  appends  ─┘   (full: wait)     └─ …
 //! ```
 //!
-//! While entries are in flight the queue fills; the next entry takes all of it. So batches grow
-//! with load and an idle partition answers at once, without a timer. Where entries take long, the node has more
-//! to do than it can, and one of them is under way at a time: more would only be smaller.
+//! While entries are in flight the queue fills; the next entry takes all of it. So batches grow with load and an idle
+//! partition answers at once, without a timer. Slow commits indicate overload, so only one entry is then in flight:
+//! more would only shrink the batches.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -31,16 +31,16 @@ use crate::replica::raft::Raft;
 use crate::replica::raft::encoding::log_id;
 use crate::replica::raft::types::{Proposal, Reply, TypeConfig};
 
-/// Proposals that may wait for their turn; beyond it callers wait.
+/// Callers wait when this many proposals are queued.
 const QUEUE: usize = 4096;
 /// Entries proposed and not yet applied, per partition.
 const IN_FLIGHT: usize = 4;
-/// After an entry that took longer from its proposal until it was applied, the next ones go one by one.
+/// If an entry takes longer than this from proposal to apply, only one is kept in flight.
 const SLOW_COMMIT_THRESHOLD: Duration = Duration::from_millis(30);
-/// An entry takes in no more once it has this many bytes.
+/// An entry is closed once it reaches this size.
 const ENTRY_BYTES: usize = 512 << 10;
 /// The longest proposal to any group. An append request holds up to 4 MiB of entries and one more, and must fit a frame
-/// between nodes: a longer entry would stop its group for good.
+/// between nodes: a longer entry would stop its group permanently.
 pub(crate) const MAX_PROPOSAL_BYTES: usize = 10 << 20;
 
 /// Why a proposal has no outcome.
@@ -49,7 +49,7 @@ pub enum ProposeError {
     /// This replica does not lead, or no longer in the proposal's term. Nothing was written.
     #[error("not the leader")]
     NotLeader { leader: Option<NodeId> },
-    /// Leadership was lost while the entry was under way: it may or may not have been written.
+    /// Leadership was lost while the entry was in flight: it may or may not have been written.
     #[error("leadership was lost while the write was under way")]
     Unknown,
     /// The replica has stopped. Nothing was written.
@@ -58,14 +58,14 @@ pub enum ProposeError {
     /// Some nodes may run a release that cannot apply the command. Nothing was written.
     #[error("{UPGRADE_UNFINISHED}")]
     UpgradeUnfinished,
-    /// The entry could not be sent to the other replicas. Nothing was written.
+    /// The entry is too large to replicate. Nothing was written.
     #[error(
         "the change takes {0} bytes, and one entry of the log holds at most {MAX_PROPOSAL_BYTES}: split it"
     )]
     TooLarge(usize),
 }
 
-/// A refused record of an append, by its place in the append.
+/// The rejected records of an append, by index.
 pub type Exceptions = Vec<(u32, AppendRejection)>;
 
 /// Proposes to one partition. Cheap to clone.
@@ -94,13 +94,13 @@ enum Proposed {
     ),
 }
 
-/// One entry in the making, and the callers that wait for its outcomes.
+/// One entry being assembled, and the callers that wait for its outcomes.
 struct Entry {
     term: u64,
     commands: Vec<Command>,
     records: BytesMut,
     count: u32,
-    /// Bytes of the commands so far, about.
+    /// Approximate size of the commands, in bytes.
     size: usize,
     waiting: Vec<Waiting>,
 }
@@ -126,7 +126,7 @@ impl Proposer {
         Proposer { queue, meta }
     }
 
-    /// Proposes a command; the outcome is durable on a majority when it comes.
+    /// Proposes a command, and returns its outcome once it is durable on a majority.
     pub(crate) async fn propose(
         &self,
         term: u64,
@@ -151,8 +151,7 @@ impl Proposer {
         Ok(outcome)
     }
 
-    /// Proposes commands that stand together in one entry; their outcomes, in order, are durable on a
-    /// majority when they come.
+    /// Proposes commands in a single entry. Returns their outcomes, in order, once they are durable on a majority.
     pub(crate) async fn propose_many(
         &self,
         term: u64,
@@ -180,7 +179,7 @@ impl Proposer {
         Ok(outcome)
     }
 
-    /// The one way into the log, so the one place that checks a command's level and size.
+    /// Checks a proposal's level and size, and queues it. All proposals go through here.
     async fn enqueue(&self, item: Item) -> Result<(), ProposeError> {
         let (commands, records) = match &item.work {
             Proposed::Command(command, _) => (std::slice::from_ref(command), 0),
@@ -329,7 +328,7 @@ fn propose_error(error: ClientWriteError<TypeConfig>) -> ProposeError {
     }
 }
 
-// A caller that no longer waits for its outcome has gone; its write stands all the same.
+// Send errors are ignored: a write takes effect even if its caller has stopped waiting.
 fn deliver(waiting: Vec<Waiting>, outcomes: Vec<Outcome>) {
     let mut outcomes = outcomes.into_iter();
     for waiting in waiting {

@@ -1,4 +1,4 @@
-//! The two databases of a node, and the row that tells whose they are.
+//! The two databases of a node, and the row that identifies their owner.
 
 pub(crate) mod switch;
 
@@ -18,7 +18,7 @@ use crate::storage_error::StorageError;
 
 const VERSION: u8 = 1;
 const NODE_ROW: &[u8] = b"node";
-/// What was found, in a folder whose history a majority contradicts.
+/// Holds the finding if a majority has contradicted this folder's history.
 const DIVERGED_ROW: &[u8] = b"diverged";
 pub(crate) const LOG: &str = "log";
 pub(crate) const STATE: &str = "state";
@@ -30,7 +30,7 @@ pub struct Storage {
     pub(crate) state: StateStore,
     /// Where snapshots are put together before they are adopted.
     pub(crate) staging: PathBuf,
-    /// This time that the data directory was opened.
+    /// The current start of the node.
     pub(crate) start: Start,
 }
 
@@ -48,7 +48,8 @@ impl Storage {
     /// # Errors
     /// [`StorageError`] when it cannot be used.
     pub fn open(config: &StorageConfig, me: NodeId) -> Result<Storage, StorageError> {
-        // Replicas log the same: buffers of one size would be full, and go to the disks of a majority, together.
+        // Vary the buffer size per node. Replicas log the same data, so equal buffers would make a majority flush at
+        // once.
         let largest = LogOptions::default().write_buffer_bytes;
         let log = LogOptions {
             write_buffer_bytes: largest - node_jitter::offset(me, largest as u64 / 3) as usize,
@@ -59,8 +60,7 @@ impl Storage {
         Storage::open_with(config, me, open, options).map(|(storage, ())| storage)
     }
 
-    /// As [`Storage::open`], with a log that is written when the drive says so, for a process whose files
-    /// nobody needs once it has ended.
+    /// Like [`Storage::open`], but the returned drive performs log writes and the files are disposable.
     ///
     /// # Errors
     /// As [`Storage::open`].
@@ -86,7 +86,7 @@ impl Storage {
         &self.state
     }
 
-    /// Resolves when one of the databases is out of service: a write has failed, or a read has met damage.
+    /// Resolves when one of the databases is out of service: a write has failed, or a read has found corruption.
     pub(crate) async fn failed(&self) -> EngineError {
         tokio::select! {
             error = self.log.failed() => error,
@@ -94,8 +94,7 @@ impl Storage {
         }
     }
 
-    /// Copies the databases' files of this moment to another directory: what a process finds that
-    /// starts after this one was killed.
+    /// Copies the databases to `dir` as a crash at this moment would leave them.
     ///
     /// # Errors
     /// [`StorageError`] when the directory cannot be written or has databases.
@@ -125,7 +124,8 @@ impl Storage {
             ..options
         };
         let state = StateStore::open(&dir.join(STATE), &roost_partition::tables(), options)?;
-        // Short entries are applied on the runtime's threads; with all of these waiting, peers take the node for dead.
+        // Short entries are applied on the runtime's threads. If all of them stalled, peers would consider the node
+        // dead.
         state.wrap_stalled_writes(|write| crate::blocking::here(write));
         check_release(&state, dir)?;
         check_not_diverged(&state)?;
@@ -152,7 +152,7 @@ pub(crate) fn io_error(dir: &Path, error: io::Error) -> StorageError {
     }
 }
 
-/// Looks whether this release can read the cluster's state, before anything is written.
+/// Checks that this release can read the cluster's state, before anything is written.
 pub(crate) fn check_release(state: &StateStore, dir: &Path) -> Result<(), StorageError> {
     let row = state.get(roost_partition::META_TABLE, &META_GROUP.0.to_be_bytes())?;
     let version = row.and_then(|row| codec::version(&row));
@@ -162,7 +162,7 @@ pub(crate) fn check_release(state: &StateStore, dir: &Path) -> Result<(), Storag
     }
 }
 
-/// Lets every later start on this database fail. On disk when this returns.
+/// Durably marks the database as diverged, which makes every later start fail.
 pub(crate) fn mark_diverged(state: &StateStore, finding: &str) -> Result<(), EngineError> {
     let mut batch = Batch::default();
     batch.put(
@@ -197,7 +197,7 @@ pub(crate) fn owner(state: &StateStore) -> Result<Option<(NodeId, Incarnation)>,
     Ok(row.transpose()?.map(|(_, row)| (row.node, row.incarnation)))
 }
 
-/// Counts this start; on disk before anybody hears of it.
+/// Checks the folder's owner, then increments the incarnation and flushes it before it can be announced.
 pub(crate) fn next_incarnation(
     state: &StateStore,
     dir: &Path,

@@ -1,11 +1,11 @@
-//! Changes that reach the state database together or not at all.
+//! Atomic write batches for the state database.
 
 use crate::table::TableId;
 
 /// Changes in order; applied by [`crate::StateStore::write`].
 #[derive(Debug, Default, Clone)]
 pub struct Batch {
-    /// Keys and values, one after the other: two allocations for a batch, not two for a row.
+    /// Concatenated keys and values, which avoids two allocations per row.
     bytes: Vec<u8>,
     parts: Vec<Part>,
 }
@@ -65,7 +65,7 @@ impl Batch {
         }
     }
 
-    /// Whether there is nothing in it.
+    /// Returns whether the batch has no changes.
     pub fn is_empty(&self) -> bool {
         self.parts.is_empty()
     }

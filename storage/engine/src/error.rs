@@ -7,7 +7,7 @@ use crate::table::TableId;
 /// An infrastructure failure. Cheap to clone, because one failed write fails many waiters.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 pub enum EngineError {
-    /// The file system or the database refused.
+    /// A file system or database error.
     #[error("storage failed: {0}")]
     Io(Arc<str>),
     /// Stored bytes are not what was written.

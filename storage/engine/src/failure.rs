@@ -43,8 +43,8 @@ impl Failure {
         }
     }
 
-    /// Converts a read error. Corruption puts the store out of service, because a leader would otherwise fail
-    /// for ever on rows that other replicas have intact.
+    /// Converts a read error. Corruption puts the store out of service, because a leader would otherwise fail forever
+    /// on rows that other replicas have intact.
     pub(crate) fn on_read(&self, error: rocksdb::Error) -> EngineError {
         let error = EngineError::from(error);
         if matches!(error, EngineError::Corruption(_)) {

@@ -1,4 +1,4 @@
-//! A database's files as they are at a moment.
+//! Point-in-time copies of a database's files.
 
 use std::path::Path;
 
@@ -7,7 +7,7 @@ use rocksdb::{DBWithThreadMode, ThreadMode};
 
 use crate::error::EngineError;
 
-/// Copies them, with hard links where files do not change any more. Nothing is flushed for it.
+/// Copies the database to `dir` without flushing, hard-linking immutable files.
 pub(crate) fn copy(db: &DBWithThreadMode<impl ThreadMode>, dir: &Path) -> Result<(), EngineError> {
     let checkpoint = Checkpoint::new(db)?;
     Ok(checkpoint.create_checkpoint_with_log_size(dir, u64::MAX)?)

@@ -4,10 +4,10 @@
 //! |---|---|---|
 //! | holds | Raft logs and votes of all groups | tables of all partitions |
 //! | durable | when a completion runs: one fsync for many groups | after [`StateStore::flush`] |
-//! | write-ahead log | the point of it | off: the Raft log is replayed instead |
-//! | after a crash | everything whose completion ran | a prefix of the writes, whole over all tables |
+//! | write-ahead log | on, synced | off: the Raft log is replayed instead |
+//! | after a crash | everything whose completion ran | a prefix of the writes, consistent across tables |
 //!
-//! RocksDB is named here and nowhere above.
+//! No crate above this one uses RocksDB directly.
 
 mod batch;
 mod error;

@@ -88,8 +88,8 @@ impl LogStore {
     /// Opens or creates the database, finds the groups in it and starts the flusher thread.
     ///
     /// # Errors
-    /// [`EngineError`] when the directory cannot be used or its contents are damaged. The last write, if a
-    /// crash or a power cut has torn it, is no damage: it was never acknowledged, and it is cut off.
+    /// [`EngineError`] when the directory cannot be used or its contents are damaged. A last write torn by a crash or
+    /// power cut is not an error: it was never acknowledged, and is truncated.
     pub fn open(path: &Path, options: LogOptions) -> Result<LogStore, EngineError> {
         LogStore::open_with(path, options, |flusher| {
             Ok((Writer::Thread(flusher.start()?), ()))
@@ -97,9 +97,8 @@ impl LogStore {
         .map(|(store, ())| store)
     }
 
-    /// As [`LogStore::open`], without a thread: only the drive writes. The queue has no bound then, because
-    /// back-pressure would block the thread that drains it. The files are
-    /// [disposable](LogOptions::disposable).
+    /// Like [`LogStore::open`], without a thread: only the drive writes. The queue has no bound then, because
+    /// back-pressure would block the thread that drains it. The files are [disposable](LogOptions::disposable).
     ///
     /// # Errors
     /// As [`LogStore::open`].
@@ -170,7 +169,7 @@ impl LogStore {
         Ok(GroupLog::new(group, Arc::clone(&self.inner)))
     }
 
-    /// The groups of which something is stored, ascending.
+    /// Returns the groups that have stored data, in ascending order.
     pub fn groups(&self) -> Vec<GroupId> {
         let groups = self.inner.groups.lock();
         let stored = groups
@@ -181,9 +180,9 @@ impl LogStore {
         ids
     }
 
-    /// Removes the log of a group, durably. Changes through handles from before complete with
-    /// [`EngineError::Closed`]; a handle taken afterwards starts an empty log. The vote is kept, and so is
-    /// `ended`, the caller's marker of the log's end; `None` keeps an earlier marker. Blocks for an fsync.
+    /// Removes the log of a group, durably. Changes through existing handles complete with [`EngineError::Closed`]; a
+    /// handle taken afterwards starts an empty log. The vote is kept, and so is `ended`, the caller's marker of the
+    /// log's end; `None` keeps an earlier marker. Blocks for an fsync.
     ///
     /// # Errors
     /// [`EngineError`] when the removal could not be made durable.
@@ -194,9 +193,9 @@ impl LogStore {
         self.inner.wait_for(&destroyed)
     }
 
-    /// Removes groups for good, durably: entries, votes and marks. Their ids must never be used again, because a
+    /// Durably removes groups with their entries, votes and marks. Their ids must never be used again, because a
     /// replica without its vote could vote twice in a term. Changes through existing handles complete with
-    /// [`EngineError::Closed`]. Blocks until the disk space is free; other groups go on writing. Idempotent.
+    /// [`EngineError::Closed`]. Blocks until the disk space is free; other groups keep writing. Idempotent.
     ///
     /// # Errors
     /// [`EngineError`] when the removal could not be made durable; some of the groups may be gone.
@@ -231,7 +230,7 @@ impl LogStore {
         Ok(bytes.unwrap_or_default())
     }
 
-    /// Bytes that the disk has left.
+    /// Returns the free bytes on the log's file system.
     ///
     /// # Errors
     /// The file system's statistics cannot be read.
@@ -240,7 +239,7 @@ impl LogStore {
         Ok(disk.f_bavail.saturating_mul(disk.f_frsize))
     }
 
-    /// The size of that file system.
+    /// Returns the total size of the log's file system, in bytes.
     ///
     /// # Errors
     /// As [`LogStore::free_bytes`].
@@ -331,7 +330,7 @@ impl Inner {
         }
     }
 
-    /// Writes all that waits, if no thread does.
+    /// Writes all queued changes if the log has no writer thread.
     fn drive(&self) {
         let flusher = match &*self.writer.lock() {
             Writer::Driven(flusher) => Arc::clone(flusher),

@@ -14,7 +14,7 @@ const STATE_FLUSHES: &str = "roost_state_flushes_total";
 const STATE_FLUSH_SECONDS: &str = "roost_state_flush_seconds";
 const STATE_BYTES: &str = "roost_state_bytes_total";
 
-/// Names, units and meanings, for the endpoint's HELP lines.
+/// Registers names, units and meanings, for the endpoint's HELP lines.
 pub fn describe() {
     describe_counter!(LOG_SYNCS, Unit::Count, "synced writes of the log database");
     describe_histogram!(
@@ -51,7 +51,7 @@ pub fn describe() {
     );
 }
 
-/// One synced write of the log.
+/// Records one synced write of the log.
 pub(crate) fn log_synced(took: Duration, operations: usize, entries: usize) {
     crate::sync_times::record(took);
     counter!(LOG_SYNCS).increment(1);

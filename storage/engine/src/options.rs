@@ -9,17 +9,16 @@ use rustix::process::{Resource, getrlimit};
 
 use crate::table::TableSpec;
 
-/// Written files are handed to the disk in steps of this, so that no fsync of the log has to wait
-/// behind a whole file.
+/// Files are synced incrementally in steps of this size, so that a log fsync never waits behind a whole file.
 const SYNC_STEP_BYTES: u64 = 1 << 20;
 
-/// The ceiling of the auto-tuned rate limit for flushes and compactions, in bytes a second. The rate falls to
-/// a twentieth when idle, and grows by 5 % every 0.4 s on demand. An unthrottled flush delays every fsync, by
-/// half a second and more on a slow disk; one that is slower than a client fills the next memtables stalls
-/// all writes for seconds. The rate starts at half, so that the flush of a crash recovery is not slowed.
+/// The ceiling of the auto-tuned rate limit for flushes and compactions, in bytes per second. The rate falls to a
+/// twentieth when idle, and grows by 5 % every 0.4 s on demand. An unthrottled flush delays every fsync, by half a
+/// second and more on a slow disk; one that is slower than a client fills the next memtables stalls all writes for
+/// seconds. The rate starts at half, so that the flush of a crash recovery is not slowed.
 const BACKGROUND_BYTES: i64 = 1280 << 20;
-/// Bytes a second that the log takes while its flushes are behind: half of their lowest rate, so that they catch up. A
-/// client that floods the hub is slowed then, where a stop would hold up all others for a second.
+/// The log's write rate, in bytes per second, while its flushes are behind: half their lowest rate, so that they catch
+/// up. This slows a flooding client, whereas a write stop would block all clients for a second.
 const SLOWED_LOG_BYTES: i64 = BACKGROUND_BYTES / 40;
 /// The refill period of the rate limiter. RocksDB tunes the rate after a hundred of them.
 const BACKGROUND_STEP: Duration = Duration::from_millis(4);
@@ -44,7 +43,7 @@ const DISPOSABLE: &str = "allow_fallocate=false;avoid_flush_during_shutdown=true
 /// How the log database is run. Sizes are in bytes.
 #[derive(Debug, Clone)]
 pub struct LogOptions {
-    /// Memory for entries that have not gone to a file. Most entries are purged before.
+    /// Size of the memtable. Most entries are purged before it is flushed.
     pub write_buffer_bytes: usize,
     /// Durable entries kept in memory for reading, all groups together; each gets an equal share.
     /// Entries that are not durable yet are kept in any case and do not count.
@@ -65,7 +64,7 @@ pub struct StateOptions {
     pub write_buffer_bytes: usize,
     /// Unflushed writes of all tables and shards at which all tables are flushed.
     pub total_write_buffer_bytes: usize,
-    /// As [`LogOptions::disposable`].
+    /// Like [`LogOptions::disposable`].
     pub disposable: bool,
 }
 
@@ -88,10 +87,10 @@ impl LogOptions {
         let mut options = base(self.disposable)?.get_options_from_string(slowed)?;
         options.set_max_total_wal_size(4 * self.write_buffer_bytes as u64);
         options.set_enable_pipelined_write(false);
-        // A torn write is cut off before the database is opened, see `records`; anything else is damage and
-        // must show: a log that quietly ends early is a vote for losing acknowledged entries. The two can be
-        // told apart only in files that were never used before, so log files are not recycled (RocksDB
-        // ignores `recycle_log_file_num` in this mode), although that would make fsync cheaper.
+        // `records` truncates a torn write before the database opens. Any other corruption must be an error, because a
+        // log that silently ends early could lose acknowledged entries. The two are distinguishable only in fresh
+        // files, so WAL files are not recycled (RocksDB ignores `recycle_log_file_num` in this mode), although that
+        // would make fsync cheaper.
         options.set_wal_recovery_mode(DBRecoveryMode::TolerateCorruptedTailRecords);
         // Notices a log file that is missing or cut short, other than the newest one.
         options.set_track_and_verify_wals_in_manifest(true);
@@ -150,9 +149,8 @@ impl StateOptions {
         options.set_max_write_buffer_number(4);
         options.set_compression_type(DBCompressionType::Lz4);
         if spec.large_values {
-            // Values stay where they were first written: compaction moves keys only, and a blob
-            // file goes as a whole once nothing refers to it. Values that are in blob files already
-            // can be read in any case.
+            // Values stay where they were first written: compaction moves keys only, and a blob file is deleted once
+            // nothing refers to it. Values that are in blob files already can be read in any case.
             options.set_enable_blob_files(!cfg!(uncorrected_rocksdb));
             options.set_min_blob_size(256);
             options.set_blob_file_size(256 << 20);
@@ -170,13 +168,13 @@ impl StateOptions {
     }
 }
 
-/// The files that the two databases keep open in a process with this limit of open files. Scans and compactions open
-/// a few more while they run.
+/// Returns how many files the two databases keep open in a process with this limit of open files. Scans and compactions
+/// open a few more while they run.
 pub fn max_open_files(process_limit: Option<u64>) -> usize {
     usize::from(open_files_per_database(process_limit)) * DATABASES as usize
 }
 
-/// A database with more files closes and reopens them. RocksDB takes no bound below 20.
+/// Returns one database's limit of open files, beyond which it closes and reopens them. RocksDB's minimum is 20.
 fn open_files_per_database(process_limit: Option<u64>) -> u16 {
     (process_limit.unwrap_or(u64::MAX) / 32).clamp(20, 512) as u16
 }
@@ -254,12 +252,12 @@ mod tests {
     }
 
     #[test]
-    fn a_full_buffer_does_not_take_the_disk_for_itself() {
+    fn a_flush_is_rate_limited() {
         let dir = tempfile::tempdir().unwrap();
         let mut options = LogOptions::default().database().unwrap();
         options.set_compression_type(DBCompressionType::None);
         let database = rocksdb::DB::open(&options, dir.path()).unwrap();
-        // RocksDB begins in the middle, and looks at what is needed when it writes something later on.
+        // RocksDB starts at half the rate, and retunes on the first write after a hundred refill periods.
         std::thread::sleep(101 * BACKGROUND_STEP);
         let least = BACKGROUND_BYTES as usize / 20;
         let begin = Instant::now();

@@ -1,9 +1,8 @@
 //! Recovery of RocksDB's record files: a torn last write is cut off, later corruption is an error.
 //!
-//! The write-ahead log and the manifest, which names a database's files, are sequences of records. Each write
-//! is synced before the next one begins and before it is acknowledged. So a power cut can take the last write
-//! only, but any part of it: a file may have its new length before it has the data, and reads as zeros where
-//! that is missing.
+//! The write-ahead log and the manifest, which names a database's files, are sequences of records. Each write is synced
+//! before the next one begins and before it is acknowledged. So a power cut can lose only the last write, but any part
+//! of it: a file may have its new length before it has the data, and reads as zeros where that is missing.
 //!
 //! ```text
 //!  record ┃ record ┃ a record that goes over several pages
@@ -11,13 +10,12 @@
 //!                  ↑ cut off here
 //! ```
 //!
-//! RocksDB forgives a file that ends too early. A hole it takes for damage, and does not open the database; or for the
-//! end, if a record would begin in it. Therefore the file is cut off before.
+//! RocksDB tolerates a file that ends early. But it treats a hole as corruption and refuses to open, or as the end of
+//! the file if a record would start in it. So the file is truncated before RocksDB reads it.
 //!
-//! A record that has changed since it was synced looks much like this. It differs in that no part of it is zero, that
-//! a single bit explains it, or that a later write follows. Some of this RocksDB does not see (`log_reader.cc` of
-//! 11.8): a length that goes beyond the end of the file is a torn write to it, and a record of a kind that only
-//! reused files have is read for ever.
+//! A record corrupted after its sync differs from a torn one in that it has no zeroed sector, a single flipped bit
+//! explains it, or a later write follows. RocksDB misses some of these (`log_reader.cc` of 11.8): it treats a length
+//! past the end of the file as a torn write, and loops forever on a record type that only recycled files have.
 
 mod contents;
 mod end;
@@ -36,12 +34,12 @@ use end::End;
 /// The remains of a file's last write after a power cut.
 struct TornWrite {
     file: PathBuf,
-    /// Where it begins.
+    /// Offset of the torn write.
     begin: u64,
     length: u64,
 }
 
-/// Looks through a database that is about to be opened, and cuts off what was never synced. There may be none yet.
+/// Truncates torn writes before a database is opened. Does nothing if it does not exist yet.
 ///
 /// # Errors
 /// [`EngineError::Corruption`] when a record was changed after it was synced; any other when a file cannot be read or
@@ -58,7 +56,7 @@ pub(crate) fn recover(database: &Path) -> Result<(), EngineError> {
     Ok(File::open(database)?.sync_all()?)
 }
 
-/// At most one of the write-ahead log and one of the manifest.
+/// Finds torn writes: at most one in the write-ahead log and one in the manifest.
 fn find_torn_writes(database: &Path) -> Result<Vec<TornWrite>, EngineError> {
     let Some(manifest) = current_manifest(database)? else {
         return Ok(Vec::new());
@@ -68,8 +66,8 @@ fn find_torn_writes(database: &Path) -> Result<Vec<TornWrite>, EngineError> {
     let mut logs = logs(database)?;
     let newest = logs.pop();
     for log in logs {
-        // Was synced as a whole before the next one was begun. If it ends too early all the same, RocksDB knows
-        // whether that matters.
+        // Older files were fully synced, so only check them for corruption. RocksDB decides whether an early end
+        // matters.
         find_torn_write(log, Contents::Changes)?;
     }
     if let Some(newest) = newest {

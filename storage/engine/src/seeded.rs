@@ -8,10 +8,10 @@ use std::sync::atomic::{AtomicU8, Ordering};
 /// The planted bug, counted from 1; 0 for none.
 static PLANTED: AtomicU8 = AtomicU8::new(0);
 
-/// A promise that is broken on purpose.
+/// A deliberate violation of a guarantee.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum SeededBug {
-    /// The log says that entries are durable when it has taken them.
+    /// The log reports entries as durable as soon as they are queued.
     AckBeforeFsync,
     /// A proposal is not bound to the term in which it was decided.
     UnfencedProposal,
@@ -19,7 +19,7 @@ pub enum SeededBug {
     UnfencedSession,
     /// A leader answers reads without asking whether it still leads.
     StaleRead,
-    /// The log is cut off before the state that replaces it is on disk.
+    /// The log is purged before the state that replaces it is on disk.
     LostPurgeBound,
     /// Retransmitted events are stored twice.
     SkippedDedup,
@@ -30,7 +30,7 @@ pub enum SeededBug {
 }
 
 impl SeededBug {
-    /// All of them.
+    /// All seeded bugs.
     pub const ALL: [SeededBug; 8] = [
         SeededBug::AckBeforeFsync,
         SeededBug::UnfencedProposal,
@@ -56,12 +56,12 @@ impl SeededBug {
         }
     }
 
-    /// Lets this process have it, and no other one, from now on. Has no effect with the feature `no-seeded-bugs`.
+    /// Enables this bug for the process, replacing any other. Has no effect with the feature `no-seeded-bugs`.
     pub fn plant(self) {
         PLANTED.store(self as u8 + 1, Ordering::Relaxed);
     }
 
-    /// Whether this process has it.
+    /// Returns whether this bug is enabled.
     #[inline]
     pub fn is_in(self) -> bool {
         !cfg!(feature = "no-seeded-bugs") && PLANTED.load(Ordering::Relaxed) == self as u8 + 1

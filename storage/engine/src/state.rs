@@ -1,10 +1,9 @@
 //! The state database: tables without a write-ahead log, flushed together.
 //!
-//! A write is in memory until [`StateStore::flush`], which puts everything written before it on disk, over
-//! all tables at one point. After a crash the database holds a prefix of the writes, consistent over all
-//! tables; callers store their replay position with their rows. [`StateStore::ingest`],
-//! [`StateStore::drop_files_in_range`] and [`StateStore::drop_shard`] change files and so are durable at
-//! once.
+//! A write is in memory until [`StateStore::flush`], which puts everything written before it on disk, atomically across
+//! all tables. After a crash the database holds a prefix of the writes, consistent over all tables; callers store their
+//! replay position with their rows. [`StateStore::ingest`], [`StateStore::drop_files_in_range`] and
+//! [`StateStore::drop_shard`] change files and so are durable at once.
 
 mod bulk;
 mod cursor;
@@ -37,7 +36,7 @@ pub use scan::{Row, Scan};
 pub use view::View;
 use view::Views;
 
-/// Buffers of a table that take no more writes and are not on the disk yet.
+/// The RocksDB property that counts a table's immutable, unflushed memtables.
 const UNFLUSHED_BUFFERS: &str = "rocksdb.num-immutable-mem-table";
 
 /// The state database of a node. Cheap to clone; closed with its last handle, [`View`]s included,
@@ -57,7 +56,7 @@ struct Inner {
     views: Arc<Views>,
     /// Writes so far.
     writes: AtomicU64,
-    /// How many of them the last flush has covered. Held while a flush runs.
+    /// The value of `writes` that the last flush covered. Locked during a flush.
     flushed: Mutex<u64>,
     stall_wrapper: OnceLock<StallWrapper>,
 }
@@ -76,7 +75,7 @@ impl std::fmt::Debug for StateStore {
 // === impl StateStore ===
 
 impl StateStore {
-    /// Opens or creates the database with these tables. A table that is stored must be named.
+    /// Opens or creates the database with these tables. Every existing table must be listed.
     ///
     /// # Errors
     /// [`EngineError`] when the directory cannot be used or its contents are damaged.
@@ -103,7 +102,7 @@ impl StateStore {
         })
     }
 
-    /// Applies a batch as one; readable when this returns, durable after the next flush.
+    /// Applies a batch atomically; readable when this returns, durable after the next flush.
     ///
     /// # Errors
     /// [`EngineError::Refused`] for an unknown table, and then nothing has changed; any other puts the store
@@ -125,9 +124,8 @@ impl StateStore {
         Ok(())
     }
 
-    /// Has every write that must wait for flushes or compactions made inside `wrapper`, which can first hand its
-    /// thread's other work to another one. Such a wait takes seconds when the disk is slower than the clients. Only the
-    /// first call counts.
+    /// Runs writes that stall on flushes or compactions inside `wrapper`, which can first move its thread's other work
+    /// elsewhere. A stall takes seconds if the disk is slower than the clients. Only the first call has an effect.
     pub fn wrap_stalled_writes(&self, wrapper: StallWrapper) {
         self.inner.stall_wrapper.get_or_init(|| wrapper);
     }
@@ -200,7 +198,7 @@ impl StateStore {
         scan::last(self.db(), &family, (from, to), &self.inner.failure)
     }
 
-    /// All tables at this moment.
+    /// Returns a consistent snapshot of all tables.
     pub fn view(&self) -> View {
         let Inner {
             families,
@@ -211,8 +209,8 @@ impl StateStore {
         View::open(Arc::clone(families), Arc::clone(views), Arc::clone(failure))
     }
 
-    /// Puts everything written so far on disk, all tables at one point. Blocks; callers that come
-    /// while one flush runs share the next one. Does nothing when nothing was written.
+    /// Flushes all tables atomically. Blocks; callers that arrive during a flush share the next one. Does nothing if
+    /// there are no new writes.
     ///
     /// # Errors
     /// [`EngineError`] when it could not be written; the store is out of service then.
@@ -231,7 +229,7 @@ impl StateStore {
         options.set_wait(true);
         let started = Instant::now();
         self.poison_on_error(self.db().flush_cfs_opt(&families, &options))?;
-        // An uncorrected RocksDB may have waited for a flush that was under way, and not for this one.
+        // An uncorrected RocksDB may have waited for a flush in progress, and not for this one.
         while cfg!(uncorrected_rocksdb) && self.is_flushing(&families)? {
             self.poison_on_error(self.db().flush_cfs_opt(&families, &options))?;
         }
@@ -240,7 +238,7 @@ impl StateStore {
         Ok(())
     }
 
-    /// Resolves when a write or flush has failed, or a read has met damage. Every later write gets
+    /// Resolves when a write or flush has failed, or a read has found corruption. Every later write gets
     /// [`EngineError::Poisoned`], and the node must restart.
     pub fn failed(&self) -> Failed {
         self.inner.failure.failed()

@@ -5,12 +5,11 @@ use std::time::{Duration, Instant};
 
 use parking_lot::Mutex;
 
-/// The most writes that are kept.
 const MAX_SAMPLES: usize = 2048;
 /// Older writes do not count.
 const SAMPLE_WINDOW: Duration = Duration::from_secs(30);
 
-/// When each write ended, and its microseconds. Of the whole process, as the metrics are.
+/// End time and duration in microseconds of each write. Process-wide, like the metrics.
 static SAMPLES: Mutex<VecDeque<(Instant, u32)>> = Mutex::new(VecDeque::new());
 
 pub(crate) fn record(took: Duration) {
@@ -33,7 +32,7 @@ pub fn recent_sync_micros() -> Option<(u32, u32)> {
     percentiles(recent.map(|(_, micros)| micros).collect())
 }
 
-/// By the nearest-rank method.
+/// Returns the median and the 99th percentile, by the nearest-rank method.
 fn percentiles(mut micros: Vec<u32>) -> Option<(u32, u32)> {
     micros.sort_unstable();
     let at = |percent: usize| {

@@ -1,6 +1,6 @@
 //! Tables of the state database: one column family for each kind of row.
 
-/// A table, by its place in the list that the store was opened with.
+/// A table, by its index in the list that the store was opened with.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct TableId(pub usize);
 

@@ -1,4 +1,4 @@
-//! For tests that need a process to die, a disk to refuse or to lie. To die, the test binary runs itself again.
+//! Test helpers for crashes, full disks and corruption. Crash tests rerun the test binary as a child process.
 
 use std::fs;
 use std::io::{BufRead as _, BufReader};
@@ -21,7 +21,7 @@ pub(crate) fn child(test: &str, dir: &Path) -> Command {
     command
 }
 
-/// The same, but files cannot grow beyond `blocks` of 512 bytes: writes fail as on a full disk.
+/// Like [`child`], but files cannot grow beyond `blocks` of 512 bytes: writes fail as on a full disk.
 pub(crate) fn child_with_small_disk(test: &str, dir: &Path, blocks: u32) -> Command {
     let mut command = Command::new("sh");
     let script = format!("trap '' XFSZ; ulimit -f {blocks}; exec \"$0\" \"$@\"");
@@ -44,7 +44,7 @@ pub(crate) fn reports(
         .filter_map(move |line| Some(line.split_once(word)?.1.trim().to_owned()))
 }
 
-/// A page of the file system's cache: it gets to the disk, or does not.
+/// Size of a page in the page cache, which reaches the disk completely or not at all.
 const PAGE: usize = 4096;
 
 /// Copies the files of a database over those of another one. An open one may delete obsolete files meanwhile, but must
@@ -58,8 +58,8 @@ pub(crate) fn copy_files(from: &Path, to: &Path) {
     }
 }
 
-/// Copies of a database as a power cut may leave them: of what was written to a file after `synced`, each lacks other
-/// pages. First it is one page after the other, then some and all of them.
+/// Returns copies of a database as a power cut may leave it, with different pages of `file` after offset `synced`
+/// zeroed: each single page, several combinations, and all of them.
 pub(crate) fn torn_writes(file: &Path, synced: usize) -> impl Iterator<Item = TempDir> {
     let whole = fs::read(file).unwrap();
     let pages: Vec<usize> = (synced / PAGE..whole.len().div_ceil(PAGE)).collect();
@@ -90,8 +90,8 @@ pub(crate) fn torn_writes(file: &Path, synced: usize) -> impl Iterator<Item = Te
     })
 }
 
-/// Copies of a database in each of which another bit of a file is wrong: all bits of its last bytes, from the end
-/// on, and how many there are behind.
+/// Returns one copy of a database per bit in the `last_bytes` of `file`, with that bit flipped, together with the bit's
+/// distance from the end.
 pub(crate) fn flipped_bits(
     file: &Path,
     last_bytes: usize,

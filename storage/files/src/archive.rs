@@ -1,4 +1,4 @@
-//! A content as one self-contained run of bytes, for backups.
+//! Exports and imports a file's content as a self-contained byte stream, for backups.
 //!
 //! ```text
 //! [version: 1][length of the manifest: 4, little-endian][manifest][the file's bytes]
@@ -106,7 +106,7 @@ impl Import {
         })
     }
 
-    /// Takes the next bytes of the export, cut anywhere.
+    /// Writes the next bytes of the export, which may be split at any point.
     ///
     /// # Errors
     /// `InvalidData` if the export is damaged or of another content; `StorageFull` or another error of the disk.

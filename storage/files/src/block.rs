@@ -9,7 +9,7 @@ use roost_model::PartitionId;
 use roost_model::file::UploadId;
 use thiserror::Error;
 
-/// The most blocks of one list, as in the Blob protocol.
+/// Maximum blocks in one list, as in the Blob protocol.
 pub const MAX_LIST_BLOCKS: usize = 50_000;
 const MAX_ID_BYTES: usize = 64;
 
@@ -93,7 +93,7 @@ impl BlockId {
         &self.0
     }
 
-    /// As [`BlockId::new`], but accepts [`BlockId::WHOLE`].
+    /// Like [`BlockId::new`], but accepts [`BlockId::WHOLE`].
     pub(crate) fn stored(bytes: Vec<u8>) -> Option<BlockId> {
         (bytes.len() <= MAX_ID_BYTES).then_some(BlockId(bytes))
     }
@@ -121,14 +121,12 @@ impl UploadKey {
     }
 }
 
-/// Ends a SHA-256.
 pub(crate) fn finish_digest(hasher: ring::digest::Context) -> Digest {
     let mut digest = [0; 32];
     digest.copy_from_slice(hasher.finish().as_ref());
     digest
 }
 
-/// Begins a SHA-256.
 pub(crate) fn new_hasher() -> ring::digest::Context {
     ring::digest::Context::new(&ring::digest::SHA256)
 }

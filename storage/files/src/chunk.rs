@@ -6,11 +6,11 @@ use bytes::{BufMut, Bytes, BytesMut};
 
 use crate::block::{BlockId, BlockRef, finish_digest, new_hasher};
 
-/// The data of every chunk but a block's last one. It is part of the stored layout.
+/// Data bytes per chunk, except in a block's last chunk. Part of the stored format.
 pub(crate) const CHUNK_BYTES: usize = 128 * 1024;
 /// The CRC-32C that follows a chunk's data.
 pub(crate) const CHECKSUM_BYTES: usize = 4;
-/// The version and kind that make a chunk a message.
+/// The version and kind bytes of a chunk message.
 pub(crate) const CHUNK_PREFIX: [u8; 2] = [1, 0];
 
 /// `[prefix][data][checksum]`. The checksum is seeded with the chunk's index, so that a misplaced chunk fails it.
@@ -30,7 +30,7 @@ pub(crate) fn chunk_count(size: u64) -> u64 {
     size.div_ceil(CHUNK_BYTES as u64)
 }
 
-/// The bytes of a block of `size` bytes that lie in a chunk.
+/// Returns the byte range of chunk `index` in a block of `size` bytes.
 pub(crate) fn chunk_span(size: u64, index: u64) -> Range<u64> {
     let start = index.saturating_mul(CHUNK_BYTES as u64).min(size);
     start..start.saturating_add(CHUNK_BYTES as u64).min(size)
@@ -113,7 +113,7 @@ impl Chunker {
         (filled + taken.len() == CHUNK_BYTES).then(|| self.cut())
     }
 
-    /// The last chunk, unless it is empty, and the name of the block.
+    /// Returns the final partial chunk, if any, and the block's reference.
     pub(crate) fn finish(mut self, id: BlockId) -> (Option<Chunk>, BlockRef) {
         let last = (!self.buffer.is_empty()).then(|| self.cut());
         let (digest, size) = (finish_digest(self.hasher), self.size);

@@ -53,7 +53,7 @@ pub(crate) struct Disk {
     unsynced: Arc<AtomicU64>,
 }
 
-/// What is known of one shard's folder.
+/// Cached state of one shard's folder.
 #[derive(Default)]
 struct Shard {
     /// The length of its files, once they have been counted.
@@ -173,7 +173,7 @@ impl Disk {
         }
         if !self.root_is_durable.load(Ordering::Acquire) {
             for folder in self.root.ancestors().skip(1) {
-                // A folder that this process may not open or sync is none that it has created.
+                // Ignore errors: this process did not create a folder that it cannot open or sync.
                 let _ = folders::sync(folder);
             }
             self.root_is_durable.store(true, Ordering::Release);

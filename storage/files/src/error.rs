@@ -22,7 +22,7 @@ pub enum WriteError {
     /// The body failed, was silent for too long (`TimedOut`), or is no valid export (`InvalidData`).
     #[error("cannot read the body: {0}")]
     Body(io::Error),
-    /// There is no majority without a replica that lacks room.
+    /// A full disk prevents a majority.
     #[error("no majority of the replicas has room: the disk of node {node} is nearly full")]
     DiskFull { node: NodeId },
     /// No majority is reachable. The text gives each failed replica's reason. A retry may succeed.
@@ -33,7 +33,7 @@ pub enum WriteError {
     Busy,
 }
 
-/// Why a block list did not become a content.
+/// Why a block list could not be stored.
 #[derive(Debug, Error)]
 pub enum ListError {
     /// No replica has a block with this id.
@@ -138,7 +138,7 @@ impl From<ReadError> for Refusal {
     }
 }
 
-/// `node 2: reason; node 3: reason`.
+/// Formats refusals as `node 2: reason; node 3: reason`.
 pub(crate) fn list_refusals(refusals: &[(NodeId, Refusal)]) -> String {
     if refusals.is_empty() {
         return "the partition's replicas are not known yet".to_owned();

@@ -8,10 +8,10 @@ use crate::disk::{BlockWriter, Disk, Quota};
 use crate::error::Refusal;
 use crate::shared::Shared;
 
-/// A sync of more bytes waits for its turn among the large ones.
+/// Larger syncs are subject to a concurrency limit.
 const LARGE_SYNC_BYTES: u64 = 256 * 1024;
 
-/// Dropping it deletes what was written.
+/// A block being received. Dropping it deletes the partial file.
 pub(crate) struct Incoming {
     shared: Arc<Shared>,
     /// Absent while a blocking thread has it, and after a failure.

@@ -18,10 +18,10 @@ use crate::quorum::{self, Tally};
 use crate::read::Reader;
 use crate::shared::Shared;
 
-/// The other nodes get one part in this of the peer timeout to name a block that the majority does not know, as after a
+/// The peer timeout divided by this is how long other nodes get to report a block that the majority lacks, as after a
 /// move.
 const MINORITY_SHARE: u32 = 8;
-/// The entries of a list that take as much memory as one block under way.
+/// Number of list entries that use as much memory as one block in flight.
 const ENTRIES_PER_SLOT: usize = 256;
 
 /// The blocks that a list may name.

@@ -6,7 +6,7 @@ use roost_model::file::{FileContent, UploadId};
 use crate::block::{BlockRef, Digest, MAX_LIST_BLOCKS, finish_digest, new_hasher};
 
 const VERSION: u8 = 1;
-/// No manifest is longer: an entry takes at most 106 bytes.
+/// Upper bound on a manifest's size. An entry takes at most 106 bytes.
 pub(crate) const MAX_MANIFEST_BYTES: usize = MAX_LIST_BLOCKS * 128;
 
 /// Blocks in the order of the file, with the encoded form whose SHA-256 names them.

@@ -14,7 +14,7 @@ const FAILED_WRITES: &str = "roost_file_store_failed_writes_total";
 const SLOW_REPLICAS: &str = "roost_file_store_slow_replicas_total";
 const SYNC_SECONDS: &str = "roost_file_store_sync_seconds";
 
-/// Names, units and meanings, for the endpoint's HELP lines.
+/// Registers names, units and meanings, for the endpoint's HELP lines.
 pub fn describe() {
     describe_counter!(
         WRITTEN_BYTES,

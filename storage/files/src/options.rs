@@ -1,4 +1,4 @@
-//! The bounds of a store.
+//! The limits and timeouts of a store.
 
 use std::io;
 use std::time::Duration;
@@ -7,22 +7,22 @@ use futures::future::BoxFuture;
 
 type Operation = Box<dyn FnOnce() + Send>;
 
-/// The bounds of a [`FileStore`](crate::FileStore).
+/// The limits and timeouts of a [`FileStore`](crate::FileStore).
 #[derive(Debug, Clone)]
 pub struct Options {
     /// This node refuses to write while its disk has fewer free bytes.
     pub min_free_bytes: u64,
     /// A block is synced whenever this many of its bytes are unsynced.
     pub sync_bytes: u64,
-    /// Disk operations at once. Each takes one blocking thread and at most two open files.
+    /// Maximum concurrent disk operations. Each takes one blocking thread and at most two open files.
     pub io_threads: usize,
-    /// Blocks and lists that this node sends to replicas at once.
+    /// Maximum blocks and lists that this node sends concurrently.
     pub max_writes: usize,
-    /// Bytes that this node has queued for one replica, and that the replica has not written yet.
+    /// Maximum bytes queued for one replica and not yet written by it.
     pub peer_buffer_bytes: usize,
     /// How long a write waits for its turn before it fails with [`WriteError::Busy`](crate::WriteError::Busy).
     pub queue_timeout: Duration,
-    /// How long a replica may owe an answer before it counts as unreachable.
+    /// How long a replica may take to respond before it counts as unreachable.
     pub peer_timeout: Duration,
     /// How long a body may be silent before its write fails.
     pub body_timeout: Duration,

@@ -10,7 +10,7 @@ use futures::stream::BoxStream;
 use futures::{Sink, SinkExt, Stream, StreamExt};
 use roost_model::{NodeId, PartitionId};
 
-/// No message on a [`Pipe`] is longer.
+/// Maximum size of a message on a [`Pipe`].
 pub const MAX_MESSAGE_BYTES: usize = 256 * 1024;
 
 /// The nodes of one hub, as this node sees them now.
@@ -21,8 +21,8 @@ pub trait Peers: Send + Sync + 'static {
     /// The nodes that hold a partition.
     fn replicas(&self, partition: PartitionId) -> Replicas;
 
-    /// A pipe whose other end is handed to [`FileStore::serve`](crate::FileStore::serve) of the same hub on `node`.
-    /// It is never asked for this node itself. The store limits the time that it waits.
+    /// Opens a pipe whose other end is handed to [`FileStore::serve`](crate::FileStore::serve) of the same hub on
+    /// `node`. Never called for the local node. The store applies the timeout.
     fn open(&self, node: NodeId) -> BoxFuture<'static, io::Result<Pipe>>;
 }
 
@@ -37,14 +37,14 @@ pub struct Replicas {
 
 /// Ordered messages in both directions, with back-pressure.
 ///
-/// Dropping a pipe must end the other side's receiver, with or without an error. Messages that are still under way may
+/// Dropping a pipe must end the other side's receiver, with or without an error. Messages that are still in flight may
 /// be lost then: the store drops a pipe only after the last answer, or to abort.
 pub struct Pipe {
     pub(crate) sender: Sender,
     pub(crate) receiver: Receiver,
 }
 
-/// The sending half of a [`Pipe`]. It is empty after an error, because a sink that has failed may panic when it is used.
+/// The sending half of a [`Pipe`]. Empty after an error, because a failed sink may panic if it is used again.
 pub(crate) struct Sender(Option<Pin<Box<dyn Sink<Bytes, Error = io::Error> + Send>>>);
 
 pub(crate) type Receiver = BoxStream<'static, io::Result<Bytes>>;

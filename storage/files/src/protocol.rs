@@ -25,11 +25,11 @@ use crate::peers::{MAX_MESSAGE_BYTES, Receiver, Sender};
 const VERSION: u8 = 1;
 /// The kind of the last or only part of a value. Chunks have the kind 0.
 const LAST_PART: u8 = 1;
-/// The kind of a part that more parts follow.
+/// The kind of a non-final part.
 const PART: u8 = 2;
 /// The longest encoded value. The inventory of an upload with the most blocks takes 12 MB.
 const MAX_VALUE_BYTES: usize = 32 << 20;
-/// The most chunks of one `Read`.
+/// Maximum chunks per `Read`.
 pub(crate) const MAX_READ_CHUNKS: u64 = 16;
 
 #[derive(Debug, Encode, Decode)]
@@ -43,7 +43,7 @@ pub(crate) enum Request {
     },
     /// The chunks of a `Write` are complete, and are this block.
     End(BlockRef),
-    /// Name the newest block of each id.
+    /// List the newest block of each id.
     Inventory(UploadKey),
     /// Store this manifest, after fetching those of its blocks that are missing.
     Seal {
@@ -64,9 +64,9 @@ pub(crate) enum Reply {
     Refused(Refusal),
     /// The block or the manifest is durable.
     Done,
-    /// The answer takes longer, and the replica is alive.
+    /// A heartbeat: the request is still being processed.
     Working,
-    /// This many more chunks have left the replica's memory.
+    /// This many more chunks have been written, freeing their buffer space.
     Written(u32),
     /// Blocks with their stamps.
     Blocks(Vec<(u64, BlockRef)>),
@@ -78,7 +78,7 @@ pub(crate) enum Reply {
     },
 }
 
-/// The messages that carry a value.
+/// Encodes a value as one or more messages.
 pub(crate) fn encode(value: &impl Encode) -> Vec<Bytes> {
     let encoded = codec::encode(VERSION, value);
     let parts = encoded.chunks(MAX_MESSAGE_BYTES - 2);
@@ -103,7 +103,7 @@ pub(crate) async fn send_reply(sender: &mut Sender, reply: Reply) -> Result<(), 
     send_messages(sender, &messages).await
 }
 
-/// The next message. Cancelling the call loses nothing.
+/// Receives the next message. Cancel-safe.
 pub(crate) async fn receive_message(receiver: &mut Receiver) -> Result<Bytes, Refusal> {
     let message = receiver.next().await;
     message
@@ -115,7 +115,7 @@ pub(crate) async fn receive_chunk(receiver: &mut Receiver) -> Result<Chunk, Refu
     Chunk::from_message(receive_message(receiver).await?).ok_or_else(Refusal::unexpected)
 }
 
-/// The next reply, with `Refused` as an error.
+/// Receives the next reply, with `Refused` as an error.
 pub(crate) async fn receive_reply(receiver: &mut Receiver) -> Result<Reply, Refusal> {
     let first = receive_message(receiver).await?;
     match receive_value(first, receiver).await? {
@@ -124,7 +124,7 @@ pub(crate) async fn receive_reply(receiver: &mut Receiver) -> Result<Reply, Refu
     }
 }
 
-/// The value that begins with the message `first`.
+/// Receives the value that begins with the message `first`.
 pub(crate) async fn receive_value<T: Decode<()>>(
     first: Bytes,
     receiver: &mut Receiver,
@@ -148,7 +148,7 @@ pub(crate) async fn receive_value<T: Decode<()>>(
     }
 }
 
-/// An error of a pipe says nothing about a disk, whatever its kind.
+/// Converts a pipe error, ignoring its kind so that it is never reported as a full disk.
 pub(crate) fn broken(error: std::io::Error) -> Refusal {
     Refusal::Failed(error.to_string())
 }

@@ -66,7 +66,7 @@ impl Tally {
             .is_quorum(|node| self.succeeded.contains(&node)))
     }
 
-    /// Why there is no majority. A limit comes before a full disk, and that before any other reason.
+    /// Returns why there is no majority, preferring an exceeded limit, then a full disk, then other reasons.
     pub(crate) fn error(&self) -> WriteError {
         let limit = self.failed.iter().find_map(|(_, refusal)| match *refusal {
             Refusal::TooLarge { max_bytes } => Some(WriteError::TooLarge { max_bytes }),
@@ -83,7 +83,7 @@ impl Tally {
     }
 }
 
-/// Sends a request to nodes. Each goes on for `linger` after the answers are dropped.
+/// Sends a request to `nodes`. Pending requests continue for `linger` after the receiver is dropped.
 pub(crate) fn broadcast(
     shared: &Arc<Shared>,
     nodes: &[NodeId],

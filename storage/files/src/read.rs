@@ -21,9 +21,9 @@ use crate::manifest::Manifest;
 use crate::remote::Remote;
 use crate::shared::Shared;
 
-/// The chunks of one step from this node's disk.
+/// Chunks per read from the local disk.
 const LOCAL_CHUNKS: u64 = 2;
-/// The chunks of one step from another node, which costs a round trip.
+/// Chunks per read from another node, which costs a round trip.
 const REMOTE_CHUNKS: u64 = 4;
 
 /// The bytes of a file. The stream ends after its first error.
@@ -128,7 +128,7 @@ impl Reader {
     }
 }
 
-/// The bytes count as missing only if this node's disk said so, too.
+/// Combines the local and remote errors. Data is not reported as missing if the local disk failed.
 fn combine(own: Refusal, others: ReadError) -> ReadError {
     match (own, others) {
         (Refusal::Failed(reason), ReadError::Missing) => ReadError::Disk(reason),

@@ -52,7 +52,7 @@ impl Remote {
         self.first_answer(request, receive).await
     }
 
-    /// Those chunks of `indexes` that the block has, checked.
+    /// Fetches and verifies the block's chunks within `indexes`.
     pub(crate) async fn chunks(
         &mut self,
         block: &BlockRef,
@@ -85,7 +85,7 @@ impl Remote {
         self.first_answer(request, receive).await
     }
 
-    /// Asks one node after another until one has the answer.
+    /// Sends a hedged request to one node after another, and returns the first success.
     async fn first_answer<T, F: Future<Output = Result<T, Refusal>>>(
         &mut self,
         request: Request,

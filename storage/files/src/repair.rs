@@ -201,7 +201,7 @@ fn finding(refusal: Refusal) -> io::Result<Verified> {
     }
 }
 
-/// The first chunk of each read of a whole block. An empty block takes one read, for its header.
+/// Returns the first chunk index of each batch of a block. An empty block needs one read, for its header.
 fn batches(block: &BlockRef) -> impl Iterator<Item = u64> + use<> {
     (0..chunk_count(block.size).max(1)).step_by(MAX_READ_CHUNKS as usize)
 }

@@ -19,15 +19,15 @@ use crate::protocol::{self, MAX_READ_CHUNKS, Reply, Request};
 use crate::shared::Shared;
 use crate::{local, repair};
 
-/// The most chunks of one write to the disk.
+/// Maximum chunks per disk write.
 const STEP_CHUNKS: usize = 8;
-/// How long a block may wait for its next chunk. The sender times out silent clients; this ends what a frozen sender
-/// leaves behind.
+/// How long a block may wait for its next chunk. The sender times out silent clients; this cleans up after a frozen
+/// sender.
 const CHUNK_TIMEOUT: Duration = Duration::from_secs(60 * 60);
-/// The messages that a pipe to this node itself holds.
+/// Capacity of a pipe to the local node.
 const LOCAL_PIPE_MESSAGES: usize = 2 * STEP_CHUNKS;
 
-/// A pipe to the store of `node`, which may be this one.
+/// Opens a pipe to the store of `node`, which may be this one.
 pub(crate) async fn connect(shared: &Arc<Shared>, node: NodeId) -> Result<Pipe, Refusal> {
     if node != shared.peers.me() {
         return shared.peers.open(node).await.map_err(protocol::broken);
@@ -177,7 +177,7 @@ async fn seal(shared: &Arc<Shared>, key: UploadKey, manifest: Vec<u8>) -> Result
     Ok(())
 }
 
-/// Sends `Working` while `work` lasts. The work goes on if the other side leaves, as it does once it has a majority.
+/// Sends `Working` while `work` lasts. The work continues if the other side leaves, as it does once it has a majority.
 async fn with_heartbeat<T>(shared: &Shared, pipe: &mut Pipe, work: impl Future<Output = T>) -> T {
     let interval = shared.options.peer_timeout / 4;
     let mut work = pin!(work);

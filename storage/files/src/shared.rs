@@ -18,16 +18,16 @@ use crate::error::{Refusal, WriteError};
 use crate::options::Options;
 use crate::peers::{MAX_MESSAGE_BYTES, Peers};
 
-/// The writes of one upload that a node sends at once, so that no upload takes all of `max_writes`.
+/// Maximum concurrent writes per upload, so that no upload takes all of `max_writes`.
 const WRITES_PER_UPLOAD: usize = 32;
-/// Syncs of large amounts at once. The Raft log's fsync waits for no more than these.
-const LARGE_SYNCS: usize = 2;
-/// Blocks that this node fetches at once.
-const FETCHES: usize = 8;
-/// Reads that this node answers at once.
-const SERVED_READS: usize = 32;
-/// Manifests that this node completes at once. Any more are refused.
-const SEALS: usize = 4096;
+/// Maximum concurrent large syncs, which bounds the delay of the Raft log's fsync.
+const MAX_LARGE_SYNCS: usize = 2;
+/// Maximum concurrent block fetches.
+const MAX_FETCHES: usize = 8;
+/// Maximum reads served concurrently.
+const MAX_SERVED_READS: usize = 32;
+/// Maximum manifests completed concurrently. Further requests are refused.
+const MAX_SEALS: usize = 4096;
 /// How long a replica that was slow or silent is not waited for.
 const SUSPECT_PERIOD: Duration = Duration::from_secs(5);
 
@@ -46,14 +46,14 @@ pub(crate) struct Shared {
     activities: Mutex<Activities>,
 }
 
-/// What this node knows of a node that it writes to or reads from, itself included.
+/// Buffer and health state of a node that this one writes to or reads from, including itself.
 pub(crate) struct Replica {
     /// One permit for each byte that may be queued for it.
     pub(crate) buffer: Arc<Semaphore>,
     suspect_until: Mutex<Option<Instant>>,
 }
 
-/// What is going on with one upload on this node. It exists while somebody holds it.
+/// The in-flight state of one upload on this node. Dropped with its last user.
 pub(crate) struct Activity {
     /// The bytes of its unfinished blocks. Each block's writer holds one reference.
     pub(crate) in_flight: Arc<AtomicU64>,
@@ -69,7 +69,7 @@ struct Activities {
     prune_at: usize,
 }
 
-/// The right to send one block or list.
+/// A permit to send one block or list.
 pub(crate) struct WriteSlot {
     _activity: Arc<Activity>,
     _permits: [OwnedSemaphorePermit; 2],
@@ -89,10 +89,10 @@ impl Shared {
         Shared {
             io_threads: Arc::new(Semaphore::new(options.io_threads.max(1))),
             writes: Arc::new(Semaphore::new(options.max_writes)),
-            large_syncs: Semaphore::new(LARGE_SYNCS),
-            fetches: Semaphore::new(FETCHES),
-            served_reads: Semaphore::new(SERVED_READS),
-            seals: Semaphore::new(SEALS),
+            large_syncs: Semaphore::new(MAX_LARGE_SYNCS),
+            fetches: Semaphore::new(MAX_FETCHES),
+            served_reads: Semaphore::new(MAX_SERVED_READS),
+            seals: Semaphore::new(MAX_SEALS),
             replicas: Mutex::default(),
             activities: Mutex::default(),
             disk,
@@ -125,7 +125,7 @@ impl Shared {
         result.await.map_err(io::Error::other)?
     }
 
-    /// Limits the wait for a replica, and remembers one that exceeds it.
+    /// Applies the peer timeout to `answer`, and marks `node` as suspect if it expires.
     pub(crate) async fn within_peer_timeout<T>(
         &self,
         node: NodeId,
@@ -139,7 +139,7 @@ impl Shared {
             })
     }
 
-    /// Waits for the turn of a write that takes as much memory as `weight` blocks under way.
+    /// Acquires a slot for a write that uses as much memory as `weight` blocks in flight.
     pub(crate) async fn write_slot(
         &self,
         key: UploadKey,

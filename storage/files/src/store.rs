@@ -56,7 +56,7 @@ impl FileStore {
     /// Streams a block to all voters, and returns when a majority has synced it.
     ///
     /// # Errors
-    /// [`WriteError`]. Only a complete and checked body may have been stored all the same.
+    /// [`WriteError`]. The block may still have been stored, but only if its body was complete and verified.
     pub async fn put_block(
         &self,
         partition: PartitionId,
@@ -101,7 +101,7 @@ impl FileStore {
         list::put_list(&self.shared, key, entries, committed, max_bytes).await
     }
 
-    /// A range of a content, from this node's disk where possible, and from any other replica otherwise.
+    /// Streams a range of a content, from this node's disk where possible, and from any other replica otherwise.
     ///
     /// # Errors
     /// [`ReadError`] if the first bytes cannot be read. The stream ends with an error if later ones cannot.
@@ -150,7 +150,7 @@ impl FileStore {
         quorum::holders(&self.shared, partition, content).await
     }
 
-    /// The uploads of which this node has anything, each with the time of its last write by this machine's clock.
+    /// Lists the uploads with data on this node, each with its last write time by the local clock.
     ///
     /// # Errors
     /// If the disk fails.
@@ -224,8 +224,8 @@ impl FileStore {
         self.shared.disk.free_bytes()
     }
 
-    /// A content with its manifest, in the form that [`FileStore::import`] and [`Import`](crate::Import) read. Every
-    /// failure is an item of the stream; its kind is `NotFound` for [`ReadError::Missing`].
+    /// Streams a content with its manifest, in the form that [`FileStore::import`] and [`Import`](crate::Import) read.
+    /// Every failure is an item of the stream; its kind is `NotFound` for [`ReadError::Missing`].
     pub fn export(&self, partition: PartitionId, content: FileContent) -> ByteStream {
         archive::export(self.shared.clone(), partition, content)
     }

@@ -80,7 +80,7 @@ pub(crate) async fn put_whole(
     write.await.inspect_err(metrics::write_failed)
 }
 
-/// Sends all chunks of a body, and names the block if the body is as expected.
+/// Sends all chunks of a body, checks it against `expect`, and returns the block's reference.
 async fn send_body(
     shared: &Shared,
     fanout: &mut Fanout,
@@ -116,7 +116,7 @@ async fn send_body(
     Ok(block)
 }
 
-/// The next bytes of a body, unless it is silent for too long.
+/// Reads the next bytes of a body, subject to the body timeout.
 pub(crate) async fn next_bytes(
     shared: &Shared,
     body: &mut (impl Stream<Item = io::Result<Bytes>> + Unpin),

@@ -1,4 +1,4 @@
-//! What an operator does with addresses. A change is answered when the address has arrived.
+//! Operator commands for floating IPs. Adding or moving an address waits for the new holder to take it.
 
 use std::net::IpAddr;
 use std::time::Duration;
@@ -12,7 +12,7 @@ use crate::local_addresses::AddressState;
 use crate::meta::{AddressCommand, AddressRecord, MetaCommand, MetaRejection};
 use crate::shared::Cluster;
 
-/// How long an address may take to arrive. Its status says what is wrong after that.
+/// How long to wait for the new holder to take an address. After that, its status reports the problem.
 const ARRIVAL_TIMEOUT: Duration = Duration::from_secs(6);
 const POLL_INTERVAL: Duration = Duration::from_millis(25);
 
@@ -24,7 +24,7 @@ pub struct AddressStatus {
     pub address: IpAddr,
     /// The name of its hub.
     pub hub: String,
-    /// The node that is to hold it.
+    /// The assigned holder.
     pub node: u64,
     /// Whether that node has it.
     pub held: bool,
@@ -51,7 +51,7 @@ impl Cluster {
         meta.addresses.iter().map(status).collect()
     }
 
-    /// Gives a hub an address, which the best of its nodes then holds.
+    /// Adds an address to a hub and assigns it to the most suitable of the hub's nodes.
     ///
     /// # Errors
     /// [`HubAdminError`], as when none of its nodes may hold the address, or another machine answers for it.
@@ -84,7 +84,7 @@ impl Cluster {
         Ok(())
     }
 
-    /// Takes an address from a hub. The connections to it end.
+    /// Removes an address from a hub and closes the connections to it.
     ///
     /// # Errors
     /// [`HubAdminError`], as when the hub does not have it.
@@ -93,7 +93,7 @@ impl Cluster {
             .await
     }
 
-    /// Moves an address to one of its hub's nodes, or to the best of the others.
+    /// Moves an address to `to`, or by default to the most suitable other node of its hub.
     ///
     /// # Errors
     /// [`HubAdminError`], as when that node has it already, or cannot hold it.
@@ -122,7 +122,7 @@ impl Cluster {
         Ok(())
     }
 
-    /// Moves addresses, one after the other, until those of each hub, and then all, are spread evenly over the nodes.
+    /// Moves addresses one at a time to balance them over the nodes, first per hub and then overall.
     ///
     /// # Errors
     /// [`HubAdminError`]; the addresses before the one that it names have moved.

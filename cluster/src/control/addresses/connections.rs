@@ -1,7 +1,7 @@
-//! Tells the other nodes of a hub who is connected to an address.
+//! Shares the list of connections to an address with the hub's other nodes.
 //!
-//! A holder that loses its power or its cable closes nothing, and idle devices would wait for their keep-alive: minutes
-//! with the SDKs. The next holder tickles each listed connection, which makes its client notice.
+//! A holder that loses power or its network closes no connections, so idle devices would only notice at their next
+//! keep-alive, which takes minutes with the SDKs. The next holder sends each listed connection a tickle ACK instead.
 
 use std::collections::BTreeMap;
 use std::error::Error;
@@ -21,8 +21,7 @@ use crate::net::rpc::{Lane, Stream};
 use crate::shared::Shared;
 
 const VERSION: u8 = 1;
-/// The pause between two lists, and what each listed connection adds to it: listing costs the same share of a core
-/// however many there are.
+/// Base interval between two lists. It grows with each connection, which bounds the CPU share spent on listing.
 const PUBLISH_INTERVAL: Duration = Duration::from_secs(1);
 const INTERVAL_PER_CONNECTION: Duration = Duration::from_micros(200);
 /// Connections in one message.
@@ -31,7 +30,7 @@ const SEND_TIMEOUT: Duration = Duration::from_secs(10);
 
 /// Sends the list of connections to each other node of the hub whenever it has changed, or that node has restarted.
 pub(super) async fn publish(shared: &Shared, daemon: &dyn AddressKeeper, ip: IpAddr) {
-    let (mut listed, mut told) = (Vec::new(), BTreeMap::new());
+    let (mut listed, mut delivered) = (Vec::new(), BTreeMap::new());
     loop {
         sleep(PUBLISH_INTERVAL + INTERVAL_PER_CONNECTION * listed.len() as u32).await;
         let Ok(mut connections) = daemon.connections(ip).await else {
@@ -39,7 +38,7 @@ pub(super) async fn publish(shared: &Shared, daemon: &dyn AddressKeeper, ip: IpA
         };
         connections.sort_unstable();
         if connections != listed {
-            (listed, told) = (connections, BTreeMap::new());
+            (listed, delivered) = (connections, BTreeMap::new());
         }
         let meta = shared.meta_state();
         let home = meta
@@ -48,8 +47,9 @@ pub(super) async fn publish(shared: &Shared, daemon: &dyn AddressKeeper, ip: IpA
             .map(|record| meta.nodes_of(record.unit))
             .unwrap_or_default();
         let mut peers = shared.network.links().borrow().clone();
-        peers
-            .retain(|peer, incarnation| home.contains(peer) && told.get(peer) != Some(incarnation));
+        peers.retain(|peer, incarnation| {
+            home.contains(peer) && delivered.get(peer) != Some(incarnation)
+        });
         let sent = join_all(
             peers
                 .keys()
@@ -60,7 +60,7 @@ pub(super) async fn publish(shared: &Shared, daemon: &dyn AddressKeeper, ip: IpA
             .into_iter()
             .zip(sent)
             .filter(|(_, sent)| matches!(sent, Ok(Ok(()))));
-        told.extend(reached.map(|(peer, _)| peer));
+        delivered.extend(reached.map(|(peer, _)| peer));
     }
 }
 
@@ -83,7 +83,7 @@ async fn send(
     Ok(())
 }
 
-/// Serves [`message_kinds::CONNECTIONS`]. A list that does not come whole leaves the one before it.
+/// Serves [`message_kinds::CONNECTIONS`]. Keeps the previous list if the new one is truncated.
 pub(crate) async fn receive_connections(
     shared: Arc<Shared>,
     header: Bytes,
@@ -104,7 +104,7 @@ pub(crate) async fn receive_connections(
     sender.finish().await.ok()
 }
 
-/// Forgets the former holder's list, and tickles its connections if that is needed.
+/// Removes the previous holder's connection list and, if `is_needed`, sends tickle ACKs to its connections.
 pub(super) async fn tickle(
     shared: &Shared,
     daemon: &dyn AddressKeeper,

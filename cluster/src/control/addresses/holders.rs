@@ -1,6 +1,6 @@
-//! Names other holders: for those that are lost or unable, for a node that stops, and for a hub that moves.
+//! Reassigns addresses when their holder is unreachable, unable to hold them or stopping, or when a hub moves.
 //!
-//! No address goes back by itself, as each move costs its devices a reconnect.
+//! Addresses never fail back automatically, because each move forces devices to reconnect.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::net::IpAddr;
@@ -21,9 +21,9 @@ use crate::meta::{AddressCommand, AddressRecord, MetaCommand, MetaOutcome, MetaS
 use crate::replica::group::Group;
 use crate::shared::{Cluster, Shared};
 
-/// The other voters lose a link a moment later, so they are asked again soon...
+/// Retry delay just after a link or role change. Other voters notice a lost link slightly later.
 const INITIAL_RETRY_DELAY: Duration = Duration::from_millis(30);
-/// ...for this long.
+/// How long after such a change the short retry delay applies.
 const SETTLE_PERIOD: Duration = Duration::from_secs(1);
 /// How long a stopping node waits for others to take its addresses.
 const HAND_OVER_TIMEOUT: Duration = Duration::from_secs(2);
@@ -46,7 +46,7 @@ impl Cluster {
                 .filter(|(_, record)| record.holder == shared.me)
             {
                 let lease = shared.addresses.lease(*ip);
-                // The meta leader may have been quicker.
+                // The meta leader may have reassigned it already.
                 let _ = shared.replace_holder(*ip, *record, "it is stopping").await;
                 let has_moved = shared.meta_state().addresses.get(ip) != Some(record);
                 if let Some(lease) = lease.filter(|_| has_moved) {
@@ -63,10 +63,10 @@ impl Cluster {
 // === impl Shared ===
 
 impl Shared {
-    /// Those of the nodes that could hold an address now.
+    /// Returns the subset of `nodes` that could hold `ip` now.
     ///
     /// # Errors
-    /// There is none; the error has each node's reason.
+    /// No node can. The error includes each node's reason.
     pub(crate) async fn able_holders(
         &self,
         ip: IpAddr,
@@ -97,7 +97,7 @@ impl Shared {
         )))
     }
 
-    /// What each holder says of its addresses; one that does not answer says nothing.
+    /// Queries each holder for the state of its addresses. Omits holders that do not respond.
     pub(super) async fn holders_states(&self, meta: &MetaState) -> BTreeMap<IpAddr, AddressState> {
         let holders: BTreeSet<NodeId> = meta
             .addresses
@@ -117,7 +117,7 @@ impl Shared {
             .collect()
     }
 
-    /// Names the best of the other nodes.
+    /// Reassigns the address to the most suitable other node.
     async fn replace_holder(
         &self,
         ip: IpAddr,
@@ -129,7 +129,7 @@ impl Shared {
         self.move_to_best(ip, record, &others, why).await
     }
 
-    /// Names the best holder among these nodes, which may be the present one.
+    /// Assigns the address to the most suitable of `nodes`, which may be the current holder.
     pub(super) async fn move_to_best(
         &self,
         ip: IpAddr,
@@ -159,13 +159,14 @@ impl Shared {
         Ok(())
     }
 
-    /// Moves the next of a hub's addresses to one of its nodes, once the one before has arrived. True when all are there.
+    /// Moves a hub's addresses to its nodes, one per call and only after the previous one was taken. Returns true when
+    /// all have moved.
     pub(crate) async fn bring_addresses_home(&self, unit: UnitId) -> bool {
         let meta = self.meta_state();
         let (home, states) = (meta.nodes_of(unit), self.holders_states(&meta).await);
         for (ip, record) in meta.addresses_of(unit) {
             if !home.contains(&record.holder) {
-                // It is tried again, and the move's progress names the address.
+                // The next call retries, and the move's progress reports the address.
                 let _ = self
                     .move_to_best(ip, record, &home, "its hub has moved")
                     .await;
@@ -182,7 +183,7 @@ impl Shared {
     }
 }
 
-/// Replaces holders that are lost or unable, while this node leads the meta group.
+/// Replaces holders that are unreachable or cannot hold their address, while this node leads the meta group.
 pub(crate) async fn replace_lost_holders(shared: Arc<Shared>) {
     let Some(group) = shared.meta_group() else {
         return;
@@ -198,7 +199,7 @@ pub(crate) async fn replace_lost_holders(shared: Arc<Shared>) {
         .await
         .is_ok()
     {
-        let mut pause = RENEWAL_INTERVAL;
+        let mut interval = RENEWAL_INTERVAL;
         if leads(group) {
             let state = shared.meta_state();
             if state
@@ -207,7 +208,7 @@ pub(crate) async fn replace_lost_holders(shared: Arc<Shared>) {
                 .any(|record| !shared.reaches(record.holder))
                 && last_change.elapsed() < SETTLE_PERIOD
             {
-                pause = INITIAL_RETRY_DELAY;
+                interval = INITIAL_RETRY_DELAY;
             }
             replace_once(&shared, group, &state).await;
         }
@@ -215,7 +216,7 @@ pub(crate) async fn replace_lost_holders(shared: Arc<Shared>) {
             biased;
             Ok(()) = links.changed() => last_change = Instant::now(),
             Ok(()) = role.changed() => last_change = Instant::now(),
-            () = sleep(pause) => {}
+            () = sleep(interval) => {}
         }
     }
 }
@@ -233,7 +234,7 @@ async fn replace_once(shared: &Shared, group: &Group, meta: &MetaState) {
             _ if lost.get(&holder) == Some(&true) => "a majority cannot reach it",
             _ => continue,
         };
-        // It is tried again, and `roost cluster status` names the address meanwhile.
+        // The next round retries. Until then, `roost cluster status` reports the address.
         if let Err(error) = shared.replace_holder(*ip, *record, why).await {
             tracing::debug!(address = %ip, %error, "cannot assign another holder to a floating IP");
         }

@@ -1,4 +1,4 @@
-//! One epoch of an address at its holder: wait for the lease, take the address, renew it, let it go.
+//! The lifecycle of an address lease at its holder: await the grant, take the address, renew, release.
 
 use std::net::IpAddr;
 use std::sync::Arc;
@@ -14,17 +14,17 @@ use crate::local_addresses::{AddressState, Lease};
 use crate::metrics;
 use crate::shared::Shared;
 
-/// After this long the former holder's lease has ended, also if its clock is 5 % slow and this node's 5 % fast.
-/// Whoever answers for the address then is a conflicting host.
+/// Time after which the previous holder's lease has expired, even if its clock is 5 % slow and this node's 5 % fast.
+/// Any machine that still answers for the address is a conflicting host.
 const FORMER_LEASE_EXPIRY: Duration = ADDRESS_RIGHT.saturating_add(Duration::from_millis(500));
 /// The intervals of probes while the former holder answers, and while a conflicting host does.
 const TAKEOVER_PROBE_INTERVAL: Duration = Duration::from_millis(50);
 const CONFLICT_PROBE_INTERVAL: Duration = Duration::from_secs(1);
 /// The interval of probes for address conflicts while the address is held.
 const HELD_PROBE_INTERVAL: Duration = Duration::from_secs(30);
-/// A holder without a lease for so long asks to be replaced.
+/// A holder that gets no lease within this time asks to be replaced.
 const GRANT_TIMEOUT: Duration = Duration::from_secs(2);
-/// How long a former holder waits for the next one to ask for the address, before it lets go by itself.
+/// How long a replaced holder waits for its successor's request before it releases the address anyway.
 const HAND_OVER_TIMEOUT: Duration = Duration::from_millis(500);
 
 struct Holder {
@@ -35,7 +35,7 @@ struct Holder {
     lease: Arc<Lease>,
 }
 
-/// Starts a lease, in place of an earlier one of this address.
+/// Starts a lease on `ip`, ending any earlier one.
 pub(super) fn begin(
     shared: &Arc<Shared>,
     daemon: &Arc<dyn AddressKeeper>,
@@ -78,7 +78,7 @@ impl Holder {
         if released {
             tracing::info!(hub = self.hub, address = %self.ip, "this node has released a floating IP");
         }
-        // It stays listed while the meta state names it, so that it does not begin again.
+        // Keep the lease registered while its epoch is current, so that it is not restarted.
         self.no_longer_named().await;
         let mut leases = self.shared.addresses.leases.lock();
         leases.retain(|_, lease| !Arc::ptr_eq(lease, &self.lease));
@@ -87,7 +87,7 @@ impl Holder {
     async fn no_longer_named(&self) {
         let mut meta = self.shared.meta_state.clone();
         let epoch = Some(self.lease.epoch);
-        // The meta state ends with the node, and so does this task.
+        // The channel closes only when the node shuts down.
         let _ = meta
             .wait_for(|meta| meta.addresses.get(&self.ip).map(|record| record.epoch) != epoch)
             .await;
@@ -100,7 +100,7 @@ impl Holder {
         }
     }
 
-    /// Holds the address whenever this node may and can.
+    /// Takes and holds the address whenever the lease is valid, retrying after errors.
     async fn serve(&self) {
         loop {
             self.await_grant().await;
@@ -108,7 +108,7 @@ impl Holder {
                 Ok(was_handed_over) => self.keep(was_handed_over).await,
                 Err(error) => error,
             };
-            // If this fails, too, the address ends with its lease.
+            // If the release fails too, the address expires with its lease.
             let _ = self.daemon.release(self.ip).await;
             self.set_state(AddressState::Unable(reason));
             sleep(RENEWAL_INTERVAL).await;
@@ -131,7 +131,7 @@ impl Holder {
         }
     }
 
-    /// Sets the address once nobody else has it. True if its former holder has handed it over.
+    /// Takes the address once no other machine has it. Returns true if the previous holder handed it over.
     async fn take(&self) -> Result<bool, KeeperError> {
         self.daemon.check(self.ip).await?;
         self.set_state(AddressState::Taking);
@@ -158,7 +158,7 @@ impl Holder {
         Ok(was_handed_over)
     }
 
-    /// Asks every peer: the address may have been on its way to several since it was last held.
+    /// Asks every peer to release the address, since it may have been reassigned several times since it was last held.
     async fn ask_former_holder(&self) -> bool {
         let peers: Vec<_> = self
             .shared
@@ -173,7 +173,7 @@ impl Holder {
         answers.any(std::future::ready).await
     }
 
-    /// Gives the reason for which the address cannot be kept any longer.
+    /// Holds the address until renewal fails, and returns the error.
     async fn keep(&self, was_handed_over: bool) -> KeeperError {
         let beside = async {
             let (shared, daemon) = (&self.shared, &*self.daemon);
@@ -201,7 +201,7 @@ impl Holder {
                 return no_quorum();
             }
             let renewed = async { self.daemon.hold(self.ip, self.valid_until()?).await };
-            // The address outlives one missed renewal, and letting go would reset its devices.
+            // Tolerate one failure: the address outlives it, and a release would disconnect its devices.
             match renewed.await {
                 Err(error) if has_failed => return error,
                 renewed => has_failed = renewed.is_err(),
@@ -210,13 +210,13 @@ impl Holder {
     }
 
     async fn watch_for_conflicts(&self) {
-        let mut pause = FORMER_LEASE_EXPIRY;
+        let mut interval = FORMER_LEASE_EXPIRY;
         loop {
-            sleep(pause).await;
+            sleep(interval).await;
             let Ok(conflicting_host) = self.daemon.probe(self.ip).await else {
                 continue;
             };
-            pause = conflicting_host
+            interval = conflicting_host
                 .as_ref()
                 .map_or(HELD_PROBE_INTERVAL, |_| FORMER_LEASE_EXPIRY);
             self.set_state(conflicting_host.map_or(AddressState::Held, AddressState::Contested));

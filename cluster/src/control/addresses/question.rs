@@ -1,4 +1,4 @@
-//! What nodes ask each other about addresses. A node asks itself in the same way.
+//! RPCs about floating IPs. Requests to the local node take the same path.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::net::IpAddr;
@@ -23,9 +23,9 @@ use crate::replica::raft::encoding::term_of;
 use crate::shared::Shared;
 
 const VERSION: u8 = 1;
-/// The timeout for answers that wait only for the address daemon.
+/// The timeout for requests that wait only for the address daemon.
 const QUERY_TIMEOUT: Duration = Duration::from_millis(400);
-/// Probes tell when a former holder does not answer in this time.
+/// If the previous holder does not respond within this time, the new one falls back to probing.
 const RELEASE_TIMEOUT: Duration = Duration::from_millis(100);
 const PROBE_TIMEOUT: Duration = Duration::from_secs(2);
 
@@ -42,26 +42,26 @@ enum Question {
 pub(super) struct Grants {
     /// See [`Shared::meta_membership`].
     pub(super) membership: (u64, u64),
-    /// The addresses that name the node, each with its epoch.
+    /// The addresses assigned to the node, each with its epoch.
     pub(super) addresses: Vec<(IpAddr, u64)>,
 }
 
 // === impl Shared ===
 
 impl Shared {
-    /// The addresses for which a voter names this node.
+    /// Returns the leases that `voter` grants to this node.
     pub(super) async fn ask_grants(&self, voter: NodeId) -> Option<Grants> {
         self.ask(voter, Question::Grants, QUERY_TIMEOUT).await
     }
 
-    /// Has a node let go of an address that it holds in an epoch before this one. True if it had it.
+    /// Asks `node` to release `ip` if its epoch is lower than `before`. Returns true if the node held it.
     pub(super) async fn ask_release(&self, node: NodeId, ip: IpAddr, before: u64) -> bool {
         self.ask(node, Question::Release { ip, before }, RELEASE_TIMEOUT)
             .await
             == Some(true)
     }
 
-    /// What a node says of each of these addresses; nothing if it does not answer.
+    /// Returns the state of each address at `node`, or an empty map if it does not respond.
     pub(super) async fn ask_states(
         &self,
         node: NodeId,
@@ -72,7 +72,7 @@ impl Shared {
             .unwrap_or_default()
     }
 
-    /// Has a node look for another machine that answers for an address.
+    /// Asks `node` to probe for another machine that answers for `ip`.
     pub(super) async fn ask_probe(
         &self,
         node: NodeId,
@@ -103,7 +103,7 @@ impl Shared {
         Some(codec::decode(VERSION, &answer).ok()?.1)
     }
 
-    /// Term and index of the newest entry about the meta group's voters that this node has, and those voters.
+    /// Returns the term and index of the latest local membership entry of the meta group, and its voter sets.
     pub(super) fn meta_membership(&self) -> ((u64, u64), Vec<BTreeSet<u64>>) {
         let Some(group) = self.meta_group() else {
             return Default::default();
@@ -145,7 +145,7 @@ impl Shared {
     }
 }
 
-/// Answers [`message_kinds::ADDRESSES`].
+/// Handles [`message_kinds::ADDRESSES`].
 pub(crate) async fn answer(
     shared: &Shared,
     from: NodeId,

@@ -18,9 +18,9 @@ use crate::local_addresses::Lease;
 use crate::replica::confirm::is_majority;
 use crate::shared::{Cluster, Shared};
 
-/// The voters apply a new holder a moment after each other, so it asks again soon...
+/// Retry delay for a new lease. Voters apply the assignment at slightly different times.
 const INITIAL_RETRY_DELAY: Duration = Duration::from_millis(10);
-/// ...for this long.
+/// How long after a lease starts the short retry delay applies.
 const INITIAL_RETRY_PERIOD: Duration = Duration::from_secs(1);
 
 impl Cluster {
@@ -37,7 +37,7 @@ async fn run(shared: Arc<Shared>, daemon: Arc<dyn AddressKeeper>) {
     let mut last_begun = Instant::now();
     loop {
         let state = meta.borrow_and_update().clone();
-        // Until then the meta state may be old.
+        // The meta state may be stale until this node's announcement is applied.
         let named = state.addresses_at(shared.me).filter(|_| announced(&shared));
         let named: BTreeMap<IpAddr, u64> = named.collect();
         shared
@@ -60,11 +60,11 @@ async fn run(shared: Arc<Shared>, daemon: Arc<dyn AddressKeeper>) {
             meta.changed().await
         } else {
             let is_all_granted = renew(&shared, leases).await;
-            let pause = match is_all_granted || last_begun.elapsed() > INITIAL_RETRY_PERIOD {
+            let interval = match is_all_granted || last_begun.elapsed() > INITIAL_RETRY_PERIOD {
                 true => RENEWAL_INTERVAL,
                 false => INITIAL_RETRY_DELAY,
             };
-            timeout(pause, meta.changed()).await.unwrap_or(Ok(()))
+            timeout(interval, meta.changed()).await.unwrap_or(Ok(()))
         };
         if changed.is_err() {
             return;
@@ -72,7 +72,7 @@ async fn run(shared: Arc<Shared>, daemon: Arc<dyn AddressKeeper>) {
     }
 }
 
-/// Extends each lease as soon as a majority has granted it. False if one was not.
+/// Extends each lease as soon as a majority has granted it. Returns true if all were granted.
 async fn renew(shared: &Shared, mut leases: BTreeMap<IpAddr, Arc<Lease>>) -> bool {
     let until = shared.time.uptime() + ADDRESS_RIGHT;
     let (membership, voters) = shared.meta_membership();
@@ -97,17 +97,17 @@ async fn renew(shared: &Shared, mut leases: BTreeMap<IpAddr, Arc<Lease>>) -> boo
     leases.is_empty()
 }
 
-/// The voters' answers to one question.
+/// The grants collected in one renewal round.
 struct Tally {
-    /// The entry from which the asking node knows the voters.
+    /// Term and index of the membership entry that `voters` comes from.
     membership: (u64, u64),
     voters: Vec<BTreeSet<u64>>,
     yes: BTreeMap<(IpAddr, u64), BTreeSet<u64>>,
 }
 
 impl Tally {
-    /// A voter that knows of newer voters does not count: a majority of outdated voters could name one holder while
-    /// that of the present ones names another.
+    /// Counts a voter's grants, unless it knows a newer membership: majorities of the old and the new voters could
+    /// grant the address to different holders.
     fn count(&mut self, voter: u64, grants: Grants) {
         if grants.membership <= self.membership {
             for address in grants.addresses {
@@ -151,14 +151,14 @@ mod tests {
     }
 
     #[test]
-    fn a_right_takes_a_majority_for_the_same_epoch() {
+    fn a_lease_needs_a_majority_for_the_same_epoch() {
         assert!(is_granted(&[&[1, 2, 3]], &[(1, 5, 7), (3, 4, 7)]));
         assert!(!is_granted(&[&[1, 2, 3]], &[(1, 5, 7), (3, 5, 6)]));
         assert!(!is_granted(&[&[1, 2, 3]], &[(1, 5, 7), (4, 5, 7)]));
     }
 
     #[test]
-    fn while_voters_change_it_takes_both_majorities_and_none_who_knows_later_ones() {
+    fn a_lease_needs_both_joint_majorities_and_ignores_voters_with_a_newer_membership() {
         let changing: &[&[u64]] = &[&[1, 2, 3], &[3, 4, 5]];
         assert!(!is_granted(changing, &[(1, 5, 7), (2, 5, 7), (3, 5, 7)]));
         assert!(is_granted(changing, &[(1, 5, 7), (3, 5, 7), (4, 5, 7)]));

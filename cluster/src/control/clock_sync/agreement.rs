@@ -1,12 +1,12 @@
-//! The rule by which clocks make the time.
+//! Derives the cluster time from the voters' clocks.
 
 use std::ops::RangeInclusive;
 
-/// Between which clocks the time may be, when there are `voters` of them and those in `heard` were just heard.
-/// None when no majority was heard: nothing moves the time then.
+/// Returns the range of acceptable times, given the readings in `heard` out of `voters` clocks. Returns `None` without
+/// readings from a majority, in which case the time is not adjusted.
 ///
-/// Whatever clocks that were not heard may say, more than half of all are at or above the lower end, and more than
-/// half at or below the upper one. With all of three there both ends are the middle clock.
+/// Regardless of the missing readings, a majority of all clocks is at or above the lower bound, and a majority at or
+/// below the upper bound. With three readings out of three, both bounds are the median.
 pub(super) fn range(voters: usize, mut heard: Vec<i64>) -> Option<RangeInclusive<i64>> {
     heard.sort_unstable();
     let away = voters.checked_sub(heard.len())?;
@@ -14,7 +14,7 @@ pub(super) fn range(voters: usize, mut heard: Vec<i64>) -> Option<RangeInclusive
     Some(*heard.get(lower)?..=*heard.get(voters / 2)?)
 }
 
-/// The time that was held, moved into the range and no further than needed.
+/// Clamps the current time to `range`.
 pub(super) fn follow(held: i64, range: &RangeInclusive<i64>) -> i64 {
     held.clamp(*range.start(), *range.end())
 }
@@ -26,7 +26,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn of_three_the_middle_clock_counts_and_of_two_the_time_held_between_them() {
+    fn the_range_is_the_median_of_three_clocks_or_the_span_of_two() {
         assert_eq!(range(3, vec![900, 0, 5]), Some(5..=5));
         assert_eq!(range(3, vec![900, 0]), Some(0..=900));
         assert_eq!(range(3, vec![5]), None);
@@ -37,7 +37,7 @@ mod tests {
         assert_eq!(range(0, vec![]), None);
     }
 
-    /// Clocks that are right say 0.
+    /// Generates voters' clocks of which a minority is wrong. Correct clocks read 0.
     fn clocks() -> impl Strategy<Value = (usize, Vec<i64>)> {
         (1usize..8).prop_flat_map(|voters| {
             let wrong = prop::collection::vec(any::<i32>().prop_map(i64::from), (voters - 1) / 2);
@@ -51,7 +51,7 @@ mod tests {
     proptest! {
         #[test]
         fn a_minority_never_moves_the_time((voters, clocks) in clocks(), away in 0usize..8) {
-            // Those who are away are right ones: the worst case, as long as wrong and away are a minority.
+            // Worst case: only correct clocks are missing, and wrong plus missing clocks are still a minority.
             let wrong = clocks.iter().filter(|clock| **clock != 0).count();
             let away = away.min((voters - 1) / 2 - wrong);
             let heard = clocks[..voters - away].to_vec();

@@ -1,4 +1,4 @@
-//! Events that are dated in the future: an earlier release let one wrong clock date them.
+//! Detects events with future timestamps, which one wrong clock could cause in an earlier release.
 
 use std::collections::BTreeSet;
 use std::time::Duration;
@@ -10,19 +10,19 @@ use crate::clock::Clock as _;
 use crate::metrics;
 use crate::shared::Shared;
 
-/// Clocks that are right differ by less.
+/// Upper bound on the skew between correct clocks.
 const TOLERATED_SKEW: Duration = Duration::from_secs(10);
 
-/// The partitions that were named.
+/// The partitions for which an error has been logged.
 #[derive(Debug, Default)]
 pub(super) struct Dates {
-    told: BTreeSet<GroupId>,
+    reported: BTreeSet<GroupId>,
 }
 
 // === impl Dates ===
 
 impl Dates {
-    /// Compares the newest event of each replica with the time.
+    /// Logs an error for each replica whose newest event is ahead of cluster time.
     pub(super) fn check(&mut self, shared: &Shared) {
         let now = shared.clock.now();
         let meta = shared.meta_state();
@@ -35,8 +35,8 @@ impl Dates {
             let id = partition.inner.group.id;
             metrics::dated_ahead(hub, partition.id(), ahead);
             if ahead <= TOLERATED_SKEW {
-                self.told.remove(&id);
-            } else if self.told.insert(id) {
+                self.reported.remove(&id);
+            } else if self.reported.insert(id) {
                 tracing::error!(
                     "{} has events dated {} ahead; new ones get that date until then, and are kept \
                      for so much longer",

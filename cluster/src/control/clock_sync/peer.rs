@@ -8,29 +8,29 @@ use roost_model::Incarnation;
 use super::reading::Reading;
 use crate::time::millis;
 
-/// Answers that are looked at for the one that was fastest.
+/// Number of recent samples kept. The one with the shortest round trip is used.
 const ROUNDS: usize = 8;
-/// An answer older than this says nothing of now.
+/// Older readings are stale.
 const MAX_ANSWER_AGE: Duration = Duration::from_secs(3);
 /// Milliseconds by which two uptimes may drift apart over the rounds that are kept.
 const DRIFT: i64 = 20;
 
-/// The clocks of one other node, by this machine's uptime.
+/// A peer's clocks, relative to this machine's uptime.
 #[derive(Debug)]
 pub(super) struct PeerClock {
     incarnation: Incarnation,
     rounds: VecDeque<Round>,
-    /// Its wall clock less its uptime, as it said last, in milliseconds.
+    /// The peer's last reported wall clock minus its uptime, in milliseconds.
     wall: i64,
     heard_at: Duration,
 }
 
-/// The relation of both machines' uptimes, from one answer.
+/// One sample of the offset between the two machines' uptimes.
 #[derive(Debug, Clone, Copy)]
 struct Round {
     /// Milliseconds by which the peer's uptime is ahead.
     ahead: i64,
-    /// How wrong that may be.
+    /// Maximum error of `ahead`, in milliseconds.
     error: i64,
 }
 
@@ -46,7 +46,7 @@ impl PeerClock {
         }
     }
 
-    /// Takes in an answer. The question left at one moment of this machine's uptime, the answer came at another.
+    /// Records a reading. `asked` and `answered` are the local uptimes of the request and the response.
     pub(super) fn note(
         &mut self,
         incarnation: Incarnation,
@@ -59,7 +59,7 @@ impl PeerClock {
             ahead: millis(reading.uptime) as i64 - (asked + answered) / 2,
             error: (answered - asked) / 2 + 1,
         };
-        // One of the two machines was started anew, or its uptime stood still, as in a virtual machine that did.
+        // Samples disagree if either machine rebooted or its uptime stopped, as in a paused virtual machine.
         let fits = |before: &Round| {
             (before.ahead - round.ahead).abs() <= before.error + round.error + DRIFT
         };
@@ -81,7 +81,7 @@ impl PeerClock {
         fastest.map_or(0, |round| round.ahead)
     }
 
-    /// Its wall clock less *this* machine's uptime, if it was just heard.
+    /// Returns the peer's wall clock minus *this* machine's uptime, or `None` without a recent reading.
     pub(super) fn offset(&self, now: Duration) -> Option<i64> {
         let fresh = now.saturating_sub(self.heard_at) <= MAX_ANSWER_AGE && !self.rounds.is_empty();
         fresh.then(|| self.wall + self.ahead())
@@ -111,7 +111,7 @@ mod tests {
     }
 
     #[test]
-    fn the_fastest_answer_tells_how_the_uptimes_lie() {
+    fn the_fastest_round_trip_determines_the_offset() {
         let mut clock = PeerClock::new(Incarnation(1));
         // Both machines were started at the same moment, and the peer's wall clock began at a million.
         heard(&mut clock, &reading(1_090, 1_001_090), 1_000, 1_100);
@@ -130,7 +130,7 @@ mod tests {
     }
 
     #[test]
-    fn an_uptime_that_stood_still_makes_older_answers_worthless() {
+    fn a_paused_uptime_invalidates_older_samples() {
         let mut clock = PeerClock::new(Incarnation(1));
         heard(&mut clock, &reading(1_000, 1_000), 999, 1_001);
         // The peer's virtual machine was paused for an hour.

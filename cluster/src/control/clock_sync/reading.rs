@@ -8,7 +8,7 @@ use roost_model::Timestamp;
 use crate::replica::raft::encoding::Malformed;
 use crate::time::millis;
 
-/// All read at one moment.
+/// A node's clocks, all read at the same moment.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) struct Reading {
     /// How long the machine has been up.

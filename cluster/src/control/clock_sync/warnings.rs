@@ -1,4 +1,4 @@
-//! Warns of skewed clocks, neither too soon nor too often.
+//! Rate-limited warnings about clock skew.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -10,9 +10,8 @@ use roost_model::NodeId;
 const TOLERATED_SKEW_MS: u64 = 1_000;
 /// A larger skew is logged as an error: other systems refuse tokens at this offset.
 const SERIOUS_SKEW_MS: u64 = 10_000;
-/// The first warning is logged once a clock has been skewed for so long, ...
+/// How long a clock must be skewed before the first warning.
 const WARNING_DELAY: Duration = Duration::from_secs(30);
-/// ... and is repeated at this interval.
 const WARNING_REPEAT_INTERVAL: Duration = Duration::from_secs(600);
 
 /// The clocks that are off.
@@ -80,13 +79,13 @@ fn warn(node: NodeId, offset: i64) {
     }
 }
 
-/// `2days ahead of`, `3s behind`.
+/// Formats an offset as `2days ahead of` or `3s behind`.
 fn distance(offset: i64) -> String {
     let direction = if offset > 0 { "ahead of" } else { "behind" };
     format!("{} {direction}", amount(offset))
 }
 
-/// How far that is, without fractions of a second.
+/// Formats the magnitude of a millisecond offset in whole seconds.
 pub(crate) fn amount(offset: i64) -> String {
     let seconds = Duration::from_secs(offset.unsigned_abs() / 1000);
     format_duration(seconds).to_string()
@@ -109,7 +108,7 @@ mod tests {
         assert_eq!(said(-172_800_000, 635), Some(Warning::Skewed));
         assert_eq!(said(3, 640), Some(Warning::Recovered));
         assert_eq!(said(3, 641), None);
-        // Too short for a warning, also when it is over.
+        // A brief skew logs neither a warning nor a recovery.
         assert_eq!(said(5_000, 700), None);
         assert_eq!(said(0, 710), None);
     }

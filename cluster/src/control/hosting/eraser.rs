@@ -1,7 +1,6 @@
 //! Stops the replicas of deleted hubs and erases their data, and that of hubs that have moved away.
 //!
-//! The databases say what is left to erase, so a node that was down during the deletion, or crashed in the middle of
-//! it, needs no note of its own.
+//! The remaining work is derived from the databases, so erasure resumes after downtime or a crash without extra state.
 
 use std::collections::BTreeSet;
 use std::io;
@@ -21,7 +20,7 @@ use crate::shared::Shared;
 
 const RETRY_DELAY: Duration = Duration::from_secs(10);
 
-/// Erases in a task of its own, so that other hubs' replicas are opened meanwhile.
+/// Erases in a separate task, so that opening other hubs' replicas is not delayed.
 pub(super) struct Eraser {
     /// A meta state whose deleted hubs have no running replica here.
     stopped: watch::Sender<Arc<MetaState>>,
@@ -34,7 +33,7 @@ impl Eraser {
         Eraser { stopped }
     }
 
-    /// Must not run while a replica is being opened.
+    /// Stops the replicas of deleted hubs and schedules their erasure. Must not run while a replica is being opened.
     pub(super) async fn stop_deleted_hubs(&self, shared: &Shared, meta: &Arc<MetaState>) {
         let mut deleted: Vec<_> = shared.units.read().values().cloned().collect();
         deleted.retain(|unit| meta.is_deleted(unit.id));
@@ -89,8 +88,8 @@ pub(super) async fn stored_hubs(shared: &Shared) -> BTreeSet<UnitId> {
     stored.into_iter().flatten().flatten().collect()
 }
 
-/// Frees the disk space of a hub whose last replica has left this node; false if that has failed. The votes in its logs
-/// stay, as it may come back. Must not run while one of its replicas is being opened.
+/// Frees the disk space of a hub whose last replica has left this node, and returns whether it succeeded. Keeps the
+/// votes in its logs, because the hub may return. Must not run while one of its replicas is being opened.
 pub(super) async fn erase_moved_hub(shared: &Arc<Shared>, unit: UnitId) -> bool {
     let state = shared.storage.state.clone();
     let erased = blocking::run(move || {

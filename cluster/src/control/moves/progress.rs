@@ -1,4 +1,4 @@
-//! How far a move is, by the reports of the nodes.
+//! Computes the progress of a move from the nodes' reports.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -10,29 +10,29 @@ use crate::meta::{MetaState, Move, MovePhase};
 
 type Reports = BTreeMap<NodeId, NodeUsage>;
 
-/// How far a move is.
+/// The progress of a move.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
 pub struct MoveProgress {
     /// The hub's future nodes; empty for all.
     pub to: Vec<u64>,
-    /// The phase that is under way.
+    /// The current phase.
     pub phase: MovePhase,
-    /// Bytes a second that each new node takes in at most.
+    /// Maximum bytes per second that each new node receives.
     pub rate: u64,
-    /// The hub's partitions.
+    /// Number of partitions in the hub.
     pub partitions: usize,
-    /// Those that are through this phase.
+    /// Number of partitions that have completed this phase.
     pub partitions_done: usize,
-    /// About how many bytes the new nodes need, together; 0 once they have them.
+    /// Estimated total bytes to copy; 0 after the copying phase.
     pub bytes: u64,
-    /// About how many of them they have.
+    /// Estimated bytes copied so far.
     pub bytes_done: u64,
     /// What holds the move up, if anything does.
     pub waiting_for: Vec<String>,
 }
 
-/// A replica that a move makes.
+/// A replica that a move creates.
 pub(super) struct NewReplica {
     pub(super) node: NodeId,
     pub(super) bytes: f64,
@@ -88,7 +88,7 @@ impl MoveProgress {
     }
 }
 
-/// The replicas that a move which is copying makes, each as large as its partition's largest.
+/// Returns the replicas that the copying phase creates, each estimated at its partition's largest replica.
 pub(super) fn copies(meta: &MetaState, moving: &Move, reports: &Reports) -> Vec<NewReplica> {
     let mut copies = Vec::new();
     for (number, learners) in (0..).zip(&moving.learners) {
@@ -120,7 +120,7 @@ fn replicas(partition: u16, reports: &Reports) -> impl Iterator<Item = (NodeId, 
     all.filter(move |(_, replica)| replica.partition == partition)
 }
 
-/// None also while a deposed leader still claims to lead.
+/// Returns the partition's leader if exactly one node claims to lead. A deposed leader may still do so.
 fn leader_of(partition: u16, reports: &Reports) -> Option<(NodeId, &Lead)> {
     let mut leaders = replicas(partition, reports)
         .filter_map(|(node, replica)| Some((node, replica.lead.as_ref()?)));

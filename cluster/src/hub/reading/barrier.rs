@@ -4,14 +4,13 @@
 //!  reader ─► leaders: how far must a replica be? ─► my own vote ─► apply until there ─► read here
 //! ```
 //!
-//! A leader's answer alone proves nothing: it may be deposed and not know it. But the asking replica votes,
-//! too. When the two are a majority, and the asker has voted in no later term once it has the answer,
-//! no other leader had been elected when it asked. So everything that was acknowledged before stands in the
-//! leader's log, up to the place that it names. One question for all partitions of a leader is enough, where
-//! asking it to read would take a second one, to others, whether it leads still.
+//! The leader's response alone is not enough, since it may have been deposed without knowing. But the caller is a voter
+//! too. If the two form a majority and the caller has not voted in a later term when the response arrives, no other
+//! leader existed when it asked. The returned index then covers every acknowledged write. This takes one round trip for
+//! all partitions of a leader; reading at the leader would take a second one to confirm leadership.
 //!
-//! Where the two are no majority (the asker is a learner, or there are five replicas), the leader asks its voters before it
-//! answers, as for a read of its own.
+//! If the two are not a majority (the caller is a learner, or there are five replicas), the leader first confirms its
+//! leadership with the voters, as for a local read.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
@@ -32,11 +31,11 @@ use crate::replica::partition::PartitionHandle;
 use crate::shared::Shared;
 
 const VERSION: u8 = 1;
-/// A replica that lacks more entries is not waited for: it is new, or was away.
+/// Reads do not wait for a replica that lags by more entries, such as a new or recently offline one.
 const MAX_LAG: u64 = 1024;
 const RETRY_DELAY: Duration = Duration::from_millis(50);
 
-/// Up to where a group's log was committed when its leader was asked.
+/// A leader's term and read index at the time of the request.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Encode, Decode)]
 struct CommitIndex {
     term: u64,
@@ -46,13 +45,13 @@ struct CommitIndex {
 // === impl Hub ===
 
 impl Hub {
-    /// This node's replicas of these partitions, once each shows everything that was acknowledged before the
-    /// call. None when there is not a replica of each, when one cannot know, or when it takes longer than
-    /// `patience`: the leaders have to be asked to read then.
+    /// Returns the local replicas of `partitions` once each has applied every write acknowledged before the call.
+    /// Returns `None` if one is missing or cannot confirm that within `timeout`. The caller must then read at the
+    /// leaders.
     pub async fn caught_up_replicas(
         &self,
         partitions: &[PartitionId],
-        patience: Duration,
+        timeout: Duration,
     ) -> Option<Vec<PartitionHandle>> {
         let replicas: Option<Vec<_>> = partitions.iter().map(|id| self.partition(*id)).collect();
         let replicas = replicas?;
@@ -67,12 +66,12 @@ impl Hub {
             }
         }
         let shared = self.shared();
-        let give_up = Instant::now() + patience;
+        let deadline = Instant::now() + timeout;
         let own = try_join_all(led.into_iter().map(Group::read_barrier));
         let others = followed.into_iter();
         let others =
-            join_all(others.map(|(leader, groups)| shared.catch_up(leader, groups, give_up)));
-        let (own, others) = timeout_at(give_up, async { tokio::join!(own, others) })
+            join_all(others.map(|(leader, groups)| shared.catch_up(leader, groups, deadline)));
+        let (own, others) = timeout_at(deadline, async { tokio::join!(own, others) })
             .await
             .ok()?;
         (own.is_ok() && others.into_iter().all(|caught_up| caught_up.is_some())).then_some(replicas)
@@ -82,14 +81,14 @@ impl Hub {
 // === impl Shared ===
 
 impl Shared {
-    /// Waits until this node's meta state shows everything that was acknowledged before the call. None when no leader
-    /// has confirmed that by `give_up`.
-    pub(crate) async fn catch_up_on_meta(&self, give_up: Instant) -> Option<()> {
+    /// Waits until the local meta state includes every write acknowledged before the call. Returns `None` if no leader
+    /// confirms that by `deadline`.
+    pub(crate) async fn catch_up_on_meta(&self, deadline: Instant) -> Option<()> {
         let attempt = async || {
             let group = self.meta_group()?;
             match group.known_leader()? {
                 leader if leader == self.me => group.read_barrier().await.ok(),
-                leader => self.catch_up(leader, vec![group], give_up).await,
+                leader => self.catch_up(leader, vec![group], deadline).await,
             }
         };
         let caught_up = async {
@@ -97,17 +96,17 @@ impl Shared {
                 sleep(RETRY_DELAY).await;
             }
         };
-        timeout_at(give_up, caught_up).await.ok()
+        timeout_at(deadline, caught_up).await.ok()
     }
 
-    /// Brings replicas to where their common leader says that they must be.
-    async fn catch_up(&self, leader: NodeId, groups: Vec<&Group>, give_up: Instant) -> Option<()> {
+    /// Fetches the read indexes of `groups` from their common leader and waits until they are applied.
+    async fn catch_up(&self, leader: NodeId, groups: Vec<&Group>, deadline: Instant) -> Option<()> {
         let ids: Vec<u32> = groups.iter().map(|group| group.id.0).collect();
         let question = codec::encode(VERSION, &ids).into();
-        let patience = give_up.saturating_duration_since(Instant::now());
+        let timeout = deadline.saturating_duration_since(Instant::now());
         let answer = self
             .network
-            .call(leader, message_kinds::COMMIT_INDEXES, question, patience);
+            .call(leader, message_kinds::COMMIT_INDEXES, question, timeout);
         let answer = answer.await.ok()?;
         let (_, commits) = codec::decode::<Vec<Option<CommitIndex>>>(VERSION, &answer).ok()?;
         if commits.len() != groups.len() {
@@ -115,7 +114,7 @@ impl Shared {
         }
         for (group, commit) in groups.into_iter().zip(commits) {
             let commit = commit?;
-            // Looked at after the answer has come: see above.
+            // The vote must be checked after the response arrives; see the module docs.
             if !self.server.confirms(group.id, leader, commit.term) {
                 return None;
             }
@@ -127,8 +126,7 @@ impl Shared {
         Some(())
     }
 
-    /// How far the replicas of `asker` must be to show what is acknowledged. None for a group that this node
-    /// does not lead, or whose majority does not confirm that it does.
+    /// Returns the read index for `asker`, or `None` if this node does not lead or cannot confirm its leadership.
     async fn commit_index(&self, group: &Group, asker: NodeId) -> Option<CommitIndex> {
         let view = group.leadership_view().await?;
         let both = BTreeSet::from([self.me.get(), asker.get()]);
@@ -143,7 +141,7 @@ impl Shared {
     }
 }
 
-/// Answers [`message_kinds::COMMIT_INDEXES`].
+/// Handles [`message_kinds::COMMIT_INDEXES`].
 pub(crate) async fn answer_commit_indexes(
     shared: &Shared,
     asker: NodeId,

@@ -109,7 +109,7 @@ impl Rows<'_> {
     }
 }
 
-/// The keys after that of the head row.
+/// Returns the key range of the hub rows, which follow the head row.
 fn range(group: GroupId) -> (Vec<u8>, [u8; 4]) {
     let from = [&group.0.to_be_bytes()[..], &[0]].concat();
     (from, (group.0 + 1).to_be_bytes())
@@ -221,7 +221,7 @@ mod tests {
     }
 
     #[test]
-    fn the_keys_of_rows_stay() {
+    fn row_keys_are_stable() {
         let document = DocumentKey::of::<roost_model::document::Ceilings>("a");
         let keys = [
             Key::Hub(UnitId(7)),

@@ -1,4 +1,4 @@
-//! The bytes of rows and commands: what a node has written, every later one reads.
+//! Compatibility of encoded rows and commands across releases.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
@@ -13,7 +13,7 @@ use crate::meta::VERSION;
 use crate::meta::start::Start;
 use crate::meta::{HubSettings, NewUnit, NodeRecord, UnitRecord};
 
-/// Settings that every version can write down.
+/// Settings that every version can encode.
 fn settings() -> HubSettings {
     let key = |byte| SymmetricKey::from_bytes(vec![byte; 16]).unwrap();
     let policy = SharedAccessPolicy {
@@ -66,7 +66,7 @@ fn settings_of_version_1() -> Vec<u8> {
     bytes
 }
 
-/// With limits as they were written.
+/// Encodes version 2 settings with `limits` as JSON.
 fn settings_of_version_2(limits: &str) -> Vec<u8> {
     let mut bytes = NAMES.to_vec();
     bytes.push(EVENTS);
@@ -107,7 +107,7 @@ fn row(settings: HubSettings) -> Row {
     }
 }
 
-/// Before starts had marks.
+/// A row from before starts had marks.
 fn unmarked_row(settings: HubSettings) -> Row {
     let mut row = row(settings);
     for node in row.state.nodes.values_mut() {
@@ -164,14 +164,14 @@ fn read_command(bytes: &[u8]) -> MetaCommand {
 }
 
 #[test]
-fn what_version_1_wrote_is_read_with_the_usual_limits() {
+fn version_1_is_read_with_default_limits() {
     let bytes = row_bytes(1, settings_of_version_1());
     let read = decode(Level::NEWEST, &bytes).unwrap();
     assert_eq!(read.state, unmarked_row(settings()).state);
     assert_eq!(read.position, Some(Position { index: 9, term: 2 }));
     let bytes = form_bytes(1, settings_of_version_1());
     assert_eq!(read_command(&bytes), form(settings()));
-    // Groups are created and deleted as they were.
+    // The encoding of consumer group commands is unchanged.
     let group = MetaCommand::DeleteConsumerGroup {
         unit: UnitId(0),
         name: "g".into(),
@@ -201,7 +201,7 @@ fn rows_and_commands_keep_their_bytes() {
     assert_eq!(read_command(&bytes), configure(few.configuration));
 }
 
-/// A cluster that was not told to go on writes what release 0.1 reads.
+/// Until its level is raised, a cluster writes the format of release 0.1.
 #[test]
 fn the_level_is_written_from_the_second_one_on() {
     let mut raised = row(settings());

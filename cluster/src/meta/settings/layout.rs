@@ -14,7 +14,7 @@ use roost_model::{
 
 use super::HubSettings;
 
-/// Version 1. Limits were a matter of each node.
+/// The layout of version 1, in which limits were configured per node.
 #[derive(Decode)]
 struct First {
     hub: HubName,

@@ -11,7 +11,7 @@ use crate::meta::command::AddressCommand;
 use crate::meta::outcome::{MetaOutcome, MetaRejection};
 use crate::meta::records::AddressRecord;
 
-/// Each one is renewed twice a second.
+/// Bounds the renewal load: each address is renewed twice a second.
 const MAX_ADDRESSES: usize = 256;
 
 impl MetaState {
@@ -33,8 +33,8 @@ impl MetaState {
         named.map(|(ip, record)| (*ip, record.epoch))
     }
 
-    /// The best holder for an address among the nodes that are able to: one of its hub's nodes, with the fewest other
-    /// addresses of that hub, then of all hubs. Among equals the address stays where it is.
+    /// Picks a holder from `able`. Prefers the hub's own nodes, then the fewest other addresses of that hub, then the
+    /// fewest overall, then the current holder.
     pub(crate) fn best_holder(
         &self,
         ip: IpAddr,
@@ -174,7 +174,7 @@ impl MetaState {
     }
 }
 
-/// None for IPv6: connection strings cannot name such an address.
+/// Returns the hub alias for `ip`, or `None` for IPv6, which connection strings cannot express.
 fn alias(ip: IpAddr) -> Option<HubName> {
     HubName::parse(&ip.to_string()).ok()
 }

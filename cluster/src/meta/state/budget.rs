@@ -1,4 +1,4 @@
-//! The budget for a hub's settings. Growth past it is refused; a hub that is past it already may stay so, or shrink.
+//! The size budget for a hub's settings. Only growth is refused, so a hub that is over budget can stay so or shrink.
 
 use roost_model::limits::MAX_HUB_SETTINGS_BYTES;
 use roost_model::{Level, UnitId, codec};
@@ -19,7 +19,7 @@ impl MetaState {
         }
     }
 
-    /// Refuses growth past the budget, or past what an earlier release can read, in a cluster that may still have one.
+    /// Until the upgrade to level 6 is finished, refuses growth past the budget or past what earlier releases can read.
     pub(crate) fn check_growth_before_upgrade(
         &self,
         command: &MetaCommand,
@@ -69,7 +69,7 @@ impl MetaState {
     }
 }
 
-/// The hub whose settings a command may enlarge without a bound of its own.
+/// Returns the hub whose budgeted settings the command may enlarge.
 fn growing_hub(command: &MetaCommand) -> Option<UnitId> {
     match command {
         MetaCommand::CreateConsumerGroup { unit, .. }

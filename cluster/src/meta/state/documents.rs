@@ -14,7 +14,7 @@ impl MetaState {
         self.documents.get(&unit)?.get(key)
     }
 
-    /// Gives the hub's revision that has the change. A command that comes twice finds it made.
+    /// Stores or deletes a document and returns the hub's revision. A repeated command is a no-op.
     pub(super) fn change_document(
         &mut self,
         unit: UnitId,

@@ -32,15 +32,15 @@ impl MetaState {
         Some(&self.units.get(&unit)?.settings.configuration.name)
     }
 
-    /// The same for log lines and metrics; empty for a hub that is not there.
+    /// Returns a hub's name for logs and metrics, or an empty string if it does not exist.
     pub(crate) fn hub_label(&self, unit: UnitId) -> String {
         self.hub_name(unit)
             .map(ToString::to_string)
             .unwrap_or_default()
     }
 
-    /// Whether a hub was there and is gone. A state that lags, as after a crash, also lacks hubs that are still to
-    /// come, and their data must stay.
+    /// Returns whether a hub existed and was deleted. Absence alone is not enough: a lagging state, as after a crash,
+    /// also lacks newer hubs whose data must be kept.
     pub fn is_deleted(&self, unit: UnitId) -> bool {
         unit != FIRST_UNIT
             && unit <= self.last_unit
@@ -62,7 +62,7 @@ impl MetaState {
             .map(|(unit, partition, _)| partition_group(unit, partition))
     }
 
-    /// A group in messages: `the meta group`, `partition 3`, and beside other hubs `partition 3 of b.example`.
+    /// Names a group for messages: `the meta group`, `partition 3` or, with several hubs, `partition 3 of b.example`.
     pub(crate) fn group_name(&self, group: GroupId) -> String {
         match partition_of_group(group) {
             None => "the meta group".to_owned(),
@@ -70,7 +70,7 @@ impl MetaState {
         }
     }
 
-    /// ` of b.example`; empty for the only hub.
+    /// Returns a suffix such as ` of b.example`, or an empty string if there is only one hub.
     pub(crate) fn hub_suffix(&self, unit: UnitId) -> String {
         let name = self.hub_name(unit).filter(|_| self.units.len() > 1);
         name.map(|name| format!(" of {name}")).unwrap_or_default()
@@ -81,7 +81,7 @@ impl MetaState {
         unit: NewUnit,
         home: BTreeSet<NodeId>,
     ) -> Result<MetaOutcome, MetaRejection> {
-        // Keys are random, so equal settings mean that this very command comes a second time.
+        // Keys are random, so equal settings mean that this command is a retry.
         let is_repeated = |known: &UnitRecord| known.settings == unit.settings;
         if self.cluster_key.is_some() && self.units.values().any(is_repeated) {
             return Ok(MetaOutcome::Revised(self.revision));
@@ -105,7 +105,7 @@ impl MetaState {
         Ok(outcome)
     }
 
-    /// Refuses a further hub whose names are taken, or for which the cluster has no room.
+    /// Refuses a new hub whose names are taken, or for which the cluster has no room.
     pub(super) fn check_new_unit(
         &self,
         unit: &NewUnit,

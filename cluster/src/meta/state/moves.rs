@@ -11,7 +11,7 @@ use crate::meta::placement::Load;
 use crate::meta::records::{Move, MovePhase};
 
 impl MetaState {
-    /// The move of this hub, if one is under way.
+    /// Returns the hub's ongoing move, if any.
     pub fn move_of(&self, unit: UnitId) -> Option<&Move> {
         self.moving.as_ref().filter(|moving| moving.unit == unit)
     }
@@ -37,7 +37,7 @@ impl MetaState {
         self.nodes.keys().filter(lives_on).copied().collect()
     }
 
-    /// Whether a hub lives on exactly these nodes, and has another home or none.
+    /// Returns whether a move to `to` would only change the hub's home, because it is already on exactly these nodes.
     pub(crate) fn would_only_confine(&self, unit: UnitId, to: &BTreeSet<NodeId>) -> bool {
         let has_enough = self
             .units
@@ -167,7 +167,7 @@ impl MetaState {
         };
     }
 
-    /// What the hubs weigh on each node, but for one of them.
+    /// Returns the load on each node from all hubs except `unit`.
     pub(super) fn load_without(&self, unit: Option<UnitId>) -> Load {
         let mut load = self.no_load();
         for (id, other) in self.units.iter().filter(|(id, _)| Some(**id) != unit) {
@@ -180,8 +180,8 @@ impl MetaState {
         Load::new(self.nodes.keys().copied(), self.usage.full.clone()).within(self.topology.clone())
     }
 
-    /// Fits every placement to the nodes there are. Confined hubs have less choice and come first; each hub is planned
-    /// beside those before it.
+    /// Replans every hub for the current nodes, counting the load of the hubs planned before it. Confined hubs go
+    /// first, since they have fewer options.
     pub(crate) fn place(&mut self) {
         let (mut load, anywhere) = (self.no_load(), BTreeSet::new());
         let mut units = Vec::from_iter(&mut self.units);
@@ -196,7 +196,7 @@ impl MetaState {
                 Some(moving) if moving.phase == MovePhase::Copying => {
                     moving.learners =
                         load.plan(&moving.learners, &moving.to, unit.replication, weight);
-                    // What the proposer of a switch has seen may have been about other learners.
+                    // Fence pending `EndPhase` commands, which may be based on the old learners.
                     self.revision += 1;
                     moving.id = self.revision;
                 }

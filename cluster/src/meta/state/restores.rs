@@ -41,7 +41,7 @@ impl MetaState {
                 self.set_document(unit, key, Some(document))?;
                 return Ok(MetaOutcome::Done);
             }
-            // The command comes a second time.
+            // A retried commit is a no-op.
             RestoreCommand::Commit(unit, _) if self.units.contains_key(&unit) => {}
             RestoreCommand::Commit(unit, hub) => self.commit_restore(unit, *hub)?,
             RestoreCommand::Release(unit) => self.release(unit),
@@ -49,7 +49,7 @@ impl MetaState {
         Ok(self.next_revision())
     }
 
-    /// Gives up the restores of a node that has started again, or left.
+    /// Cancels the restores of a node that has restarted or was removed.
     pub(super) fn abandon_restores(&mut self, node: NodeId) {
         let own = self.restores.iter().filter(|(_, one)| one.node == node);
         for unit in Vec::from_iter(own.map(|(unit, _)| *unit)) {

@@ -12,7 +12,7 @@ use crate::meta::outcome::{MetaOutcome, MetaRejection};
 const MAX_CLUSTER_ROUTING_BYTES: usize = 4 << 20;
 
 impl MetaState {
-    /// Gives the hub's revision that has it: a command that comes twice finds it as wanted.
+    /// Replaces a hub's routing and returns its revision. A repeated command is a no-op.
     pub(super) fn set_routing(
         &mut self,
         unit: UnitId,

@@ -110,11 +110,11 @@ fn an_older_copy_is_refused_however_often_it_was_started() {
         })
     };
     assert_eq!(come(1, 10, 0), MetaOutcome::Done);
-    // It ended before it heard that it was let in.
+    // The node exited before it learned of its admission.
     assert_eq!(come(2, 10, 0), MetaOutcome::Done);
     assert_eq!(come(3, 11, 10), MetaOutcome::Done);
     assert_eq!(come(4, 12, 11), MetaOutcome::Done);
-    // Of the time between the last two, started again and again; and an empty folder.
+    // A copy taken between the last two starts and restarted repeatedly, then an empty folder.
     for (incarnation, mark, after) in [(4, 13, 11), (5, 13, 11), (50, 13, 11), (50, 14, 0)] {
         let stale = rejected(come(incarnation, mark, after));
         assert_eq!(stale, MetaRejection::StaleIncarnation(NodeId(2)));
@@ -123,7 +123,7 @@ fn an_older_copy_is_refused_however_often_it_was_started() {
 }
 
 #[test]
-fn the_address_of_a_node_that_never_came_can_be_corrected() {
+fn the_address_of_a_node_that_never_started_can_be_corrected() {
     let mut state = formed(&[1, 2, 3]);
     let join = |port| MetaCommand::Join {
         node: NodeId(4),
@@ -178,7 +178,7 @@ fn a_removed_node_is_replaced_and_its_id_never_used_again() {
 }
 
 #[test]
-fn what_was_decided_before_another_node_left_is_decided_again() {
+fn a_concurrent_removal_is_rejected() {
     let mut state = formed(&[1, 2, 3, 4]);
     assert_eq!(state.apply(leave(1, 0)), MetaOutcome::Done);
     let before = state.clone();
@@ -217,7 +217,7 @@ fn the_last_node_cannot_leave() {
 }
 
 #[test]
-fn the_default_consumer_group_is_there_in_any_spelling_and_stays() {
+fn the_default_consumer_group_ignores_case_and_cannot_be_deleted() {
     let mut state = formed(&[1]);
     let unit = UnitId(0);
     assert_eq!(
@@ -244,7 +244,7 @@ fn the_default_consumer_group_is_there_in_any_spelling_and_stays() {
 }
 
 #[test]
-fn a_hub_has_as_many_consumer_groups_as_the_command_says_with_the_default_one() {
+fn the_consumer_group_limit_includes_the_default_group() {
     let mut state = formed(&[1]);
     let limit = Limits::default().max_consumer_groups;
     let create = |name: String| MetaCommand::CreateConsumerGroup {
@@ -264,7 +264,7 @@ fn a_hub_has_as_many_consumer_groups_as_the_command_says_with_the_default_one() 
 }
 
 #[test]
-fn a_level_is_raised_only_when_everybody_was_asked_and_never_sinks() {
+fn the_level_rises_only_after_all_nodes_were_checked_and_never_falls() {
     let mut state = formed(&[1, 2, 3]);
     assert_eq!(state.level, Level::FIRST);
     let raise = |level, asked: &[u64]| MetaCommand::Raise {

@@ -11,10 +11,10 @@ use crate::meta::records::MovePhase;
 use crate::meta::topology::{Healing, TopologyCommand};
 use crate::zone::Zone;
 
-/// The meta group votes with at most this many nodes; the others learn.
-const META_VOTERS: usize = 5;
-/// The fewest voters that outlive the loss of one.
-const FEWEST_META_VOTERS: usize = 3;
+/// Maximum voters in the meta group. Other nodes are learners.
+const MAX_META_VOTERS: usize = 5;
+/// The smallest voter count that tolerates one failure.
+const MIN_META_VOTERS: usize = 3;
 
 impl MetaState {
     pub(super) fn change_topology(
@@ -50,7 +50,7 @@ impl MetaState {
         Ok(self.next_revision())
     }
 
-    /// Nodes get their zones one restart after the other. Replicas move once, when the last node has named its own.
+    /// Sets a node's zone. Zones arrive in a rolling restart, so replicas move only once every node has one.
     fn set_zone(&mut self, node: NodeId, zone: Option<Zone>) -> Result<(), MetaRejection> {
         if !self.nodes.contains_key(&node) {
             return Err(MetaRejection::UnknownNode(node));
@@ -75,7 +75,7 @@ impl MetaState {
         self.nodes.keys().copied().filter(lacks_zone).collect()
     }
 
-    /// Moves no other replica: the cluster has enough to copy.
+    /// Marks the `overdue` nodes as evacuated and reassigns their replicas. Does not rebalance, to limit copying.
     fn evacuate(
         &mut self,
         overdue: &BTreeSet<NodeId>,
@@ -101,7 +101,7 @@ impl MetaState {
                 future.add(&before, weight);
                 future.heal(&mut moving.learners, &moving.to, outage, weight);
                 if moving.learners != before {
-                    // What the proposer of a switch has seen was about other learners.
+                    // Fence pending `EndPhase` commands, which are based on the old learners.
                     moving.id = self.revision + 1;
                 }
             }
@@ -109,12 +109,12 @@ impl MetaState {
         Ok(())
     }
 
-    /// The voters that the meta group should have: its leader, then nodes in zones that have the fewest voters, and of
-    /// these the present voters first. An even count gains nothing.
+    /// Selects the meta group's voters: the leader, then nodes in the zones with the fewest voters, preferring current
+    /// voters. Uses three of four nodes, since a fourth voter adds no fault tolerance.
     pub(crate) fn meta_voters(&self, leader: NodeId, present: &[NodeId]) -> Vec<NodeId> {
         let topology = &self.topology;
-        let count = match self.nodes.len().min(META_VOTERS) {
-            4 => FEWEST_META_VOTERS,
+        let count = match self.nodes.len().min(MAX_META_VOTERS) {
+            4 => MIN_META_VOTERS,
             count => count,
         };
         let mut voters = Vec::new();
@@ -127,7 +127,7 @@ impl MetaState {
             });
             voters.extend(next);
         }
-        let fewest = &voters[..count.min(FEWEST_META_VOTERS)];
+        let fewest = &voters[..count.min(MIN_META_VOTERS)];
         match topology.depends_on_one_zone(&voters) && !topology.depends_on_one_zone(fewest) {
             true => fewest.to_vec(),
             false => voters,

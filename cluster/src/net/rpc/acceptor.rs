@@ -13,12 +13,12 @@ use super::frame::MAX_PAYLOAD;
 use super::slots::Slot;
 use super::stream::Stream;
 
-/// Takes what peers send.
+/// Handles incoming calls and streams.
 ///
-/// Both functions run on the task that reads the peer's connection: they hand work over and
-/// return; whatever blocks here delays everything behind it. If one panics, that connection ends.
+/// Handlers run on the task that reads the peer's connection, so they must hand work off and never block. A panic
+/// closes that connection.
 pub trait Acceptor: Send + Sync + 'static {
-    /// A peer calls. Calls of one peer come in the order in which it made them.
+    /// Handles a call. A peer's calls arrive in the order in which it made them.
     fn on_call(&self, from: NodeId, kind: u8, payload: Bytes, reply: Responder);
 
     /// A peer opened a stream. Dropping it resets it.
@@ -30,8 +30,7 @@ pub trait Acceptor: Send + Sync + 'static {
     }
 }
 
-/// Answers one call, from any thread, whenever. Dropped unused, it refuses the call with
-/// [`Refused::UNANSWERED`].
+/// Answers one call, from any thread and at any time. Dropped unused, it refuses the call with [`Refused::UNANSWERED`].
 pub struct Responder {
     to: Option<To>,
 }
@@ -58,7 +57,7 @@ impl Responder {
         }
     }
 
-    /// A responder for a call that stays within the node, and where its answer appears.
+    /// Creates a responder for a node-local call, and the receiver of its response.
     pub fn local() -> (Responder, oneshot::Receiver<Result<Bytes, Refused>>) {
         let (sender, receiver) = oneshot::channel();
         (
@@ -83,7 +82,7 @@ impl Responder {
             }) => {
                 connection.reply(id, check_size(answer), slot);
             }
-            // Nobody waits for it any more.
+            // The caller may have stopped waiting.
             Some(To::Local(sender)) => drop(sender.send(answer)),
             None => {}
         }

@@ -5,8 +5,7 @@ use std::time::Duration;
 use rand::rngs::StdRng;
 use rand::{Rng as _, SeedableRng as _};
 
-/// Doubles from first to longest; each delay is jittered down to a half at most, so that nodes
-/// that lost each other at once do not come back in step.
+/// Exponential backoff. Each delay is jittered to 50–100 %, so that nodes do not reconnect in lockstep.
 #[derive(Debug)]
 pub(crate) struct Backoff {
     first: Duration,

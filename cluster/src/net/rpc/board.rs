@@ -21,7 +21,7 @@ pub enum LinkEvent {
     Down(NodeId),
 }
 
-/// The link of a node that is up: a replaced link must not report its successor's end.
+/// The active link to a node. Its id keeps a replaced link from reporting its successor as down.
 #[derive(Debug, Clone, Copy)]
 struct Owner {
     link: u64,
@@ -53,7 +53,7 @@ impl Board {
         self.up.borrow().contains_key(&node)
     }
 
-    /// Since when calls to the node go through, if they do.
+    /// Returns when the link to `node` came up, or `None` if it is down.
     pub(crate) fn up_since(&self, node: NodeId) -> Option<Instant> {
         self.owners.lock().get(&node).map(|owner| owner.since)
     }
@@ -69,7 +69,7 @@ impl Board {
     }
 
     pub(crate) fn events(&self) -> broadcast::Receiver<LinkEvent> {
-        // Not between a change and its event: a subscriber that sees the change gets no event for it.
+        // Subscribe under the lock, so that a change that is already visible produces no event.
         let _owners = self.owners.lock();
         self.events.subscribe()
     }
@@ -91,11 +91,11 @@ impl Board {
         self.up.send_modify(|up| {
             up.insert(node, incarnation);
         });
-        // No subscriber is fine; under the lock, so that events come in the order of changes.
+        // Send under the lock to keep events in order. There may be no subscribers.
         let _ = self.events.send(LinkEvent::Up(node));
     }
 
-    /// Does nothing if that link is not the one that is up.
+    /// Marks `node` as down if `link` is its active link.
     pub(crate) fn down(&self, node: NodeId, link: u64) {
         let mut owners = self.owners.lock();
         if owners.get(&node).is_none_or(|owner| owner.link != link) {

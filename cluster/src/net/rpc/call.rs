@@ -6,7 +6,7 @@ use thiserror::Error;
 /// Longest refusal text that is sent, in bytes.
 const MAX_MESSAGE: usize = 1024;
 
-/// A call or an attempt to open a stream that brought nothing.
+/// Why a call or an attempt to open a stream failed.
 #[derive(Debug, Clone, PartialEq, Eq, Error)]
 pub enum CallError {
     /// There is no link to the node, or it broke before anything was sent.
@@ -15,7 +15,7 @@ pub enum CallError {
     /// No answer in time; the peer may have acted.
     #[error("the call timed out")]
     TimedOut,
-    /// The peer answered that it will not.
+    /// The peer refused the call.
     #[error("refused with {code}: {message}")]
     Refused {
         /// The application's code, or one of the constants of [`Refused`].
@@ -23,7 +23,7 @@ pub enum CallError {
         /// A description for the log.
         message: String,
     },
-    /// The link broke while the call was under way; the peer may have acted.
+    /// The link broke while the call was in flight; the peer may have acted.
     #[error("the link broke during the call")]
     Closed,
     /// The payload exceeds [`MAX_PAYLOAD`](super::MAX_PAYLOAD); nothing was sent.
@@ -31,7 +31,7 @@ pub enum CallError {
     TooLarge(usize),
 }
 
-/// An answer that says no.
+/// An error response to a call.
 #[derive(Debug, Clone, PartialEq, Eq, Error)]
 #[error("refused with {code}: {message}")]
 pub struct Refused {
@@ -68,7 +68,7 @@ impl Refused {
         out.freeze()
     }
 
-    /// `None` if the bytes are too short for a code.
+    /// Decodes a refusal. Returns `None` if the bytes are too short for a code.
     pub(crate) fn decode(mut bytes: Bytes) -> Option<Refused> {
         let code = bytes.try_get_u16_le().ok()?;
         Some(Refused {

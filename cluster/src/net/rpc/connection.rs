@@ -1,4 +1,4 @@
-//! One established connection, as seen by everything but its two tasks.
+//! The shared state of an established connection.
 
 use std::collections::HashMap;
 use std::fmt;
@@ -73,7 +73,7 @@ impl<T> Table<T> {
 // === impl Connection ===
 
 impl Connection {
-    /// `hello` is the peer's; `acceptor` is there if the peer dialed.
+    /// Creates a connection from the peer's `hello`. `acceptor` is set if the peer dialed.
     pub(crate) fn new(
         hello: &Hello,
         options: &NetworkOptions,
@@ -124,7 +124,7 @@ impl Connection {
         &self.closed
     }
 
-    /// Calls the peer. The payload's size was checked.
+    /// Calls the peer. The caller must have checked the payload's size.
     pub(crate) async fn call(
         &self,
         kind: u8,
@@ -189,7 +189,7 @@ impl Connection {
         ))
     }
 
-    /// The peer answered; a caller that gave up is not told.
+    /// Delivers a response to its caller, if it is still waiting.
     pub(super) fn answered(&self, id: u64, answer: Answer) {
         let waiting = self.calls.lock().entries.remove(&id);
         if let Some(waiting) = waiting {
@@ -214,8 +214,8 @@ impl Connection {
         );
     }
 
-    /// Opens a stream. The header's size was checked. Every open is urgent, so that ids rise on the wire and no message
-    /// overtakes the open of its stream.
+    /// Opens a stream. The caller must have checked the header's size. Every open is urgent, so that ids rise on the
+    /// wire and no message overtakes the open of its stream.
     pub(crate) async fn open(
         self: &Arc<Self>,
         kind: u8,
@@ -242,7 +242,7 @@ impl Connection {
         Ok(self.insert_stream(&mut streams, id))
     }
 
-    /// The peer opened a stream; `None` if it has too many.
+    /// Registers a stream that the peer opened. Returns `None` if the connection is closed or at its stream limit.
     pub(super) fn opened(self: &Arc<Self>, id: u64) -> Result<Option<Stream>, Violation> {
         let mut streams = self.streams.lock();
         if id <= streams.last {
@@ -262,7 +262,7 @@ impl Connection {
         Stream::new(state, self.clone())
     }
 
-    /// A stream that a frame is for; `None` if it is over already.
+    /// Looks up a stream. Returns `None` if it has ended.
     pub(super) fn stream(&self, id: u64) -> Result<Option<Arc<StreamState>>, Violation> {
         let streams = self.streams.lock();
         match streams.entries.get(&id) {
@@ -272,19 +272,18 @@ impl Connection {
         }
     }
 
-    /// Both directions of a stream have ended.
+    /// Removes a stream after both directions have ended.
     pub(super) fn forget(&self, id: u64) {
         self.streams.lock().entries.remove(&id);
     }
 
-    /// Queues a small frame that follows from what the peer or a stream's owner did.
+    /// Queues a small control frame without waiting for capacity.
     pub(super) fn signal(&self, frame: Frame) {
         self.queue(frame, Hold::Signal);
     }
 
     fn queue(&self, frame: Frame, hold: Hold) {
         match self.outbox.push(frame, hold) {
-            // A closed connection has nobody to tell.
             Ok(()) | Err(PushError::Closed) => {}
             Err(PushError::NotReading) => {
                 tracing::warn!(peer = %self.peer, "{}; link cut", Violation::NotReading);
@@ -293,7 +292,7 @@ impl Connection {
         }
     }
 
-    /// Fails everything under way and ends both tasks. May be called again.
+    /// Fails all calls and streams in flight and stops the reader and writer. Idempotent.
     pub(crate) fn close(&self) {
         let calls = {
             let mut table = self.calls.lock();
@@ -323,7 +322,7 @@ impl fmt::Debug for Connection {
     }
 }
 
-/// A call whose answer is awaited; forgotten when the caller is done or gives up.
+/// A call in flight. Dropping it unregisters the call and releases its credit.
 struct Pending<'a> {
     connection: &'a Connection,
     id: u64,

@@ -34,9 +34,9 @@ pub(crate) struct Core {
     pub(crate) peers: RwLock<BTreeMap<NodeId, Peer>>,
     /// The connections that peers dialed, one per peer and lane.
     pub(crate) accepted: Mutex<BTreeMap<(NodeId, LinkLane), Arc<Connection>>>,
-    /// When the certificates expire with which peers connected.
+    /// The expiry time of each peer's certificate.
     pub(crate) certificates: Mutex<BTreeMap<NodeId, Timestamp>>,
-    /// Nodes that are turned away.
+    /// Removed nodes, whose connections are refused.
     pub(crate) removed: RwLock<BTreeSet<NodeId>>,
     /// A peer has said that this node was removed.
     pub(crate) expelled: watch::Sender<bool>,
@@ -129,7 +129,7 @@ impl Core {
         }
     }
 
-    /// Closes the links to a peer; their callers are told before this returns.
+    /// Closes the links to a peer, failing their pending calls before it returns.
     pub(crate) fn remove_peer(&self, peer: &Peer) {
         for link in [&peer.control, &peer.bulk, &peer.tunnel] {
             link.close();
@@ -137,13 +137,13 @@ impl Core {
         }
     }
 
-    /// Turns these nodes away from now on, and ends the connections that they have.
+    /// Sets the removed nodes, and closes their connections.
     pub(crate) fn turn_away(&self, nodes: &BTreeSet<NodeId>) {
         if *self.removed.read() == *nodes {
             return;
         }
         self.removed.write().clone_from(nodes);
-        // A connection that is being accepted right now checks again once it is on the list.
+        // A connection being accepted concurrently repeats this check after it registers.
         let accepted: Vec<_> = self.accepted.lock().values().cloned().collect();
         let theirs = accepted.iter().filter(|live| nodes.contains(&live.peer()));
         theirs.for_each(|connection| connection.close());
@@ -153,7 +153,7 @@ impl Core {
         self.removed.read().contains(&node)
     }
 
-    /// A peer connected: it is there, and whatever an older incarnation had is not.
+    /// On a connection from a peer, redials it at once and closes links to its older incarnations.
     pub(crate) fn heard_from(&self, node: NodeId, incarnation: Incarnation) {
         if let Some(peer) = self.peers.read().get(&node) {
             peer.control.nudge(incarnation);

@@ -1,4 +1,4 @@
-//! The unit on the wire.
+//! The wire format of a frame.
 //!
 //! ```text
 //!  u32 length │ u8 kind │ u8 detail │ u64 id │ payload        (little-endian; length counts
@@ -26,7 +26,7 @@ pub(crate) enum FrameKind {
     Hello = 1,
     /// Why a handshake was refused, as text.
     Goodbye = 2,
-    /// Shows that the sender lives.
+    /// A keep-alive.
     Ping = 3,
     /// A call; detail is its kind.
     Call = 4,
@@ -55,7 +55,7 @@ pub(crate) struct Frame {
     pub(crate) payload: Bytes,
 }
 
-/// Bytes that are no frame.
+/// A malformed frame.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Error)]
 pub(crate) enum FrameError {
     #[error("a frame of {0} bytes has no room for its header")]
@@ -99,7 +99,7 @@ impl Frame {
         }
     }
 
-    /// A frame that says all with its kind.
+    /// Creates a frame without a payload.
     pub(crate) fn signal(kind: FrameKind, id: u64) -> Frame {
         Frame::new(kind, 0, id, Bytes::new())
     }
@@ -131,7 +131,7 @@ impl Decoder {
         self.limit = limit;
     }
 
-    /// Where received bytes go; appended only.
+    /// Returns the buffer for received bytes. Callers may only append to it.
     pub(crate) fn buffer(&mut self) -> &mut BytesMut {
         &mut self.buffer
     }

@@ -14,14 +14,14 @@ use crate::net::transport::{ByteStream, PeerStream, TransportError};
 
 /// Longest text of a refusal that is logged, in characters.
 const MAX_REASON: usize = 500;
-/// Detail of a goodbye that says no more than its text.
+/// Goodbye detail for a generic refusal, explained by its text.
 const REFUSED: u8 = 0;
 /// Detail of a goodbye to a node that was removed from the cluster.
 const REMOVED: u8 = 1;
-/// Detail of a hello that a ping with the node's identity follows.
+/// Hello detail indicating that a ping with the node's identity follows.
 const IDENTIFIED: u8 = 1;
 
-/// Why two nodes do not talk.
+/// Why a handshake failed.
 #[derive(Debug, Error)]
 pub(crate) enum HandshakeError {
     #[error(transparent)]
@@ -80,10 +80,10 @@ pub(crate) enum HandshakeError {
 // === impl HandshakeError ===
 
 impl HandshakeError {
-    /// Whether the peer may just not be there, or not yet.
+    /// Returns whether the error may only mean that the peer is not running.
     pub(crate) fn is_absence(&self) -> bool {
         match self {
-            // An error of TLS: something listens at the address.
+            // `InvalidData` is a TLS error, so something is listening at the address.
             HandshakeError::Transport(TransportError::Io(error)) | HandshakeError::Io(error) => {
                 error.kind() != io::ErrorKind::InvalidData
             }
@@ -93,15 +93,15 @@ impl HandshakeError {
     }
 }
 
-/// A connection whose ends know each other.
+/// A connection that has completed the handshake.
 pub(crate) struct Greeted {
     pub(crate) io: Box<dyn ByteStream>,
     pub(crate) decoder: Decoder,
-    /// The peer's.
+    /// The peer's hello.
     pub(crate) hello: Hello,
 }
 
-/// The dialer's side: speaks first.
+/// Runs the dialer's side of the handshake, which sends the first hello.
 pub(crate) async fn greet(
     stream: PeerStream,
     to: NodeId,
@@ -128,8 +128,8 @@ pub(crate) async fn greet(
     Ok(Greeted { io, decoder, hello })
 }
 
-/// The acceptor's side: `ours` makes the answer to the peer's hello, or refuses it. A refused
-/// peer is told why.
+/// Runs the acceptor's side of the handshake. `ours` builds the reply to the peer's hello, or returns an error, which
+/// is sent to the peer.
 pub(crate) async fn answer(
     stream: PeerStream,
     cluster: &str,
@@ -139,7 +139,7 @@ pub(crate) async fn answer(
     let mut io = stream.into_io();
     let (read, decoder) = match read_hello(&mut io).await {
         Ok((hello, decoder)) => (Ok(hello), decoder),
-        // Foreign bytes or an older version: still say why.
+        // Send the reason even to a peer with another protocol or version.
         Err(error @ HandshakeError::Hello(_)) => (Err(error), Decoder::new(0)),
         Err(error) => return Err(error),
     };
@@ -172,7 +172,7 @@ pub(crate) async fn answer(
 }
 
 impl Hello {
-    /// Whether the two clusters and releases go together. A node that says nothing of its own asks for nothing.
+    /// Checks that clusters and releases are compatible. A node without an identity accepts any peer.
     fn check_identity(&self, theirs: &Hello) -> Result<(), HandshakeError> {
         let Some(ours) = &self.identity else {
             return Ok(());
@@ -198,7 +198,7 @@ async fn write_frames(io: &mut Box<dyn ByteStream>, frames: &[Frame]) -> io::Res
     io.flush().await
 }
 
-/// Bytes after the hello stay in the decoder.
+/// Reads the peer's hello. Any bytes after it remain in the returned decoder.
 async fn read_hello(io: &mut Box<dyn ByteStream>) -> Result<(Hello, Decoder), HandshakeError> {
     let mut decoder = Decoder::new(MAX_HANDSHAKE_FRAME);
     let frame = read_frame(io, &mut decoder).await?;

@@ -7,12 +7,12 @@ use thiserror::Error;
 use super::identity::ClusterIdentity;
 
 const MAGIC: [u8; 4] = *b"rst\x01";
-/// Version of the frames that follow, and of what nodes say in them; both sides must speak the same.
+/// Version of the framing and the messages. Both sides must use the same one.
 pub(crate) const PROTOCOL: u16 = 2;
-/// Smallest stream window that makes sense, in bytes.
+/// Minimum stream window, in bytes.
 pub(crate) const MIN_WINDOW: u32 = 64 * 1024;
 
-/// Which of a peer's connections carries something.
+/// Selects one of the connections to a peer.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub enum Lane {
     /// Calls and streams of small messages. Dialed as soon as the peer is known.
@@ -21,7 +21,7 @@ pub enum Lane {
     Bulk,
 }
 
-/// The lane of a connection: a [`Lane`], or that of tunnels. Released programs may match all of [`Lane`].
+/// A [`Lane`] or the tunnel lane. A separate type, because released programs may match [`Lane`] exhaustively.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub(crate) enum LinkLane {
     Control,
@@ -82,7 +82,7 @@ impl From<Lane> for LinkLane {
 // === impl Hello ===
 
 impl Hello {
-    /// All but the identity.
+    /// Encodes every field except the identity.
     pub(crate) fn encode(&self) -> Bytes {
         let mut out = BytesMut::with_capacity(64);
         out.put_slice(&MAGIC);

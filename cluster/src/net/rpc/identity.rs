@@ -1,10 +1,10 @@
 //! Which cluster a node belongs to, and what its release knows.
 //!
-//! It follows the hello in a ping, with a mark in the hello's frame. Release 0.1 looks at neither and
-//! sends none, so nodes of both releases link.
+//! The identity follows the hello in a ping frame, flagged in the hello's header. Release 0.1 ignores both and sends
+//! neither, so it remains compatible.
 //!
 //! ```text
-//!  u8 tag │ u16 length │ value        again and again; unknown tags are passed over
+//!  u8 tag │ u16 length │ value        repeated; unknown tags are skipped
 //! ```
 
 use bytes::{Buf as _, BufMut as _, Bytes, BytesMut, TryGetError};
@@ -18,7 +18,7 @@ const LEVELS: u8 = 2;
 /// The cluster and the release that a node names in its handshake.
 #[derive(Debug, Clone, PartialEq, Eq, Default)]
 pub struct ClusterIdentity {
-    /// The number that the cluster drew when it was formed; none before.
+    /// The cluster's random id; `None` until it is formed.
     pub cluster: Option<u128>,
     /// The level at which the cluster works.
     pub level: Level,
@@ -68,7 +68,7 @@ impl ClusterIdentity {
         Ok(identity)
     }
 
-    /// Whether a node that says this of itself and node `peer` may talk. Both ends come to the same.
+    /// Checks that this identity is compatible with that of `peer`. The check is symmetric.
     pub(crate) fn check(
         &self,
         peer: NodeId,
@@ -121,7 +121,7 @@ mod tests {
     }
 
     #[test]
-    fn the_first_release_says_nothing_and_is_at_the_first_level() {
+    fn a_missing_identity_means_the_first_level() {
         let silent = ClusterIdentity::default();
         assert_eq!(silent.newest_level, Level::FIRST);
         assert!(identity(7, 1, 2).check(PEER, &silent).is_ok());

@@ -1,4 +1,4 @@
-//! One dialed connection, again and again.
+//! An outgoing connection that reconnects automatically.
 //!
 //! ```text
 //!            control: at once            ┌─────────── backoff ◄──────────┐
@@ -25,15 +25,15 @@ use super::hello::LinkLane;
 use super::metrics;
 use super::reader::{self, Ended};
 
-/// How long a node that has said goodbye may be away before that is worth a warning.
+/// How long after a peer's clean shutdown its absence is not logged.
 const RESTART_GRACE: Duration = Duration::from_secs(60);
 
-/// The way to one peer on one lane.
+/// The outgoing link to one peer on one lane.
 #[derive(Debug)]
 pub(crate) struct Link {
     id: u64,
     to: NodeId,
-    /// Tried in turn, the first one first.
+    /// Tried in round-robin order.
     addresses: Vec<String>,
     lane: LinkLane,
     state: watch::Sender<State>,
@@ -44,9 +44,9 @@ pub(crate) struct Link {
 
 #[derive(Debug, Clone)]
 enum State {
-    /// Nobody asked yet.
+    /// No caller needs the connection yet.
     Idle,
-    /// The first attempt since somebody asked.
+    /// The first attempt is in progress.
     Dialing,
     Up(Arc<Connection>),
     /// The last attempt failed or the connection broke.
@@ -94,8 +94,8 @@ impl Link {
         &self.addresses
     }
 
-    /// The connection. Waits for a first attempt that is under way, not for a peer that is known
-    /// to be away.
+    /// Returns the connection. Waits for a first attempt in progress, but fails at once if the peer is known to be
+    /// down.
     pub(crate) async fn connection(&self) -> Result<Arc<Connection>, CallError> {
         if let State::Up(connection) = &*self.state.borrow() {
             return Ok(connection.clone());
@@ -112,8 +112,7 @@ impl Link {
         }
     }
 
-    /// The peer, in this incarnation, is known to be there: try at once, and do not believe a
-    /// connection to an older one.
+    /// Notes that `incarnation` of the peer is up: skips the backoff, or closes a connection to an older incarnation.
     pub(crate) fn nudge(&self, incarnation: Incarnation) {
         match &*self.state.borrow() {
             State::Up(connection) if connection.incarnation() < incarnation => connection.close(),
@@ -122,7 +121,7 @@ impl Link {
         }
     }
 
-    /// Ends the link for good.
+    /// Closes the link permanently.
     pub(crate) fn close(&self) {
         self.stop.cancel();
         let last = self.state.send_replace(State::Closed);
@@ -184,7 +183,7 @@ impl Link {
         }
     }
 
-    /// False when the link was closed meanwhile.
+    /// Waits until a caller needs the link. Returns false if it was closed.
     async fn wait_until_wanted(&self) -> bool {
         if !self.set(State::Idle) {
             return false;
@@ -193,7 +192,7 @@ impl Link {
         self.set(State::Dialing)
     }
 
-    /// Nothing follows [`State::Closed`].
+    /// Sets the state. Returns false if it is [`State::Closed`], which is final.
     fn set(&self, state: State) -> bool {
         self.state.send_if_modified(|current| {
             let open = !matches!(current, State::Closed);
@@ -204,7 +203,7 @@ impl Link {
         })
     }
 
-    /// How the connection ended; none when the link was closed meanwhile.
+    /// Runs the connection and returns why it ended, or `None` if the link was already closed.
     async fn serve(&self, core: &Core, greeted: Greeted) -> Option<Ended> {
         let Greeted { io, decoder, hello } = greeted;
         let options = &core.options;
@@ -246,20 +245,20 @@ impl Link {
         Some(ended)
     }
 
-    /// Says a reason once for each address, not with every attempt.
+    /// Logs a dial error unless it repeats the last one for this address.
     fn log_failure<'a>(
         &self,
         address: &'a str,
         error: &HandshakeError,
-        said: &mut BTreeMap<&'a str, String>,
+        logged: &mut BTreeMap<&'a str, String>,
     ) {
         let error = error.to_string();
-        if said.get(address) != Some(&error) {
+        if logged.get(address) != Some(&error) {
             tracing::warn!(
                 peer = %self.to, address, lane = self.lane.name(), error,
                 "cannot connect; retrying"
             );
-            said.insert(address, error);
+            logged.insert(address, error);
         }
     }
 }

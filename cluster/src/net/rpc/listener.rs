@@ -74,7 +74,7 @@ async fn welcome(core: &Arc<Core>, incoming: Incoming) -> Result<Serving, Handsh
             if core.is_removed(theirs.node) {
                 return Err(HandshakeError::Removed(theirs.node));
             }
-            check_ghost(core, theirs)?;
+            check_incarnation(core, theirs)?;
             Ok(core.hello(theirs.lane))
         })
         .await?;
@@ -96,7 +96,7 @@ async fn welcome(core: &Arc<Core>, incoming: Incoming) -> Result<Serving, Handsh
 }
 
 /// A connection of an older incarnation must not replace a newer one's.
-fn check_ghost(core: &Core, theirs: &Hello) -> Result<(), HandshakeError> {
+fn check_incarnation(core: &Core, theirs: &Hello) -> Result<(), HandshakeError> {
     let accepted = core.accepted.lock();
     match accepted.get(&(theirs.node, theirs.lane)) {
         Some(live) if live.incarnation() > theirs.incarnation => {
@@ -113,7 +113,7 @@ async fn serve(core: &Arc<Core>, serving: Serving) {
         greeted,
     } = serving;
     let key = (connection.peer(), connection.lane());
-    // A peer has one connection per lane: it gave up the previous one, even if we do not know yet.
+    // A peer has one connection per lane, so it has abandoned the previous one.
     let previous = core.accepted.lock().insert(key, connection.clone());
     if let Some(previous) = previous {
         previous.close();
@@ -150,7 +150,7 @@ async fn serve(core: &Arc<Core>, serving: Serving) {
     );
 }
 
-/// Takes the connection off the list however its task ends.
+/// Unregisters the connection on drop.
 struct Registered<'a> {
     core: &'a Core,
     connection: &'a Arc<Connection>,

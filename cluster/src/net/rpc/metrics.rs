@@ -16,7 +16,7 @@ const LINKS_LOST: &str = "roost_rpc_links_lost_total";
 const CALLS_FAILED: &str = "roost_rpc_calls_failed_total";
 const VIOLATIONS: &str = "roost_rpc_protocol_violations_total";
 
-/// Names, units and meanings, for the endpoint's HELP lines.
+/// Registers names, units and meanings, for the endpoint's HELP lines.
 pub fn describe_metrics() {
     describe_counter!(
         FRAMES_SENT,
@@ -75,7 +75,7 @@ pub fn describe_metrics() {
     );
 }
 
-/// The counters of one connection. A look-up for every flush would show in the profile.
+/// Cached counters of one connection. Looking them up on every flush would be measurably slow.
 pub(crate) struct Traffic {
     frames_sent: Counter,
     bytes_sent: Counter,

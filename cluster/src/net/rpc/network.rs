@@ -26,7 +26,7 @@ use super::{listener, metrics};
 use crate::lateness::Lateness;
 use crate::net::transport::{Transport, not_after};
 
-/// Reaches the other nodes. Cheap to clone; when the last clone is dropped, all connections are
+/// A handle for calls and streams to other nodes. Cheap to clone; when the last clone is dropped, all connections are
 /// closed. An [`Acceptor`] should therefore not hold one, or only weakly.
 #[derive(Clone)]
 pub struct Network {
@@ -65,17 +65,17 @@ impl Network {
         self.inner.core.me
     }
 
-    /// How late the timers are of the runtime on which the links run.
+    /// Returns the timer delay of the runtime on which the links run.
     pub(crate) fn lateness(&self) -> &Lateness {
         &self.inner.core.lateness
     }
 
-    /// The CAs that nodes' certificates are below; none where nodes have no certificates.
+    /// Returns the CAs trusted for node certificates; empty if the transport uses none.
     pub(crate) fn authorities(&self) -> Vec<CertificateDer<'static>> {
         self.inner.core.transport.authorities()
     }
 
-    /// When the certificates of this node and of peers that have connected expire.
+    /// Returns the certificate expiry times of this node and of the peers that have connected.
     pub(crate) fn certificates(&self) -> BTreeMap<NodeId, Timestamp> {
         let core = &self.inner.core;
         let own = core.transport.certificate();
@@ -85,9 +85,8 @@ impl Network {
         ends
     }
 
-    /// Replaces the address book: nodes and where to dial them, `host:port`. Several addresses of a node are
-    /// tried in turn. New nodes are dialed, those gone are disconnected, changed ones both. This node itself is
-    /// ignored.
+    /// Replaces the address book: nodes and where to dial them, `host:port`. Several addresses of a node are tried in
+    /// turn. New nodes are dialed, removed ones disconnected and changed ones reconnected. This node itself is ignored.
     pub fn set_peers(&self, mut book: BTreeMap<NodeId, Vec<String>>) {
         let core = &self.inner.core;
         book.remove(&core.me);
@@ -122,11 +121,11 @@ impl Network {
         *self.inner.core.identity.write() = identity;
     }
 
-    /// Connects to a node that is in no address book, to see whether it is there and takes this node for a peer.
-    /// Tells what it says of itself.
+    /// Handshakes with a node outside the address book, to check that it is up and accepts this node. Returns its
+    /// identity.
     ///
     /// # Errors
-    /// Why not, for people.
+    /// A human-readable reason for the failure.
     pub async fn meet(&self, node: NodeId, address: &str) -> Result<ClusterIdentity, String> {
         let core = &self.inner.core;
         let greeted = core.greet(node, address, LinkLane::Control).await;
@@ -173,8 +172,8 @@ impl Network {
         answer
     }
 
-    /// Opens a stream to a peer. Does not wait for the peer: if it will not have the stream,
-    /// using it fails with [`StreamError::Reset`](super::StreamError::Reset).
+    /// Opens a stream to a peer. Does not wait for the peer: if it refuses the stream, using it fails with
+    /// [`StreamError::Reset`](super::StreamError::Reset).
     ///
     /// # Errors
     /// [`CallError::Unreachable`] without a link, [`CallError::Refused`] with
@@ -192,7 +191,7 @@ impl Network {
         connection.open(kind, header).await
     }
 
-    /// As [`Network::open`], on the lane of tunnels. A peer whose release has none is unreachable.
+    /// Like [`Network::open`], on the lane of tunnels. A peer whose release has none is unreachable.
     pub(crate) async fn open_tunnel(
         &self,
         to: NodeId,
@@ -212,23 +211,22 @@ impl Network {
         self.inner.core.board.is_up(node)
     }
 
-    /// Since when calls to the peer go through, if they do.
+    /// Returns when the link to `node` came up, or `None` if it is down.
     pub(crate) fn up_since(&self, node: NodeId) -> Option<Instant> {
         self.inner.core.board.up_since(node)
     }
 
-    /// The peers whose links are up, with their incarnations; tells of changes, but a link that
-    /// breaks and comes back between two looks is not seen.
+    /// Watches the connected peers and their incarnations. A link that breaks and recovers between two reads is missed.
     pub fn links(&self) -> watch::Receiver<BTreeMap<NodeId, Incarnation>> {
         self.inner.core.board.links()
     }
 
-    /// Every change of a link from now on.
+    /// Subscribes to link changes.
     pub fn link_events(&self) -> broadcast::Receiver<LinkEvent> {
         self.inner.core.board.events()
     }
 
-    /// Closes all connections and waits until every task has ended. What is under way fails.
+    /// Closes all connections and waits until every task has ended. Calls and streams in flight fail.
     pub async fn shutdown(&self) {
         let core = &self.inner.core;
         core.stop.cancel();

@@ -15,7 +15,7 @@ pub struct NetworkOptions {
     pub identity: Option<ClusterIdentity>,
     /// How often this node has started; a newer incarnation's connections replace an older one's.
     pub incarnation: Incarnation,
-    /// How often each side of a connection shows that it lives.
+    /// Interval between keep-alive pings.
     pub ping_every: Duration,
     /// A connection on which nothing arrives for this long is dead.
     pub dead_after: Duration,
@@ -30,7 +30,7 @@ pub struct NetworkOptions {
     /// Bytes of unanswered calls to one peer; further callers wait. A peer's calls beyond twice
     /// this are refused with [`Refused::OVERLOADED`](super::Refused::OVERLOADED).
     pub call_window: u32,
-    /// Bytes that wait for one connection's writer; further senders wait.
+    /// Maximum bytes queued for one connection's writer. Senders wait when it is full.
     pub queue_bytes: u32,
     /// Open streams per connection.
     pub max_streams: usize,

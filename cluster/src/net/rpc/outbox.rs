@@ -1,10 +1,9 @@
 //! The bounded queue in front of one connection's writer.
 //!
-//! Frames that local callers make (calls, opens, data) first take room, and wait for it. Answers
-//! are bounded by the calls they answer. The rest (pings, credit, resets) is small and follows
-//! from what the peer sent; a peer that causes it but does not read is cut off.
+//! Calls, opens and data frames wait for capacity. Responses are bounded by the calls that they answer. Control frames
+//! (pings, credit, resets) are small and triggered by the peer, which is disconnected if it does not read them.
 //!
-//! Urgent frames (Raft's, pings, credit) have room of their own and are written first, so that the traffic of clients
+//! Urgent frames (Raft's, pings, credit) have separate capacity and are written first, so that the traffic of clients
 //! delays them by one batch at most.
 
 use std::collections::VecDeque;
@@ -16,11 +15,11 @@ use tokio::sync::{Notify, OwnedSemaphorePermit, Semaphore};
 use super::frame::{Frame, FrameKind, HEAD};
 use super::slots::Slot;
 
-/// Frames without a bound of their own that may wait.
+/// Maximum queued control frames.
 const MAX_SIGNALS: usize = 64 * 1024;
 /// A frame's cost besides its payload.
 const OVERHEAD: usize = HEAD + 50;
-/// A batch takes in no more ordinary frames once it has this many bytes of them.
+/// A batch is closed once its non-urgent frames reach this size.
 const BATCH_BYTES: usize = 256 << 10;
 
 /// An idle connection keeps memory for no more frames than this.
@@ -44,14 +43,14 @@ struct Queue {
     closed: bool,
 }
 
-/// A frame, and what it holds until it is written.
+/// A queued frame and the capacity that it reserves.
 #[derive(Debug)]
 pub(crate) struct Outbound {
     pub(crate) frame: Frame,
     pub(crate) hold: Hold,
 }
 
-/// Released when the writer has taken the frame.
+/// Reserved capacity, released when the writer has consumed the frame.
 #[derive(Debug)]
 pub(crate) enum Hold {
     Signal,
@@ -70,7 +69,7 @@ pub(crate) enum Hold {
 pub(crate) enum PushError {
     /// The connection is gone.
     Closed,
-    /// The peer causes answers but does not read them.
+    /// The peer does not read the responses that it triggers.
     NotReading,
 }
 
@@ -88,7 +87,7 @@ impl Outbox {
         }
     }
 
-    /// Waits, first come first served, until a frame with such a payload may be queued.
+    /// Reserves capacity for a payload of this size, waiting in FIFO order.
     pub(crate) async fn room(&self, payload: usize, is_urgent: bool) -> Result<Hold, PushError> {
         let room = self.semaphore(is_urgent);
         let permit = room.acquire_many_owned(self.cost(payload)).await;
@@ -96,7 +95,7 @@ impl Outbox {
         Ok(Hold::Room { _permit, is_urgent })
     }
 
-    /// The same without waiting; `None` when there is no room now.
+    /// Reserves capacity without waiting. Returns `None` if the queue is full.
     pub(crate) fn try_room(&self, payload: usize, is_urgent: bool) -> Option<Hold> {
         let room = self.semaphore(is_urgent);
         let _permit = room.try_acquire_many_owned(self.cost(payload)).ok()?;
@@ -110,7 +109,7 @@ impl Outbox {
         }
     }
 
-    /// A frame may exceed the whole queue: it then waits until the queue is empty.
+    /// Returns the capacity that a frame needs. One larger than the whole queue waits until the queue is empty.
     fn cost(&self, payload: usize) -> u32 {
         u32::try_from(payload + OVERHEAD)
             .unwrap_or(u32::MAX)
@@ -144,12 +143,12 @@ impl Outbox {
         Ok(())
     }
 
-    /// Waits until something may be queued. Cancel-safe; may return early.
+    /// Waits until a frame is queued. Cancel-safe; may wake spuriously.
     pub(crate) async fn filled(&self) {
         self.filled.notified().await;
     }
 
-    /// Moves all urgent frames and the first others to `batch`, which is empty; false if there was nothing.
+    /// Moves all urgent frames and one batch of others into the empty `batch`. Returns false if there were none.
     pub(crate) fn take(&self, batch: &mut VecDeque<Outbound>) -> bool {
         let mut queue = self.queue.lock();
         std::mem::swap(&mut queue.urgent, batch);
@@ -168,7 +167,7 @@ impl Outbox {
         !batch.is_empty()
     }
 
-    /// Drops what is queued and refuses what comes.
+    /// Drops the queued frames and rejects new ones.
     pub(crate) fn close(&self) {
         let dropped = {
             let mut queue = self.queue.lock();

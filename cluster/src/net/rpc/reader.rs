@@ -17,11 +17,11 @@ use super::{metrics, writer};
 use crate::lateness::Lateness;
 use crate::net::transport::ByteStream;
 
-/// Bytes that one read may bring.
+/// Bytes by which the read buffer grows.
 const CHUNK: usize = 32 * 1024;
 /// With less spare room than this, the buffer grows before the next read.
 const SPARE: usize = 4 * 1024;
-/// How long the end of a connection that this node closes waits for the peer to have seen it.
+/// How long a graceful close waits for the peer to close its side.
 const CLOSE_TIMEOUT: Duration = Duration::from_millis(250);
 
 /// Why a connection came to its end.
@@ -33,8 +33,8 @@ pub(crate) enum Ended {
     ByUs,
     #[error("nothing was received for {0:?}")]
     Silent(Duration),
-    /// The operating system closed the socket: a node that stops says so.
-    #[error("it broke off: the node was killed, or something between the nodes has closed it")]
+    /// The socket closed without the TLS shutdown that a stopping node sends.
+    #[error("closed unexpectedly: the node was killed, or the network dropped the connection")]
     BrokenOff,
     #[error(transparent)]
     Io(io::Error),
@@ -51,7 +51,7 @@ impl From<io::Error> for Ended {
     }
 }
 
-/// Closes the connection however its task ends, by a panic of an acceptor, too.
+/// Closes the connection when its task ends, even if an acceptor panics.
 struct CloseOnDrop(Arc<Connection>);
 
 impl Drop for CloseOnDrop {
@@ -61,8 +61,8 @@ impl Drop for CloseOnDrop {
     }
 }
 
-/// Serves the connection until it breaks or is closed. When this returns, or is dropped,
-/// everything under way on it has failed.
+/// Serves the connection until it breaks or is closed. When this returns, or is dropped, everything in flight on it has
+/// failed.
 pub(crate) async fn run(
     connection: &Arc<Connection>,
     io: Box<dyn ByteStream>,
@@ -97,11 +97,11 @@ pub(crate) async fn run(
                 written = Some((&mut writing).await);
             }
             if matches!(written, Some(Ok(Ok(())))) {
-                // Closing a socket with something unread would take back what was just written.
+                // Closing a socket with unread data resets it, discarding what was just written.
                 let _ = tokio::io::copy(&mut incoming, &mut tokio::io::sink()).await;
             }
         };
-        // Only the dialer needs the reason: it dials again.
+        // Only the dialer needs to see a clean close, because it redials.
         let limit = match connection.acceptor {
             Some(_) => CLOSE_TIMEOUT,
             None => Duration::ZERO,
@@ -154,7 +154,7 @@ async fn read(
                 }
                 Err(error) => return error.into(),
             },
-            // Set anew only when it fires: a read costs no timer.
+            // Reset the timer only when it fires, to keep reads cheap.
             () = &mut silence => {
                 let deadline = heard + dead_after + lateness.total().saturating_sub(late_before);
                 if Instant::now() >= deadline {

@@ -1,4 +1,4 @@
-//! Bounds what a peer's unanswered calls occupy.
+//! Limits the memory used by a peer's unanswered calls.
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicUsize, Ordering};
@@ -6,7 +6,7 @@ use std::sync::atomic::{AtomicUsize, Ordering};
 /// A call's cost besides its payload, so that empty calls are bounded, too.
 const OVERHEAD: usize = 256;
 
-/// The cost of a call in bytes, within a window.
+/// Returns the cost of a call in bytes, capped at `window`.
 pub(crate) fn call_cost(payload: usize, window: u32) -> u32 {
     u32::try_from(payload + OVERHEAD)
         .unwrap_or(u32::MAX)
@@ -21,7 +21,7 @@ pub(crate) struct Slots {
     limit: usize,
 }
 
-/// One call's part; given back when dropped.
+/// One call's reservation, released on drop.
 #[derive(Debug)]
 pub(crate) struct Slot {
     slots: Arc<Slots>,
@@ -38,7 +38,7 @@ impl Slots {
         })
     }
 
-    /// `None` when full. A single call always fits.
+    /// Reserves space for a call, or returns `None` if full. A single call always fits.
     pub(crate) fn enter(self: &Arc<Self>, payload: usize) -> Option<Slot> {
         let bytes = payload + OVERHEAD;
         let before = self.used.fetch_add(bytes, Ordering::Relaxed);
@@ -57,7 +57,7 @@ impl Slot {
         Arc::ptr_eq(&self.slots, slots)
     }
 
-    /// Counts the answer, too.
+    /// Adds the size of the response to the reservation.
     pub(crate) fn grow(&mut self, bytes: usize) {
         self.slots.used.fetch_add(bytes, Ordering::Relaxed);
         self.bytes += bytes;

@@ -20,14 +20,14 @@ pub(crate) use self::state::{Direction, Ending, StreamState};
 use super::MAX_PAYLOAD;
 use super::connection::Connection;
 
-/// Both directions. Dropping it, or a half of it, ends what was not finished.
+/// A bidirectional stream. Dropping it or one of its halves aborts the unfinished directions.
 #[derive(Debug)]
 pub struct Stream {
     sender: StreamSender,
     receiver: StreamReceiver,
 }
 
-/// Why a stream does not go on.
+/// Why a stream operation failed.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Error)]
 pub enum StreamError {
     /// The other end gave up this direction.
@@ -36,7 +36,7 @@ pub enum StreamError {
     /// The link broke.
     #[error("the link broke")]
     Closed,
-    /// The message exceeds [`MAX_PAYLOAD`]; nothing was sent, the stream goes on.
+    /// The message exceeds [`MAX_PAYLOAD`]; nothing was sent, the stream continues.
     #[error("a message of {0} bytes is too large for a frame")]
     TooLarge(usize),
 }
@@ -51,7 +51,7 @@ impl Stream {
         }
     }
 
-    /// The two directions, to be used by two tasks.
+    /// Splits the stream into halves that separate tasks can use.
     pub fn split(self) -> (StreamSender, StreamReceiver) {
         (self.sender, self.receiver)
     }
@@ -80,7 +80,7 @@ impl Stream {
         self.receiver.recv().await
     }
 
-    /// Ends the sending direction; what was sent still arrives. Receiving goes on.
+    /// Ends the sending direction; what was sent still arrives. Receiving continues.
     ///
     /// # Errors
     /// [`StreamError`].

@@ -21,7 +21,7 @@ use crate::net::transport::memory::MemoryNetwork;
 
 pub(crate) const A: NodeId = NodeId(1);
 pub(crate) const B: NodeId = NodeId(2);
-/// For what must happen: long enough for a busy machine.
+/// Long enough for a busy machine.
 const TEST_TIMEOUT: Duration = Duration::from_secs(20);
 
 pub(crate) struct Call {
@@ -38,7 +38,7 @@ struct Opened {
     stream: Stream,
 }
 
-/// Hands everything to the test.
+/// Forwards all calls and streams to the test.
 struct Recorder {
     calls: mpsc::Sender<Call>,
     streams: mpsc::Sender<Opened>,
@@ -131,7 +131,7 @@ fn memory_node(net: &MemoryNetwork, me: NodeId, options: NetworkOptions) -> Node
     Node::start(me, Arc::new(net.bind(me, address(me))), options)
 }
 
-/// Makes one node dial another and waits until it is through.
+/// Makes one node dial another and waits until the link is up.
 async fn connect(from: &Network, to: NodeId, address: String) {
     from.set_peers(BTreeMap::from([(to, vec![address])]));
     until_up(from, to).await;

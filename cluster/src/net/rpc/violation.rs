@@ -1,4 +1,4 @@
-//! Ways to break the protocol; each ends the connection it came on.
+//! Protocol violations. Each closes the connection on which it occurred.
 
 use thiserror::Error;
 
@@ -8,13 +8,13 @@ use super::frame::{FrameError, FrameKind};
 pub(crate) enum Violation {
     #[error(transparent)]
     Frame(#[from] FrameError),
-    #[error("a {0:?} frame is not for this side or this moment")]
+    #[error("a {0:?} frame is not allowed in this direction or state")]
     Misplaced(FrameKind),
     #[error("malformed payload of a {0:?} frame")]
     Payload(FrameKind),
     #[error("stream {0} was never opened")]
     NeverOpened(u64),
-    #[error("stream ids must rise, {0} does not")]
+    #[error("stream id {0} is not greater than the previous one")]
     NotRising(u64),
     #[error("stream {0} carries more than its window")]
     Overrun(u64),
@@ -22,6 +22,6 @@ pub(crate) enum Violation {
     ExcessCredit(u64),
     #[error("stream {0} goes on after its end")]
     AfterEnd(u64),
-    #[error("it does not read its answers")]
+    #[error("the peer does not read its responses")]
     NotReading,
 }

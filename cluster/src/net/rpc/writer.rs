@@ -1,4 +1,4 @@
-//! Writes what waits in the outbox, and pings.
+//! Writes queued frames and periodic pings.
 
 use std::collections::VecDeque;
 use std::io;
@@ -14,14 +14,14 @@ use super::connection::Connection;
 use super::frame::{Frame, FrameKind, HEAD};
 use super::outbox::{KEPT_FRAMES, Outbound};
 
-/// Payloads up to this size are copied together; longer ones are written from where they are.
-const COPIED: usize = 8 * 1024;
-/// Copied bytes that are written at once.
+/// Payloads up to this size are coalesced in a buffer; larger ones are written directly.
+const MAX_COALESCED_BYTES: usize = 8 * 1024;
+/// The buffer is written out when it reaches this size.
 const CHUNK: usize = 64 * 1024;
-/// An idle connection keeps no more than this.
-const KEPT: usize = 16 * 1024;
+/// Maximum buffer capacity that an idle connection retains.
+const IDLE_BUFFER_BYTES: usize = 16 * 1024;
 
-/// Runs until the connection is closed, of which the peer is told, or cannot be written.
+/// Writes frames until a write fails or the connection is closed, which shuts the stream down cleanly.
 pub(crate) async fn write(
     connection: Arc<Connection>,
     mut io: impl AsyncWrite + Unpin,
@@ -53,7 +53,7 @@ pub(crate) async fn write(
             io.flush().await?;
             connection.traffic.flushed(frames, bytes);
         }
-        if buffer.capacity() > KEPT {
+        if buffer.capacity() > IDLE_BUFFER_BYTES {
             buffer = BytesMut::new();
         }
         if batch.capacity() > KEPT_FRAMES {
@@ -62,8 +62,8 @@ pub(crate) async fn write(
     }
 }
 
-/// Leaves the batch and the buffer empty. A frame's hold is released once its bytes are copied
-/// or written.
+/// Writes out the whole batch and returns its size in bytes. A frame's hold is released once its bytes are copied or
+/// written.
 async fn write_batch(
     io: &mut (impl AsyncWrite + Unpin),
     buffer: &mut BytesMut,
@@ -73,7 +73,7 @@ async fn write_batch(
     while let Some(Outbound { frame, hold }) = batch.pop_front() {
         bytes += (HEAD + frame.payload.len()) as u64;
         buffer.put_slice(&frame.head());
-        if frame.payload.len() <= COPIED {
+        if frame.payload.len() <= MAX_COALESCED_BYTES {
             buffer.put_slice(&frame.payload);
         } else {
             io.write_all(buffer).await?;

@@ -1,15 +1,15 @@
-//! Why the TLS handshake between two nodes came to nothing, in words that lead to the cause.
+//! Actionable messages for failed TLS handshakes between nodes.
 
 use std::io;
 
 use tokio_rustls::rustls::{AlertDescription, CertificateError, Error};
 
-/// The same error with a text for people.
+/// Replaces the message of a known TLS error with an explanation, keeping its kind.
 pub(super) fn told(error: io::Error) -> io::Error {
     let inner = error.get_ref().and_then(|inner| inner.downcast_ref());
     let told = match inner {
-        Some(Error::AlertReceived(alert)) => refused(*alert),
-        Some(Error::InvalidCertificate(reason)) => refuses(reason),
+        Some(Error::AlertReceived(alert)) => describe_alert(*alert),
+        Some(Error::InvalidCertificate(reason)) => describe_certificate_error(reason),
         Some(Error::NoCertificatesPresented) => Some(
             "the peer presents no certificate, so it is not a node: only nodes connect to this port",
         ),
@@ -27,8 +27,8 @@ pub(super) fn told(error: io::Error) -> io::Error {
     }
 }
 
-/// Why the peer refuses this node's certificate.
-fn refused(alert: AlertDescription) -> Option<&'static str> {
+/// Explains why the peer refuses this node's certificate.
+fn describe_alert(alert: AlertDescription) -> Option<&'static str> {
     Some(match alert {
         AlertDescription::CertificateExpired => {
             "the peer considers this node's certificate expired: check its expiry date, and the clocks of \
@@ -44,8 +44,8 @@ fn refused(alert: AlertDescription) -> Option<&'static str> {
     })
 }
 
-/// Why this node refuses the peer's certificate.
-fn refuses(reason: &CertificateError) -> Option<&'static str> {
+/// Explains why this node refuses the peer's certificate.
+fn describe_certificate_error(reason: &CertificateError) -> Option<&'static str> {
     Some(match reason {
         CertificateError::Expired | CertificateError::ExpiredContext { .. } => {
             "the peer's certificate has expired: reissue it, or check the clocks of both machines"
@@ -83,7 +83,7 @@ mod tests {
     }
 
     #[test]
-    fn what_is_not_known_keeps_its_own_words() {
+    fn an_unknown_error_keeps_its_message() {
         let error = io::Error::from(io::ErrorKind::ConnectionReset);
         let before = error.to_string();
         assert_eq!(told(error).to_string(), before);

@@ -1,8 +1,8 @@
-//! Pipes inside one process, on a network that can be damaged.
+//! An in-process transport with fault injection.
 //!
-//! Addresses are arbitrary texts. Every path, one per ordered pair of nodes, is [`Path::Open`],
-//! [`Path::Frozen`] (bytes wait, nobody is told: a stopped process or a switch that drops
-//! packets) or [`Path::Cut`] (connections break, new ones are refused).
+//! Addresses are arbitrary strings. Every path, one per ordered pair of nodes, is [`Path::Open`], [`Path::Frozen`]
+//! (bytes stall silently, as with a stopped process or a switch that drops packets) or [`Path::Cut`] (connections
+//! break, new ones are refused).
 
 mod pipe;
 
@@ -40,10 +40,10 @@ pub struct MemoryTransport {
 /// The state of the path from one node to another.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]
 pub enum Path {
-    /// They arrive.
+    /// Bytes are delivered.
     #[default]
     Open,
-    /// They wait until the path opens; neither end is told.
+    /// Bytes stall until the path opens; neither end sees an error.
     Frozen,
     /// Every connection that uses the path breaks, new ones are refused.
     Cut,
@@ -90,7 +90,7 @@ impl MemoryNetwork {
         }
     }
 
-    /// Changes the path from one node to another, for its connections of now and later.
+    /// Changes the path from one node to another, for existing and future connections.
     pub fn set_path(&self, from: NodeId, to: NodeId, path: Path) {
         let mut state = self.state.lock();
         state.paths.insert((from, to), path);

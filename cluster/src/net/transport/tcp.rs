@@ -47,10 +47,10 @@ impl TcpTransport {
         })
     }
 
-    /// Where it listens.
+    /// Returns the listening address.
     ///
     /// # Errors
-    /// When the socket cannot tell.
+    /// The operating system cannot report the address.
     pub fn local_addr(&self) -> io::Result<SocketAddr> {
         self.listener.local_addr()
     }
@@ -134,7 +134,7 @@ async fn handshake(
     Ok(PeerStream::new(stream, credential, remote.to_string()))
 }
 
-/// The first address of the name that answers.
+/// Resolves `address` and connects to the first IP that accepts.
 async fn connect(address: &str) -> Result<TcpStream, TransportError> {
     let mut failure = TransportError::Unresolved(address.to_owned());
     for candidate in lookup_host(address).await? {

@@ -18,7 +18,7 @@ use super::TransportError;
 use crate::clock::{Clock as _, SystemClock};
 use crate::metrics;
 
-/// The PEM files that a node proves itself with.
+/// The PEM files that a node authenticates with.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub struct CertificatePaths {
@@ -79,7 +79,7 @@ impl NodeTls {
     }
 }
 
-/// Says how long the node can still make links: those that are up stay when its certificate expires.
+/// Logs and exports the certificate's expiry, and fails if it is not valid yet. Expiry only affects new links.
 fn report(chain: &[CertificateDer<'_>], paths: &CertificatePaths) -> Result<(), TransportError> {
     let own = chain.first().map_or(&[][..], |own| own.as_ref());
     let facts = CertificateFacts::read(own).map_err(bad(&paths.certificate))?;

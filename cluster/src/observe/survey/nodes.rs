@@ -66,7 +66,7 @@ pub(super) fn add_reports(status: &mut ClusterStatus, meta: &MetaState, reports:
     }
 }
 
-/// The releases that answer no report.
+/// Infers the release from the level, for releases that do not support reports.
 fn earlier_release(newest_level: u8) -> Option<&'static str> {
     match Level(newest_level) {
         Level::FIRST => Some("0.1.0"),

@@ -1,4 +1,4 @@
-//! The byte forms of Raft's nouns, on the wire and in the log.
+//! The encoding of Raft's types, on the wire and in the log.
 //!
 //! An entry is encoded once by the leader; followers store and forward the same bytes:
 //! `[version 1][kind][term u64][payload]`, its index being the log key. All integers are
@@ -27,7 +27,7 @@ const BLANK: u8 = 0;
 const COMMAND: u8 = 1;
 const MEMBERSHIP: u8 = 2;
 
-/// Bytes that are not what a peer or the disk should hold.
+/// Invalid bytes from a peer or the disk.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 #[error("malformed raft bytes: {0}")]
 pub(crate) struct Malformed(pub(crate) &'static str);
@@ -122,7 +122,7 @@ pub(crate) fn put_membership(out: &mut BytesMut, membership: &Membership) {
     nodes.iter().for_each(|id| out.put_u64_le(*id));
 }
 
-/// The membership of a group with these voters and no learners.
+/// Encodes the membership of a group with these voters and no learners.
 pub(crate) fn voters_bytes(voters: BTreeSet<u64>) -> Bytes {
     let mut bytes = BytesMut::new();
     put_membership(&mut bytes, &Membership::new_with_defaults(vec![voters], []));
@@ -157,7 +157,7 @@ pub(crate) fn get_stored_membership(from: &mut Bytes) -> Result<StoredMembership
 
 // === entries ===
 
-/// Bytes that an entry takes, about.
+/// Returns the approximate encoded size of an entry.
 fn size_hint(entry: &Entry) -> usize {
     let payload = match &entry.payload {
         EntryPayload::Normal(Proposal(bytes)) => bytes.len(),

@@ -1,4 +1,4 @@
-//! Keeps a replica apart from replicas of another [history](super::history).
+//! Isolates a replica from replicas with a different [history](super::history).
 //!
 //! A candidate compares histories with each voter, and a leader with each follower before its first entry of a term
 //! and after each broken link. Where they contradict each other no vote counts and no entry is sent.
@@ -26,7 +26,7 @@ use crate::net::rpc::Network;
 pub(crate) struct CompareHistory {
     pub(crate) group: u32,
     history: History,
-    /// What the caller has found in the peer's last answer. The peer may not be able to see it from its side.
+    /// Index of a contradiction that the caller found earlier, which the peer may be unable to detect.
     found: Option<u64>,
 }
 
@@ -44,7 +44,7 @@ impl PeerCall for CompareHistory {
     type Answer = Compared;
 }
 
-/// Why a peer is left out.
+/// Why a peer is excluded from elections and replication.
 #[derive(Debug, thiserror::Error)]
 pub(crate) enum Excluded {
     #[error("its log and this one contradict each other at entry {0}")]
@@ -65,7 +65,7 @@ pub(crate) struct HistoryGuard {
     log: LogStore,
     /// False in a simulated node of an earlier release.
     is_enabled: bool,
-    /// The term and the link in which each follower was compared.
+    /// The term and the link's start time when each follower was last compared.
     admitted: Mutex<BTreeMap<NodeId, (u64, Instant)>>,
     /// The peers whose logs contradict this one, each with the index of an entry.
     contradictions: watch::Sender<BTreeMap<NodeId, u64>>,
@@ -123,7 +123,7 @@ impl HistoryGuard {
         history.is_outrun_by(&self.log)
     }
 
-    /// Lets the leader of `term` replicate to a peer.
+    /// Checks that the leader of `term` may replicate to `peer`.
     pub(crate) async fn admit_follower(
         self: &Arc<Self>,
         peer: NodeId,
@@ -133,7 +133,7 @@ impl HistoryGuard {
         if now.is_some() && self.admitted.lock().get(&peer) == now.as_ref() {
             return Ok(());
         }
-        // A task, because a heartbeat gives up sooner than a slow link answers.
+        // Use a separate task, because a heartbeat may time out before a slow link responds.
         let guard = Arc::clone(self);
         let admission = tokio::spawn(async move {
             let history = guard.compare(peer).await?;
@@ -153,7 +153,7 @@ impl HistoryGuard {
         Ok(Compared { history, found })
     }
 
-    /// Drops what is known of the peers that meet a condition.
+    /// Forgets the contradictions of peers for which `is_gone` returns true.
     pub(crate) fn forget(&self, is_gone: impl Fn(NodeId) -> bool) {
         self.contradictions
             .send_modify(|known| known.retain(|peer, _| !is_gone(*peer)));

@@ -1,8 +1,8 @@
-//! Tells whether two logs of a group can stem from the same history.
+//! Detects whether two logs of a group have diverged.
 //!
 //! Raft assumes that no voter forgets what it has acknowledged. A machine that is rolled back does, and with one more
 //! voter it forms a majority that commits other entries in the place of the forgotten ones. Raft does not notice:
-//! openraft takes every entry at or below its commit index for matching, and the second history may even use the same
+//! openraft assumes that every entry at or below its commit index matches, and the second history may even use the same
 //! terms again. So replicas exchange the ids *and checksums* of a few entries. Equal commands at one position come from
 //! one leader, and therefore follow equal entries.
 
@@ -19,7 +19,7 @@ use super::log_store::LogStore;
 /// Blank entries are equal in both histories, so a sample reaches back to the last command, but no further than this.
 const SAMPLED_ENTRIES: usize = 8;
 
-/// A sample of one replica's log: the entries that end its committed part, and those that end the whole log.
+/// A sample of one replica's log: its last committed entries, and its last entries overall.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Encode, Decode)]
 pub(crate) struct History {
     marks: Vec<Mark>,
@@ -94,8 +94,8 @@ impl History {
         purged.is_some_and(|purged| purged.index >= last) && end_of(log) > last
     }
 
-    /// The index of an entry at which this history and the log cannot both be right. There is never one unless a voter
-    /// has forgotten something.
+    /// Returns the index of an entry at which this history and `log` conflict. That happens only if a voter has lost
+    /// acknowledged state.
     pub(crate) fn contradiction(&self, log: &LogStore) -> io::Result<Option<u64>> {
         let committed = committed(log)?;
         let own_committed = [committed, log.purged()?.as_ref().map(position)];
@@ -125,7 +125,7 @@ impl History {
     /// The index of an entry that the leader of `term` must have and lacks: one that was committed before or in its
     /// term, or that claims to be of its term.
     pub(crate) fn missing_at_leader(&self, log: &LogStore, term: u64) -> io::Result<Option<u64>> {
-        // The leader is outdated, and Raft's answer tells it so.
+        // The leader is stale, and will learn that from Raft's response.
         if self.term > term {
             return Ok(None);
         }
@@ -155,7 +155,7 @@ fn elected(log: &LogStore) -> io::Result<(u64, Option<u64>)> {
     }))
 }
 
-/// Terms never fall along a log.
+/// Returns whether both positions can be in one log, where terms never decrease.
 fn can_be_in_one_log(one: Position, other: Position) -> bool {
     match one.index.cmp(&other.index) {
         std::cmp::Ordering::Less => one.term <= other.term,
@@ -170,8 +170,8 @@ fn end_of(log: &LogStore) -> u64 {
     log.last_index().or(purged).unwrap_or(0)
 }
 
-/// The end of the entries that are known to be committed. While a snapshot is installed the commit mark is ahead of
-/// entries that are about to go, so it counts only if the log has its entry.
+/// Returns the last position known to be committed. The commit mark counts only if the log has its entry: while a
+/// snapshot is installed, the mark is ahead of entries that are about to be discarded.
 fn committed(log: &LogStore) -> io::Result<Option<Position>> {
     if let Some(mark) = log.committed()?.as_ref().map(position)
         && read(log, mark.index)?.is_some_and(|entry| entry.at == mark)

@@ -37,7 +37,7 @@ impl LogStore {
         LogStore { log }
     }
 
-    /// The first entries of a range, a few megabytes at most.
+    /// Reads the first entries of a range, a few megabytes at most.
     pub(crate) fn read(&self, range: Range<u64>) -> Result<Vec<Entry>, io::Error> {
         let first = self.log.first_index().unwrap_or(u64::MAX);
         let range = range.start.max(first)..range.end;
@@ -74,12 +74,12 @@ impl LogStore {
         Ok(Some((before, self.entry(last)?)))
     }
 
-    /// Whether it has no entries and never had any. A vote alone, or the note of an earlier log, is nothing.
+    /// Returns whether the log has never had an entry. A vote or the end marker of an earlier log does not count.
     pub(crate) fn is_empty(&self) -> bool {
         self.log.last_index().is_none() && self.log.purged().is_none()
     }
 
-    /// The last vote that was given to it to keep, on disk or on its way there.
+    /// Returns the last saved vote, which may not be durable yet.
     pub(crate) fn vote(&self) -> Result<Option<Vote>, io::Error> {
         match self.log.vote() {
             None => Ok(None),
@@ -87,8 +87,7 @@ impl LogStore {
         }
     }
 
-    /// Where an earlier log of this replica ended, which was destroyed: what it had up to there was
-    /// promised to leaders, though it is no longer here.
+    /// Returns the last log id of this replica's earlier, destroyed log. Entries up to it were acknowledged to leaders.
     pub(crate) fn promised(&self) -> Result<Option<LogId>, io::Error> {
         match self.log.ended() {
             None => Ok(None),
@@ -110,14 +109,14 @@ impl LogStore {
             .map_err(io::Error::other)
     }
 
-    /// Removes the log and keeps what it has promised. Blocks for an fsync.
+    /// Removes the log but records its last log id. Blocks for an fsync.
     pub(crate) fn destroy(self, logs: &roost_engine::LogStore) -> Result<(), io::Error> {
         let promised = self.promised()?.max(self.last_log_id()?);
         let ended = promised.map(|id| log_id_bytes(Some(&id)));
         logs.destroy_group(self.log.id(), ended).map_err(io_error)
     }
 
-    /// Lets the log go on after a fork, which is ahead of all its entries. Its replica must be closed.
+    /// Restarts the log after `fork`, which is ahead of all its entries. The replica must be closed.
     pub(crate) async fn continue_after(
         &mut self,
         fork: Position,

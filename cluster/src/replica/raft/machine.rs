@@ -1,4 +1,4 @@
-//! The two machines that a group can drive, behind one face for openraft.
+//! A common interface to the meta and partition state machines, for openraft.
 
 use std::io;
 use std::path::Path;
@@ -10,7 +10,7 @@ use roost_partition::{Applied, Partition, Payload, Position};
 use super::types::Reply;
 use crate::meta::MetaMachine;
 
-/// The settings of many hubs do not fit one message.
+/// Chunk size of meta snapshots, since the settings of many hubs do not fit one message.
 const META_CHUNK_BYTES: usize = 512 << 10;
 
 /// A group's state machine: the cluster's settings, or one partition of a hub.
@@ -34,7 +34,7 @@ pub(crate) enum Import {
     Partition(Box<roost_partition::Import>),
 }
 
-/// Makes durable what a machine has applied. Blocks while it works.
+/// Flushes a machine's applied state to disk. Blocking.
 #[derive(Debug)]
 pub(crate) enum Flusher {
     Meta(StateStore),
@@ -122,7 +122,9 @@ impl Machine {
             (Machine::Partition(machine), Import::Partition(import)) => {
                 machine.adopt(*import).map_err(io::Error::other)
             }
-            _ => Err(io::Error::other("a snapshot of another kind of group")),
+            _ => Err(io::Error::other(
+                "the snapshot is for another kind of group",
+            )),
         }
     }
 }
@@ -156,7 +158,7 @@ impl Import {
         }
     }
 
-    /// Checks that the stream came whole.
+    /// Checks that the stream was complete.
     pub(crate) fn finish(&mut self) -> Result<(), io::Error> {
         match self {
             Import::Meta(_) => Ok(()),

@@ -35,11 +35,12 @@ use crate::metrics;
 use crate::net::message_kinds;
 use crate::net::rpc::{CallError, Lane, Network, Stream as RpcStream, StreamReceiver};
 
-/// How long followers may go without being told that the last entries are committed, if nothing else is
-/// to be said. The next entries tell it as well, and under load they are there before.
+/// How long to delay a request that only advances the commit index. Under load, the next entries carry the index before
+/// then.
 const COMMIT_NOTICE_DELAY: Duration = Duration::from_millis(3);
 
-/// For how long what a peer has shown may stand for its answers. They also count as signs of life.
+/// How long a peer's match position may be reused in place of a response. Bounded because responses also prove
+/// liveness.
 const MAX_ANSWER_AGE: Duration = Duration::from_millis(500);
 
 type Snapshot = openraft::alias::SnapshotOf<TypeConfig, SnapshotData>;
@@ -54,7 +55,7 @@ pub(crate) struct PeerFactory {
     pub(crate) guard: Arc<HistoryGuard>,
 }
 
-/// Raft's requests of one group to one peer.
+/// The Raft client for one group and one peer.
 #[derive(Debug)]
 pub(crate) struct PeerClient {
     group: GroupId,
@@ -62,14 +63,14 @@ pub(crate) struct PeerClient {
     network: Network,
     log: LogStore,
     guard: Arc<HistoryGuard>,
-    /// Whether the peer was asked what it has.
-    has_asked: bool,
-    shown: Option<Shown>,
+    /// Whether the peer's match position has been probed.
+    has_probed: bool,
+    matched: Option<MatchPosition>,
 }
 
-/// The peer has a leader's log up to here.
+/// The position up to which the peer's log matches a leader's.
 #[derive(Debug)]
-struct Shown {
+struct MatchPosition {
     leader: Vote,
     upto: LogId,
     at: Instant,
@@ -87,8 +88,8 @@ impl RaftNetworkFactory<TypeConfig> for PeerFactory {
             network: self.network.clone(),
             log: self.log.clone(),
             guard: self.guard.clone(),
-            has_asked: false,
-            shown: None,
+            has_probed: false,
+            matched: None,
         }
     }
 }
@@ -96,7 +97,7 @@ impl RaftNetworkFactory<TypeConfig> for PeerFactory {
 // === impl PeerClient ===
 
 impl PeerClient {
-    /// A message to the group's replica at the peer.
+    /// Prefixes a message with the group id.
     fn addressed(&self, message: &[u8]) -> Bytes {
         let mut out = BytesMut::with_capacity(message.len() + 4);
         out.put_u32_le(self.group.0);
@@ -139,14 +140,14 @@ impl PeerClient {
         vote_response_from(answer).map_err(malformed)
     }
 
-    /// Sends a new leader's last entry before anything else. openraft looks for the end of what a follower has
-    /// by halves, eight entries and an fsync at a time, and writes wait until a majority is found. Nearly always
-    /// a follower has everything, and says so to this.
-    async fn ask_for_end(
+    /// Probes the follower with a new leader's last entry. openraft finds the match position by binary search, with
+    /// eight entries and an fsync per step, and writes wait until a majority matches. Followers are nearly always up to
+    /// date, so this probe saves the search.
+    async fn probe_match(
         &self,
         first: &AppendEntriesRequest<TypeConfig>,
         option: RPCOption,
-    ) -> Option<Shown> {
+    ) -> Option<MatchPosition> {
         let (before, last) = self.log.tail().ok()??;
         if last.log_id().leader_id.term > first.vote.leader_id.term {
             // This leader was deposed meanwhile, and has entries of the next one already.
@@ -165,22 +166,22 @@ impl PeerClient {
             .await
             .ok()?;
         let upto = append_result_from(answer).ok()?.ok()??;
-        Some(Shown {
+        Some(MatchPosition {
             leader: request.vote,
             upto,
             at: Instant::now(),
         })
     }
 
-    /// Answers for the peer what it has answered already.
-    fn known(&mut self, request: &AppendEntriesRequest<TypeConfig>) -> Option<LogId> {
+    /// Returns the request's last log id if the probe has shown that the peer has it.
+    fn cached_match(&mut self, request: &AppendEntriesRequest<TypeConfig>) -> Option<LogId> {
         let last = request.entries.last()?.log_id();
-        self.shown = self.shown.take().filter(|shown| {
-            last <= shown.upto
-                && request.vote == shown.leader
-                && shown.at.elapsed() < MAX_ANSWER_AGE
+        self.matched = self.matched.take().filter(|matched| {
+            last <= matched.upto
+                && request.vote == matched.leader
+                && matched.at.elapsed() < MAX_ANSWER_AGE
         });
-        self.shown.is_some().then_some(last)
+        self.matched.is_some().then_some(last)
     }
 
     async fn send_snapshot(
@@ -253,8 +254,8 @@ fn malformed(error: super::encoding::Malformed) -> RPCError<TypeConfig> {
     RPCError::Network(NetworkError::new(&error))
 }
 
-/// The next request that the peer needs. One without entries that another follows is left out: the answer to
-/// that one is as good.
+/// Returns the next request to send. Skips an empty request that is soon followed by another, whose response covers
+/// both.
 async fn next_needed<S>(input: &mut S) -> Option<AppendEntriesRequest<TypeConfig>>
 where
     S: Stream<Item = AppendEntriesRequest<TypeConfig>> + Unpin,
@@ -269,7 +270,7 @@ where
     Some(request)
 }
 
-/// Ends the task that feeds a stream when nobody listens to its answers any more.
+/// Aborts the sending task when the response stream is dropped.
 struct AbortOnDrop(tokio::task::JoinHandle<()>);
 
 impl Drop for AbortOnDrop {
@@ -327,10 +328,10 @@ impl RaftNetworkV2<TypeConfig> for PeerClient {
                 return Ok(futures::stream::empty().boxed());
             };
             self.admit(&first.vote).await?;
-            if !std::mem::replace(&mut self.has_asked, true) {
-                self.shown = self.ask_for_end(&first, option).await;
+            if !std::mem::replace(&mut self.has_probed, true) {
+                self.matched = self.probe_match(&first, option).await;
             }
-            if let Some(last) = self.known(&first) {
+            if let Some(last) = self.cached_match(&first) {
                 return Ok(futures::stream::iter([Ok(Ok(Some(last)))]).boxed());
             }
             let header = self.addressed(&[]);

@@ -1,8 +1,8 @@
 //! One timer for the heartbeats and election timeouts of all replicas of a node.
 //!
-//! openraft wakes each group five times per heartbeat, each at moments of its own, which is most of what an idle
-//! group costs. Here a replica's own ticks run only while it may have to start an election, and all leaders send
-//! their heartbeats at once, so that they share flushes.
+//! openraft wakes each group five times per heartbeat, each on its own timer, which is most of what an idle group
+//! costs. Here a replica's own ticks run only while it may have to start an election, and all leaders send their
+//! heartbeats at once, so that they share flushes.
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicU8, Ordering};
@@ -12,10 +12,11 @@ use tokio::task::unconstrained;
 
 use super::Raft;
 
-/// Beats without a request of its leader after which a replica watches its election timeout again. Leaders beat at
-/// the same rate, so one silent beat is normal.
+/// Beats without leader contact after which a replica's election timer resumes. Leaders beat at the same rate, so one
+/// missed beat is normal.
 const QUIET_BEATS: u8 = 2;
-/// The same after this node was late: the leader's requests may still be unread, or its link may have to be dialed again.
+/// The higher limit after a local stall: the leader's requests may still be unread, or its link may have to be dialed
+/// again.
 const QUIET_BEATS_AFTER_STALL: u8 = 6;
 
 /// Counts down the beats since a replica last accepted a request of its leader.
@@ -36,7 +37,8 @@ impl Pacemaker {
         self.0.may_excuse_stall.store(true, Ordering::Relaxed);
     }
 
-    /// To be called once per heartbeat interval. Never waits.
+    /// Sends a leader's heartbeat, or enables a follower's ticks if its leader is silent. Call it once per heartbeat
+    /// interval. Never blocks.
     pub(super) fn beat(&self, raft: &Raft, was_late: bool) {
         if was_late {
             self.excuse_stall();
@@ -57,7 +59,7 @@ impl Pacemaker {
         }
     }
 
-    /// Whether the leader was heard within the last [`QUIET_BEATS`].
+    /// Counts one beat and returns whether leader contact is still recent.
     fn count_beat(&self) -> bool {
         let one_less = |left: u8| left.checked_sub(1);
         self.0
@@ -72,7 +74,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_replica_rests_only_for_two_beats_after_its_leader_was_heard() {
+    fn ticks_pause_for_two_beats_after_leader_contact() {
         let pacemaker = Pacemaker::default();
         assert!(!pacemaker.count_beat(), "a new replica has heard no leader");
         pacemaker.note_leader_contact();

@@ -35,10 +35,10 @@ use crate::net::rpc::{Refused, Stream, StreamReceiver};
 
 type Snapshot = openraft::alias::SnapshotOf<TypeConfig, SnapshotData>;
 
-/// How long a snapshot waits until another one is installed; its sender tries again later.
+/// How long a snapshot waits for another import to finish. After that, its sender retries.
 const IMPORT_LOCK_TIMEOUT: Duration = Duration::from_secs(10);
 
-/// Shorter append requests follow the log's end, and count against no rate limit.
+/// Smaller append requests count as live traffic and are not rate-limited.
 const CATCH_UP_BYTES: usize = 64 << 10;
 
 /// Requests of one append stream that may wait for the disk.
@@ -48,12 +48,12 @@ const MAX_PIPELINED: usize = 64;
 #[derive(Clone, Default)]
 pub(crate) struct RaftServer {
     groups: Arc<DashMap<GroupId, Replica>>,
-    /// Held while a snapshot comes in: one at a time, as each is there beside what it replaces until it is whole.
+    /// Serializes snapshot imports, because each needs disk space next to the data that it replaces.
     importing: Arc<Mutex<()>>,
-    /// The same for snapshots with a rate limit, behind which no repair must wait.
+    /// A separate lock for rate-limited snapshots, so that they do not delay repairs.
     importing_slowly: Arc<Mutex<()>>,
     throttle: Throttle,
-    /// The bytes that have come of the snapshots under way.
+    /// Bytes received so far of each incoming snapshot.
     received: Arc<DashMap<GroupId, u64>>,
 }
 
@@ -132,8 +132,7 @@ impl RaftServer {
 
     /// Whether the last vote of this node's replica of a group is for `leader` in `term`.
     ///
-    /// Goes by the log, which gets a vote before any candidate hears of it, and so needs no turn of the
-    /// replica's own task.
+    /// Reads the log, which stores a vote before any candidate learns of it, so it need not wait for the Raft core.
     pub(crate) fn confirms(&self, group: GroupId, leader: NodeId, term: u64) -> bool {
         let log = self.groups.get(&group).map(|replica| replica.log.clone());
         let vote = log.and_then(|log| log.vote().ok().flatten());
@@ -236,13 +235,13 @@ impl RaftServer {
         let _ = sender.finish().await;
     }
 
-    /// The bytes that have come of a group's snapshot, while it comes in.
+    /// Returns the bytes received so far of a group's incoming snapshot.
     pub(crate) fn received(&self, group: GroupId) -> Option<u64> {
         self.received.get(&group).map(|bytes| *bytes)
     }
 
-    /// Receives and installs a snapshot; answers with this replica's vote. `rate_of` gives the bytes a second that a
-    /// group's snapshot may come at, if there is a limit.
+    /// Receives and installs a snapshot, and responds with this replica's vote. `rate_of` returns a group's rate limit
+    /// in bytes per second, if any.
     pub(crate) async fn snapshot(
         &self,
         header: Bytes,
@@ -254,7 +253,7 @@ impl RaftServer {
         };
         let rate = rate_of(group);
         let importing = rate.map_or(&self.importing, |_| &self.importing_slowly);
-        // The others' senders wait for credit meanwhile, and keep what they are to send from being tidied up.
+        // Bound the wait: a blocked sender holds a view that keeps its disk space from being reclaimed.
         let Ok(_turn) = tokio::time::timeout(IMPORT_LOCK_TIMEOUT, importing.lock()).await else {
             return tracing::debug!("a snapshot is postponed: others are still being installed");
         };
@@ -312,9 +311,8 @@ impl RaftServer {
 // === impl Replica ===
 
 impl Replica {
-    /// A replica that was removed from this node and came back has an empty log, but what it once
-    /// acknowledged may have been committed with its help. For a candidate that lacks it, this voter
-    /// is not there.
+    /// Refuses a candidate that is behind this replica's destroyed log. A replica that was removed and added again
+    /// starts empty, but its earlier acknowledgements may have committed entries.
     fn check_promise(&self, request: &VoteRequest<TypeConfig>) -> Result<(), Refused> {
         if request.last_log_id < self.promised {
             let message = "this node has acknowledged entries that the candidate does not have";
@@ -340,7 +338,7 @@ fn requests(
             match append_request_from(bytes) {
                 Ok(request) => Some((request, (receiver, throttle, rate))),
                 Err(error) => {
-                    tracing::error!(%error, "an append stream is cut");
+                    tracing::error!(%error, "closing an append stream after a malformed request");
                     None
                 }
             }

@@ -35,8 +35,8 @@ pub(crate) struct StateMachine {
     pub(crate) dropped: CancellationToken,
 }
 
-/// The last entry whose effects were flushed since the replica was opened. What openraft calls the last
-/// snapshot says less: after a start it is what was applied from the log again, in memory.
+/// The last index flushed since the replica was opened. openraft's last snapshot is no substitute: after a restart it
+/// includes replayed entries that are only in memory.
 #[derive(Debug, Clone, Default)]
 pub(crate) struct Flushed(Arc<AtomicU64>);
 
@@ -52,7 +52,7 @@ pub(crate) struct SnapshotBuilder {
 // === impl Flushed ===
 
 impl Flushed {
-    /// Its index; none before the first flush.
+    /// Returns the index, or `None` before the first flush.
     pub(crate) fn get(&self) -> Option<u64> {
         match self.0.load(Ordering::Acquire) {
             0 => None,
@@ -192,7 +192,7 @@ impl RaftStateMachine<TypeConfig> for StateMachine {
         blocking::here(|| {
             let import = match snapshot {
                 SnapshotData::Received(import) => import,
-                // A view of this node's own databases: takes the road that a stream takes.
+                // Import a local view in the same way as a received stream.
                 SnapshotData::Outgoing(view) => copy(view, self.begin_import()?)?,
             };
             self.machine.adopt(import)

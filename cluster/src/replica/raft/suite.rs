@@ -21,7 +21,7 @@ use crate::meta::{MetaMachine, MetaState};
 struct Meta;
 struct OnePartition;
 
-/// Keeps the databases of one test open, and their directory there.
+/// Keeps a test's databases and directory alive.
 struct Guard {
     _log: roost_engine::LogStore,
     _dir: TempDir,

@@ -1,4 +1,4 @@
-//! Holds the streams that copy a hub to this node to one rate. Their senders wait for credit meanwhile.
+//! A rate limit shared by all streams that copy a hub to this node. Senders are slowed by flow control.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -6,16 +6,15 @@ use std::time::Duration;
 use parking_lot::Mutex;
 use tokio::time::{Instant, sleep_until};
 
-/// Cheap to clone.
+/// A shared rate limiter. Cheap to clone.
 #[derive(Debug, Clone, Default)]
 pub(super) struct Throttle {
-    /// When all bytes that have come are paid for.
+    /// The time at which all admitted bytes are within the rate.
     due: Arc<Mutex<Option<Instant>>>,
 }
 
 impl Throttle {
-    /// Waits until bytes that began to come at `since` fit the rate, in bytes a second. Time in which nothing came is
-    /// not made up for with a burst.
+    /// Waits until `bytes`, which began to arrive at `since`, fit `rate` bytes per second. Idle time allows no burst.
     pub(super) async fn admit(&self, bytes: usize, rate: u64, since: Instant) {
         let due = {
             let mut due = self.due.lock();
@@ -31,7 +30,7 @@ mod tests {
     use super::*;
 
     #[tokio::test(start_paused = true)]
-    async fn streams_share_the_rate_and_a_rest_earns_no_burst() {
+    async fn streams_share_the_rate_and_idle_time_earns_no_burst() {
         let throttle = Throttle::default();
         let stream = async || {
             for _ in 0..5 {

@@ -1,4 +1,4 @@
-//! Replaces both databases of a data folder in one step, as far as a node can tell.
+//! Replaces both databases of a data folder atomically, from a node's point of view.
 //!
 //! ```text
 //!  replacement.part/ is written ─► renamed to replacement/ ─► log/ and state/ ─► before-rescue/
@@ -19,14 +19,14 @@ pub(crate) const UNFINISHED: &str = "replacement.part";
 pub(crate) const BEFORE: &str = "before-rescue";
 const FINISHED: &str = "replacement";
 
-/// Makes the closed databases in [`UNFINISHED`] those of the folder.
+/// Moves the closed databases in [`UNFINISHED`] into place.
 pub(crate) fn commit(dir: &Path) -> io::Result<()> {
     File::open(dir.join(UNFINISHED))?.sync_all()?;
     rename(&dir.join(UNFINISHED), &dir.join(FINISHED))?;
     complete(dir)
 }
 
-/// Does what is left of a commit, if one was begun.
+/// Finishes a commit that has begun, if any.
 pub(crate) fn complete(dir: &Path) -> io::Result<()> {
     let finished = dir.join(FINISHED);
     if !finished.try_exists()? {

@@ -39,7 +39,7 @@ impl LogDrive {
         self.flusher.refuse(reason);
     }
 
-    /// Discards the queued changes and takes no more, as the end of a process does.
+    /// Discards the queued changes and closes the queue, simulating a crash.
     pub fn abandon(&self) {
         self.flusher.queue.abandon();
     }

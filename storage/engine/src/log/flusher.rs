@@ -18,7 +18,7 @@ use crate::error::EngineError;
 use crate::failure::Failure;
 use crate::metrics;
 
-/// A batch takes in no more once it has this many bytes.
+/// A batch is closed once it reaches this size.
 const BATCH_BYTES: usize = 1 << 20;
 
 /// Runs on a thread of its own, or is driven; see [`LogDrive`](super::LogDrive).
@@ -27,14 +27,14 @@ pub(super) struct Flusher {
     pub(super) queue: Arc<Queue>,
     pub(super) failure: Arc<Failure>,
     pub(super) cache: Arc<CacheShare>,
-    /// How often a driven log was synced.
+    /// Number of syncs of a driven log.
     pub(super) syncs: AtomicU64,
 }
 
 /// The result of one step of a [`LogDrive`](super::LogDrive).
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Step {
-    /// Nothing waited.
+    /// The queue was empty.
     Idle,
     /// Completed operations that needed no write.
     Written,
@@ -91,7 +91,7 @@ impl Flusher {
 
     fn finish(&self, batch: &mut Vec<Operation>, result: &Result<(), EngineError>) {
         if let Err(error) = result {
-            // Never tried again: after a failed fsync the kernel may have dropped the pages.
+            // Never retry: after a failed fsync the kernel may have dropped the pages.
             self.failure.set(error);
         }
         self.queue.release(batch.iter().map(Operation::cost).sum());
@@ -139,7 +139,7 @@ impl Flusher {
             (_, result) => result.clone(),
         };
         let Some(done) = operation.done else { return };
-        // The others must still hear of their entries.
+        // A panic must not keep the other completions from running.
         if catch_unwind(AssertUnwindSafe(|| done(result))).is_err() {
             tracing::error!(
                 group = operation.group.id.0,

@@ -15,7 +15,7 @@ const SMALLEST_SHARE: usize = 64 << 10;
 #[derive(Debug)]
 pub(super) struct Group {
     pub(super) id: GroupId,
-    /// Held from a change of `tail` until it is queued: both happen in one order.
+    /// Held from a change of `tail` until it is queued, so that the queue has the same order as the tail.
     pub(super) order: Mutex<()>,
     pub(super) tail: Mutex<Tail>,
 }

@@ -113,16 +113,16 @@ impl GroupLog {
         self.submit(done, |tail| tail.truncate(index));
     }
 
-    /// Removes the entries up to and including `index` and keeps `marker` in their place; durable when
-    /// `done` gets `Ok`. `index` may be beyond the end: the log goes on after it then. A purge that
-    /// goes less far than an earlier one changes nothing.
+    /// Removes the entries up to and including `index` and keeps `marker` in their place; durable when `done` gets
+    /// `Ok`. `index` may be beyond the end: the log continues after it then. A purge that goes less far than an earlier
+    /// one changes nothing.
     pub fn purge_to(&self, index: u64, marker: Bytes, done: Completion) {
         self.submit(done, |tail| tail.purge(index, marker));
     }
 
-    /// Reads entries in order, without a gap, from `range.start` or the first one there is if that is
-    /// later. Stops before `max_bytes` would be exceeded, but gives at least one entry if the range
-    /// has one. Touches the disk only for entries that are no longer in memory.
+    /// Reads consecutive entries from `range.start`, or from the first retained entry if that is later. Stops before
+    /// exceeding `max_bytes`, but returns at least one entry if the range has any. Reads the disk only for evicted
+    /// entries.
     ///
     /// # Errors
     /// [`EngineError`] when the disk cannot be read, or an entry is missing there.
@@ -148,7 +148,7 @@ impl GroupLog {
         let overtaken = || self.group.tail.lock().removals() != removals;
         let mut entries: Vec<(u64, Bytes)> = Vec::new();
         let mut left = max_bytes;
-        // More than once only if entries left memory meanwhile.
+        // Repeats if entries were evicted from memory during a disk read.
         loop {
             let on_disk = {
                 let tail = self.group.tail.lock();
@@ -186,8 +186,7 @@ impl GroupLog {
         self.group.tail.lock().memory_start()
     }
 
-    /// Entries that are on disk, up to `budget` bytes; the first one may be larger if
-    /// `first_always`.
+    /// Reads up to `budget` bytes of entries from disk. With `first_always`, the first entry may exceed that.
     fn read_disk(
         &self,
         range: Range<u64>,
@@ -233,7 +232,7 @@ impl GroupLog {
             let mut tail = self.group.tail.lock();
             match usable.and_then(|()| change(&mut tail)) {
                 Ok(change) => (change, tail.take_unsaved_committed()),
-                // Queued all the same, so that completions stay in order.
+                // Queue the refusal too, so that completions stay in order.
                 Err(error) => (Change::Refused(error), None),
             }
         };

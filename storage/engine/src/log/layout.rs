@@ -16,7 +16,7 @@ pub(super) const ENTRIES: &str = "log";
 pub(super) const MARKS: &str = "meta";
 
 const PURGED_VERSION: u8 = 1;
-/// Bytes in front of the caller's in a purged row.
+/// Size of the version and index that precede the caller's marker in a purged row.
 const PURGED_HEADER: usize = 9;
 
 /// Kinds of marks; numbers are never reused.
@@ -26,7 +26,7 @@ pub(super) enum Mark {
     Vote = 1,
     Committed = 2,
     Purged = 3,
-    /// Where a log ended that was destroyed.
+    /// The end of a destroyed log.
     Ended = 4,
 }
 
@@ -48,7 +48,7 @@ pub(super) fn parse_entry_key(key: &[u8]) -> Option<(GroupId, u64)> {
     ))
 }
 
-/// Just past the last possible entry of a group.
+/// Returns the exclusive upper bound of a group's entry keys.
 pub(super) fn end_of(group: GroupId) -> Vec<u8> {
     match group.0.checked_add(1) {
         Some(next) => next.to_be_bytes().to_vec(),
@@ -98,7 +98,7 @@ mod tests {
 
     proptest! {
         #[test]
-        fn keys_parse_to_what_they_were_made_of_and_sort_like_it(
+        fn keys_round_trip_and_preserve_order(
             a: (u32, u64),
             b: (u32, u64),
         ) {

@@ -25,8 +25,7 @@ pub(super) struct Operation {
     pub(super) done: Option<Completion>,
 }
 
-/// The one way to the disk. Bounded by bytes; when it is full, callers wait until the flusher has
-/// written some. An operation is let in whenever nothing else waits, however large it is.
+/// The write queue, bounded in bytes. Callers block while it is full. An empty queue accepts an operation of any size.
 pub(super) struct Queue {
     limit: usize,
     state: Mutex<State>,
@@ -74,9 +73,9 @@ impl Operation {
 // === impl State ===
 
 impl State {
-    fn move_to(&mut self, batch: &mut Vec<Operation>, most: usize) {
+    fn move_to(&mut self, batch: &mut Vec<Operation>, max_bytes: usize) {
         let mut bytes = 0;
-        while bytes < most {
+        while bytes < max_bytes {
             let Some(operation) = self.waiting.pop_front() else {
                 break;
             };
@@ -130,9 +129,9 @@ impl Queue {
         self.filled.notify_one();
     }
 
-    /// Waits for operations and moves them to `batch`, up to about `most` bytes. False when the queue
-    /// is closed and empty. The bytes stay in use until [`Queue::release`].
-    pub(super) fn pop_batch(&self, batch: &mut Vec<Operation>, most: usize) -> bool {
+    /// Waits for operations and moves them to `batch`, up to about `max_bytes`. Returns false when the queue is closed
+    /// and empty. The bytes stay in use until [`Queue::release`].
+    pub(super) fn pop_batch(&self, batch: &mut Vec<Operation>, max_bytes: usize) -> bool {
         let mut state = self.state.lock();
         while state.waiting.is_empty() {
             if state.closed {
@@ -140,16 +139,16 @@ impl Queue {
             }
             self.filled.wait(&mut state);
         }
-        state.move_to(batch, most);
+        state.move_to(batch, max_bytes);
         true
     }
 
-    /// As [`Queue::pop_batch`], without waiting.
-    pub(super) fn try_pop_batch(&self, batch: &mut Vec<Operation>, most: usize) {
-        self.state.lock().move_to(batch, most);
+    /// Like [`Queue::pop_batch`], without waiting.
+    pub(super) fn try_pop_batch(&self, batch: &mut Vec<Operation>, max_bytes: usize) {
+        self.state.lock().move_to(batch, max_bytes);
     }
 
-    /// Whether operations wait to be taken.
+    /// Returns whether no operations are queued.
     pub(super) fn is_empty(&self) -> bool {
         self.state.lock().waiting.is_empty()
     }

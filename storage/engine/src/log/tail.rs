@@ -18,7 +18,7 @@ const ENTRY_OVERHEAD: usize = 64;
 /// The state of one group's log as its owner sees it, ahead of the disk by the queued changes.
 #[derive(Debug, Default)]
 pub(super) struct Tail {
-    /// Indexes of the entries there are.
+    /// Indexes of the retained entries.
     range: Range<u64>,
     /// The newest entries, up to the end of `range`: at least all that are not durable.
     newest: VecDeque<Kept>,
@@ -27,7 +27,7 @@ pub(super) struct Tail {
     /// about durability, because it can be truncated and appended again while the first is queued.
     appends: u64,
     durable: u64,
-    /// Counts truncations and purges, so that a read from disk notices that it was overtaken.
+    /// Counts truncations and purges, so that a read from disk can detect a concurrent one.
     removals: u64,
     vote: Option<Bytes>,
     committed: Option<Bytes>,
@@ -45,7 +45,7 @@ struct Kept {
     append: u64,
 }
 
-/// How far the log was cut off at its front, and the mark that the caller left there.
+/// The last purged index and the caller's marker for it.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(super) struct Purged {
     pub(super) upto: u64,
@@ -76,14 +76,14 @@ pub(super) enum Change {
         removed: Range<u64>,
         purged: Purged,
     },
-    /// Everything goes but the vote and the note of where a destroyed log ended: this one, if any.
+    /// Removes everything except the vote and the end marker, which `ended` replaces if set.
     Destroy {
         ended: Option<Bytes>,
     },
     /// Removes the entries and all marks.
     Remove,
     Nothing,
-    /// Was not accepted; its completion waits for its turn.
+    /// A rejected change, queued only to keep completions in order.
     Refused(EngineError),
 }
 
@@ -134,7 +134,7 @@ impl Tail {
         self.removals
     }
 
-    /// Nothing was ever stored.
+    /// Returns whether the group has no entries and no marks.
     pub(super) fn is_blank(&self) -> bool {
         self.range.is_empty()
             && self.vote.is_none()
@@ -148,8 +148,8 @@ impl Tail {
         self.range.end - self.newest.len() as u64
     }
 
-    /// Entries in memory from `start` on, at most to `end`. They may be `budget` bytes together;
-    /// the first one may be larger if `first_always`.
+    /// Reads up to `budget` bytes of entries in `start..end` from memory. With `first_always`, the first entry may
+    /// exceed that.
     pub(super) fn read_memory(
         &self,
         start: u64,
@@ -184,14 +184,14 @@ impl Tail {
         }
         let end = first
             .checked_add(entries.len() as u64)
-            .ok_or_else(|| EngineError::refused("a log index beyond the last possible one"))?;
+            .ok_or_else(|| EngineError::refused("the log index overflows"))?;
         let purged = self
             .purged
             .as_ref()
             .is_some_and(|purged| first <= purged.upto);
         if purged || (!self.range.is_empty() && first != self.range.end) {
             let (start, next) = (self.range.start, self.range.end);
-            let text = format!("an append at {first} to a log that holds {start} to before {next}");
+            let text = format!("cannot append at {first} to a log that holds {start}..{next}");
             return Err(EngineError::refused(text));
         }
         self.range = if self.range.is_empty() {
@@ -226,7 +226,7 @@ impl Tail {
         }
     }
 
-    /// The committed mark, if it is newer than the last queued one; it counts as queued then.
+    /// Returns the committed mark if it has changed since the last call.
     pub(super) fn take_unsaved_committed(&mut self) -> Option<Bytes> {
         if !std::mem::take(&mut self.committed_unsaved) {
             return None;

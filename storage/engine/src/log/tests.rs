@@ -32,7 +32,7 @@ fn completion() -> (Completion, Receiver<Result<(), EngineError>>) {
     (Box::new(move |result| send.send(result).unwrap()), receive)
 }
 
-/// Submits an operation and gives what it completed with.
+/// Submits an operation and returns its result.
 fn outcome(submit: impl FnOnce(Completion)) -> Result<(), EngineError> {
     let (done, result) = completion();
     submit(done);
@@ -117,7 +117,7 @@ fn a_purge_removes_the_front_and_leaves_its_marker() {
 }
 
 #[test]
-fn a_log_that_was_purged_beyond_its_end_goes_on_behind_the_purge() {
+fn a_log_purged_beyond_its_end_continues_after_the_purged_index() {
     let dir = TempDir::new().unwrap();
     {
         let log = open(dir.path()).group(GroupId(1)).unwrap();
@@ -157,7 +157,7 @@ fn reads_cross_from_disk_into_memory_within_their_byte_limit() {
 }
 
 #[test]
-fn a_destroyed_group_leaves_its_promises_and_its_neighbours_alone() {
+fn destroying_a_group_keeps_its_vote_its_end_marker_and_other_groups() {
     let dir = TempDir::new().unwrap();
     {
         let store = open(dir.path());
@@ -174,7 +174,7 @@ fn a_destroyed_group_leaves_its_promises_and_its_neighbours_alone() {
         log.save_committed(Bytes::from_static(b"late"));
         let next = store.group(GroupId(1)).unwrap();
         assert_eq!(next.vote(), Some(Bytes::from_static(b"v")));
-        // A second time: there is nothing to say about a log that never was.
+        // Destroying it again without a marker keeps the earlier one.
         store.destroy_group(GroupId(1), None).unwrap();
     }
     let store = open(dir.path());

@@ -6,8 +6,8 @@ use super::{GroupId, LogStore, layout};
 use crate::error::EngineError;
 
 impl LogStore {
-    /// Compacts the files of all logs. Purged entries stay in files
-    /// until enough new ones come, which on a quiet node is never. Blocks while it works; writes go on meanwhile.
+    /// Compacts the files of all logs. Otherwise only new writes trigger compaction, so an idle node would keep purged
+    /// entries forever. Blocks the caller, but not writers.
     ///
     /// # Errors
     /// A database error; nothing is lost then.
@@ -20,7 +20,7 @@ impl LogStore {
         let db = &self.inner.db;
         let entries = layout::family(db, layout::ENTRIES)?;
         let marks = layout::family(db, layout::MARKS)?;
-        // Write-ahead files go once both families have their contents in files of their own.
+        // WAL files are deleted only after both column families are flushed.
         let mut flush = FlushOptions::default();
         flush.set_wait(true);
         db.flush_cfs_opt(&[entries, marks], &flush)?;

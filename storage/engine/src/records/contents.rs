@@ -48,7 +48,7 @@ fn next_file_number(mut edit: &[u8]) -> Option<u64> {
     }
 }
 
-/// Seven bits a byte, the lowest first; the last byte is below 128.
+/// Decodes an unsigned LEB128 varint.
 fn varint(bytes: &mut &[u8]) -> Option<u64> {
     let mut number = 0;
     for shift in (0..u64::BITS).step_by(7) {

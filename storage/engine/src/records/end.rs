@@ -1,4 +1,4 @@
-//! Where a file of records ends: after the last one that is whole.
+//! Finds the end of the last complete record in a file.
 
 use std::fs::File;
 use std::io::{self, Read as _};
@@ -13,33 +13,32 @@ const SECTOR: usize = 512;
 /// How a file of records ends.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) enum End {
-    /// With a whole record.
+    /// The last record is complete.
     Whole,
-    /// With a write that did not get to the disk as a whole. The records in front of it take `whole` bytes of
-    /// `length`.
+    /// The last write is torn. The complete records take the first `whole` of `length` bytes.
     Torn { whole: u64, length: u64 },
     /// A record was changed after it was synced.
     Damaged,
 }
 
-/// Goes through a file of records, a block at a time.
+/// Scans a record file block by block.
 struct Reader {
     file: File,
     contents: Contents,
     block: Vec<u8>,
-    /// Where the block begins in the file.
+    /// File offset of the current block.
     begin: u64,
-    /// Where the last whole record ends.
+    /// End offset of the last complete record.
     whole: u64,
-    /// The last record whose begin could be read.
-    last: Option<Begun>,
-    /// The first one that was found after a torn one.
-    behind: Option<Begun>,
+    /// The last record whose first fragment was readable.
+    last: Option<RecordStart>,
+    /// The first record found after the torn one.
+    first_after_tear: Option<RecordStart>,
 }
 
 /// A record's offset and its [`Contents::number`].
 #[derive(Clone, Copy)]
-struct Begun {
+struct RecordStart {
     at: u64,
     number: u64,
 }
@@ -56,10 +55,10 @@ impl End {
             begin: 0,
             whole: 0,
             last: None,
-            behind: None,
+            first_after_tear: None,
         };
         while reader.next_block()? {
-            if let Some(broken) = reader.follow() {
+            if let Some(broken) = reader.scan_block() {
                 return reader.classify_break(broken);
             }
         }
@@ -77,15 +76,15 @@ impl Reader {
         Ok(block.read_to_end(&mut self.block)? > 0)
     }
 
-    /// Goes on to the end of the block, or to a fragment that is damaged: gives where that begins.
-    fn follow(&mut self) -> Option<usize> {
+    /// Scans the current block and returns the offset of its first damaged fragment, if any.
+    fn scan_block(&mut self) -> Option<usize> {
         let mut at = 0;
         while self.block.len() - at >= HEADER {
             let Some(fragment) = Fragment::read(&self.block[at..]) else {
                 return Some(at);
             };
             if let Some(record) = fragment.record() {
-                self.last = self.begun(at, record).or(self.last);
+                self.last = self.record_start(at, record).or(self.last);
             }
             at += fragment.len();
             if fragment.is_end() {
@@ -113,17 +112,17 @@ impl Reader {
         Ok(End::Damaged)
     }
 
-    /// Whether a record of the block was written after the torn one, which had been synced before then.
+    /// Returns whether the block has a record of a later write, which proves that the broken one had been synced.
     fn has_later_write(&mut self, mut from: usize) -> bool {
         while from < self.block.len() {
-            // Where the next record begins is not known when the length of the torn one is lost.
+            // Search byte by byte, since the torn record's length may be lost.
             let Some(fragment) = Fragment::read(&self.block[from..]) else {
                 from += 1;
                 continue;
             };
             let length = fragment.len();
             if let Some(record) = fragment.record()
-                && self.is_later(self.begun(from, record))
+                && self.is_later(self.record_start(from, record))
             {
                 return true;
             }
@@ -132,25 +131,25 @@ impl Reader {
         false
     }
 
-    fn is_later(&mut self, record: Option<Begun>) -> bool {
+    fn is_later(&mut self, record: Option<RecordStart>) -> bool {
         match (self.contents, record) {
             (Contents::Changes, Some(record)) => self.last.is_none_or(|last| {
                 // A device's payload may imitate a record, but the device does not know the number.
-                let most = last.number.saturating_add(record.at - last.at);
-                last.number < record.number && record.number <= most
+                let max_number = last.number.saturating_add(record.at - last.at);
+                last.number < record.number && record.number <= max_number
             }),
             (Contents::Changes, None) => false,
             (Contents::Edits, Some(record)) => {
-                self.behind.get_or_insert(record).number != record.number
+                self.first_after_tear.get_or_insert(record).number != record.number
             }
             (Contents::Edits, None) => true,
         }
     }
 
-    fn begun(&self, at: usize, record: &[u8]) -> Option<Begun> {
+    fn record_start(&self, at: usize, record: &[u8]) -> Option<RecordStart> {
         let number = self.contents.number(record)?;
         let at = self.begin + at as u64;
-        Some(Begun { at, number })
+        Some(RecordStart { at, number })
     }
 
     fn end(&self) -> End {
@@ -166,9 +165,9 @@ impl Reader {
     }
 }
 
-/// Whether a sector has nothing of these bytes, which begin at `place` of the file.
-fn has_hole(place: u64, bytes: &[u8]) -> bool {
-    let in_first = SECTOR - (place % SECTOR as u64) as usize;
+/// Returns whether `bytes`, which start at file offset `offset`, are all zero within some sector.
+fn has_hole(offset: u64, bytes: &[u8]) -> bool {
+    let in_first = SECTOR - (offset % SECTOR as u64) as usize;
     let (first, others) = bytes.split_at(in_first.min(bytes.len()));
     std::iter::once(first)
         .chain(others.chunks(SECTOR))

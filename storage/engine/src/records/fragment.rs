@@ -1,8 +1,8 @@
-//! A record as it lies in a block: whole, or the part of it that the block has room for.
+//! A fragment: a whole record, or the part of one that fits in a block.
 
-/// Fragments do not cross the borders of blocks.
+/// The block size. Fragments never cross block boundaries.
 pub(super) const BLOCK: usize = 32 << 10;
-/// Checksum, length, kind.
+/// Size of a fragment's header: checksum, length and kind.
 pub(super) const HEADER: usize = 7;
 
 const WHOLE: u8 = 1;
@@ -10,10 +10,10 @@ const FIRST: u8 = 2;
 const MIDDLE: u8 = 3;
 const LAST: u8 = 4;
 
-/// CRC-32C as a shift register has it.
+/// The CRC-32C polynomial in reflected form.
 const POLYNOMIAL: u32 = 0x82f6_3b78;
 
-/// A fragment that is as it was written.
+/// A fragment with a valid checksum.
 pub(super) struct Fragment<'a> {
     kind: u8,
     body: &'a [u8],
@@ -22,7 +22,7 @@ pub(super) struct Fragment<'a> {
 // === impl Fragment ===
 
 impl<'a> Fragment<'a> {
-    /// The one that begins here and ends before the block does, if there is one.
+    /// Parses the fragment at the start of `block`. Returns `None` if it is truncated or invalid.
     pub(super) fn read(block: &'a [u8]) -> Option<Fragment<'a>> {
         let header = Header::read(block)?;
         let body = header.body(header.length)?;
@@ -33,12 +33,12 @@ impl<'a> Fragment<'a> {
         })
     }
 
-    /// Bytes in the file.
+    /// Returns the fragment's size, including its header.
     pub(super) fn len(&self) -> usize {
         HEADER + self.body.len()
     }
 
-    /// The record from its begin on, if this is where it begins.
+    /// Returns the body if this fragment starts a record.
     pub(super) fn record(&self) -> Option<&'a [u8]> {
         matches!(self.kind, WHOLE | FIRST).then_some(self.body)
     }
@@ -54,8 +54,8 @@ pub(super) fn is_longer_than(bytes: &[u8]) -> bool {
     Header::read(bytes).is_some_and(|header| header.body(header.length).is_none())
 }
 
-/// Whether the fragment that begins here would be as it was written if one bit were another. Of those that were torn,
-/// one in 16,000 looks like that by chance.
+/// Returns whether flipping one bit would make the fragment at the start of `block` valid. One in 16,000 torn fragments
+/// passes this test by chance.
 pub(super) fn has_flipped_bit(block: &[u8]) -> bool {
     let Some(header) = Header::read(block) else {
         return false;
@@ -73,7 +73,7 @@ pub(super) fn has_flipped_bit(block: &[u8]) -> bool {
     };
     let expected = checksum(header.kind, body);
     (expected ^ header.checksum).is_power_of_two()
-        || is_effect_of_a_bit(unmask(expected) ^ unmask(header.checksum), 1 + body.len())
+        || is_single_bit_difference(unmask(expected) ^ unmask(header.checksum), 1 + body.len())
 }
 
 /// The header of a fragment.
@@ -81,29 +81,29 @@ struct Header<'a> {
     checksum: u32,
     length: u16,
     kind: u8,
-    behind: &'a [u8],
+    rest: &'a [u8],
 }
 
 // === impl Header ===
 
 impl<'a> Header<'a> {
     fn read(block: &'a [u8]) -> Option<Header<'a>> {
-        let (header, behind) = block.split_first_chunk::<HEADER>()?;
+        let (header, rest) = block.split_first_chunk::<HEADER>()?;
         let [c0, c1, c2, c3, l0, l1, kind] = *header;
         Some(Header {
             checksum: u32::from_le_bytes([c0, c1, c2, c3]),
             length: u16::from_le_bytes([l0, l1]),
             kind,
-            behind,
+            rest,
         })
     }
 
     fn body(&self, length: u16) -> Option<&'a [u8]> {
-        self.behind.get(..length.into())
+        self.rest.get(..length.into())
     }
 }
 
-/// As it is stored: a CRC that covers others is no good one, so RocksDB changes it.
+/// Computes the stored checksum. RocksDB masks CRCs, because a CRC over data that embeds CRCs is weak.
 fn checksum(kind: u8, body: &[u8]) -> u32 {
     let crc = crc32c::crc32c_append(crc32c::crc32c(&[kind]), body);
     crc.rotate_right(15).wrapping_add(0xa282_ead8)
@@ -113,9 +113,9 @@ fn unmask(checksum: u32) -> u32 {
     checksum.wrapping_sub(0xa282_ead8).rotate_left(15)
 }
 
-/// Whether the CRCs of two texts of this length differ as they do when the texts differ in one bit. It does not matter
-/// what the rest of them is: a bit that was another one is shifted through the register with all that follow.
-fn is_effect_of_a_bit(difference: u32, length: usize) -> bool {
+/// Returns whether `difference` is the XOR of the CRCs of two `length`-byte inputs that differ in one bit. CRCs are
+/// linear, so that depends only on the bit's position.
+fn is_single_bit_difference(difference: u32, length: usize) -> bool {
     let mut effect = 1;
     (0..length * 8).any(|_| {
         effect = (effect >> 1) ^ if effect & 1 == 1 { POLYNOMIAL } else { 0 };
@@ -143,12 +143,12 @@ mod tests {
         fn every_flipped_bit_is_recognised(
             kind in WHOLE..=LAST,
             body in prop::collection::vec(any::<u8>(), 0..300),
-            behind in prop::collection::vec(any::<u8>(), 0..20),
+            rest in prop::collection::vec(any::<u8>(), 0..20),
             place: prop::sample::Index,
         ) {
             let mut bytes = written(kind, &body);
             let bit = place.index(bytes.len() * 8);
-            bytes.extend(behind);
+            bytes.extend(rest);
             prop_assert_eq!(Fragment::read(&bytes).unwrap().len(), HEADER + body.len());
             bytes[bit / 8] ^= 1 << (bit % 8);
             prop_assert!(Fragment::read(&bytes).is_none());

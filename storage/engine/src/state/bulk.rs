@@ -1,4 +1,4 @@
-//! Files written beside the database, to be taken in as a whole.
+//! Writes SST files for bulk ingestion.
 
 use std::path::{Path, PathBuf};
 
@@ -19,9 +19,8 @@ self_cell!(
     }
 );
 
-/// Writes sorted files, which [`StateStore::ingest`](super::StateStore::ingest) takes in. Memory does not
-/// grow with the data. Files of a writer that is dropped unfinished stay in its directory, which is the
-/// caller's to remove.
+/// Writes sorted files, which [`StateStore::ingest`](super::StateStore::ingest) ingests. Memory does not grow with the
+/// data. Files of a writer that is dropped unfinished stay in its directory, which is the caller's to remove.
 pub struct BulkWriter {
     dir: PathBuf,
     tables: Vec<Table>,
@@ -64,8 +63,8 @@ impl BulkWriter {
         })
     }
 
-    /// Adds a row. Keys must ascend within a table; tables may come in any order, best one after
-    /// the other, because each change begins a file.
+    /// Adds a row. Keys must ascend within a table; tables may come in any order, but each switch of table starts a new
+    /// file.
     ///
     /// # Errors
     /// [`EngineError`] when a file cannot be written, [`EngineError::Refused`] for a key that does not ascend
@@ -89,7 +88,7 @@ impl BulkWriter {
         Ok(())
     }
 
-    /// Closes the last file and hands all of them over.
+    /// Closes the last file and returns all files, by table.
     ///
     /// # Errors
     /// [`EngineError`] when a file cannot be written.

@@ -6,7 +6,7 @@ use super::families::{Database, Family};
 use crate::error::EngineError;
 use crate::failure::Failure;
 
-/// A place in a range of a table, at one moment. Stands on a row, or past the last one.
+/// A cursor over a snapshot of a key range, positioned on a row or past the last one.
 pub struct Cursor<'a> {
     rows: DBRawIteratorWithThreadMode<'a, Database>,
     /// Dropped after the iterator.
@@ -23,7 +23,7 @@ impl std::fmt::Debug for Cursor<'_> {
 // === impl Cursor ===
 
 impl<'a> Cursor<'a> {
-    /// On the first row within the bounds that the options have.
+    /// Creates a cursor on the first row within the bounds of `options`.
     pub(super) fn over(
         snapshot: &'a SnapshotWithThreadMode<'_, Database>,
         family: Family<'a>,
@@ -49,7 +49,7 @@ impl<'a> Cursor<'a> {
         self.rows.key()
     }
 
-    /// Goes to the next row, if it stands on one.
+    /// Advances to the next row. Does nothing past the end.
     pub fn advance(&mut self) {
         if self.rows.valid() {
             self.rows.next();
@@ -61,7 +61,7 @@ impl<'a> Cursor<'a> {
         self.rows.seek(key);
     }
 
-    /// Whether the walk ended because there was nothing more.
+    /// Checks that iteration did not stop because of an error.
     ///
     /// # Errors
     /// [`EngineError`] when the disk could not be read.

@@ -40,8 +40,8 @@ self_cell!(
     }
 );
 
-/// The binding has the same handles by name, behind a lock that it holds over the fsyncs of creating a family. Reads
-/// and writes must not wait for that lock.
+/// Cached column family handles. The RocksDB binding holds the lock on its own map during the fsyncs that create a
+/// family, and reads and writes must not wait for that.
 struct Handles<'a> {
     tables: Vec<Family<'a>>,
     shards: RwLock<BTreeMap<Shard, Family<'a>>>,

@@ -13,8 +13,8 @@ use crate::table::TableId;
 const LIVE_BLOB_BYTES: &str = "rocksdb.live-blob-file-size";
 
 impl StateStore {
-    /// Starts to write files beside the database that [`StateStore::ingest`] can take in. The
-    /// directory should be on the database's file system, so that taking them in copies nothing.
+    /// Creates a writer of files for [`StateStore::ingest`]. `dir` should be on the database's file system, so that
+    /// ingestion copies nothing.
     ///
     /// # Errors
     /// [`EngineError`] when the directory cannot be made.
@@ -27,16 +27,16 @@ impl StateStore {
         )
     }
 
-    /// Takes finished files in, moving them. Durable when this returns, and so is everything that
-    /// was written before. Their rows replace rows of the same keys, and belong to no shard.
+    /// Moves finished files into the database. Durable when this returns, and so is everything that was written before.
+    /// Their rows replace rows of the same keys, and belong to no shard.
     ///
     /// # Errors
-    /// [`EngineError`]; the files of some tables may have been taken in. After a crash the same.
+    /// [`EngineError`]. After an error or a crash, the files of only some tables may have been ingested.
     pub fn ingest(&self, files: Vec<(TableId, Vec<PathBuf>)>) -> Result<(), EngineError> {
         self.ingest_with_prefix(&[], files)
     }
 
-    /// As [`StateStore::ingest`], for files whose keys all begin with `prefix`: it selects the shards.
+    /// Like [`StateStore::ingest`], for files whose keys all begin with `prefix`: it selects the shards.
     ///
     /// # Errors
     /// As [`StateStore::ingest`].
@@ -45,7 +45,7 @@ impl StateStore {
         prefix: &[u8],
         files: Vec<(TableId, Vec<PathBuf>)>,
     ) -> Result<(), EngineError> {
-        // Else a crash would leave the files and lose the writes before them.
+        // Otherwise a crash would leave the files and lose the writes before them.
         self.flush()?;
         let _family_set = self.freeze_family_set();
         let mut options = IngestExternalFileOptions::default();
@@ -60,9 +60,9 @@ impl StateStore {
         Ok(())
     }
 
-    /// Drops files that lie wholly within a range (`to` is exclusive), at once and for good: the write that
-    /// makes the rows obsolete must have been flushed before. Rows of the range that share a file with others
-    /// stay, as do those not compacted yet; a range delete removes them.
+    /// Drops files that lie wholly within a range (`to` is exclusive), at once and permanently: the write that makes
+    /// the rows obsolete must have been flushed before. Rows of the range that share a file with others stay, as do
+    /// those not compacted yet; a range delete removes them.
     ///
     /// Does nothing while a [`View`](super::View) is open, which may still need the rows; the
     /// range delete frees the space later then, by compaction.
@@ -86,7 +86,7 @@ impl StateStore {
     }
 
     /// Rewrites the files that have rows of a range (`to` is exclusive), without the deleted ones. Blocks while it
-    /// works; reads and writes go on meanwhile.
+    /// works; reads and writes continue meanwhile.
     ///
     /// # Errors
     /// [`EngineError`] when there is no such table, or the store is out of service.
@@ -101,8 +101,8 @@ impl StateStore {
         Ok(())
     }
 
-    /// Bytes on disk that a range takes, roughly; unflushed rows do not count. Large values are taken to be
-    /// spread evenly over the table's rows.
+    /// Estimates the bytes on disk of a range; unflushed rows do not count. Large values are assumed to be spread
+    /// evenly over the table's rows.
     ///
     /// # Errors
     /// [`EngineError`] when there is no such table.
@@ -150,8 +150,8 @@ impl StateStore {
     }
 }
 
-/// A key below `to` with next to nothing in between. RocksDB counts a file as inside a range even
-/// if its last key is the range's end, so the end must be a key that may go.
+/// Returns a key just below `to`. RocksDB treats the end of the range as inclusive when it drops files, so the end must
+/// be a key that may be deleted.
 fn last_before(to: &[u8]) -> Option<Vec<u8>> {
     let (last, front) = to.split_last()?;
     let mut key = front.to_vec();
@@ -170,12 +170,12 @@ mod tests {
 
     proptest! {
         #[test]
-        fn the_key_before_is_before(to in prop::collection::vec(any::<u8>(), 1..12)) {
+        fn last_before_is_less_than_its_argument(to in prop::collection::vec(any::<u8>(), 1..12)) {
             prop_assert!(last_before(&to).unwrap() < to);
         }
 
         #[test]
-        fn fixed_size_keys_before_the_end_are_not_behind_the_key_before(a: u64, b: u64) {
+        fn last_before_covers_smaller_fixed_size_keys(a: u64, b: u64) {
             prop_assume!(a < b);
             let last = last_before(&b.to_be_bytes()).unwrap();
             prop_assert!(a.to_be_bytes()[..] <= last[..] || b.to_be_bytes()[7] == 0);

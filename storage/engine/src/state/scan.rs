@@ -100,7 +100,7 @@ pub(super) fn last(
     }
 }
 
-/// Options to read from `from` (inclusive) to `to` (exclusive), nothing if that is before it.
+/// Returns read options for `from..to`, which is empty if `to` is less than `from`.
 pub(super) fn bounds(from: &[u8], to: &[u8]) -> ReadOptions {
     let mut options = ReadOptions::default();
     options.set_iterate_lower_bound(from);

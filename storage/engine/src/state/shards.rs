@@ -5,10 +5,10 @@ use crate::error::EngineError;
 use crate::table::Shard;
 
 impl StateStore {
-    /// Creates a shard unless it exists; durable on return. Blocks, also for flushes and manual compactions that are
-    /// under way.
+    /// Creates a shard unless it exists; durable on return. Blocks, also for flushes and manual compactions in
+    /// progress.
     ///
-    /// Callers go on naming the table: a key selects its shard, and so does the first key of a range. A range must
+    /// Callers still name the table: a key selects its shard, and so does the first key of a range. A range must
     /// therefore lie within one shard or outside of all.
     ///
     /// # Errors

@@ -110,7 +110,7 @@ fn changes_of_a_batch_apply_in_order_over_all_tables() {
 }
 
 #[test]
-fn a_batch_that_names_no_table_is_refused_whole() {
+fn a_batch_with_an_unknown_table_changes_nothing() {
     let dir = TempDir::new().unwrap();
     let store = open(dir.path());
     let mut batch = Batch::default();

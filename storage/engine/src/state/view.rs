@@ -1,4 +1,4 @@
-//! All tables at one moment, for as long as it is held.
+//! A consistent snapshot of all tables.
 
 use std::ops::ControlFlow;
 use std::sync::Arc;
@@ -32,8 +32,7 @@ pub struct View {
     _open: Open,
 }
 
-/// How many views there are. Dropping whole files does not respect snapshots, so the two must keep
-/// out of each other's way.
+/// Counts open views. Dropping whole files ignores snapshots, so it must not run while a view is open.
 #[derive(Debug, Default)]
 pub(super) struct Views {
     open: Mutex<usize>,
@@ -91,8 +90,8 @@ impl View {
         })
     }
 
-    /// Hands the rows from `from` (inclusive) to `to` (exclusive), ascending, to `take` until it says to
-    /// stop. Does not fill the block cache, since full scans are rarely repeated.
+    /// Passes the rows from `from` (inclusive) to `to` (exclusive), ascending, to `take` until it breaks. Does not fill
+    /// the block cache, since full scans are rarely repeated.
     ///
     /// # Errors
     /// [`EngineError`] when the disk cannot be read, or what `take` returned.

@@ -30,7 +30,7 @@ pub(super) struct Part {
     pub(super) end: Option<BlockRef>,
 }
 
-/// What precedes the file's bytes.
+/// Encodes the header that precedes the file's bytes.
 pub(super) fn header(manifest: &Manifest) -> Bytes {
     let length = (manifest.bytes().len() as u32).to_le_bytes();
     [&[VERSION], &length[..], manifest.bytes()].concat().into()

@@ -1,4 +1,4 @@
-//! Finds, reads and stores the blocks and manifests of an upload, and sets damaged ones aside.
+//! Finds, reads and stores the blocks and manifests of an upload, and quarantines damaged ones.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::fs;
@@ -15,7 +15,7 @@ use crate::manifest::Manifest;
 use crate::metrics;
 
 impl Disk {
-    /// The manifest of a content. A damaged one is deleted.
+    /// Reads the manifest of a content. A damaged one is deleted.
     pub(crate) fn manifest(
         &self,
         partition: PartitionId,
@@ -71,7 +71,7 @@ impl Disk {
         }
     }
 
-    /// Checked chunks of a block. A damaged block is set aside.
+    /// Reads and verifies chunks of a block. Quarantines the block if it is damaged.
     pub(crate) fn read(
         &self,
         key: UploadKey,

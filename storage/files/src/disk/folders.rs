@@ -1,4 +1,4 @@
-//! File system calls for which a missing file or folder is no error.
+//! File system calls for which a missing file or folder is not an error.
 
 use std::fs::{self, DirBuilder, File, Metadata};
 use std::io;

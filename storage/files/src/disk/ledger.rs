@@ -10,15 +10,15 @@ use super::{block_file, folders, names};
 use crate::block::{BlockId, BlockRef};
 use crate::error::Refusal;
 
-/// The blocks of one upload, replaced ones included. The Blob protocol allows as many uncommitted blocks.
+/// Maximum blocks per upload, replaced ones included. The Blob protocol allows as many uncommitted blocks.
 const MAX_BLOCKS: usize = 100_000;
-/// The manifests of one upload together, each counted as at least one page.
+/// Maximum total size of an upload's manifests, each counted as at least one page.
 const MAX_MANIFESTS_BYTES: u64 = 64 << 20;
 const PAGE_BYTES: u64 = 4096;
-/// The ledgers that one shard keeps. Any other is read from its folder again.
+/// Ledgers cached per shard. Others are rebuilt from their folders.
 const CACHED_LEDGERS: usize = 8;
 
-/// The sums of one upload.
+/// The storage totals of one upload.
 #[derive(Default)]
 pub(super) struct Ledger {
     /// Whether the shard's folder has been synced since the upload's folder was created.
@@ -31,7 +31,7 @@ pub(super) struct Ledger {
     unlisted_bytes: u64,
 }
 
-/// The ledgers of a shard that were used last, the most recent first.
+/// A shard's LRU cache of ledgers, most recent first.
 #[derive(Default)]
 pub(super) struct Ledgers(VecDeque<(UploadId, Ledger)>);
 
@@ -93,7 +93,7 @@ impl Ledger {
         self.manifest_bytes += length.max(PAGE_BYTES);
     }
 
-    /// Lets the blocks of the next version of the file count from zero.
+    /// Resets the unlisted total, so that the file's next version starts from zero.
     pub(super) fn mark_listed(&mut self) {
         self.unlisted.clear();
         self.unlisted_bytes = 0;

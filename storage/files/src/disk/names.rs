@@ -15,7 +15,7 @@ pub(super) fn block(block: &BlockRef) -> String {
     )
 }
 
-/// The name under which a damaged block waits for its repair. Its intact chunks may be the last ones.
+/// Returns the name of a quarantined block. It is kept until repair, since it may hold the last copy of intact chunks.
 pub(super) fn damaged(block: &BlockRef) -> String {
     format!("{}.damaged", self::block(block))
 }

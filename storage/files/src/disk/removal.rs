@@ -1,4 +1,4 @@
-//! Lists what the folder holds, and gives space back.
+//! Lists and deletes stored uploads.
 //!
 //! Deletions are not synced. What a power cut brings back is listed again, and deleted again.
 

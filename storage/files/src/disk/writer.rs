@@ -12,7 +12,7 @@ use crate::chunk::{CHUNK_BYTES, Chunk};
 use crate::error::Refusal;
 use crate::metrics;
 
-/// Every step is synced while all blocks together have this many times `sync_bytes` unsynced.
+/// Every write is synced while the unsynced bytes of all blocks reach this multiple of `sync_bytes`.
 const UNSYNCED_STEPS: u64 = 8;
 
 /// A block that is being written. Dropping it leaves nothing behind.
@@ -33,7 +33,7 @@ pub(crate) struct Quota {
     pub(crate) in_flight: Arc<AtomicU64>,
 }
 
-/// A part of a shared sum, which is taken back on drop.
+/// A contribution to a shared counter, subtracted on drop.
 struct Share {
     sum: Arc<AtomicU64>,
     part: u64,
@@ -134,7 +134,7 @@ impl BlockWriter {
         if let Some((max_bytes, _in_flight)) = self.quota.take() {
             ledger.check_block(&self.id, self.size, self.size, max_bytes)?;
         }
-        // The same bytes may have been sent again meanwhile. Their stamp must not go back.
+        // The same bytes may have been sent again meanwhile. Their stamp must not decrease.
         let existing = block_file::read(&folder.join(&name), block, 0..0);
         let is_superseded = existing.is_ok_and(|existing| existing.stamp > stamp);
         if !is_superseded && let Some(file) = self.file.take() {

@@ -66,7 +66,7 @@ async fn max_bytes_bounds_a_body_and_the_blocks_of_an_upload() {
 }
 
 #[tokio::test]
-async fn a_full_disk_is_told_from_an_unreachable_node() {
+async fn a_full_disk_is_distinguished_from_an_unreachable_node() {
     let network = Network::new();
     let full = Options {
         min_free_bytes: u64::MAX,
@@ -90,7 +90,7 @@ async fn a_full_disk_is_told_from_an_unreachable_node() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_thousand_uploads_at_once_pass_clients_that_have_stopped() {
+async fn stalled_clients_do_not_block_a_thousand_concurrent_uploads() {
     let network = Network::with(Options {
         max_writes: 100,
         peer_buffer_bytes: 4 * CHUNK_BYTES,

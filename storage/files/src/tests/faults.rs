@@ -127,7 +127,7 @@ async fn a_move_needs_a_majority_of_both_sets() {
 }
 
 #[tokio::test]
-async fn a_read_goes_on_at_another_replica() {
+async fn a_read_fails_over_to_another_replica() {
     for state in [State::Dead, State::Stalled] {
         let network = Network::new();
         let (content, bytes) = put_blocks(&network.store(1)).await;

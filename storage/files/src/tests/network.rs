@@ -26,7 +26,7 @@ pub(super) enum State {
     Stalled,
 }
 
-/// Nodes 1 to 5, of which 1 to 3 are the voters at first.
+/// Nodes 1 to 5, of which 1 to 3 are the initial voters.
 pub(super) struct Network {
     stores: Mutex<BTreeMap<u64, FileStore>>,
     states: watch::Sender<[State; 6]>,

@@ -1,7 +1,7 @@
 //! Hands each chunk of a block to all voters, at the pace of the majority.
 //!
-//! A chunk takes room in each replica's buffer until that replica has written it. When only a minority has no room,
-//! the write waits a little and then goes on without it. That replica fetches the block later.
+//! A chunk takes room in each replica's buffer until that replica has written it. When only a minority has no room, the
+//! write waits a little and then continues without it. That replica fetches the block later.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -24,13 +24,13 @@ use crate::protocol::{self, Request};
 use crate::quorum::Tally;
 use crate::shared::{Replica, Shared, WriteSlot};
 
-/// How long a write waits for a slow minority in all: this, and one part in [`SLOW_SHARE`] of its duration.
+/// A write waits for a slow minority for at most this long in total, plus its elapsed time divided by [`SLOW_SHARE`].
 const SLOW_GRACE: Duration = Duration::from_millis(250);
 const SLOW_SHARE: u32 = 4;
-/// The least room that a message takes, which bounds the number of writes that wait for a silent replica.
+/// Minimum buffer space charged per message, which bounds the number of writes that wait for a silent replica.
 const MIN_MESSAGE_COST: usize = 4096;
 
-/// The write of one block. It takes nothing before its first chunk, and dropping it before its end aborts it.
+/// The write of one block. It acquires no resources before its first chunk, and dropping it before its end aborts it.
 pub(crate) struct Fanout {
     shared: Arc<Shared>,
     key: UploadKey,
@@ -86,7 +86,7 @@ impl Fanout {
             .await
     }
 
-    /// Ends the block, and returns the replicas of which a majority has synced it. The others go on by themselves.
+    /// Ends the block and returns the replica set once a majority has synced it. The others finish in the background.
     pub(crate) async fn finish(mut self, block: BlockRef) -> Result<Replicas, WriteError> {
         let streams = self.streams().await?;
         for message in protocol::encode(&Request::End(block)) {
@@ -119,7 +119,8 @@ impl Streams {
         let replicas = shared.peers.replicas(key.partition);
         let voters = replicas.all_voters();
         let (report, outcomes) = mpsc::channel(voters.len().max(1));
-        // The buffer's permits run out before this does: only the last chunk and the end cost less than a full chunk.
+        // The buffer's permits run out before the queue fills: only the last chunk and the end cost less than a full
+        // chunk.
         let capacity = shared.options.peer_buffer_bytes / CHUNK_BYTES + 2;
         let open = |node: NodeId| {
             let (queue, queued) = mpsc::channel(capacity);
@@ -156,7 +157,7 @@ impl Streams {
         let cost = message.len().max(MIN_MESSAGE_COST) as u32;
         let enqueue = |target: &Target, room: OwnedSemaphorePermit| {
             let message = message.clone();
-            // A feeder that has ended reports why by itself.
+            // A feeder that has stopped reports its own error.
             let _ = target.queue.try_send(Queued {
                 message,
                 room,

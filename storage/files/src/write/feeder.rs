@@ -26,7 +26,7 @@ pub(super) struct Queued {
 /// The messages that were sent and are not answered yet.
 struct Unanswered {
     rooms: VecDeque<OwnedSemaphorePermit>,
-    /// Since when the replica has owed an answer without giving any.
+    /// When the wait for the replica's next response began.
     since: Instant,
 }
 
@@ -104,7 +104,7 @@ async fn receive_answers(
     }
 }
 
-/// Returns when the replica has owed an answer for the peer timeout. A replica that waits for the client owes none.
+/// Returns when a response has been outstanding for the peer timeout. Time spent waiting for the client does not count.
 async fn wait_for_silence(shared: &Shared, unanswered: &Mutex<Unanswered>) {
     loop {
         let since = {

@@ -65,7 +65,7 @@ fn settings(state: &MetaState) -> &HubSettings {
 }
 
 #[test]
-fn a_hub_has_sixteen_policies_and_ten_of_them_serve() {
+fn a_hub_allows_sixteen_policies_and_ten_with_service_connect() {
     let mut state = hub();
     let service = Permissions::SERVICE_CONNECT;
     for number in 1..MAX_SERVICE_POLICIES {
@@ -75,7 +75,7 @@ fn a_hub_has_sixteen_policies_and_ten_of_them_serve() {
         put(&mut state, policy("s10", service)),
         Err(MetaRejection::TooManyServicePolicies)
     );
-    // One that serves may be changed, and one that does not may not begin to.
+    // A policy with ServiceConnect can be changed, but no other policy can gain it.
     put(
         &mut state,
         policy("s1", service.union(Permissions::REGISTRY_READ)),
@@ -116,7 +116,7 @@ fn one_policy_with_all_permissions_stays() {
 }
 
 #[test]
-fn a_policy_is_changed_in_the_version_that_was_read() {
+fn a_policy_change_checks_its_precondition() {
     let mut state = hub();
     let read = settings(&state).policies["owner"].etag();
     let rotate = |precondition| AccessCommand::ReplacePolicyKey {
@@ -193,7 +193,7 @@ fn verify(state: &mut MetaState, name: &str, code: &str) -> Result<u64, MetaReje
 }
 
 #[test]
-fn a_hub_has_twenty_five_authorities() {
+fn a_hub_allows_twenty_five_cas() {
     let mut state = hub();
     let one = authority("ca");
     for number in 0..MAX_AUTHORITIES {
@@ -221,7 +221,7 @@ fn possession_is_proven_for_the_code_that_was_asked_last() {
     );
     verify(&mut state, "ca", "two").unwrap();
     assert!(settings(&state).authorities["ca"].verified);
-    // A code proves once.
+    // A code can be used only once.
     assert_eq!(
         verify(&mut state, "ca", "two"),
         Err(MetaRejection::AuthorityChanged)
@@ -229,7 +229,7 @@ fn possession_is_proven_for_the_code_that_was_asked_last() {
 }
 
 #[test]
-fn another_certificate_must_be_proven_anew_and_the_same_one_need_not() {
+fn only_a_changed_certificate_must_be_verified_again() {
     let mut state = hub();
     let first = authority("ca");
     register(&mut state, &first).unwrap();

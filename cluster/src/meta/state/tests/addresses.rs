@@ -38,7 +38,7 @@ fn an_ipv4_address_is_an_alias_for_as_long_as_the_hub_has_it() {
 }
 
 #[test]
-fn an_address_that_cannot_be_is_refused_and_changes_nothing() {
+fn an_invalid_or_taken_address_is_refused_and_changes_nothing() {
     let mut state = with_spare_nodes();
     state.try_apply(add(UnitId(0), "fd00::61", 1)).unwrap();
     let before = state.clone();
@@ -70,7 +70,7 @@ fn an_address_that_cannot_be_is_refused_and_changes_nothing() {
 }
 
 #[test]
-fn of_two_moves_from_one_epoch_one_counts() {
+fn a_move_from_a_stale_epoch_is_rejected() {
     let mut state = with_spare_nodes();
     state.try_apply(add(HUB, "10.0.0.61", 1)).unwrap();
     let (address, epoch) = state.addresses_at(NodeId(1)).next().unwrap();
@@ -95,7 +95,7 @@ fn of_two_moves_from_one_epoch_one_counts() {
 }
 
 #[test]
-fn the_best_holder_is_at_home_and_has_the_fewest_and_a_tie_moves_nothing() {
+fn best_holder_prefers_home_nodes_then_few_addresses_then_the_current_holder() {
     let mut state = with_spare_nodes();
     for (unit, address, holder) in [
         (HUB, "10.0.0.61", 1),

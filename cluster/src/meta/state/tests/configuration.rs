@@ -24,7 +24,7 @@ fn a_hub_begins_with_the_configuration_that_it_was_formed_with() {
 }
 
 #[test]
-fn of_two_changes_that_were_made_from_the_same_version_one_counts() {
+fn a_change_based_on_a_stale_version_is_rejected() {
     let mut state = formed(&[1]);
     let read = hub(&state).etag;
     assert_eq!(configure(&mut state, 12, read), MetaOutcome::Revised(1));

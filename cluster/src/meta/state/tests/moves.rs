@@ -53,7 +53,7 @@ fn a_move_copies_before_it_switches_and_drops_last() {
 }
 
 #[test]
-fn an_aborted_move_leaves_all_as_it_was_and_its_commands_miss_the_next() {
+fn an_aborted_move_changes_nothing_and_its_commands_are_fenced() {
     let mut state = with_spare_nodes();
     let before = state.clone();
     state.try_apply(begin(HUB, &[3, 4, 5])).unwrap();
@@ -69,7 +69,7 @@ fn an_aborted_move_leaves_all_as_it_was_and_its_commands_miss_the_next() {
 }
 
 #[test]
-fn a_move_that_cannot_be_is_refused_and_changes_nothing() {
+fn an_invalid_move_is_refused_and_changes_nothing() {
     let mut state = with_spare_nodes();
     let before = state.clone();
     for (command, rejection) in [
@@ -112,7 +112,7 @@ fn a_new_node_that_is_removed_during_the_copy_gets_a_stand_in() {
 }
 
 #[test]
-fn a_deleted_hub_moves_no_more() {
+fn deleting_a_hub_cancels_its_move() {
     let mut state = with_spare_nodes();
     state.try_apply(begin(HUB, &[4, 5, 6])).unwrap();
     state.try_apply(MetaCommand::DeleteUnit(HUB)).unwrap();

@@ -164,7 +164,7 @@ fn no_zone_has_a_majority_of_the_meta_voters_and_an_evacuated_voter_is_replaced(
     assert_eq!(voters(&four, &[1, 3, 4]), nodes(&[1, 2, 4]));
 }
 
-/// The fewest and the most of something that a node of the cluster has.
+/// Returns the minimum and maximum number of occurrences of any node in `counted`.
 fn range(state: &MetaState, counted: impl Iterator<Item = NodeId>) -> (usize, usize) {
     let mut counts = BTreeMap::from_iter(state.nodes.keys().map(|node| (*node, 0)));
     counted.for_each(|node| *counts.get_mut(&node).unwrap() += 1);

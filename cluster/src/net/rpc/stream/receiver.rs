@@ -32,11 +32,11 @@ impl StreamReceiver {
         }
     }
 
-    /// The next message; `None` once the other end has finished. Taking messages is what gives
-    /// the other end credit. Cancel-safe.
+    /// Receives the next message, or `None` once the sender has finished. Receiving returns credit to the sender.
+    /// Cancel-safe.
     ///
     /// # Errors
-    /// [`StreamError`] if the stream ended before it was finished; what arrived comes first.
+    /// [`StreamError`] if the stream ended before it was finished; buffered messages are returned first.
     pub async fn recv(&mut self) -> Result<Option<Bytes>, StreamError> {
         poll_fn(|context| self.poll_recv(context)).await
     }

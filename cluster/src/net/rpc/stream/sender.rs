@@ -21,10 +21,10 @@ pub struct StreamSender {
 /// Why a message was not sent at once.
 #[derive(Debug, Clone, PartialEq, Eq, Error)]
 pub enum TrySendError {
-    /// There is no credit or no room now; the message comes back.
+    /// There is no credit or queue capacity now. Contains the unsent message.
     #[error("no credit now")]
     Full(Bytes),
-    /// There will not be, either.
+    /// The message can never be sent.
     #[error(transparent)]
     Ended(#[from] StreamError),
 }

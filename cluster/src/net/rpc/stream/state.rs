@@ -31,7 +31,7 @@ struct Inner {
     received: VecDeque<Bytes>,
     /// Credit that the other end has used and not got back.
     outstanding: u32,
-    /// The part of it whose messages were taken.
+    /// The part of `outstanding` whose messages have been consumed.
     owed: u32,
     reader: Option<Waker>,
     incoming: Option<Ending>,
@@ -51,7 +51,7 @@ pub(crate) enum Ending {
     Closed,
 }
 
-/// Seen from this end.
+/// A direction, relative to this end.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) enum Direction {
     Incoming,
@@ -61,7 +61,7 @@ pub(crate) enum Direction {
 /// The result of ending one direction.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) struct Ended {
-    /// Whether the stream was still open.
+    /// Whether the direction was still open.
     pub(crate) first: bool,
     /// Both directions have ended: the connection may forget the stream.
     pub(crate) over: bool,
@@ -117,11 +117,11 @@ impl StreamState {
         }
     }
 
-    /// The other end sent a message.
+    /// Queues a message from the peer.
     pub(crate) fn deliver(&self, message: Bytes) -> Result<(), Violation> {
         let mut inner = self.inner.lock();
         match inner.incoming {
-            // Sent before the other end knew.
+            // The peer sent it before it learned that the direction had ended.
             Some(Ending::Stopped | Ending::Closed) => return Ok(()),
             Some(Ending::Finished | Ending::Reset) => return Err(Violation::AfterEnd(self.id)),
             None => {}
@@ -136,9 +136,9 @@ impl StreamState {
         Ok(())
     }
 
-    /// The other end gave credit.
+    /// Adds credit granted by the peer.
     pub(crate) fn give(&self, bytes: u32) -> Result<(), Violation> {
-        // Only this call adds, so the check cannot be overtaken.
+        // No race: only this function adds permits.
         let total = self.credit.available_permits() + bytes as usize;
         if total > self.send_window as usize {
             return Err(Violation::ExcessCredit(self.id));
@@ -171,7 +171,7 @@ impl StreamState {
         }
     }
 
-    /// Ends a direction; its first ending stands.
+    /// Ends a direction, unless it has already ended.
     pub(crate) fn end(&self, direction: Direction, ending: Ending) -> Ended {
         let mut inner = self.inner.lock();
         let slot = match direction {
@@ -193,7 +193,7 @@ impl StreamState {
         Ended { first, over }
     }
 
-    /// The sender of the incoming direction says that it ended; it can say so once.
+    /// Ends the incoming direction at the peer's request. A second request is a protocol violation.
     pub(crate) fn end_by_peer(&self, ending: Ending) -> Result<Ended, Violation> {
         let ended = self.end(Direction::Incoming, ending);
         let known = self.inner.lock().incoming;
@@ -203,15 +203,15 @@ impl StreamState {
         Ok(ended)
     }
 
-    /// The connection is gone.
+    /// Ends both directions after the connection has closed.
     pub(crate) fn close(&self) {
         self.end(Direction::Incoming, Ending::Closed);
         self.end(Direction::Outgoing, Ending::Closed);
     }
 }
 
-/// Never more than half a window: with less than a quarter withheld by the receiver (see
-/// [`Inner::took`]), every message passes in the end.
+/// Returns a message's cost, capped at half a window. The receiver withholds less than a quarter (see [`Inner::took`]),
+/// so every message can eventually be sent.
 fn cost(payload: usize, window: u32) -> u32 {
     u32::try_from(payload + OVERHEAD)
         .unwrap_or(u32::MAX)
@@ -221,7 +221,7 @@ fn cost(payload: usize, window: u32) -> u32 {
 // === impl Inner ===
 
 impl Inner {
-    /// Gives credit back in quarters of the window, not message by message.
+    /// Records a consumed message. Returns the credit to grant once it reaches a quarter of the window.
     fn took(&mut self, cost: u32, window: u32) -> Option<u32> {
         self.owed += cost;
         if self.owed < window / 4 || self.incoming.is_some() {
@@ -278,7 +278,7 @@ mod tests {
     }
 
     #[test]
-    fn taking_gives_all_credit_back_but_less_than_a_quarter() {
+    fn the_receiver_withholds_less_than_a_quarter_of_the_window() {
         let stream = stream();
         let mut given = 0;
         for _ in 0..100 {

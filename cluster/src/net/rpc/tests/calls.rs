@@ -59,7 +59,7 @@ async fn a_refusal_brings_its_code_and_a_dropped_call_is_refused() {
 }
 
 #[tokio::test]
-async fn a_late_answer_hurts_nobody() {
+async fn a_late_response_is_ignored() {
     let (_net, a, mut b) = pair(options(), options()).await;
     let short = Duration::from_millis(20);
     assert_eq!(
@@ -106,7 +106,7 @@ async fn an_answer_that_is_too_large_becomes_a_refusal() {
 }
 
 #[tokio::test]
-async fn strangers_and_the_node_itself_cannot_be_reached() {
+async fn unknown_nodes_and_the_local_node_are_unreachable() {
     let (_net, a, _b) = pair(options(), options()).await;
     for node in [A, NodeId(99)] {
         let answer = a.network.call(node, 1, Bytes::new(), TEST_TIMEOUT).await;

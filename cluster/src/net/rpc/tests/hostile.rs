@@ -25,7 +25,7 @@ fn hello() -> Hello {
     }
 }
 
-/// A node that answers calls and leaves streams lying about.
+/// A node that answers calls and never reads its streams.
 struct Victim {
     _network: Network,
     hostile: MemoryTransport,
@@ -72,7 +72,7 @@ fn frame(kind: FrameKind, detail: u8, id: u64, payload: &[u8]) -> Frame {
 }
 
 #[tokio::test]
-async fn every_broken_rule_costs_the_connection() {
+async fn every_protocol_violation_closes_the_connection() {
     use FrameKind::{Call, Credit, Data, Finish, Goodbye, Hello, Open, Reply, Reset};
     let victim = victim();
     let open = |id| frame(Open, 0, id, b"");
@@ -190,7 +190,7 @@ fn random_frames_never_bring_the_node_down() {
                 wire.extend_from_slice(&id.to_le_bytes());
                 wire.extend_from_slice(&payload);
             }
-            // A frame that cannot be, so that every case ends with a cut.
+            // End with an invalid frame, so that every case closes the connection.
             wire.extend_from_slice(&[0; 4]);
             victim.is_cut_by(&wire).await;
         });

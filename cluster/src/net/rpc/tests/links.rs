@@ -7,11 +7,11 @@ use super::*;
 use crate::net::rpc::{CallError, Lane, LinkEvent};
 use crate::net::transport::memory::Path;
 
-/// Below the silence that would be noticed by timers, with time for a busy machine.
+/// Shorter than the liveness timeout, with slack for a busy machine.
 const AT_ONCE: Duration = Duration::from_millis(700);
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_cut_fails_what_is_under_way_and_is_reported_at_once() {
+async fn a_cut_fails_calls_in_flight_and_is_reported_at_once() {
     let (net, a, mut b) = pair(options(), options()).await;
     let mut events = a.network.link_events();
     let network = a.network.clone();
@@ -122,7 +122,7 @@ async fn a_node_that_leaves_the_address_book_is_down() {
     b.network.shutdown().await;
     let _b = Node::start(B, Arc::new(net.bind(B, "moved")), options());
     connect(&a.network, B, "moved".into()).await;
-    // Saying it again changes nothing.
+    // Setting the same address again is a no-op.
     while events.try_recv().is_ok() {}
     let book = [(A, vec![address(A)]), (B, vec!["moved".into()])];
     a.network.set_peers(BTreeMap::from(book));
@@ -152,7 +152,7 @@ async fn a_removed_node_is_cut_off_and_told_so() {
     within(expelled.wait_for(|told| *told)).await.unwrap();
     let answer = a.network.call(B, 1, Bytes::new(), TEST_TIMEOUT).await;
     assert_eq!(answer, Err(CallError::Unreachable));
-    // A new process with the same certificate fares no better, and others are welcome.
+    // A new process with the same identity is refused too, but other nodes are accepted.
     a.network.shutdown().await;
     let again = memory_node(&net, A, options());
     let mut expelled = again.network.expelled();

@@ -19,9 +19,9 @@ fn of(cluster: u128, level: Level, newest_level: Level) -> NetworkOptions {
 }
 
 #[tokio::test]
-async fn nodes_of_two_releases_link_and_know_what_the_other_one_knows() {
+async fn nodes_of_two_releases_connect_and_learn_each_others_level() {
     let newer = || of(7, Level::FIRST, Level(2));
-    // Release 0.1 says nothing of itself.
+    // Release 0.1 sends no identity.
     let (_net, a, b) = pair(newer(), options()).await;
     assert_eq!(a.network.newest_level(B), Some(Level::FIRST));
     connect(&b.network, A, address(A)).await;
@@ -34,7 +34,7 @@ async fn nodes_of_two_releases_link_and_know_what_the_other_one_knows() {
     assert_eq!(a.network.newest_level(B), Some(Level(2)));
 }
 
-/// What the dialing node is told when it wants to meet the other one.
+/// Returns the handshake error that the dialing node gets.
 async fn refusal(dialing: NetworkOptions, accepting: NetworkOptions) -> String {
     let net = MemoryNetwork::new();
     let _b = memory_node(&net, B, accepting);
@@ -43,7 +43,7 @@ async fn refusal(dialing: NetworkOptions, accepting: NetworkOptions) -> String {
 }
 
 #[tokio::test]
-async fn an_older_release_is_refused_once_the_cluster_has_gone_on() {
+async fn an_older_release_is_refused_once_the_level_is_raised() {
     let raised = || of(7, Level(2), Level(2));
     let told = refusal(options(), raised()).await;
     assert!(told.contains("start the newer release there"), "{told}");
@@ -59,7 +59,7 @@ async fn clusters_that_were_formed_apart_do_not_talk() {
 }
 
 #[tokio::test]
-async fn an_address_where_nobody_is_or_somebody_else_is_named() {
+async fn meet_fails_for_an_unused_address_or_the_wrong_node() {
     let net = MemoryNetwork::new();
     let _b = memory_node(&net, B, options());
     let a = memory_node(&net, A, options());

@@ -338,7 +338,7 @@ async fn unusable_certificate_files_are_named() {
 }
 
 #[tokio::test]
-async fn a_node_that_stops_takes_leave_of_its_peers() {
+async fn a_stopping_node_closes_tls_cleanly() {
     let fixture = Fixture::new();
     let (b, address) = fixture.node(B, options());
     let dialer = fixture.transport(A);
@@ -358,7 +358,7 @@ async fn a_node_that_stops_takes_leave_of_its_peers() {
 }
 
 #[tokio::test]
-async fn who_is_refused_is_named_by_address_and_told_in_words() {
+async fn a_failed_handshake_reports_the_address_and_the_reason() {
     let fixture = Fixture::new();
     let listener = fixture.transport(B);
     let mut stranger = TcpStream::connect(listener.local_addr().unwrap())

@@ -1,4 +1,4 @@
-//! A duplex pipe with a tap on each direction.
+//! A duplex pipe whose directions can be frozen or cut.
 
 use std::io;
 use std::pin::Pin;
@@ -15,7 +15,7 @@ use super::Path;
 /// Bytes in flight in each direction before the writer waits, like a socket buffer.
 const CAPACITY: usize = 64 * 1024;
 
-/// The taps and their wakers. Index 0 is the dialer's end, 1 the acceptor's.
+/// The state and wakers of both directions. Index 0 is the dialer's end, 1 the acceptor's.
 pub(super) struct Wire {
     ends: [NodeId; 2],
     paths: Mutex<[Path; 2]>,
@@ -54,7 +54,7 @@ pub(super) fn pipe(dialer: NodeId, acceptor: NodeId) -> (End, End, Arc<Wire>) {
 // === impl Wire ===
 
 impl Wire {
-    /// A direction that was cut once stays cut: the connection is gone for good.
+    /// Sets the state of one direction. A cut is permanent.
     pub(super) fn set_path(&self, from: NodeId, to: NodeId, path: Path) {
         {
             let mut paths = self.paths.lock();
@@ -102,7 +102,7 @@ impl End {
         self.wire.writers[self.side].register(context.waker());
         match self.wire.towards(self.side) {
             Path::Cut => Err(io::ErrorKind::BrokenPipe.into()),
-            // A frozen peer is noticed only by what does not come back.
+            // Writes to a frozen peer succeed; only its silence reveals it.
             Path::Open | Path::Frozen => Ok(()),
         }
     }

@@ -2,7 +2,7 @@ use proptest::prelude::*;
 
 use super::*;
 
-/// An operation on a tail; numbers are relative, so that most steps mean something.
+/// An operation on a tail; numbers are relative, so that most steps have an effect.
 #[derive(Debug, Clone)]
 enum Step {
     Append(u8),
@@ -35,7 +35,7 @@ proptest! {
         keep in 0..400usize,
     ) {
         let mut tail = Tail::default();
-        // Index and append of each entry there should be, beginning at `first`.
+        // The append number of each expected entry, starting at index `first`.
         let (mut model, mut first) = (VecDeque::<u64>::new(), 0);
         let (mut queued, mut durable) = (0, 0);
         for step in steps {

@@ -1,4 +1,4 @@
-//! A disk that lies: damage must show, and a torn end must not.
+//! Corruption must be reported, and a torn last write must be tolerated.
 
 use std::fs;
 use std::path::PathBuf;
@@ -17,7 +17,6 @@ fn files(dir: &Path) -> Vec<PathBuf> {
     files
 }
 
-/// Without what is of use only to files that are kept.
 fn disposable() -> LogOptions {
     LogOptions {
         disposable: true,
@@ -70,13 +69,13 @@ fn a_flipped_bit_before_the_end_is_an_error() {
     assert_is_damaged(dir.path());
 }
 
-/// Entries in one write, of bytes that a reader who is out of step takes for kinds of records.
+/// Entries whose bytes a misaligned reader would mistake for record types.
 fn large_write() -> Vec<Bytes> {
     vec![Bytes::from(vec![5; 60_000]), Bytes::from(vec![1; 120_000])]
 }
 
-/// Opens a copy, finds entries 1 to `synced` and no others, and goes on from there.
-fn assert_goes_on(copy: &Path, synced: u64) {
+/// Asserts that the copy has exactly the entries 1 to `synced`, and accepts new ones.
+fn assert_recovers(copy: &Path, synced: u64) {
     for last in synced..synced + 2 {
         let store = LogStore::open(copy, disposable()).unwrap();
         let log = store.group(GroupId(1)).unwrap();
@@ -98,18 +97,18 @@ fn a_large_write_that_lacks_pages_is_cut_off() {
     let synced = fs::read(newest()).unwrap().len();
     wait(|done| log.append(3, large_write(), done));
     for copy in torn_writes(&newest(), synced) {
-        assert_goes_on(copy.path(), 2);
+        assert_recovers(copy.path(), 2);
     }
 }
 
 #[test]
-fn so_is_one_that_is_the_first_of_its_file() {
+fn a_torn_first_write_of_a_file_is_cut_off() {
     let dir = TempDir::new().unwrap();
     append(&open(dir.path()).group(GroupId(1)).unwrap(), 1, &["synced"]);
     let log = open(dir.path()).group(GroupId(1)).unwrap();
     wait(|done| log.append(2, vec![Bytes::from(vec![5; 40_000])], done));
     for copy in torn_writes(&files(dir.path()).pop().unwrap(), 0) {
-        assert_goes_on(copy.path(), 1);
+        assert_recovers(copy.path(), 1);
     }
 }
 
@@ -134,12 +133,12 @@ fn a_small_write_that_lacks_one_of_two_pages_is_cut_off() {
         assert_eq!(synced % 4096, 4096 - on_first_page);
         write(2 * round + 1, 600);
         for copy in torn_writes(&files(dir.path()).pop().unwrap(), synced) {
-            assert_goes_on(copy.path(), 2 * round);
+            assert_recovers(copy.path(), 2 * round);
         }
     }
 }
 
-/// Zeros that were written are no hole: what has changed among them is damage.
+/// Zeros in the payload must not make a flipped bit look like a torn write.
 #[test]
 fn a_flipped_bit_between_zeros_is_an_error() {
     let dir = TempDir::new().unwrap();
@@ -150,17 +149,17 @@ fn a_flipped_bit_between_zeros_is_an_error() {
     }
     let newest = files(dir.path()).pop().unwrap();
     let bytes = fs::read(&newest).unwrap();
-    for place in (1000..100_000).step_by(9999) {
+    for offset in (1000..100_000).step_by(9999) {
         let mut changed = bytes.clone();
-        changed[place] ^= 0x10;
+        changed[offset] ^= 0x10;
         fs::write(&newest, changed).unwrap();
         assert_is_damaged(dir.path());
     }
     fs::write(&newest, bytes).unwrap();
-    assert_goes_on(dir.path(), 2);
+    assert_recovers(dir.path(), 2);
 }
 
-/// A disk has lost a page that it had said to have: what was written later is proof of that.
+/// The later writes prove that the missing page had been synced.
 #[test]
 fn a_missing_page_before_the_last_write_is_an_error() {
     let dir = TempDir::new().unwrap();
@@ -206,7 +205,7 @@ fn nothing_is_cut_off_that_another_process_may_be_writing() {
     assert_eq!(fs::read(&newest).unwrap(), written);
     child.kill().unwrap();
     child.wait().unwrap();
-    assert_goes_on(dir.path(), 1);
+    assert_recovers(dir.path(), 1);
 }
 
 /// Synced entries survive, or the log says that it is damaged.
@@ -271,7 +270,7 @@ fn a_last_edit_of_the_manifest_that_lacks_a_page_is_cut_off() {
     let current = fs::read_to_string(dir.path().join("CURRENT")).unwrap();
     let db = &store.inner.db;
     let entries = layout::family(db, layout::ENTRIES).unwrap();
-    // The flush's edit is then the only one behind what is synced.
+    // The flush's edit is then the only one after the synced offset.
     db.set_options_cf(entries, &[("disable_auto_compactions", "true")])
         .unwrap();
     for index in 1.. {
@@ -285,7 +284,7 @@ fn a_last_edit_of_the_manifest_that_lacks_a_page_is_cut_off() {
         let length = fs::metadata(&manifest).unwrap().len() as usize;
         if synced / 4096 < (length - 1) / 4096 {
             for copy in torn_writes(&manifest, synced) {
-                assert_goes_on(copy.path(), index);
+                assert_recovers(copy.path(), index);
             }
             break;
         }

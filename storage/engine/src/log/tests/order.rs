@@ -46,7 +46,7 @@ fn entries_appended_over_a_truncated_tail_are_the_only_ones_left() {
 }
 
 #[test]
-fn a_late_completion_does_not_pass_for_the_entry_that_replaced_its_own() {
+fn a_late_completion_does_not_mark_a_replacement_entry_durable() {
     let dir = TempDir::new().unwrap();
     let options = LogOptions {
         cache_bytes: 0,
@@ -178,7 +178,7 @@ fn a_full_queue_makes_appenders_wait_and_loses_nothing() {
 }
 
 #[test]
-fn a_completion_that_panics_takes_no_other_along() {
+fn a_panicking_completion_does_not_affect_others() {
     let dir = TempDir::new().unwrap();
     let store = open(dir.path());
     let log = store.group(GroupId(1)).unwrap();

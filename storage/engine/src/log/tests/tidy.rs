@@ -1,4 +1,4 @@
-//! Room that purged entries took up.
+//! Reclaiming the disk space of purged entries.
 
 use std::fs;
 
@@ -25,7 +25,7 @@ fn purged_entries_leave_the_disk_and_the_rest_stays() {
     }
     wait(|done| log.purge_to(78, Bytes::from_static(b"mark"), done));
     store.tidy().unwrap();
-    // Files are deleted once nobody reads them, and RocksDB takes room ahead for what it writes next.
+    // Reopen, because files are deleted only once unused, and RocksDB preallocates space.
     drop((log, store));
     let store = LogStore::open(dir.path(), options).unwrap();
     let log = store.group(GroupId(1)).unwrap();

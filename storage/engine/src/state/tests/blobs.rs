@@ -3,7 +3,7 @@
 use super::files::noise;
 use super::*;
 
-/// Takes in what replicas get by snapshot: the values are in the table's files at first. A file has all these groups.
+/// Ingests one file with rows of all `groups`. As with a snapshot, the values start out inline in the table file.
 fn ingest(store: &StateStore, dir: &Path, groups: &[u8], rows: u8) {
     let mut writer = store.bulk_writer(dir).unwrap();
     for group in groups {
@@ -24,7 +24,7 @@ fn a_compaction_writes_values_and_ends_with_an_empty_table() {
     let staging = dir.path().join("staging");
     let (db, family) = (store.db(), &store.family(LARGE, b"").unwrap());
     let property = |name| db.property_int_value_cf(family, name).unwrap().unwrap();
-    // So little that the lowest level is full and the one above it in use, and that each flush is compacted.
+    // Small sizes, so that the lowest level is full, the one above it is used, and each flush is compacted.
     let levels = [
         ("target_file_size_base", "65536"),
         ("max_bytes_for_level_base", "262144"),
@@ -34,7 +34,7 @@ fn a_compaction_writes_values_and_ends_with_an_empty_table() {
     for groups in [&[2, 4][..], &[5], &[6]] {
         ingest(&store, &staging, groups, 50);
     }
-    // Lies between the rows of a file, and so above it.
+    // This falls within another file's key range, so it lands one level higher.
     ingest(&store, &staging, &[3], 10);
     let mut batch = Batch::default();
     batch.put(LARGE, &[1], b"row");
@@ -50,9 +50,9 @@ fn a_compaction_writes_values_and_ends_with_an_empty_table() {
     assert_eq!(rows.count(), 4 * 50 + 10 + 1);
 }
 
-/// As in a build with a RocksDB that is not corrected, on a node that had another one before.
+/// Simulates a node that switches from a patched RocksDB to an unpatched one.
 #[test]
-fn values_in_files_of_their_own_stay_when_no_more_are_written() {
+fn existing_blobs_stay_readable_after_blob_files_are_disabled() {
     let dir = TempDir::new().unwrap();
     let store = open(&dir.path().join("db"));
     let staging = dir.path().join("staging");
@@ -75,7 +75,7 @@ fn values_in_files_of_their_own_stay_when_no_more_are_written() {
     }
 }
 
-/// RocksDB 11.8 keeps it for ever if it is not corrected.
+/// Unpatched RocksDB 11.8 never deletes this file.
 #[test]
 fn a_blob_file_that_a_crash_left_unfinished_is_deleted() {
     let dir = TempDir::new().unwrap();

@@ -43,7 +43,7 @@ fn child_that_is_killed() {
     }
 }
 
-/// Kills the child after some flushes and gives the last round that it reported as flushed.
+/// Kills the child after some flushes and returns the last round that it reported as flushed.
 fn kill_after(dir: &Path, flushes: usize) -> u32 {
     let mut child = child("state::tests::crash::child_that_is_killed", dir)
         .spawn()

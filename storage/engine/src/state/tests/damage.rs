@@ -32,7 +32,7 @@ fn damaged(dir: &Path) -> StateStore {
     open(dir)
 }
 
-/// The store says that it is out of service, and takes nothing more.
+/// Asserts that the store reports a failure and refuses writes.
 fn assert_out_of_service(store: &StateStore) {
     let mut context = Context::from_waker(Waker::noop());
     assert!(pin!(store.failed()).poll(&mut context).is_ready());
@@ -52,7 +52,7 @@ fn a_damaged_row_puts_the_store_out_of_service_when_it_is_read() {
 }
 
 #[test]
-fn so_does_a_scan_that_comes_across_it() {
+fn scanning_a_damaged_row_puts_the_store_out_of_service() {
     let dir = TempDir::new().unwrap();
     let store = damaged(dir.path());
     let rows: Vec<_> = store.scan(SMALL, b"", b"~").collect();
@@ -62,7 +62,7 @@ fn so_does_a_scan_that_comes_across_it() {
 }
 
 #[test]
-fn so_do_a_view_and_a_cursor() {
+fn damage_found_by_a_view_or_cursor_puts_the_store_out_of_service() {
     let dir = TempDir::new().unwrap();
     let store = damaged(dir.path());
     let read = store.view().get(SMALL, b"row 0000");
@@ -104,7 +104,7 @@ fn no_flipped_bit_of_the_manifest_takes_flushed_rows_away() {
 
 /// A flush writes an edit for each table, with the first and the last key of its new file: over several pages here.
 #[test]
-fn a_flush_whose_edits_lack_pages_has_not_been() {
+fn a_flush_with_torn_manifest_edits_is_rolled_back() {
     let dir = TempDir::new().unwrap();
     let store = open(dir.path());
     let flush = |round: u8| {

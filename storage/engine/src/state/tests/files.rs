@@ -14,7 +14,7 @@ pub(super) fn noise(seed: u64, length: usize) -> Vec<u8> {
     (0..length).map(|_| next()).collect()
 }
 
-/// Takes rows in as one file at the bottom of the small table.
+/// Ingests rows as one file at the bottom of the small table.
 fn ingest(store: &StateStore, dir: &Path, keys: &[&str]) {
     let mut writer = store.bulk_writer(dir).unwrap();
     for key in keys {
@@ -24,7 +24,7 @@ fn ingest(store: &StateStore, dir: &Path, keys: &[&str]) {
 }
 
 #[test]
-fn bulk_files_are_taken_in_beside_what_is_there() {
+fn ingested_files_merge_with_existing_rows() {
     let dir = TempDir::new().unwrap();
     let store = open(&dir.path().join("db"));
     let staging = dir.path().join("staging");

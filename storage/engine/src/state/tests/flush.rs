@@ -1,4 +1,4 @@
-//! When a flush is over.
+//! Completion of flushes, and stalled writes.
 
 use super::files::noise;
 use super::*;
@@ -8,7 +8,7 @@ const BUFFER: usize = 1 << 20;
 /// RocksDB 11.8 fails here if it is not corrected, see scripts/correct-rocksdb.py: it waits for the buffer of one table
 /// by the number of another one's, which may be on the disk long before.
 #[test]
-fn a_flush_does_not_end_with_one_that_was_under_way() {
+fn a_flush_does_not_return_when_only_an_earlier_one_has_finished() {
     let dir = TempDir::new().unwrap();
     let options = StateOptions {
         write_buffer_bytes: BUFFER,
@@ -39,7 +39,7 @@ fn a_flush_does_not_end_with_one_that_was_under_way() {
 }
 
 #[test]
-fn a_write_that_has_to_wait_does_so_in_the_wrapper_and_is_whole() {
+fn a_stalled_write_runs_in_the_wrapper_and_completes() {
     static STALLS: AtomicU64 = AtomicU64::new(0);
     let dir = TempDir::new().unwrap();
     let options = StateOptions {
