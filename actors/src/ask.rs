@@ -17,14 +17,14 @@ use crate::wire::error::{HubError, Refused};
 use crate::wire::reply::ReplyPort;
 use crate::wire::request::{Answer, Request};
 
-/// How long a node may take for a request that it only has to queue or look up.
+/// Timeout for a request that a node only has to queue or look up.
 pub(crate) const NODE_DEADLINE: Duration = Duration::from_secs(5);
-/// The pause before a leader is looked for again.
-const RETRY: Duration = Duration::from_millis(15);
-/// Bytes of an answer that count as one thing to work on.
+/// Delay between attempts to find a leader.
+const RETRY_BACKOFF: Duration = Duration::from_millis(15);
+/// Response bytes that count as one item when deciding whether to offload decoding.
 const BYTES_PER_ITEM: usize = 512;
 
-/// Asks a node, once.
+/// Sends a request to `node`, without retries.
 pub(crate) async fn node<R: Request<Address = ()>>(
     context: &Arc<Context>,
     node: NodeId,
@@ -34,7 +34,7 @@ pub(crate) async fn node<R: Request<Address = ()>>(
     send_request(context, node, (), request, Instant::now() + deadline).await
 }
 
-/// Asks a partition's leader, and follows changes of leader until `deadline` has passed.
+/// Sends a request to a partition's leader, following leader changes until `deadline` has passed.
 ///
 /// A request that a node refused because it does not lead was not started, so it is sent again.
 /// After a timeout or a broken link, the request's retry rule decides.
@@ -54,11 +54,11 @@ pub(crate) async fn leader<R: Request<Address = PartitionId>>(
         if !matches!(refused, Refused::NotLeader(_)) || Instant::now() >= give_up {
             return Err(refused.into());
         }
-        tokio::time::sleep(RETRY).await;
+        tokio::time::sleep(RETRY_BACKOFF).await;
     }
 }
 
-/// Asks the node that seems to lead a partition, once.
+/// Sends a request to the presumed leader of a partition, without retries.
 pub(crate) async fn leader_once<R: Request<Address = PartitionId>>(
     context: &Arc<Context>,
     partition: PartitionId,
@@ -92,7 +92,7 @@ async fn send_request<R: Request>(
         context
             .dispatcher
             .dispatch(context, request.into_call(address, reply));
-        // A leader that has lost its majority would wait for it for ever.
+        // Without a timeout, a leader that has lost its majority would wait forever.
         return match tokio::time::timeout_at(give_up, answer).await {
             Ok(answer) => answer.unwrap_or(Err(Refused::Unknown)),
             Err(_) => Err(unanswered(&CallError::TimedOut, may_repeat)),
@@ -114,7 +114,7 @@ async fn send_request<R: Request>(
     decoded.await.unwrap_or(Err(Refused::Unknown))
 }
 
-/// Refuses a request that the node's release does not know. `known` is none without a link to the node.
+/// Refuses a request that the node's release does not support. `known` is `None` if there is no link to the node.
 fn check_level(node: NodeId, known: Option<Level>, needed: Level) -> Result<(), Refused> {
     match known {
         Some(known) if known >= needed => Ok(()),

@@ -1,4 +1,4 @@
-//! The service side of a hub, from any node: every call finds the partition's leader by itself.
+//! The service-side API of a hub. It works on any node: each call is routed to the partition's leader.
 
 mod authorities;
 mod configuration;
@@ -84,7 +84,7 @@ pub use routing::EndpointHealth;
 pub use twin::TwinView;
 
 /// How long a call looks for a leader before it gives up.
-const DEADLINE: Duration = Duration::from_secs(8);
+const REQUEST_TIMEOUT: Duration = Duration::from_secs(8);
 
 /// A handle to the hub's service side. Cheap to clone.
 #[derive(Debug, Clone)]
@@ -95,7 +95,7 @@ pub struct HubClient {
 // === impl HubClient ===
 
 impl HubClient {
-    /// The hub as the cluster layer has it.
+    /// Returns the cluster layer's handle to the hub.
     pub fn unit(&self) -> &roost_cluster::Hub {
         &self.context.hub
     }
@@ -105,12 +105,12 @@ impl HubClient {
         self.context.partition_count()
     }
 
-    /// The hub's policies, authorities and configuration at this moment; none before the cluster is formed.
+    /// Returns the hub's current policies, CAs and configuration, or `None` before the cluster is formed.
     pub fn access_settings(&self) -> Option<Settings> {
         self.context.settings()
     }
 
-    /// The authorities of these settings, ready to verify certificates.
+    /// Returns a trust store with the CAs of `settings`.
     pub fn trust_store(&self, settings: &Settings) -> Arc<TrustStore> {
         self.context.trust.of(settings)
     }
@@ -120,7 +120,7 @@ impl HubClient {
         self.context.limits()
     }
 
-    /// Runs a task where the hub's own work runs, whatever thread the caller is on.
+    /// Spawns a task on the hub's runtime. May be called from any thread.
     pub fn spawn<T: Send + 'static>(
         &self,
         task: impl Future<Output = T> + Send + 'static,
@@ -137,7 +137,7 @@ impl HubClient {
         partition: PartitionId,
         request: R,
     ) -> Result<R::Answer, HubError> {
-        ask::leader(&self.context, partition, request, DEADLINE).await
+        ask::leader(&self.context, partition, request, REQUEST_TIMEOUT).await
     }
 
     fn all_partitions(&self) -> impl Iterator<Item = PartitionId> + use<> {

@@ -33,14 +33,14 @@ pub use crate::wire::session::{Claim, CloseReason};
 pub use session::AttachOptions;
 pub use telemetry::Receipt;
 
-/// The device side, from one node. Cheap to clone.
+/// A handle to the hub's device-side API on this node. Cheap to clone.
 #[derive(Debug, Clone)]
 pub struct DeviceClient {
     pub(crate) context: Arc<Context>,
 }
 
 impl DeviceClient {
-    /// Whether clients may call the hub by this name.
+    /// Returns whether `host` is a name or alias of the hub.
     pub fn is_hub(&self, host: &str) -> bool {
         self.context.is_hub(host)
     }
@@ -50,8 +50,8 @@ impl DeviceClient {
         self.context.settings()
     }
 
-    /// How long a connection stays that is to end because the node stops. Each asks once, when its node has
-    /// stopped to take new ones.
+    /// Returns how long a connection should stay open while the node drains. Each connection calls this once, after the
+    /// node has stopped accepting new ones.
     pub fn drain_delay(&self) -> Duration {
         let context = &self.context;
         let counted = context.node.sessions.load(Ordering::Relaxed);
@@ -62,7 +62,7 @@ impl DeviceClient {
             .next_delay(sessions, context.timings.drain)
     }
 
-    /// How long the last one stays at most.
+    /// Returns the upper bound of [`DeviceClient::drain_delay`].
     pub fn max_drain_delay(&self) -> Duration {
         self.context.timings.drain
     }
@@ -72,13 +72,13 @@ impl DeviceClient {
         self.context.limits()
     }
 
-    /// The time of this node.
+    /// Returns the current time on this node's clock.
     pub fn now(&self) -> Timestamp {
         self.context.cluster.clock().now()
     }
 }
 
-/// A session that its leader says is over ends here as well: its device must connect anew.
+/// Closes the session if the leader reports it as superseded. The device must then reconnect.
 fn close_if_superseded(session: &EdgeSession, error: &HubError) {
     if error.code() == ErrorCode::ConnectionForcefullyClosedOnNewConnection {
         session.close(CloseReason::Superseded);

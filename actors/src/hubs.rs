@@ -20,7 +20,7 @@ use crate::system::ActorSystem;
 use crate::wire::session::CloseReason;
 
 /// How often credentials are checked for expiry and gauges are set.
-const HOUSEKEEPING: Duration = Duration::from_secs(1);
+const HOUSEKEEPING_INTERVAL: Duration = Duration::from_secs(1);
 
 /// All hubs of the cluster, as one node serves them. Cheap to clone.
 #[derive(Debug, Clone)]
@@ -49,7 +49,7 @@ impl Hubs {
         Hubs::start_with_files(cluster, timings, connector, None)
     }
 
-    /// As [`Hubs::start`], for a node that stores files if it is given `files`.
+    /// Like [`Hubs::start`], with optional file storage.
     pub fn start_with_files(
         cluster: Cluster,
         timings: Timings,
@@ -79,7 +79,7 @@ impl Hubs {
         self.inner.first.clone()
     }
 
-    /// A hub by its number, from the moment that it is in this node's meta state.
+    /// Returns the hub `id` if it is in this node's meta state, starting it if needed.
     pub fn get(&self, id: UnitId) -> Option<ActorSystem> {
         let inner = &self.inner;
         if id == inner.first.unit().id() {
@@ -100,20 +100,19 @@ impl Hubs {
         Some(system.clone())
     }
 
-    /// The hub that has this name or alias, in any case, with or without a port.
+    /// Looks up a hub by name or alias, ignoring case and any port.
     pub fn named(&self, host: &str) -> Option<ActorSystem> {
         let id = self.cluster().meta().borrow().hub_named(host)?;
         self.get(id)
     }
 
-    /// All hubs, by number.
+    /// Returns all hubs, sorted by id.
     pub fn all(&self) -> Vec<ActorSystem> {
         let mut ids = BTreeSet::from([self.inner.first.unit().id()]);
         ids.extend(self.cluster().meta().borrow().units.keys());
         ids.into_iter().filter_map(|id| self.get(id)).collect()
     }
 
-    /// The cluster underneath.
     pub fn cluster(&self) -> &Cluster {
         self.inner.first.cluster()
     }
@@ -144,7 +143,7 @@ impl Hubs {
 
     /// Expires sessions and sets gauges, with one timer for all hubs.
     async fn run_housekeeping(self) {
-        let mut tick = tokio::time::interval(HOUSEKEEPING);
+        let mut tick = tokio::time::interval(HOUSEKEEPING_INTERVAL);
         let mut published = BTreeSet::<String>::new();
         loop {
             tick.tick().await;

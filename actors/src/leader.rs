@@ -73,11 +73,11 @@ struct TermState {
     lanes: LaneTable,
     copy_failure: files::CopyFailure,
     jobs: jobs::JobTable,
-    /// Held during a pass over the sessions' grants.
+    /// Held while sessions are revalidated.
     revalidation: tokio::sync::Mutex<()>,
 }
 
-/// Serves a request that passes no actor.
+/// Serves a request at the leader without going through an actor.
 pub(crate) trait ServeAtLeader: Request<Server = AtLeader, Address = PartitionId> {
     fn serve(self, leadership: &Leadership) -> impl Future<Output = Answer<Self>> + Send;
 }
@@ -142,8 +142,7 @@ impl Leadership {
         barrier.map_err(|not_leading| Refused::NotLeader(not_leading.leader))
     }
 
-    /// Sends a message to the partition's actor. After the term it is dropped, and a reply port in
-    /// it answers by itself.
+    /// Sends a message to the partition actor. After the term it is dropped, and its reply port responds on drop.
     pub(crate) fn cast(&self, message: PartitionMessage) {
         if let Some(actor) = self.state.actor.get() {
             let _ = actor.cast(message);
@@ -158,12 +157,12 @@ impl Leadership {
         ));
     }
 
-    /// An identity's record as it stands in the tables.
+    /// Reads an identity's record from the local tables.
     pub(crate) fn identity(&self, identity: &Identity) -> Result<Option<IdentityRecord>, Refused> {
         self.reader().identity(identity).map_err(damaged)
     }
 
-    /// An identity's record and its session, as they were together at one moment.
+    /// Reads an identity's record and session from one snapshot.
     pub(crate) fn identity_with_session(
         &self,
         identity: &Identity,

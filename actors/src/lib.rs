@@ -6,11 +6,10 @@
 //!        └── link ── frames ──►  proposer ──► log
 //! ```
 //!
-//! The crate has seven rooms, and imports point one way: `edge`, `leader`, `replica`, `client` → `ask`
-//! → `node` → `wire`. The first four never import each other. `system` starts them for one hub, and
-//! [`Hubs`] does so for each.
+//! The crate has seven main modules, and imports point one way: `edge`, `leader`, `replica`, `client` → `ask` → `node`
+//! → `wire`. The first four never import each other. `system` starts them for one hub, and [`Hubs`] does so for each.
 //!
-//! | room | content |
+//! | module | content |
 //! |---|---|
 //! | `edge` | the device side, at the node that holds the socket |
 //! | `leader` | a partition's leader: actors, proposals, duties |
@@ -18,11 +17,11 @@
 //! | `client` | the service side, at any node |
 //! | `ask` | sends a request to a node or to a leader |
 //! | `node` | a node's state for one hub |
-//! | `wire` | requests, answers and the types in them |
+//! | `wire` | requests, responses and the types in them |
 //!
 //! # Adding a feature
 //!
-//! A feature has one file, of the same name, in each room that it needs; `twin` is an example.
+//! A feature has one file, of the same name, in each module that it needs; `twin` is an example.
 //!
 //! 1. Define its requests in `wire`, and give each a row in the table there.
 //! 2. Implement `ServeAtLeader`, `ServeAtDevice` or `ServeAtNode`, as the row says. The crate does

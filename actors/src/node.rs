@@ -1,4 +1,4 @@
-//! The state that a node keeps for one hub, whatever it leads, and the requests that it answers from that state.
+//! A node's per-hub state that does not depend on leadership, and the requests served from it.
 
 pub(crate) mod admission;
 pub mod auth;
@@ -86,7 +86,7 @@ pub(crate) struct Context {
     pub(crate) streams: DeviceStreams,
     /// Readers of the event stream whose links this node holds.
     pub(crate) readers: ReaderTable,
-    /// The partition that is asked first for feedback, so that none is always last.
+    /// Round-robin counter that selects the first partition to poll for feedback, so that none is starved.
     pub(crate) feedback_turn: AtomicU16,
 
     pub(crate) index_reports: IndexUseReports,
@@ -110,9 +110,9 @@ pub(crate) struct NodeResources {
     pub(crate) passwords: passwords::PasswordHasher,
     /// Sessions of all hubs, counted once a second.
     pub(crate) sessions: AtomicUsize,
-    /// Without one, routes are refused.
+    /// Opens routing endpoints. If `None`, routes are refused.
     pub(crate) connector: Option<Arc<dyn Connector>>,
-    /// Without it, uploads are refused.
+    /// If `None`, uploads are refused.
     pub(crate) file_storage: Option<FileStorage>,
 }
 
@@ -134,25 +134,25 @@ impl NodeResources {
     }
 }
 
-/// Something for a device.
+/// An item that the hub pushes to a connected device.
 #[derive(Debug)]
 pub enum Delivery {
-    /// A direct method: the device is to do it and to answer.
+    /// A direct method, which the device must respond to.
     Method(MethodRequest),
-    /// A cloud-to-device message: the device is to have it, and to settle it.
+    /// A cloud-to-device message, which the device must settle.
     Message(Box<ReceivedMessage>),
     /// The desired properties have changed.
     Desired {
-        /// Their `$version` since.
+        /// The new `$version`.
         version: u64,
         /// JSON with `$version`: the changed properties, or all of them.
         patch: Bytes,
     },
-    /// A request for a device stream: the device is to accept or reject it.
+    /// A stream request, which the device must accept or reject.
     Stream(Box<StreamOffer>),
 }
 
-/// Hands a call to the part of this node that serves it, so that the asking side imports no server.
+/// Passes a call to its handler on this node. A trait, so that senders need not import the handlers.
 pub(crate) trait Dispatch: std::fmt::Debug + Send + Sync {
     fn dispatch(&self, context: &Arc<Context>, call: Call);
 }
@@ -181,7 +181,7 @@ impl Context {
         dispatcher: Arc<dyn Dispatch>,
     ) -> Context {
         let cluster = hub.cluster().clone();
-        // Numbers of an earlier start of this node must not be mistaken for this one's.
+        // Start from the incarnation, so that ids are not reused across restarts of this node.
         let first_number = cluster.incarnation().get() << 40;
         Context {
             meta: cluster.meta(),
@@ -232,7 +232,7 @@ impl Context {
         node == self.cluster.me() || self.cluster.network().is_up(node)
     }
 
-    /// This node's replica of a partition with its term, if it leads.
+    /// Returns this node's replica of a partition and its term, if it is the leader.
     pub(crate) fn led_replica(&self, partition: PartitionId) -> Option<(PartitionHandle, u64)> {
         let replica = self.hub.partition(partition)?;
         let Role::Leader { term } = *replica.role().borrow() else {
@@ -241,7 +241,7 @@ impl Context {
         Some((replica, term))
     }
 
-    /// One of this node's sessions, unless it is over.
+    /// Looks up an open session on this node.
     pub(crate) fn session(
         &self,
         identity: &Identity,
@@ -255,7 +255,7 @@ impl Context {
         Settings::of(Arc::clone(&self.meta.borrow()), self.hub.id())
     }
 
-    /// The hub's one document of a kind; the default if it has none that can be read.
+    /// Returns the hub's singleton document of type `D`, or the default if it is missing or unreadable.
     pub(crate) fn stored<D: Document + Default>(&self) -> D {
         let meta = self.meta.borrow();
         let stored = meta.document(self.hub.id(), &DocumentKey::of::<D>(""));
@@ -264,12 +264,12 @@ impl Context {
             .unwrap_or_default()
     }
 
-    /// Whether all nodes know [`Level::DOCUMENTS`].
+    /// Returns whether all nodes support [`Level::DOCUMENTS`].
     pub(crate) fn has_documents(&self) -> bool {
         self.meta.borrow().level >= Level::DOCUMENTS
     }
 
-    /// Fails with 409000 before that; `what` is the feature that needs it.
+    /// Fails with 409000 below [`Level::DOCUMENTS`]. `what` describes the feature in the error message.
     pub(crate) fn require_documents(&self, what: &str) -> Result<(), HubError> {
         let reason =
             || format!("the hub {what} once all nodes are upgraded: run `roost cluster upgrade`");
@@ -277,18 +277,18 @@ impl Context {
         self.has_documents().then_some(()).ok_or_else(refusal)
     }
 
-    /// None for a hub that never had a routing.
+    /// Returns the hub's routing, or `None` if it was never set.
     pub(crate) fn routing(&self) -> Option<Arc<HubRouting>> {
         self.meta.borrow().routing.get(&self.hub.id()).cloned()
     }
 
-    /// Runs a long-lived task on the node's runtime, until the hub is deleted at the latest.
+    /// Spawns a long-lived task on the node's runtime. It is cancelled when the hub is deleted.
     pub(crate) fn spawn(&self, task: impl Future<Output = ()> + Send + 'static) {
         let _entered = self.runtime.enter();
         self.hub.spawn(task);
     }
 
-    /// The error for a hub that the meta state does not have: not yet, or no longer.
+    /// Returns the error for a hub that is not in the meta state, because it is starting or deleted.
     pub(crate) fn absent(&self) -> HubError {
         if !self.hub.is_deleted() {
             HubError::unavailable("the hub is starting")
@@ -310,7 +310,7 @@ impl Context {
         self.partition_of(identity).ok_or_else(|| self.absent())
     }
 
-    /// The hub's current limits. Nothing is served before there is a hub.
+    /// Returns the hub's current limits, or the defaults if the hub does not exist, in which case nothing is served.
     pub(crate) fn limits(&self) -> Limits {
         let meta = self.meta.borrow();
         let hub = meta.units.get(&self.hub.id());
@@ -323,7 +323,7 @@ impl Context {
         self.feedback_turn.fetch_add(1, Ordering::Relaxed)
     }
 
-    /// Whether clients may call the hub by this name.
+    /// Returns whether `host` is a name or alias of the hub.
     pub(crate) fn is_hub(&self, host: &str) -> bool {
         let meta = self.meta.borrow();
         let settings = meta.units.get(&self.hub.id()).map(|unit| &unit.settings);
@@ -339,7 +339,7 @@ impl Context {
             .map_or(0, |unit| unit.placement.len() as u16)
     }
 
-    /// Where an identity lives; none before the cluster is formed.
+    /// Returns an identity's partition, or `None` before the cluster is formed.
     pub(crate) fn partition_of(&self, identity: &Identity) -> Option<PartitionId> {
         let count = self.partition_count();
         (count > 0).then(|| partition_of(&identity.device, count))

@@ -1,10 +1,10 @@
-//! Keeps the bytes of files on this node's disk in step with the rows of its replicas, whether they lead or not.
+//! Keeps the file contents on this node's disk consistent with the tables of its replicas, leaders and followers alike.
 //!
 //! | module | does |
 //! |---|---|
-//! | `repair` | fetches what a replica lacks, and finds damage |
-//! | `check` | tells whether a replica has everything |
-//! | `collect` | frees what no row names |
+//! | `repair` | fetches missing files, and detects corruption |
+//! | `check` | reports whether a replica has all files |
+//! | `collect` | frees unreferenced content |
 //! | `hand_off` | frees a partition that has left this node, once its replicas have everything |
 //! | `erase` | frees the folders of deleted hubs |
 
@@ -34,14 +34,14 @@ use repair::Repair;
 
 const POLL_INTERVAL: Duration = Duration::from_millis(500);
 
-/// One hosted replica with the store of its bytes. Dropping it withdraws its reports.
+/// A hosted replica and its file store. Dropping it clears its repair progress and gauge.
 struct Replica {
     context: Arc<Context>,
     handle: PartitionHandle,
     store: FileStore,
 }
 
-/// Looks after the files of every replica that this node hosts or has hosted.
+/// Maintains the files of every replica that this node hosts or has hosted.
 pub(crate) async fn maintain_files(context: Arc<Context>) {
     if let Ok(store) = context.files.store() {
         tokio::join!(
@@ -71,7 +71,7 @@ async fn follow_replicas(context: &Arc<Context>, store: &FileStore) {
         }
         tokio::select! {
             changed = hosting.changed() => if changed.is_err() { return },
-            // It may have been closed and opened again at once.
+            // The replica may have been closed and immediately reopened.
             Some(_) = tasks.join_next() => tokio::time::sleep(POLL_INTERVAL).await,
         }
     }
@@ -89,7 +89,7 @@ impl Replica {
         }
     }
 
-    /// One task does both, so that no repair brings back what is being freed.
+    /// Alternates garbage collection and repair in one task, so that a repair cannot restore content being freed.
     async fn follow_rows(&self) {
         let (mut repair, mut collector) = (Repair::default(), Collector::default());
         let mut is_failing = false;

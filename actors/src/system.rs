@@ -1,4 +1,4 @@
-//! Starts one hub on one node. This is the only module that knows all rooms.
+//! Starts one hub on one node. This is the only module that wires all the others together.
 
 mod dispatch;
 
@@ -27,7 +27,7 @@ pub struct ActorSystem {
 }
 
 impl ActorSystem {
-    /// Starts leading wherever the cluster says so, and serving other nodes.
+    /// Starts the hub's background tasks, follows leadership changes, and serves other nodes' requests.
     pub(crate) fn for_hub(hub: Hub, timings: Timings, node: Arc<NodeResources>) -> ActorSystem {
         let led = Arc::new(LedPartitions::default());
         let dispatcher = Arc::new(Dispatcher(Arc::clone(&led)));
@@ -57,7 +57,7 @@ impl ActorSystem {
         }
     }
 
-    /// The hub as the cluster layer has it.
+    /// Returns the cluster layer's handle to the hub.
     pub fn unit(&self) -> &Hub {
         &self.context.hub
     }
@@ -84,7 +84,6 @@ impl ActorSystem {
         }
     }
 
-    /// The cluster underneath.
     pub fn cluster(&self) -> &Cluster {
         &self.context.cluster
     }
@@ -94,7 +93,7 @@ impl ActorSystem {
         &self.context.sessions
     }
 
-    /// Ends all sessions of this node: their devices will come back elsewhere.
+    /// Closes the hub's sessions on this node, so that their devices reconnect elsewhere.
     pub fn close_sessions(&self) {
         self.context.sessions.close_all(CloseReason::Shutdown);
     }

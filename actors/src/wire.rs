@@ -1,4 +1,4 @@
-//! The messages between nodes: requests, answers, streams, and the types in them.
+//! The messages between nodes: requests, responses, streams, and the types in them.
 //!
 //! The table below has one row for each request:
 //!

@@ -1,4 +1,4 @@
-//! Walks from a device up to a gateway. A chain that a client names is never believed, only compared.
+//! Resolves the chain of parents from a device to a gateway. A client's chain is compared with it, never trusted.
 
 use std::collections::HashMap;
 use std::sync::Arc;
@@ -15,9 +15,9 @@ use crate::wire::gateway::{GatewayView, ReadGateway};
 
 /// Source: "Connect Azure IoT Edge devices to create a hierarchy": at most five layers.
 const MAX_GATEWAYS: usize = 5;
-const DEADLINE: Duration = Duration::from_secs(5);
+const READ_TIMEOUT: Duration = Duration::from_secs(5);
 
-/// Reads Edge devices from their leaders, each one once. Every method fails with 503001 when one has no leader.
+/// Reads and caches Edge devices. Every method fails with 503001 if a device's partition has no leader.
 pub(crate) struct Gateways<'a> {
     context: &'a Arc<Context>,
     read: HashMap<DeviceId, Option<GatewayView>>,
@@ -31,11 +31,12 @@ impl<'a> Gateways<'a> {
         }
     }
 
-    /// An enabled Edge device.
+    /// Returns the device if it is an enabled Edge device.
     pub(crate) async fn get(&mut self, id: &DeviceId) -> Result<Option<&GatewayView>, HubError> {
         if !self.read.contains_key(id) {
             let home = self.context.home(&Identity::device(id.clone()))?;
-            let view = super::leader(self.context, home, ReadGateway(id.clone()), DEADLINE).await?;
+            let view =
+                super::leader(self.context, home, ReadGateway(id.clone()), READ_TIMEOUT).await?;
             self.read.insert(id.clone(), view);
         }
         Ok(self.read.get(id).and_then(Option::as_ref))
@@ -49,10 +50,10 @@ impl<'a> Gateways<'a> {
         Ok(view.filter(|view| view.device.device_scope.as_deref() == Some(scope)))
     }
 
-    /// The scopes from a device up to a gateway, which may be the device itself.
+    /// Returns the scopes from `device` up to `gateway`, which may be the device itself.
     ///
     /// # Errors
-    /// 401003 unless enabled Edge devices lead there.
+    /// 401003 unless a chain of enabled Edge devices leads to `gateway`.
     pub(crate) async fn scopes_up_to(
         &mut self,
         device: &IdentityRecord,
@@ -76,7 +77,7 @@ impl<'a> Gateways<'a> {
         Err(not_below(&device.identity, gateway))
     }
 
-    /// Whether the gateways of a grant still stand above each other, and the highest still has its proof.
+    /// Returns whether the grant's chain of gateways is intact and the top gateway's proof is still valid.
     pub(crate) async fn uphold(&mut self, grant: &GatewayGrant) -> Result<bool, HubError> {
         for (level, scope) in grant.scopes.iter().enumerate() {
             let Some(view) = self.with_scope(scope).await? else {
@@ -104,7 +105,7 @@ fn has_proof(view: &GatewayView, proof: GatewayProof) -> bool {
     }
 }
 
-/// The refusal for an identity that is not below a gateway, whether it exists or not.
+/// Returns the error for an identity that is not below `gateway`. It does not reveal whether the identity exists.
 pub(crate) fn not_below(identity: &Identity, gateway: &DeviceId) -> HubError {
     let reason = format!(
         "{} is not a device below the gateway {gateway}, through enabled Edge devices",
@@ -113,7 +114,7 @@ pub(crate) fn not_below(identity: &Identity, gateway: &DeviceId) -> HubError {
     HubError::new(ErrorCode::IotHubUnauthorized, reason)
 }
 
-/// Compares a client's chain, such as `leaf;child;top` or `top/filter;top`, with the real one. An empty one is none.
+/// Compares a client's chain, such as `leaf;child;top` or `top/filter;top`, with the real one. An empty chain passes.
 pub(crate) fn check_chain(
     claimed: Option<&str>,
     target: &Identity,

@@ -9,7 +9,7 @@ use crate::node::random;
 use crate::wire::error::HubError;
 
 impl HubClient {
-    /// All authorities, by name.
+    /// Returns all CAs, sorted by name.
     pub fn authorities(&self) -> Vec<CertificateAuthority> {
         let settings = self.context.settings().into_iter();
         settings
@@ -17,10 +17,10 @@ impl HubClient {
             .collect()
     }
 
-    /// One authority.
+    /// Returns the CA called `name`.
     ///
     /// # Errors
-    /// 404008 when there is none of this name.
+    /// 404008 if it does not exist.
     pub fn authority(&self, name: &str) -> Result<CertificateAuthority, HubError> {
         let settings = self.context.settings();
         let found = settings.and_then(|settings| settings.authorities.get(name).cloned());
@@ -31,13 +31,12 @@ impl HubClient {
         })
     }
 
-    /// Registers an authority with the certificate in `upload`, PEM or DER. It is not trusted until
-    /// possession of its key is proven. Replacing the certificate ends the sessions that rely on
-    /// the old one.
+    /// Registers a CA from a PEM or DER certificate. It is not trusted until possession of its key is proven. Replacing
+    /// the certificate closes the sessions that rely on the old one.
     ///
     /// # Errors
-    /// 400004 for what is not the certificate of an authority, one out of date, the cluster's own, a name that is
-    /// none, or more authorities than there may be; 412001 when the precondition fails.
+    /// 400004 if the certificate is not a CA, is out of date or is the cluster's own, if the name is invalid, or if
+    /// there are too many CAs; 412001 if the precondition fails.
     pub async fn put_authority(
         &self,
         name: &str,
@@ -56,10 +55,10 @@ impl HubClient {
         self.authority(name)
     }
 
-    /// Deletes an authority. Sessions of devices with certificates below it are cut when this returns.
+    /// Deletes a CA. Sessions whose certificates chain to it are closed before this returns.
     ///
     /// # Errors
-    /// 404008 when there is none, 412001 when the precondition fails.
+    /// 404008 if it does not exist, 412001 if the precondition fails.
     pub async fn delete_authority(
         &self,
         name: &str,
@@ -72,8 +71,7 @@ impl HubClient {
         self.change_access(change).await
     }
 
-    /// Draws a verification code. An authority that was verified is so no more, and the sessions of its
-    /// devices are cut when this returns.
+    /// Generates a verification code. The CA becomes unverified, and its devices' sessions close before this returns.
     ///
     /// # Errors
     /// As [`HubClient::delete_authority`].
@@ -92,11 +90,11 @@ impl HubClient {
         self.authority(name)
     }
 
-    /// Takes the proof of possession: a certificate, PEM or DER, signed by the authority for the
-    /// verification code as its common name. Others may come with it.
+    /// Verifies a proof of possession: a PEM or DER certificate that is signed by the CA and has the verification code
+    /// as its common name. `upload` may contain other certificates too.
     ///
     /// # Errors
-    /// 400004 when it proves nothing; as [`HubClient::delete_authority`].
+    /// 400004 if the proof is invalid; otherwise as [`HubClient::delete_authority`].
     pub async fn verify_authority(
         &self,
         name: &str,
@@ -104,7 +102,7 @@ impl HubClient {
         precondition: Precondition,
     ) -> Result<CertificateAuthority, HubError> {
         let authority = self.authority(name)?;
-        // Earlier releases have registered any.
+        // Earlier releases did not check this at registration.
         self.check_not_for_nodes(&authority.certificate)?;
         let (upload, now) = (upload.to_vec(), self.now());
         let code = authority.verification_code.clone().unwrap_or_default();
@@ -123,11 +121,10 @@ impl HubClient {
         self.authority(name)
     }
 
-    /// Puts a revocation list in force, PEM or DER. Sessions of certificates in it are cut when this
-    /// returns.
+    /// Installs a PEM or DER revocation list. Sessions of the listed certificates are closed before this returns.
     ///
     /// # Errors
-    /// 400004 for a list that is not the authority's, out of date or older than the one in force; as
+    /// 400004 if the list is not from this CA, is out of date or is older than the current one; otherwise as
     /// [`HubClient::delete_authority`].
     pub async fn put_revocation_list(
         &self,
@@ -169,7 +166,7 @@ impl HubClient {
     }
 }
 
-/// Reads an upload of many certificates or serial numbers on a thread of its own.
+/// Runs `read` on a blocking thread, because an upload may hold many certificates or serial numbers.
 async fn read_upload<T: Send + 'static>(
     read: impl FnOnce() -> Result<T, HubError> + Send + 'static,
 ) -> Result<T, HubError> {

@@ -28,9 +28,8 @@ impl HubClient {
     /// configuration. It is in force at every reachable node when this returns.
     ///
     /// # Errors
-    /// 400004 for what is no setting or cannot be so, 412001 when the precondition fails. 503001 when the
-    /// change was made, or may have been, and a partition has no leader that confirms; making the change once
-    /// more asks again.
+    /// 400004 for an unknown setting or an invalid value, 412001 if the precondition fails. 503001 if the change may be
+    /// stored but a partition's leader has not confirmed it; repeat the call to retry the confirmation.
     pub async fn configure(
         &self,
         changes: &Map<String, Value>,

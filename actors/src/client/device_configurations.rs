@@ -22,15 +22,15 @@ use crate::wire::jobs::{CountConfigurations, Preview, ReadAppliedConfigurations}
 use crate::wire::twin::decode_twin;
 
 const EDGE_DEVICES: &str = "capabilities.iotEdge = true";
-/// A custom metric is a query over all twins.
+/// How long a custom metric is cached. Computing one queries all twins.
 const METRIC_LIFETIME: Duration = Duration::from_secs(10);
 
-/// A configuration as it is wanted.
+/// The input for creating or updating a configuration.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct ConfigurationDraft {
     pub schema_version: Option<String>,
     pub labels: BTreeMap<String, String>,
-    /// Its kind, and a JSON object. An update may leave it out, and cannot change it.
+    /// The content's kind and JSON object. An update may omit it, but cannot change it.
     pub content: Option<(ContentKind, String)>,
     pub target_condition: String,
     pub priority: i32,
@@ -45,16 +45,16 @@ pub struct ConfigurationView {
     pub configuration: DeviceConfiguration,
 }
 
-/// What the configurations have done to one twin.
+/// The effect of all configurations on one twin.
 #[derive(Debug, Clone)]
 pub struct ConfigurationExplanation {
-    /// Those that match, the winning one first.
+    /// The matching configurations, highest precedence first.
     pub matches: Vec<AppliedConfiguration>,
     pub paths: Vec<PathOwner>,
 }
 
 impl HubClient {
-    /// All configurations, by id, as this node knows them.
+    /// Returns this node's view of all configurations, sorted by id.
     pub fn device_configurations(&self) -> Vec<ConfigurationView> {
         let meta = self.context.meta.borrow().clone();
         let views =
@@ -69,7 +69,7 @@ impl HubClient {
     }
 
     /// # Errors
-    /// 404301 if there is none of this id.
+    /// 404301 if the configuration does not exist.
     pub fn device_configuration(&self, id: &str) -> Result<ConfigurationView, HubError> {
         let (configuration, etag) = self.document(id)?.ok_or_else(|| not_found(id))?;
         Ok(ConfigurationView {
@@ -79,10 +79,10 @@ impl HubClient {
         })
     }
 
-    /// Creates a configuration, or with a precondition updates one.
+    /// Creates a configuration, or updates one if a precondition is given.
     ///
     /// # Errors
-    /// 400004 with the draft's first fault or past the limit, 409401 for an id that is taken, 404301 and 412001 for an
+    /// 400004 for an invalid draft or too many configurations, 409401 for a duplicate id, 404301 or 412001 for an
     /// update, 409000 before the cluster's upgrade is finished.
     pub async fn put_device_configuration(
         &self,
@@ -99,7 +99,7 @@ impl HubClient {
         let change = |before: Option<DeviceConfiguration>| {
             let limit = self.context.stored::<JobSettings>().max_configurations as usize;
             match &before {
-                // A proposal whose answer was lost.
+                // An earlier attempt succeeded, but its response was lost.
                 Some(own) if own.instance == instance => return Ok(before),
                 Some(_) if precondition == Precondition::None => {
                     let reason = format!(
@@ -121,10 +121,11 @@ impl HubClient {
         self.device_configuration(id)
     }
 
-    /// Deletes a configuration. Its paths go to the next one that has them, and otherwise stay unless `removes_settings`.
+    /// Deletes a configuration. Each twin path that it set falls back to the next configuration that sets it. If there
+    /// is none, the value stays unless `removes_settings` is set.
     ///
     /// # Errors
-    /// 404301, 412001.
+    /// 404301 if it does not exist, 412001 if the precondition fails.
     pub async fn delete_device_configuration(
         &self,
         id: &str,
@@ -149,7 +150,7 @@ impl HubClient {
     /// Counts the twins that a configuration would target, and stores nothing.
     ///
     /// # Errors
-    /// 400004 with the draft's first fault.
+    /// 400004 if the draft is invalid.
     pub async fn preview_device_configuration(
         &self,
         id: &str,
@@ -179,7 +180,7 @@ impl HubClient {
             .await
     }
 
-    /// The system metrics of all configurations, by their instances. One that matches no twin is missing.
+    /// Returns the system metrics of all configurations, keyed by instance. Omits those that match no twin.
     ///
     /// # Errors
     /// 503001 when a partition has no leader.
@@ -201,7 +202,7 @@ impl HubClient {
         Ok(sums)
     }
 
-    /// The result of a custom metric, at most ten seconds old: the number of its rows, or the count that it selects.
+    /// Evaluates a custom metric to its row count, or to the count that it selects. Results are cached for ten seconds.
     ///
     /// # Errors
     /// As [`HubClient::query`].
@@ -222,7 +223,7 @@ impl HubClient {
             projection: Projection::Aggregate(count),
             alias: Some("count".to_owned()),
         };
-        let most = query.top.take().unwrap_or(u64::MAX);
+        let limit = query.top.take().unwrap_or(u64::MAX);
         (query.select, query.group_by, query.order_by) =
             (Select::Items(vec![item]), Vec::new(), Vec::new());
         let page = self.query(&query.to_string(), 1, None).await?;
@@ -233,14 +234,14 @@ impl HubClient {
         let count = row
             .and_then(|row| row["count"].as_u64())
             .unwrap_or(0)
-            .min(most);
+            .min(limit);
         cache
             .lock()
             .insert(text.to_owned(), (Instant::now(), count));
         Ok(count)
     }
 
-    /// Says which configuration has set each path of a twin, and which have lost.
+    /// Reports which configuration set each path of a twin, and which ones it overrode.
     ///
     /// # Errors
     /// 404001 or 404010 for an unknown identity.
@@ -266,7 +267,7 @@ impl HubClient {
         Ok(ConfigurationExplanation { matches, paths })
     }
 
-    /// The checked configuration that a draft makes of the stored one.
+    /// Merges `draft` with the stored configuration, if any, and validates the result.
     fn complete_configuration(
         &self,
         id: &str,

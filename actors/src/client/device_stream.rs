@@ -19,12 +19,12 @@ pub use crate::node::device_stream::pipe::{PipeEnd, PipeReceiver, PipeSender, St
 pub use join::{GuestStream, HostedStream, JoinedStream};
 pub use request::{StreamCall, StreamTicket};
 
-/// A node that takes longer to answer is left out, as its streams are about to end.
+/// Nodes that do not respond within this time are skipped, because their streams are about to end.
 const NODE_TIMEOUT: Duration = Duration::from_secs(2);
 const DRAIN_POLL_INTERVAL: Duration = Duration::from_millis(100);
 
 impl HubClient {
-    /// The streams of which at least one end is connected, the oldest first.
+    /// Returns the streams with at least one connected end, oldest first.
     pub async fn list_streams(&self) -> Vec<StreamSummary> {
         let mut streams = self.ask_stream_hosts(ListStreams).await.concat();
         streams.sort_by_key(|stream| stream.id);
@@ -51,7 +51,7 @@ impl HubClient {
         self.context.meta.borrow().level >= Level::DOCUMENTS
     }
 
-    /// The answers of all reachable nodes.
+    /// Sends `request` to all nodes and returns the successful responses.
     async fn ask_stream_hosts<R: Request<Address = ()>>(&self, request: R) -> Vec<R::Answer> {
         let nodes = self.context.nodes().into_iter();
         let ask_node = |node: NodeId| ask::node(&self.context, node, request.clone(), NODE_TIMEOUT);

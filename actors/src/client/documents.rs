@@ -1,5 +1,4 @@
-//! The hub's [documents](roost_model::document), and the compare-and-set loop of everything in the meta group that
-//! has a version.
+//! The hub's [documents](roost_model::document), and the compare-and-set loop for versioned state in the meta group.
 
 use std::future::ready;
 
@@ -12,7 +11,7 @@ use crate::node::revocation::CATCH_UP;
 use crate::wire::error::HubError;
 
 impl HubClient {
-    /// A document with its version, as this node knows it.
+    /// Returns a document and its version from this node's meta state.
     ///
     /// # Errors
     /// 500001 when the stored bytes cannot be read.
@@ -24,7 +23,7 @@ impl HubClient {
             .transpose()
     }
 
-    /// All documents of a kind with their ids and versions, by id, as this node knows them.
+    /// Returns the id, content and version of each document of a kind from this node's meta state, sorted by id.
     ///
     /// # Errors
     /// As [`HubClient::document`].
@@ -36,15 +35,15 @@ impl HubClient {
             .collect()
     }
 
-    /// A number that grows with every change of the hub's settings and documents, to cache decoded ones by.
+    /// Returns a counter that increases with every change to the hub's settings or documents. Useful as a cache key.
     pub fn revision(&self) -> u64 {
         self.context
             .settings()
             .map_or(0, |settings| settings.revision)
     }
 
-    /// Replaces a document by what `change` makes of it; `None` stands for no document. `change` is called again when
-    /// another change comes first. The result is in force at every reachable node when this returns.
+    /// Replaces a document with the result of `change`, where `None` means absent. Calls `change` again after a
+    /// conflicting write. Every reachable node has applied the result when this returns.
     ///
     /// # Errors
     /// Those of `change`; 412001 when the precondition fails, 400004 past the hub's budget, 409000 before the cluster's
@@ -79,8 +78,8 @@ impl HubClient {
         self.compare_and_set(version, || ready(prepare())).await
     }
 
-    /// Proposes the command that `prepare` makes from this node's meta state. When a concurrent change comes first, it
-    /// waits until this node has another `version`, and tries again on top of that.
+    /// Proposes the command that `prepare` builds from this node's meta state. On a conflict, waits until this node
+    /// sees a new `version` and retries.
     pub(super) async fn compare_and_set<T, F>(
         &self,
         version: impl Fn(&MetaState) -> Option<ETag>,
@@ -107,7 +106,7 @@ impl HubClient {
     }
 }
 
-/// 412001 unless the precondition allows the version.
+/// Fails with 412001 unless `version` satisfies the precondition.
 pub(super) fn check_precondition(
     precondition: Precondition,
     version: Option<ETag>,

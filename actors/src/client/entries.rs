@@ -15,7 +15,7 @@ impl HubClient {
         self.all_partitions()
     }
 
-    /// The partition of a device with this id, in any case. Names that are no ids share one partition.
+    /// Returns the partition of the device `name`, ignoring case. Invalid device ids map to partition 0.
     pub fn partition_of_name(&self, name: &str) -> PartitionId {
         DeviceId::parse(name).map_or(PartitionId(0), |id| {
             partition_of(&id, self.partition_count())
@@ -39,8 +39,8 @@ impl HubClient {
         }
     }
 
-    /// The next entries after the key `after` that begin with `prefix`: at most `most`, and about a mebibyte. Only an
-    /// empty list means that there are no more.
+    /// Returns up to `most` entries (about 1 MiB at most) whose keys start with `prefix` and follow `after`. Only an
+    /// empty list marks the end.
     pub async fn list_entries(
         &self,
         partition: PartitionId,
@@ -60,7 +60,7 @@ impl HubClient {
         self.ask(partition, request).await
     }
 
-    /// The number of entries that begin with `prefix`. The leader reads them all.
+    /// Counts the entries whose keys start with `prefix`. The leader scans all of them.
     pub async fn count_entries(
         &self,
         partition: PartitionId,

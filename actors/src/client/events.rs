@@ -7,7 +7,7 @@ use std::time::Duration;
 use roost_model::{ErrorCode, PartitionId, Record, SequenceNumber, Timestamp};
 use tokio::time::Instant;
 
-use super::{DEADLINE, HubClient};
+use super::{HubClient, REQUEST_TIMEOUT};
 use crate::node::events::ReplicaPage;
 use crate::wire::error::HubError;
 use crate::wire::events::{
@@ -19,18 +19,17 @@ use replicas::read_any_replica;
 /// Events read from one partition, in order.
 #[derive(Debug, Clone, Default)]
 pub struct EventPage {
-    /// The events.
     pub events: Vec<StoredEvent>,
-    /// Where to read on.
+    /// The sequence number at which to continue.
     pub next: SequenceNumber,
-    /// The bounds of the partition as the replica knew them that the page was read at.
+    /// The partition's bounds according to the replica that served the page.
     pub info: PartitionInfo,
 }
 
 /// One stored event.
 #[derive(Debug, Clone)]
 pub struct StoredEvent {
-    /// Its place in the partition.
+    /// The event's offset in the partition.
     pub sequence: SequenceNumber,
     /// When it was stored.
     pub enqueued_at: Timestamp,
@@ -48,13 +47,13 @@ impl HubClient {
         self.ask(partition, ReadPartitionInfo).await
     }
 
-    /// Reads events in order, all that were acknowledged before the call included, at whatever node.
-    /// With nothing to read it waits up to `wait` for something to come.
+    /// Reads events in order, including all that any node acknowledged before the call. If there are none, waits up to
+    /// `wait` for new ones.
     ///
-    /// The leader says where the stream ends; the events come from any replica that has got there.
+    /// The leader supplies the end of the stream; any replica that has applied up to it serves the events.
     ///
     /// # Errors
-    /// 503003 when there is no such partition, 400004 for a place behind the end of the stream.
+    /// 503003 if there is no such partition, 400004 for a position past the end of the stream.
     pub async fn read_events(
         &self,
         partition: PartitionId,
@@ -79,12 +78,11 @@ impl HubClient {
         self.read_page(partition, from, end, max_events, wait).await
     }
 
-    /// Where a new reader begins that goes on with [`HubClient::follow_events`]: [`ReadFrom::Latest`] becomes the
-    /// place where the stream ends now, and a place that does not exist is refused instead of waited for.
-    /// The partition's leader answers, once a majority has confirmed that it leads.
+    /// Resolves the start position for [`HubClient::follow_events`], with a linearizable read at the leader.
+    /// [`ReadFrom::Latest`] becomes the current end of the stream.
     ///
     /// # Errors
-    /// 503003 when there is no such partition, 400004 for a place behind the end of the stream, with the last offset.
+    /// 503003 if there is no such partition. 400004, naming the last offset, for a position past the end of the stream.
     pub async fn resolve_start(
         &self,
         partition: PartitionId,
@@ -136,15 +134,15 @@ impl HubClient {
             applied,
             lenient: false,
         };
-        let give_up = Instant::now() + DEADLINE + wait;
+        let give_up = Instant::now() + REQUEST_TIMEOUT + wait;
         let read = read_any_replica(&self.context, partition, request, give_up).await?;
         unpack(read, max_events)
     }
 
-    /// How far a consumer group has read a partition.
+    /// Returns a consumer group's checkpoint in a partition, or `None` if it has none.
     ///
     /// # Errors
-    /// 503003 when there is no such partition, 404001 never: a group without a checkpoint has none.
+    /// 503003 if there is no such partition.
     pub async fn checkpoint(
         &self,
         group: &str,
@@ -155,10 +153,10 @@ impl HubClient {
         self.ask(partition, ReadCheckpoint { group }).await
     }
 
-    /// Stores how far a consumer group has read a partition; durable when it returns.
+    /// Durably stores a consumer group's checkpoint in a partition.
     ///
     /// # Errors
-    /// 400004 for a place past the end of the stream.
+    /// 400004 for an offset past the end of the stream.
     pub async fn set_checkpoint(
         &self,
         group: &str,

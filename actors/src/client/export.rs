@@ -1,4 +1,4 @@
-//! The whole registry, partition by partition.
+//! Exports the registry, one partition at a time.
 
 use std::collections::VecDeque;
 use std::time::Duration;
@@ -12,32 +12,29 @@ use crate::wire::error::HubError;
 use crate::wire::export::ExportRow;
 use crate::wire::twin::decode_twin;
 
-/// How long it waits for the leader of a partition.
-const TIMEOUT: Duration = Duration::from_secs(30);
-const RETRY: Duration = Duration::from_millis(50);
+/// How long an export waits for a partition's leader.
+const LEADER_TIMEOUT: Duration = Duration::from_secs(30);
+const RETRY_BACKOFF: Duration = Duration::from_millis(50);
 
-/// An identity with everything that belongs to it.
+/// An identity's record and twin.
 #[derive(Debug, Clone, PartialEq)]
 pub struct ExportedIdentity {
-    /// The stored record.
     pub record: IdentityRecord,
-    /// Its twin.
     pub twin: Twin,
 }
 
-/// Reads the registry. Each partition is read from one snapshot; after a change of leader, its rest
-/// is read from a new one.
+/// Reads the registry, each partition from one snapshot. After a leader change it continues from a new snapshot.
 #[derive(Debug)]
 pub struct Exporter {
     hub: HubClient,
     left: VecDeque<PartitionId>,
     pages: Option<ExportPages>,
-    /// The last identity of the present partition.
+    /// The last identity read from the current partition.
     last: Option<Identity>,
 }
 
 impl HubClient {
-    /// Begins to read all devices and modules.
+    /// Starts an export of all devices and modules.
     ///
     /// # Errors
     /// 503001 before the cluster is formed.
@@ -58,7 +55,7 @@ impl HubClient {
 // === impl Exporter ===
 
 impl Exporter {
-    /// The next identities, a device before its modules; none at the end.
+    /// Returns the next page of identities, or `None` at the end. A device precedes its modules.
     ///
     /// # Errors
     /// 503001 when a partition has no leader for a while, 500001 for damaged rows.
@@ -75,11 +72,11 @@ impl Exporter {
             };
             let Some(page) = page else {
                 self.pages = None;
-                let give_up = *give_up.get_or_insert_with(|| Instant::now() + TIMEOUT);
+                let give_up = *give_up.get_or_insert_with(|| Instant::now() + LEADER_TIMEOUT);
                 if Instant::now() >= give_up {
                     return Err(no_leader(partition));
                 }
-                tokio::time::sleep(RETRY).await;
+                tokio::time::sleep(RETRY_BACKOFF).await;
                 continue;
             };
             if page.rows.is_empty() {

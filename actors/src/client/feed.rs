@@ -12,7 +12,7 @@ use crate::wire::entries::ReadHistory;
 use crate::wire::error::HubError;
 use crate::wire::feed::ReadFeed;
 
-const LONGEST_WAIT: Duration = Duration::from_secs(60);
+const MAX_WAIT: Duration = Duration::from_secs(60);
 
 impl HubClient {
     /// All nodes of the cluster.
@@ -20,12 +20,12 @@ impl HubClient {
         self.context.nodes()
     }
 
-    /// Adds an operation to this node's feed, with the node and its time. It does not block.
+    /// Adds an operation to this node's feed, stamped with the node's id and time. Does not block.
     pub fn record(&self, operation: Operation) {
         self.context.record(operation);
     }
 
-    /// A node's next records. If it has none, it waits for some, up to `wait` or a minute.
+    /// Returns the next records of a node's feed. If there are none, waits up to `wait`, capped at one minute.
     ///
     /// # Errors
     /// 503001 when the node does not answer, 409000 when it runs an older release.
@@ -35,7 +35,7 @@ impl HubClient {
         after: FeedPosition,
         wait: Duration,
     ) -> Result<FeedPage, HubError> {
-        let wait = wait.min(LONGEST_WAIT);
+        let wait = wait.min(MAX_WAIT);
         let request = ReadFeed {
             after,
             wait_ms: wait.as_millis() as u32,
@@ -43,7 +43,7 @@ impl HubClient {
         Ok(ask::node(&self.context, node, request, wait + ask::NODE_DEADLINE).await?)
     }
 
-    /// An identity's last connections, the newest first, linearizably. They are kept once all nodes are upgraded.
+    /// Reads an identity's recent connections linearizably, newest first. Empty until all nodes are upgraded.
     ///
     /// # Errors
     /// 404001 or 404010 when there is no such identity.

@@ -32,7 +32,7 @@ use crate::wire::files::{ChangeFiles, ListFiles, ReadFile};
 /// Clients of Blob storage back off for long after a 5xx, so a request waits this long for a leader and a majority.
 const ELECTION_TIMEOUT: Duration = Duration::from_secs(15);
 const RETRY_BACKOFF: Duration = Duration::from_millis(50);
-/// With the longest names and headers a page still fits one message between nodes.
+/// Keeps a page within one message between nodes, even with the longest names and headers.
 const MAX_PAGE_FILES: usize = 250;
 
 impl HubClient {
@@ -41,7 +41,7 @@ impl HubClient {
         self.context.stored::<FileStoreSettings>()
     }
 
-    /// The file of this name.
+    /// Looks up a file by name.
     ///
     /// # Errors
     /// 503001 when its partition has no leader.
@@ -53,8 +53,8 @@ impl HubClient {
             .await
     }
 
-    /// The first files after `after` whose names begin with `prefix`, by name. A page has at most `most` files, and at
-    /// most 250; an empty one is the end.
+    /// Returns up to `most` files (250 at most) whose names start with `prefix` and follow `after`, sorted by name. An
+    /// empty page marks the end.
     ///
     /// # Errors
     /// 503001 when a partition has no leader.
@@ -87,7 +87,7 @@ impl HubClient {
         Ok(files)
     }
 
-    /// A range of a file, from the nodes or from the object store. The stream ends with an error if it breaks off.
+    /// Streams a byte range of a file from the nodes or the object store. An interrupted stream ends with an error.
     ///
     /// # Errors
     /// The first bytes cannot be read.
@@ -129,7 +129,7 @@ impl HubClient {
             .map(drop)
     }
 
-    /// Only a file of a back end can be that of a job.
+    /// Fails if a job uses the file. Jobs can only use files stored by a back end, which are the ones with a SHA-256.
     async fn check_replaceable(&self, file: Option<&StoredFile>) -> Result<(), HubError> {
         match file.filter(|file| file.headers.sha256.is_some()) {
             Some(file) => self.check_unused(&file.name).await,
@@ -182,7 +182,7 @@ impl HubClient {
         }
     }
 
-    /// Has the leader propose a command. One that may be repeated is, until its outcome is known.
+    /// Proposes a command through the leader. Idempotent commands are retried after transient errors.
     async fn change_files(
         &self,
         partition: PartitionId,

@@ -1,4 +1,4 @@
-//! Edge devices and those below them. All calls fail with 503001 when a partition has no leader, and with 409000 before
+//! Edge devices and their descendants. All calls fail with 503001 if a partition has no leader, and with 409000 before
 //! the cluster's upgrade is finished.
 
 use futures::future::try_join_all;
@@ -13,11 +13,11 @@ use crate::wire::registry::{IdentityDraft, IdentityView};
 const FEATURE: &str = "serves gateways";
 
 impl HubClient {
-    /// Checks that a target's device is a gateway itself or below it, and that a chain which the gateway has named is
-    /// the real one. The target may be disabled, and its module need not exist.
+    /// Checks that the target's device is `gateway` or a descendant of it, and that `claimed` matches the real chain.
+    /// The target may be disabled, and its module need not exist.
     ///
     /// # Errors
-    /// 401003, whether the device is unknown or another's.
+    /// 401003, both for an unknown device and for one below another gateway.
     pub async fn verify_chain(
         &self,
         gateway: &DeviceId,
@@ -40,7 +40,7 @@ impl HubClient {
         check_chain(claimed, target, &scopes)
     }
 
-    /// The first direct children of a device after an id, by id, disabled ones too.
+    /// Returns up to `most` direct children with ids after `after`, sorted by id. Includes disabled ones.
     ///
     /// # Errors
     /// 404001 when there is no such device.
@@ -71,7 +71,7 @@ impl HubClient {
     /// Creates a child of a plain MQTT gateway, unless a device of that id exists.
     ///
     /// # Errors
-    /// 401003 for a gateway that is no Edge device, 403002 at `mqtt.max_children`; as [`HubClient::create_identity`].
+    /// 401003 if `gateway` is not an Edge device, 403002 at `mqtt.max_children`; as [`HubClient::create_identity`].
     pub async fn create_child(&self, gateway: &DeviceId, child: &DeviceId) -> Result<(), HubError> {
         let child = Identity::device(child.clone());
         let scope = self
@@ -100,10 +100,10 @@ impl HubClient {
         }
     }
 
-    /// Sets the twins of an Edge device's modules to a `modulesContent`, all in one entry.
+    /// Applies a `modulesContent` to the twins of an Edge device's modules, in one log entry.
     ///
     /// # Errors
-    /// 400004 for an invalid content or a device that is no Edge device, 404001, 409000 if a deployment targets it.
+    /// 400004 for invalid content or a non-Edge device, 404001 for an unknown one, 409000 if a deployment targets it.
     pub async fn apply_configuration_content(
         &self,
         device: &DeviceId,

@@ -1,4 +1,4 @@
-//! Consumer groups: which there are is a setting of the hub, how far each has read is not.
+//! Consumer groups. Their names are part of the hub's settings; their checkpoints are stored in the partitions.
 
 use futures::future::try_join_all;
 use roost_cluster::MetaCommand;
@@ -20,7 +20,7 @@ impl HubClient {
             .collect()
     }
 
-    /// A consumer group's name as it was created; `$Default` is known in any case.
+    /// Returns the stored name of a consumer group. `$Default` is matched case-insensitively.
     pub fn consumer_group(&self, name: &str) -> Option<String> {
         self.context
             .settings()?
@@ -31,7 +31,7 @@ impl HubClient {
     /// Creates a consumer group.
     ///
     /// # Errors
-    /// 400004 when it exists or the hub has as many as it may.
+    /// 400004 if the group exists or the limit on groups is reached.
     pub async fn create_consumer_group(&self, name: &str) -> Result<(), HubError> {
         let command = MetaCommand::CreateConsumerGroup {
             unit: self.context.hub.id(),
@@ -44,9 +44,9 @@ impl HubClient {
     /// Deletes a consumer group and its checkpoints.
     ///
     /// # Errors
-    /// 400004 when there is none, or for `$Default`.
+    /// 400004 if the group does not exist or is `$Default`.
     pub async fn delete_consumer_group(&self, name: &str) -> Result<(), HubError> {
-        // As long as there is a group, its deletion can be asked for again.
+        // Checkpoints go first: a failed deletion can be retried only while the group exists.
         self.delete_checkpoints(name).await?;
         let command = MetaCommand::DeleteConsumerGroup {
             unit: self.context.hub.id(),
@@ -69,7 +69,7 @@ impl HubClient {
         try_join_all(deleted).await.map(drop)
     }
 
-    /// Makes a change. Returns when every node that can be reached knows of it: a reader may go to any.
+    /// Proposes `command` and waits until every reachable node has applied it, since a reader may connect to any.
     async fn change(&self, command: MetaCommand) -> Result<(), HubError> {
         let revision = self.propose(command).await?;
         self.await_revision_everywhere(revision).await;

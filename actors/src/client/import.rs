@@ -1,4 +1,4 @@
-//! Registry operations without end: a file, a stream.
+//! Streaming import of any number of registry operations.
 //!
 //! ```text
 //!  push ─► one buffer per partition ─► lane (bounded) ─► leader: one log entry per group
@@ -7,7 +7,7 @@
 //!                              progress, failures
 //! ```
 //!
-//! Memory is bounded: a lane holds a few groups, and `push` waits when one is full.
+//! A lane is the queue and worker task of one partition. Memory is bounded, because `push` waits while a lane is full.
 
 mod lane;
 mod progress;
@@ -26,17 +26,16 @@ use progress::Tracker;
 
 pub use progress::ImportProgress;
 
-/// Operations that make a group...
+/// A group is sent once it has this many operations.
 const GROUP_OPERATIONS: usize = 256;
-/// ...or bytes, as far as the caller told them.
+/// A group is also sent once it has this many bytes, as estimated by the caller.
 const GROUP_BYTES: usize = 128 << 10;
-/// Groups that wait in a lane behind the one under way.
+/// Groups queued per partition, in addition to the one in flight.
 const LANE_GROUPS: usize = 1;
-/// Groups in flight over all lanes. Lanes fill at the same moment, and other clients wait while the
-/// groups are applied.
+/// Limit on groups in flight over all partitions. All queues fill together, and applying groups delays other clients.
 const GROUPS_IN_FLIGHT: usize = 4;
 
-/// Takes operations in and runs them.
+/// Batches registry operations by partition and runs them.
 #[derive(Debug)]
 pub struct Importer {
     lanes: Vec<Lane>,
@@ -46,11 +45,9 @@ pub struct Importer {
 /// A line whose operation failed.
 #[derive(Debug, Clone)]
 pub struct ImportFailure {
-    /// Its number, as it was pushed.
+    /// The line number passed to [`Importer::push`].
     pub line: u64,
-    /// The identity in the line.
     pub identity: Identity,
-    /// The cause.
     pub error: HubError,
 }
 
@@ -109,11 +106,11 @@ impl HubClient {
 // === impl Importer ===
 
 impl Importer {
-    /// Takes an operation in, waiting for room. `line` is its number, above all earlier ones; `bytes`
-    /// about how much memory it takes. Operations on one device and its modules run in this order.
+    /// Queues an operation, waiting if the queue is full. `line` must increase with each call; `bytes` estimates the
+    /// operation's memory use. Operations on a device and its modules run in the order pushed.
     pub async fn push(&mut self, line: u64, operation: BulkOperation, bytes: usize) {
         let identity: &Identity = operation.identity();
-        // By the lanes, not by the hub: the lane of a deleted hub still reports each line as failed.
+        // Use the lane count, not the hub's partition count, so that a deleted hub still reports each line as failed.
         let home = usize::from(partition_of(&identity.device, self.lanes.len() as u16).get());
         let lane = &mut self.lanes[home];
         self.tracker.taken(home, line);
@@ -125,17 +122,17 @@ impl Importer {
         }
     }
 
-    /// Counts a line that is empty.
+    /// Records an empty line as processed.
     pub fn skip(&self, line: u64) {
         self.tracker.passed(line, 0);
     }
 
-    /// Counts a line that is no operation, though it should be.
+    /// Records an invalid line as failed.
     pub fn refuse(&self, line: u64) {
         self.tracker.passed(line, 1);
     }
 
-    /// How far it is.
+    /// Returns the progress so far.
     pub fn progress(&self) -> ImportProgress {
         self.tracker.progress()
     }
@@ -154,7 +151,7 @@ impl Lane {
     async fn send(&mut self) {
         let group = std::mem::take(&mut self.group);
         if !group.lines.is_empty() {
-            // The lane ends only when its queue does.
+            // The worker runs until its queue is closed.
             let _ = self.queue.send(group).await;
         }
     }

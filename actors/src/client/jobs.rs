@@ -1,4 +1,4 @@
-//! Jobs, for back ends: creating, reading and steering them. Their records are read with a query `FROM devices.jobs`.
+//! Creating, reading and controlling jobs, for back ends. Job records are read with a query `FROM devices.jobs`.
 
 mod container;
 mod download;
@@ -18,7 +18,7 @@ use tokio::time::Instant;
 
 pub use self::container::ContainerFile;
 pub use self::draft::JobDraft;
-use super::{DEADLINE, HubClient};
+use super::{HubClient, REQUEST_TIMEOUT};
 use crate::node::jobs::{CATALOG, targets_in};
 use crate::wire::error::{HubError, Refused};
 use crate::wire::jobs::{
@@ -31,13 +31,13 @@ impl HubClient {
     /// Stores a job. It begins at its start time.
     ///
     /// # Errors
-    /// 400004 with the draft's first fault, 409104 for an id that is taken, 429004 past the limit of active jobs,
-    /// 409000 before the cluster's upgrade is finished.
+    /// 400004 for an invalid draft, 409104 for a duplicate id, 429004 for too many active jobs, 409000 before the
+    /// cluster's upgrade is finished.
     pub async fn create_job(&self, id: JobId, draft: JobDraft) -> Result<JobView, HubError> {
         self.context
             .require_documents("has jobs and configurations")?;
         let start_at = draft.start_at.unwrap_or(Timestamp::NEVER);
-        // Without a start time, the leader sets it: this node's time may be ahead, and the job would wait.
+        // The leader fills in a missing start time: this node's clock may be ahead, which would delay the job.
         let mut spec = JobSpec {
             start_at,
             ..self.specify(draft).await?
@@ -55,10 +55,10 @@ impl HubClient {
         Ok(JobView { job, spec })
     }
 
-    /// Counts what a job would do, and stores nothing.
+    /// Performs a dry run of a job and returns the counts.
     ///
     /// # Errors
-    /// 400004 with the draft's first fault.
+    /// 400004 if the draft is invalid.
     pub async fn preview_job(&self, draft: JobDraft) -> Result<Preview, HubError> {
         self.context
             .require_documents("has jobs and configurations")?;
@@ -72,7 +72,7 @@ impl HubClient {
         Ok(preview)
     }
 
-    /// A job with its present counts.
+    /// Returns a job with its current counts.
     ///
     /// # Errors
     /// 503001 when a partition has no leader.
@@ -86,8 +86,8 @@ impl HubClient {
         Ok(view)
     }
 
-    /// The newest jobs whose [numbers](Job::number) are below `before`. A page may be shorter than `most`; an empty one
-    /// is the end.
+    /// Returns up to `most` jobs [numbered](Job::number) below `before`, newest first. Only an empty page marks the
+    /// end.
     ///
     /// # Errors
     /// 503001 when a partition has no leader.
@@ -106,7 +106,7 @@ impl HubClient {
         Ok(views)
     }
 
-    /// Pauses a job. No device starts after this has returned; those that have started go on.
+    /// Pauses a job. It starts on no more devices after this returns; work in progress continues.
     ///
     /// # Errors
     /// 404002 for an unknown job, 409000 for one that has ended, 503001 unless every partition has logged it.
@@ -114,7 +114,7 @@ impl HubClient {
         self.control_job(id, |_| JobRequest::Pause).await
     }
 
-    /// Lets a paused job go on. A rollout counts its failures anew.
+    /// Resumes a paused job. A rollout resets its failure count.
     ///
     /// # Errors
     /// As [`HubClient::pause_job`].
@@ -123,7 +123,7 @@ impl HubClient {
             .await
     }
 
-    /// Cancels a job. No device starts after this has returned. A job that has ended stays as it is.
+    /// Cancels a job. It starts on no more devices after this returns. Has no effect on a job that has ended.
     ///
     /// # Errors
     /// 404002 for an unknown job, 503001 unless every partition has logged it.
@@ -150,7 +150,7 @@ impl HubClient {
         view.job = self
             .change_job(CatalogCommand::Control(id.clone(), request(&view.job)))
             .await?;
-        // With the specification, so that no earlier directive that is still on its way can begin a share.
+        // Include the spec, so that an older directive still in flight cannot start the job in a partition.
         let (job, count) = (&view.job, self.partition_count());
         let directed = self.all_partitions().filter_map(|partition| {
             let mut spec = Box::new(view.spec.clone());
@@ -173,7 +173,7 @@ impl HubClient {
         Ok(view)
     }
 
-    /// Gives the running jobs the sums of their partitions' counts.
+    /// Sets the counts of each running job to the sum over all partitions.
     async fn sync_jobs(&self, mut jobs: Vec<&mut Job>) -> Result<(), HubError> {
         jobs.retain(|job| job.directive(CATALOG).is_some());
         if jobs.is_empty() {
@@ -240,9 +240,9 @@ impl HubClient {
         }
     }
 
-    /// Repeats the command until its outcome is known.
+    /// Proposes a catalog command, retrying transient errors until the deadline.
     async fn change_catalog(&self, command: CatalogCommand) -> Result<CatalogAnswer, HubError> {
-        let give_up = Instant::now() + DEADLINE;
+        let give_up = Instant::now() + REQUEST_TIMEOUT;
         loop {
             match self.ask(CATALOG, ChangeCatalog(command.clone())).await {
                 Err(error) if error.is_transient() && Instant::now() < give_up => {

@@ -10,13 +10,12 @@ use crate::node::method::{method_answered, method_finished};
 use crate::wire::error::HubError;
 use crate::wire::method::{Invocation, InvocationResult, InvokeMethod};
 
-/// A result is on its way for a moment after the device's time is over.
-const SLACK: Duration = Duration::from_secs(5);
+/// Extra time for a result to reach the caller after the device's timeout.
+const RESULT_MARGIN: Duration = Duration::from_secs(5);
 
-/// A direct method as its caller wants it.
+/// The parameters of a direct method call.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct MethodCall {
-    /// The method's name.
     pub name: String,
     /// JSON.
     pub payload: Vec<u8>,
@@ -26,7 +25,7 @@ pub struct MethodCall {
     pub response_timeout: Duration,
 }
 
-/// A device's answer.
+/// A device's response to a direct method.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct MethodAnswer {
     /// The status that the device chose.
@@ -36,7 +35,7 @@ pub struct MethodAnswer {
 }
 
 impl HubClient {
-    /// Has a device or module do something, once or not at all, and waits for its answer.
+    /// Invokes a direct method on a device or module, at most once, and waits for the response.
     ///
     /// # Errors
     /// 404001 or 404010 for an unknown identity, 403012 for a disabled one, 404103 when it is not
@@ -67,7 +66,7 @@ impl HubClient {
     ) -> Result<MethodAnswer, HubError> {
         let home = self.home(identity)?;
         let mut waiting = self.context.invocations.begin();
-        let limit = call.connect_timeout + call.response_timeout + SLACK;
+        let limit = call.connect_timeout + call.response_timeout + RESULT_MARGIN;
         let invocation = Invocation {
             caller: self.context.cluster.me(),
             number: waiting.number,

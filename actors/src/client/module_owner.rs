@@ -1,4 +1,4 @@
-//! The registry rights of a device itself.
+//! Authorizes a device to manage its own modules.
 
 use roost_model::{AuthScope, DeviceId, ErrorCode, Identity};
 
@@ -9,11 +9,11 @@ use crate::wire::error::HubError;
 use crate::wire::session::ProveCredential;
 
 impl HubClient {
-    /// Whether a device may manage its modules: it shows its own credential, as when it connects. It may
-    /// read, create, change and delete these, and nothing else in the registry.
+    /// Checks that `credential` is the device's own, as on connect. This allows the device to read, create, update and
+    /// delete its modules, and nothing else in the registry.
     ///
     /// # Errors
-    /// 401003 for a credential that does not fit and for a policy's token, 403012 for a device that is disabled.
+    /// 401003 for an invalid credential or a policy's token, 403012 if the device is disabled.
     pub async fn verify_module_owner(
         &self,
         device: &DeviceId,

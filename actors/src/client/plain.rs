@@ -17,7 +17,7 @@ use crate::node::random;
 use crate::wire::entries::{LoginView, ReadLogin, SetLogins};
 use crate::wire::error::HubError;
 
-const PAGE: usize = 1000;
+const PAGE_ENTRIES: usize = 1000;
 
 impl HubClient {
     /// The section `mqtt` of the hub's settings.
@@ -42,8 +42,9 @@ impl HubClient {
         })
     }
 
-    /// Replaces logins, each on a condition on its identity's entity tag, and returns the results in order: 404001,
-    /// 412001, or 409000 before the cluster's upgrade is finished. The sessions that this revokes are cut when it returns.
+    /// Replaces logins, each with a precondition on its identity's ETag, and returns the results in order. The errors
+    /// are 404001, 412001, and 409000 before the cluster's upgrade is finished. Revoked sessions are closed before this
+    /// returns.
     pub async fn set_logins(
         &self,
         logins: Vec<(DeviceId, Login, Precondition)>,
@@ -78,7 +79,7 @@ impl HubClient {
         results
     }
 
-    /// A partition's next logins by device; an empty list after the last.
+    /// Returns the next page of a partition's logins, sorted by device. An empty page marks the end.
     pub async fn list_logins(
         &self,
         partition: PartitionId,
@@ -86,7 +87,7 @@ impl HubClient {
     ) -> Result<Vec<(DeviceId, Login)>, HubError> {
         let after = after.map(|device| device.as_str().as_bytes());
         let entries = self
-            .list_entries(partition, Keyspace::Login, &[], after, PAGE)
+            .list_entries(partition, Keyspace::Login, &[], after, PAGE_ENTRIES)
             .await?;
         let each = entries.iter().map(|entry| {
             let device =
@@ -96,7 +97,7 @@ impl HubClient {
         each.collect()
     }
 
-    /// The number of devices that have a profile.
+    /// Counts the devices that use `profile`.
     pub async fn profile_use(&self, profile: &str) -> Result<u64, HubError> {
         let read =
             |partition| self.read_entries(partition, vec![Key::new(Keyspace::ProfileUse, profile)]);
@@ -104,7 +105,7 @@ impl HubClient {
         counts.iter().flatten().flatten().map(decode::<u64>).sum()
     }
 
-    /// Hashes a password with a new salt. One that the hub has drawn at random gets a quick hash.
+    /// Hashes a password with a new salt. Passwords that the hub generated randomly use a fast hash.
     pub async fn hash_password(
         &self,
         password: Vec<u8>,
@@ -121,8 +122,8 @@ impl HubClient {
             .await
     }
 
-    /// A partition's next retained messages and tombstones whose topics begin with `prefix`, in the byte order of their
-    /// topics; an empty list after the last.
+    /// Returns the next page of a partition's retained messages and tombstones whose topics start with `prefix`, in
+    /// byte order. An empty page marks the end.
     pub async fn list_retained(
         &self,
         partition: PartitionId,
@@ -131,7 +132,7 @@ impl HubClient {
     ) -> Result<Vec<Retained>, HubError> {
         let (prefix, after) = (prefix.as_bytes(), after.map(str::as_bytes));
         let entries = self
-            .list_entries(partition, Keyspace::Retained, prefix, after, PAGE)
+            .list_entries(partition, Keyspace::Retained, prefix, after, PAGE_ENTRIES)
             .await?;
         entries.iter().map(decode).collect()
     }

@@ -9,21 +9,20 @@ use super::HubClient;
 use crate::node::random;
 use crate::wire::error::HubError;
 
-/// The wanted state of a policy.
+/// The input for creating or updating a policy.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct PolicyDraft {
-    /// Its name.
     pub name: String,
     /// The permissions of tokens that are signed with its keys.
     pub permissions: Permissions,
-    /// None: the one that it has, or a new one.
+    /// `None` keeps the existing key, or generates one for a new policy.
     pub primary: Option<SymmetricKey>,
-    /// None: the one that it has, or a new one.
+    /// `None` keeps the existing key, or generates one for a new policy.
     pub secondary: Option<SymmetricKey>,
 }
 
 impl HubClient {
-    /// All policies, by name.
+    /// Returns all policies, sorted by name.
     pub fn policies(&self) -> Vec<SharedAccessPolicy> {
         let settings = self.context.settings().into_iter();
         settings
@@ -31,16 +30,16 @@ impl HubClient {
             .collect()
     }
 
-    /// A shared access policy of the hub.
+    /// Looks up a shared access policy by name.
     pub fn policy(&self, name: &str) -> Option<SharedAccessPolicy> {
         self.context.settings()?.policies.get(name).cloned()
     }
 
-    /// Creates or changes a policy. Sessions that it no longer grants are closed when this returns.
+    /// Creates or updates a policy. Sessions that it no longer authorizes are closed before this returns.
     ///
     /// # Errors
-    /// 400004 for a name that is none, no permissions, or more policies than there may be; 400003 when
-    /// nobody could change policies any more; 412001 when the precondition fails.
+    /// 400004 for an invalid name, empty permissions or too many policies; 400003 if no policy would be left that can
+    /// manage policies; 412001 if the precondition fails.
     pub async fn put_policy(
         &self,
         draft: PolicyDraft,
@@ -76,11 +75,10 @@ impl HubClient {
         Ok(policy)
     }
 
-    /// Deletes a policy. Sessions that were opened with its keys are cut when this returns.
+    /// Deletes a policy. Sessions opened with its keys are closed before this returns.
     ///
     /// # Errors
-    /// 400003 when there is none, or nobody could change policies any more; 412001 when the precondition
-    /// fails.
+    /// 400003 if the policy does not exist or is the last that can manage policies; 412001 if the precondition fails.
     pub async fn delete_policy(
         &self,
         name: &str,
@@ -93,8 +91,7 @@ impl HubClient {
         self.change_access(change).await
     }
 
-    /// Replaces one key of a policy by a new one. Sessions that were opened with the old one are cut when
-    /// this returns.
+    /// Regenerates one key of a policy. Sessions opened with the old key are closed before this returns.
     ///
     /// # Errors
     /// As [`HubClient::delete_policy`].

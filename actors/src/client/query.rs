@@ -1,9 +1,9 @@
-//! Queries over the whole hub: every leader answers for its partitions, here it is put together.
+//! Runs a query over the whole hub: sends it to the partitions' leaders and merges their results.
 //!
 //! ```text
 //!  text ─► Program ─► slices to the leaders ─► Rows     in the order of partitions and keys; few of them
 //!                                                       are found at this node's own replicas
-//!            ▲                                 Ordered  merged by place
+//!            ▲                                 Ordered  merged by sort key
 //!  continuation: a position, not a cursor      Groups   parts of aggregates merged
 //! ```
 
@@ -26,25 +26,25 @@ use crate::wire::error::HubError;
 use crate::wire::query::wanted::Interest;
 use continuation::{Continuation, Position};
 
-/// How long a page may take, over all partitions: the Java SDK waits 24 seconds for an answer.
-const LONGEST: Duration = Duration::from_secs(20);
+/// Timeout for one page over all partitions. The Java SDK waits 24 seconds for a response.
+const PAGE_TIMEOUT: Duration = Duration::from_secs(20);
 /// Bytes of JSON that fill a page.
 const PAGE_BYTES: u32 = 4 << 20;
 
-/// Rows or groups of one page, and how to go on.
+/// The rows or groups of one page.
 #[derive(Debug)]
 struct Gathered {
     rows: Vec<Vec<u8>>,
-    /// Behind the last row; none when there is nothing more.
+    /// The position after the last row, or `None` on the last page.
     next: Option<Position>,
 }
 
-/// One page of a query's answer.
+/// One page of a query's result.
 #[derive(Debug, Clone)]
 pub struct QueryPage {
     /// Whether rows are whole twins.
     pub twins: bool,
-    /// Each a JSON object.
+    /// One JSON object per row.
     pub rows: Vec<Vec<u8>>,
     /// The token for the next page; none on the last page.
     pub continuation: Option<String>,
@@ -55,42 +55,42 @@ pub struct QueryPage {
 /// The plans by which the leaders found the rows.
 #[derive(Debug, Clone, Default)]
 pub struct QueryExplanation {
-    /// The ways, and how many slices went each.
+    /// The number of slices that used each plan.
     pub plans: BTreeMap<String, u32>,
-    /// Rows that were looked at.
+    /// The number of rows scanned.
     pub looked_at: u64,
 }
 
-/// A query on its way.
+/// A query in progress.
 struct Running<'a> {
     client: &'a HubClient,
     text: &'a str,
     program: Program,
     partitions: Vec<PartitionId>,
-    /// Rows of this page.
+    /// The maximum number of rows in this page.
     limit: usize,
     /// Dropped when the caller stops waiting, which cancels local work.
     interest: Interest,
-    /// Turns for slices behind the first ones.
+    /// Limits concurrent slices, other than the first of each partition.
     further: Semaphore,
     explanation: parking_lot::Mutex<QueryExplanation>,
 }
 
 impl HubClient {
-    /// Answers a page of at most `limit` rows (at least one) of a query over all partitions.
+    /// Runs a query over all partitions and returns a page of up to `limit` rows. A `limit` of zero counts as one.
     ///
     /// Linearizable partition by partition: every write acknowledged before the call is seen.
     ///
     /// # Errors
-    /// 400004 for what is no query, for a continuation of another query, and for more groups than there may
-    /// be; 400024 when rows in an order or groups cannot be found in time; 503001 when a partition has no leader.
+    /// 400004 for an invalid query, another query's continuation or too many groups; 400024 if an ordered or grouped
+    /// query times out; 503001 if a partition has no leader.
     pub async fn query(
         &self,
         text: &str,
         limit: u32,
         continuation: Option<&str>,
     ) -> Result<QueryPage, HubError> {
-        // Leaders of earlier releases know names in one spelling only.
+        // Normalize names, because leaders of earlier releases accept only one spelling.
         let (query, spelled) = Query::parse_and_spell(text)
             .map_err(|error| HubError::new(ErrorCode::ArgumentInvalid, error.to_string()))?;
         let program = Program::compile(&query);
@@ -144,7 +144,7 @@ impl HubClient {
         })
     }
 
-    /// The partitions that may hold rows of the answer, ascending.
+    /// Returns the partitions that may hold matching rows, in ascending order.
     fn asked(&self, program: &Program) -> Result<Vec<PartitionId>, HubError> {
         if self.partition_count() == 0 {
             return Err(self.context.absent());
@@ -167,10 +167,10 @@ impl HubClient {
 async fn in_time(
     page: impl Future<Output = Result<Gathered, HubError>>,
 ) -> Result<Gathered, HubError> {
-    tokio::time::timeout(LONGEST, page)
+    tokio::time::timeout(PAGE_TIMEOUT, page)
         .await
         .unwrap_or_else(|_| {
-            let seconds = LONGEST.as_secs();
+            let seconds = PAGE_TIMEOUT.as_secs();
             let reason = format!(
                 "the query was not answered within {seconds} seconds: narrow it, best by an equality such as \
                  tags.site = 'north', for which the hub keeps an index"
@@ -184,7 +184,7 @@ mod tests {
     use super::*;
 
     #[tokio::test(start_paused = true)]
-    async fn a_page_that_needs_every_row_is_given_up_when_its_time_is_over() {
+    async fn a_full_scan_times_out_with_a_permanent_error() {
         let page = |seconds| async move {
             tokio::time::sleep(Duration::from_secs(seconds)).await;
             Ok(Gathered {

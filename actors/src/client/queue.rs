@@ -12,11 +12,11 @@ use crate::wire::queue::{
 };
 
 impl HubClient {
-    /// Stores a message for a device; durable when it returns, delivered maybe later.
+    /// Durably queues a message for a device. Does not wait for delivery.
     ///
     /// # Errors
-    /// 404001 or 404010 when there is no such identity, 413001 for a message that is too large,
-    /// 403009 for one that is to wait too long, 403004 when as many wait as may.
+    /// 404001 or 404010 for an unknown identity, 413001 if the message is too large, 403009 if its expiry is too far
+    /// away, 403004 if the queue is full.
     pub async fn enqueue(
         &self,
         identity: &Identity,
@@ -30,8 +30,7 @@ impl HubClient {
         self.ask(self.home(identity)?, request).await
     }
 
-    /// The first messages that wait for a device, behind the one numbered `after`; they stay where
-    /// they are. A page ends after `most` messages or about 1 MiB.
+    /// Peeks at a device's queued messages after sequence number `after`: up to `most` messages or about 1 MiB.
     ///
     /// # Errors
     /// 404001 or 404010 when there is no such identity.
@@ -49,8 +48,7 @@ impl HubClient {
         self.ask(self.home(identity)?, request).await
     }
 
-    /// The first dead letters of a device, behind the one numbered `after`. A page ends after `most`
-    /// dead letters or about 1 MiB.
+    /// Returns a device's dead letters after sequence number `after`: up to `most` messages or about 1 MiB.
     ///
     /// # Errors
     /// 404001 or 404010 when there is no such identity.
@@ -68,7 +66,7 @@ impl HubClient {
         self.ask(self.home(identity)?, request).await
     }
 
-    /// Forgets one dead letter of a device, or all; tells how many there were.
+    /// Deletes one dead letter of a device, or all if `sequence` is `None`. Returns the number deleted.
     ///
     /// # Errors
     /// 404001 or 404010 when there is no such identity.
@@ -84,10 +82,10 @@ impl HubClient {
         self.ask(self.home(identity)?, request).await
     }
 
-    /// Puts a dead letter back into the device's queue. False when there is none of this number.
+    /// Moves a dead letter back to the device's queue. Returns `false` if it does not exist.
     ///
     /// # Errors
-    /// 404001 or 404010 when there is no such identity, 403004 when as many messages wait as may.
+    /// 404001 or 404010 for an unknown identity, 403004 if the queue is full.
     pub async fn resubmit(&self, identity: &Identity, sequence: u64) -> Result<bool, HubError> {
         let request = ResubmitMessage {
             identity: identity.clone(),
@@ -108,7 +106,7 @@ impl HubClient {
         self.ask(self.home(identity)?, request).await
     }
 
-    /// The next batch of feedback, whatever partition has one; none when none has.
+    /// Locks and returns the next feedback batch from any partition, or `None` if there is none.
     ///
     /// # Errors
     /// 503001 when a partition has no leader.
@@ -127,7 +125,7 @@ impl HubClient {
     /// Settles a batch of feedback.
     ///
     /// # Errors
-    /// 412002 when it is not, or no longer, locked under this token.
+    /// 412002 if no batch is locked with this token.
     pub async fn settle_feedback(&self, lock: LockToken, how: Settlement) -> Result<(), HubError> {
         self.context.check_not_deleted()?;
         let partition = PartitionId(lock.tag());

@@ -8,9 +8,9 @@
 //!         ── renew all of E's ───────►  (periodically, and when a new leader asks)
 //! ```
 //!
-//! A reader with an owner level is the only one of its group: it takes the place of all with a lower
-//! level, the same one or none, and keeps out those with a lower one or none. Without one, a few read
-//! side by side. Source: `owner_level` of `EventHubConsumerClient` in the Azure SDK for Python.
+//! A reader with an owner level is exclusive within its group. It evicts readers with a lower, equal or no level, and
+//! blocks new ones with a lower or no level. A limited number of readers without a level may read concurrently. Source:
+//! `owner_level` of `EventHubConsumerClient` in the Azure SDK for Python.
 //!
 //! The leader keeps leases in memory only, and recovers them from the edges: each renews its leases
 //! when a term begins, when a link comes back, and every few seconds. Between two owners of a
@@ -32,9 +32,9 @@ use crate::node::readers::LocalReader;
 use crate::wire::error::HubError;
 use crate::wire::readers::{AcquireLease, LeaseStamp};
 
-/// How long a leader is looked for.
-const DEADLINE: Duration = Duration::from_secs(8);
-/// The pause before a denied lease is requested once more: the release of another may be in flight.
+/// Timeout for finding a leader.
+const ACQUIRE_TIMEOUT: Duration = Duration::from_secs(8);
+/// Delay before the single retry of a denied lease. The release of another lease may be in flight.
 const DENIAL_RETRY: Duration = Duration::from_millis(150);
 
 /// A reader's lease on a partition; released when dropped.
@@ -50,9 +50,8 @@ impl HubClient {
     /// `name` identifies the holder to operators and other readers.
     ///
     /// # Errors
-    /// 400027 when a reader of a higher level is there, 403002 when as many read as may
-    /// (`limits.max_readers_per_group`), 503001 when the partition has no leader for too long, 503003
-    /// when there is no such partition.
+    /// 400027 if a reader with a higher level holds the partition, 403002 at `limits.max_readers_per_group`, 503001 if
+    /// the partition has no leader for too long, 503003 if there is no such partition.
     pub async fn acquire_lease(
         &self,
         partition: PartitionId,
@@ -107,7 +106,7 @@ impl ReaderLease {
             claim: self.slot.claim(),
         };
 
-        ask::leader(&self.context, self.partition, request, DEADLINE).await
+        ask::leader(&self.context, self.partition, request, ACQUIRE_TIMEOUT).await
     }
 }
 

@@ -20,19 +20,18 @@ impl HubClient {
     /// Registers an identity.
     ///
     /// # Errors
-    /// 409001 or 409301 when it exists, 404001 for a module without its device, 413002 and 413003 when
-    /// hub and device have as many identities as they may, 400028 for a parent that is none.
+    /// 409001 or 409301 if it exists, 404001 if a module's device does not, 413002 or 413003 at the identity limit of
+    /// the hub or device, 400028 for an invalid parent.
     pub async fn create_identity(&self, draft: IdentityDraft) -> Result<IdentityView, HubError> {
         let home = self.home(&draft.identity)?;
         self.check_parent(&draft).await?;
         self.ask(home, RegisterIdentity { draft }).await
     }
 
-    /// Changes an identity. Sessions that the change revokes are cut when this returns.
+    /// Updates an identity. Sessions that the change revokes are closed before this returns.
     ///
     /// # Errors
-    /// 404001 or 404010 when there is none, 412001 when the precondition fails, 400028 for a parent
-    /// that is none.
+    /// 404001 or 404010 for an unknown identity, 412001 if the precondition fails, 400028 for an invalid parent.
     pub async fn update_identity(
         &self,
         draft: IdentityDraft,
@@ -53,17 +52,17 @@ impl HubClient {
     /// Reads an identity, linearizably.
     ///
     /// # Errors
-    /// 404001 or 404010 when there is none.
+    /// 404001 or 404010 for an unknown identity.
     pub async fn identity(&self, identity: &Identity) -> Result<IdentityView, HubError> {
         let home = self.home(identity)?;
         let identity = identity.clone();
         self.ask(home, ReadIdentity { identity }).await
     }
 
-    /// Deletes an identity, a device's modules with it. Their sessions are cut when this returns.
+    /// Deletes an identity, including a device's modules. Their sessions are closed before this returns.
     ///
     /// # Errors
-    /// 404001 or 404010 when there is none, 412001 when the precondition fails.
+    /// 404001 or 404010 for an unknown identity, 412001 if the precondition fails.
     pub async fn delete_identity(
         &self,
         identity: &Identity,
@@ -77,7 +76,7 @@ impl HubClient {
         self.ask(home, request).await
     }
 
-    /// The first `top` devices of the hub behind `after`, by id; modules are not listed.
+    /// Returns up to `top` devices with ids after `after`, sorted by id. Modules are not listed.
     ///
     /// # Errors
     /// 503001 when a partition has no leader.
@@ -122,7 +121,7 @@ impl HubClient {
         self.ask(home, ListModules { device }).await
     }
 
-    /// Counts over the whole registry.
+    /// Returns the device and module counts of the whole registry.
     ///
     /// # Errors
     /// 503001 when a partition has no leader.

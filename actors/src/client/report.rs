@@ -1,4 +1,4 @@
-//! The nodes' numbers about a hub, and the progress of readers, from which consumer lag is computed.
+//! Per-node statistics of a hub, and the reader progress from which consumer lag is computed.
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
@@ -22,7 +22,7 @@ pub struct ReaderProgress {
 }
 
 impl HubClient {
-    /// A node's numbers about this hub.
+    /// Returns a node's statistics for this hub.
     ///
     /// # Errors
     /// 503001 when the node does not answer within `timeout`, or runs an older release.

@@ -1,4 +1,4 @@
-//! Changes of the hub's settings: in force everywhere, and sessions cut, when they return.
+//! Changes the hub's settings, then waits until all nodes have applied them and revoked sessions are closed.
 
 use std::time::Duration;
 
@@ -14,13 +14,13 @@ use crate::wire::error::HubError;
 use crate::wire::revocation::{AwaitRevision, RevalidateSessions};
 
 /// How long a node may take to apply a change before it counts as unreachable.
-const DEADLINE: Duration = Duration::from_secs(4);
+const APPLY_TIMEOUT: Duration = Duration::from_secs(4);
 const LEADER_DEADLINE: Duration = Duration::from_secs(2);
-/// With one more request, this is less than the minute after which clients give up.
-const LONGEST_REVALIDATION: Duration = Duration::from_secs(45);
+/// This plus one more request stays below the clients' one-minute timeout.
+const REVALIDATION_TIMEOUT: Duration = Duration::from_secs(45);
 
 impl HubClient {
-    /// Changes the hub's policies or authorities.
+    /// Changes the hub's policies or CAs.
     ///
     /// # Errors
     /// As [`HubClient::revise`].
@@ -33,8 +33,8 @@ impl HubClient {
     /// every partition's leader has ended the sessions that it revokes.
     ///
     /// # Errors
-    /// The rule that says no. 503001 when the change was made, or may have been, and a partition has no
-    /// leader that confirms; making the change once more asks again.
+    /// The meta group's rejection. 503001 if the change may be stored but a partition's leader has not confirmed it;
+    /// repeat the call to retry the confirmation.
     pub(super) async fn revise(&self, command: MetaCommand) -> Result<(), HubError> {
         let revision = self.propose(command).await?;
         self.await_revision_everywhere(revision).await;
@@ -44,9 +44,9 @@ impl HubClient {
         try_join_all(revalidated).await.map(drop)
     }
 
-    /// Ending a fleet's sessions takes longer than a request may, so this waits for as long as the leader answers reads.
+    /// Revalidates a partition's sessions. Closing many can outlast one request, so retries while the leader responds.
     async fn revalidate(&self, partition: PartitionId, revision: u64) -> Result<(), HubError> {
-        let give_up = Instant::now() + LONGEST_REVALIDATION;
+        let give_up = Instant::now() + REVALIDATION_TIMEOUT;
         while Instant::now() < give_up {
             match self.ask(partition, RevalidateSessions { revision }).await {
                 Err(error) if error.is_transient() && self.has_leader(partition).await => {}
@@ -66,10 +66,10 @@ impl HubClient {
                 .is_ok()
     }
 
-    /// Has the cluster write a change that has a revision, and gives that.
+    /// Proposes a change to the meta group and returns the new revision.
     ///
     /// # Errors
-    /// The rule that says no; 503001 when the change may have been made.
+    /// The meta group's rejection, or 503001 if the outcome is unknown.
     pub(super) async fn propose(&self, command: MetaCommand) -> Result<u64, HubError> {
         match self.context.cluster.propose_meta(command).await {
             Ok(MetaOutcome::Revised(revision)) => Ok(revision),
@@ -97,7 +97,7 @@ impl HubClient {
     /// the partitions' leaders do not depend on it.
     async fn await_revision_at(&self, node: NodeId, revision: u64) {
         let request = AwaitRevision { revision };
-        if let Err(error) = ask::node(&self.context, node, request, DEADLINE).await {
+        if let Err(error) = ask::node(&self.context, node, request, APPLY_TIMEOUT).await {
             tracing::warn!(%node, ?error, "a node did not confirm a change of the hub's settings");
         }
     }

@@ -15,14 +15,14 @@ use super::documents::check_precondition;
 use crate::wire::error::HubError;
 use crate::wire::routing::{LaneReport, ReadLanes};
 
-/// How one endpoint fares.
+/// The health of one endpoint.
 #[derive(Debug, Clone)]
 pub struct EndpointHealth {
     pub name: String,
     pub kind: EndpointKind,
     pub is_paused: bool,
     pub health: Health,
-    /// By partition; empty if no enabled route leads to the endpoint.
+    /// The route workers' reports, by partition. Empty if no enabled route leads to the endpoint.
     pub lanes: Vec<LaneReport>,
 }
 
@@ -32,11 +32,11 @@ impl HubClient {
         self.context.routing().unwrap_or_default()
     }
 
-    /// Replaces the routing. Every partition's leader goes by the new one when this returns.
+    /// Replaces the routing. Every partition's leader uses the new one when this returns.
     ///
     /// # Errors
-    /// 400004 with the document's first fault, 409000 before the cluster's upgrade is finished, 412001 when the
-    /// precondition fails. 503001 when the change was made, or may have been, and a partition has no leader.
+    /// 400004 for an invalid document, 409000 before the cluster's upgrade is finished, 412001 if the precondition
+    /// fails. 503001 if the change may be stored but a partition has no leader.
     pub async fn set_routing(
         &self,
         document: Routing,

@@ -1,4 +1,4 @@
-//! The dead letters of a route's endpoint: making one, listing them, and sending them again.
+//! Creating, listing and resending the dead letters of a routing endpoint.
 
 use futures::future::try_join_all;
 use roost_model::routing::{LaneId, SetAside};
@@ -9,7 +9,7 @@ use crate::wire::error::HubError;
 use crate::wire::routing::{ListLaneDeadLetters, ResendLaneDeadLetters, SkipEvent};
 
 impl HubClient {
-    /// Dead-letters an event that waits for an endpoint, which then goes on with the next one.
+    /// Dead-letters a pending event, so that the endpoint continues with the next one.
     ///
     /// # Errors
     /// 400004 without such an endpoint or waiting event, 409000 before the cluster's upgrade is finished, 503001 when
@@ -24,7 +24,7 @@ impl HubClient {
         self.ask(partition, SkipEvent { lane, sequence }).await
     }
 
-    /// The next page of an endpoint's dead letters from an event on, all of one partition. None after the last.
+    /// Returns a page of an endpoint's dead letters from the given position, all of one partition; `None` at the end.
     ///
     /// # Errors
     /// As [`HubClient::skip_routed_event`].
@@ -49,8 +49,8 @@ impl HubClient {
         Ok(None)
     }
 
-    /// Has one dead letter sent again, or all. Each leaves the list when the endpoint has taken it. Gives whether
-    /// there is any.
+    /// Schedules one dead letter for resending, or all if `event` is `None`. Each is removed once the endpoint accepts
+    /// it. Returns whether any matched.
     ///
     /// # Errors
     /// As [`HubClient::skip_routed_event`].

@@ -23,17 +23,17 @@ const SECTIONS: &[&dyn Section] = &[
     &SectionOf::<ThrottleSettings>(PhantomData),
 ];
 
-/// A [`SettingsSection`] without its type.
+/// A type-erased [`SettingsSection`].
 trait Section: Sync {
     fn name(&self) -> &'static str;
 
-    /// Its settings, and their version once they were changed.
+    /// Returns the section's values and version. The version is `None` until the first change.
     fn read(&self, hub: &HubClient) -> Result<(Value, Option<ETag>), HubError>;
 
-    /// The changes that bring it down to the hub's ceilings.
+    /// Returns the changes needed to bring the section within the hub's ceilings.
     fn lowering(&self, hub: &HubClient) -> Result<Map<String, Value>, HubError>;
 
-    /// Checks the changes, and says whether they change anything.
+    /// Validates `changes` and returns whether they have any effect.
     fn check(&self, hub: &HubClient, changes: &Value) -> Result<bool, HubError>;
 
     fn write<'a>(
@@ -91,7 +91,7 @@ impl<S: SettingsSection> Section for SectionOf<S> {
         hub: &'a HubClient,
         changes: &'a Value,
     ) -> BoxFuture<'a, Result<(), HubError>> {
-        // The document stays when it has the defaults again, so that the version of the settings only grows.
+        // Keep the document even if it equals the defaults, so that the settings' version never decreases.
         let change = |before: Option<S>| {
             let after = before.unwrap_or_default().changed(changes);
             after.map(Some).map_err(invalid)
@@ -113,7 +113,7 @@ impl HubClient {
         Ok(stored.map(|(section, _)| section).unwrap_or_default())
     }
 
-    /// Brings the sections down to the hub's ceilings.
+    /// Lowers the values in all sections that exceed the hub's ceilings.
     pub(super) async fn lower_sections(&self) -> Result<(), HubError> {
         for section in SECTIONS {
             let changes = section.lowering(self)?;

@@ -1,4 +1,4 @@
-//! The troubles of a device, collected from all nodes.
+//! Collects a device's recent errors from all nodes.
 
 use std::time::Duration;
 
@@ -12,12 +12,12 @@ use crate::wire::error::HubError;
 use crate::wire::trouble::{ReadTroubles, Trouble};
 
 /// How long a node may take to answer.
-const TIMEOUT: Duration = Duration::from_secs(1);
+const NODE_TIMEOUT: Duration = Duration::from_secs(1);
 
 impl HubClient {
-    /// The troubles of an identity in the last day, the latest first: refused connections, messages
-    /// and requests, and other clients that use it. Each node reports those since its start; an
-    /// unreachable node, or one of the first release, is left out.
+    /// Returns an identity's errors of the last day, newest first: refused connections, messages and requests, and
+    /// other clients using the identity. Each node reports those since its start. Nodes that are unreachable or run the
+    /// first release are skipped.
     ///
     /// # Errors
     /// 404001 or 404010 when there is no such identity.
@@ -25,7 +25,7 @@ impl HubClient {
         let context = &self.context;
         let asked = context.nodes().into_iter().map(|node| {
             let identity = identity.clone();
-            ask::node(context, node, ReadTroubles { identity }, TIMEOUT)
+            ask::node(context, node, ReadTroubles { identity }, NODE_TIMEOUT)
         });
         let mut all = merge_troubles(
             join_all(asked)
@@ -34,7 +34,7 @@ impl HubClient {
                 .flat_map(Result::unwrap_or_default),
         );
         if !all.is_empty() {
-            // Older troubles belong to a deleted identity of the same name.
+            // Older errors belong to a deleted identity of the same name.
             let created_at = self.identity(identity).await?.record.created_at;
             all.retain(|trouble| trouble.last_at >= created_at);
         }

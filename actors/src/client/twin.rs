@@ -10,15 +10,13 @@ use crate::wire::twin::{ChangeTwin, ReadTwin, TwinChange, TwinRecord, decode_twi
 /// A twin with its identity's state in the registry.
 #[derive(Debug, Clone, PartialEq)]
 pub struct TwinView {
-    /// The twin's identity.
     pub record: IdentityRecord,
     /// The device's status, also in a module's twin.
     pub status: Status,
-    /// Whether it has a session.
+    /// Whether the identity has a session.
     pub connected: bool,
-    /// Messages that wait in its queue.
+    /// The number of queued cloud-to-device messages.
     pub waiting: u32,
-    /// The twin itself.
     pub twin: Twin,
 }
 
@@ -52,12 +50,11 @@ impl HubClient {
         view(self.ask(self.home(identity)?, request).await?)
     }
 
-    /// Changes tags and desired properties, both or neither. A connected device that is subscribed is
-    /// told.
+    /// Atomically updates tags and desired properties, and notifies the device if it is subscribed.
     ///
     /// # Errors
-    /// 404001 or 404010 when there is no such identity, 412001 when the precondition fails, 413001
-    /// when a section would be larger than it may, 503001 while the device moves to another hub.
+    /// 404001 or 404010 for an unknown identity, 412001 if the precondition fails, 413001 if a section would exceed its
+    /// size limit, 503001 while the device moves to another hub.
     pub async fn update_twin(
         &self,
         identity: &Identity,

@@ -1,4 +1,4 @@
-//! The offer of a stream at the device's edge.
+//! Delivers a stream offer to the device's session.
 
 use std::sync::Arc;
 use std::time::Duration;

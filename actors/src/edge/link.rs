@@ -39,13 +39,12 @@ use frames::LinkRecord;
 use machine::{AttachFailure, LinkAction, LinkEffect, LinkEvent, LinkMachine};
 use pipe::{Pipe, PipeEnd};
 
-/// Records that may wait for a frame; beyond this, their sessions wait.
-const QUEUE: usize = 8192;
+/// Capacity of the record queue. Sessions wait while it is full.
+const QUEUE_CAPACITY: usize = 8192;
 /// A frame has at most this many records.
 const FRAME_RECORDS: usize = 512;
-/// So many sessions are confirmed before records are sent.
+/// Up to this many sessions are confirmed before records are sent; more are confirmed in the background.
 const FEW_SESSIONS: usize = 256;
-/// The pause before the link connects again.
 const RECONNECT_DELAY: Duration = Duration::from_millis(10);
 /// The interval at which a link that waits for a leader's answer checks whether that node still leads.
 const ROUTE_POLL: Duration = Duration::from_millis(50);
@@ -56,20 +55,20 @@ struct LinkTask {
     queue: mpsc::Receiver<LinkMessage>,
     confirming: Population,
     pipe: Option<Pipe>,
-    /// The pass over the sessions for the present pipe.
+    /// The background task that confirms and catches up sessions for the current pipe.
     pass: Option<AbortOnDropHandle<()>>,
 }
 
 // === impl LinkHandle ===
 
 impl LinkHandle {
-    /// The link of a partition on this node, started when there is none yet.
+    /// Returns this node's link for `partition`, starting it if needed.
     pub(crate) fn of(context: &Arc<Context>, partition: PartitionId) -> LinkHandle {
         context
             .links
             .entry(partition)
             .or_insert_with(|| {
-                let (queue, waiting) = mpsc::channel(QUEUE);
+                let (queue, waiting) = mpsc::channel(QUEUE_CAPACITY);
                 let confirming = Population::default();
                 let link = LinkTask {
                     context: Arc::clone(context),
@@ -130,7 +129,7 @@ impl LinkTask {
         }
     }
 
-    /// `None` when the queue is closed.
+    /// Performs `action` and returns the resulting event, or `None` if the queue is closed.
     async fn perform_action(
         &mut self,
         action: LinkAction,
@@ -193,8 +192,8 @@ impl LinkTask {
         LinkEvent::Ready { has_sessions }
     }
 
-    /// Confirms a few sessions before any record is sent, so that they learn exactly why they have ended. Many are
-    /// confirmed beside the records.
+    /// Confirms the sessions with `leader`. A small set is confirmed before any record is sent, so that closed sessions
+    /// get the exact reason. A large set is confirmed in the background.
     async fn reattach_sessions(
         &mut self,
         leader: NodeId,

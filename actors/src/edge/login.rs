@@ -12,14 +12,14 @@ use crate::wire::error::HubError;
 use crate::wire::session::Claim;
 use crate::wire::trouble::TroubleKind;
 
-const DEADLINE: Duration = Duration::from_secs(8);
+const READ_TIMEOUT: Duration = Duration::from_secs(8);
 
 impl DeviceClient {
     /// Checks a device's password, or else its credential. Returns its profile, and the claim to connect with.
     ///
     /// # Errors
-    /// 401003 alike for an unknown device and a wrong secret. For the right one 403012 when the device is disabled, and
-    /// 401002 when it has no profile. 503001 when the hub is busy.
+    /// 401003 for both an unknown device and a wrong secret. With a valid secret, 403012 if the device is disabled and
+    /// 401002 if it has no profile. 503001 if the hub is busy.
     pub async fn authenticate(
         &self,
         device: &DeviceId,
@@ -43,11 +43,11 @@ impl DeviceClient {
         };
         let partition = context.home(&identity)?;
         let turn = context.newcomer_turn(partition).await?;
-        let view = match ask::leader(context, partition, ReadLogin(device.clone()), DEADLINE).await
-        {
-            Err(error) if error.code() == ErrorCode::DeviceNotFound => return Err(wrong()),
-            read => read?,
-        };
+        let view =
+            match ask::leader(context, partition, ReadLogin(device.clone()), READ_TIMEOUT).await {
+                Err(error) if error.code() == ErrorCode::DeviceNotFound => return Err(wrong()),
+                read => read?,
+            };
         drop(turn);
         let password = match (password, &view.login) {
             (None, _) => None,

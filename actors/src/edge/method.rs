@@ -1,4 +1,4 @@
-//! A direct method at the device's edge: into the session's inbox, and its result straight to the caller's node.
+//! Delivers a direct method to the session's inbox, and sends the result directly to the caller's node.
 
 use std::sync::Arc;
 use std::time::Duration;

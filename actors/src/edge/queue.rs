@@ -20,13 +20,13 @@ use crate::wire::queue::{
 use crate::wire::reply::ReplyPort;
 use crate::wire::session::EdgeAnswer;
 
-const DEADLINE: Duration = Duration::from_secs(10);
+const REQUEST_TIMEOUT: Duration = Duration::from_secs(10);
 /// How long a settlement is retried while the leader changes; by then the lock has expired.
 const SETTLE_RETRY_WINDOW: Duration = Duration::from_secs(60);
-const RETRY: Duration = Duration::from_millis(100);
+const RETRY_BACKOFF: Duration = Duration::from_millis(100);
 
 impl DeviceClient {
-    /// The next message of a device that has no session; none when none waits.
+    /// Receives the next message for a device without a session, or `None` if none is available.
     ///
     /// # Errors
     /// As [`DeviceClient::attach`].
@@ -43,7 +43,7 @@ impl DeviceClient {
             hold,
         };
         let home = self.context.home(identity)?;
-        let answer = ask::leader(&self.context, home, request, DEADLINE).await;
+        let answer = ask::leader(&self.context, home, request, REQUEST_TIMEOUT).await;
         let refused = |error| conceal_identity(&self.context, identity, &credential, error);
         answer.map_err(refused)
     }
@@ -51,7 +51,7 @@ impl DeviceClient {
     /// Settles a message that a device received without a session.
     ///
     /// # Errors
-    /// As [`DeviceClient::attach`], and 412002 when the device does not hold it.
+    /// As [`DeviceClient::attach`], and 412002 if the device does not hold the lock.
     pub async fn settle(
         &self,
         identity: &Identity,
@@ -68,16 +68,16 @@ impl DeviceClient {
             how,
         };
         let home = self.context.home(identity)?;
-        let answer = ask::leader(&self.context, home, request, DEADLINE).await;
+        let answer = ask::leader(&self.context, home, request, REQUEST_TIMEOUT).await;
         let refused = |error| conceal_identity(&self.context, identity, &credential, error);
         answer.map_err(refused)
     }
 
-    /// Settles a message that a session received; goes on trying while the leader changes. A lock
-    /// that is lost by then means that the message was settled, or goes to another receiver.
+    /// Settles a message that a session received, retrying across leader changes.
     ///
     /// # Errors
-    /// 412002 for such a lock; a transient code when no leader was found while it lasted.
+    /// 412002 if the lock is lost: the message was already settled or will be redelivered. A transient code if no
+    /// leader was found in time.
     pub async fn settle_for(
         &self,
         session: &EdgeSession,
@@ -93,9 +93,9 @@ impl DeviceClient {
                 lock,
                 how,
             };
-            match ask::leader(&self.context, session.partition, request, DEADLINE).await {
+            match ask::leader(&self.context, session.partition, request, REQUEST_TIMEOUT).await {
                 Err(error) if error.is_transient() && Instant::now() < give_up => {
-                    tokio::time::sleep(RETRY).await;
+                    tokio::time::sleep(RETRY_BACKOFF).await;
                 }
                 Err(error) => {
                     let identity = &session.identity;

@@ -28,22 +28,21 @@ use crate::wire::session::{
 };
 use crate::wire::trouble::TroubleKind;
 
-/// How long a connection waits for the hub's rate of connects.
+/// How long a connection may wait for the hub's connect rate limit.
 const THROTTLE_TIMEOUT: Duration = Duration::from_secs(5);
 const SUBSCRIBE_DEADLINE: Duration = Duration::from_secs(8);
 
 /// The parameters of a device's connection.
 #[derive(Debug, Clone)]
 pub struct AttachOptions {
-    /// The identity that it claims.
+    /// The identity that the client claims.
     pub identity: Identity,
-    /// The proof of that identity.
     pub credential: Credential,
-    /// A number for its protocol, kept for operators.
+    /// The protocol's numeric code, recorded for operators.
     pub protocol: u8,
-    /// Whether it wants a fresh session.
+    /// Whether the client requests a clean session.
     pub clean: bool,
-    /// The Plug and Play model that it announced.
+    /// The Plug and Play model that the client announced.
     pub model_id: Option<String>,
     /// The event to store when the connection is lost.
     pub will: Option<Event>,
@@ -53,16 +52,16 @@ impl DeviceClient {
     /// Checks the credential at the device's leader and attaches the device here.
     ///
     /// # Errors
-    /// 401003 for a credential that does not fit, whatever the identity is. For a genuine one 403012 when the
-    /// identity is disabled, and 404001 or 404010 when a policy's token names one that is not there. Transient codes
-    /// when the partition has no leader.
+    /// 401003 for an invalid credential, whatever the identity's state. With a valid one, 403012 if the identity is
+    /// disabled, and 404001 or 404010 if a policy's token names an unknown identity. A transient code if the partition
+    /// has no leader.
     pub async fn attach(&self, options: AttachOptions) -> Result<Arc<EdgeSession>, HubError> {
         let turn = self.wait_for_turn(&options.identity).await?;
         self.connect(turn, options, "", Claim::Credential { auth_chain: None })
             .await
     }
 
-    /// The turn to connect, if nothing stands in its way.
+    /// Returns a permit to connect if one is available without waiting.
     pub fn free_turn(&self, identity: &Identity) -> Option<Turn> {
         let home = self
             .context
@@ -71,7 +70,7 @@ impl DeviceClient {
         self.context.free_newcomer_turn(home?)
     }
 
-    /// Waits until the hub's limits and the leader's load let a device connect. A caller that gives up costs nothing.
+    /// Waits until the hub's limits and the leader's load let a device connect. Cancelling the wait costs nothing.
     ///
     /// # Errors
     /// 429001 above a limit, 503001 when the leader is busy.
@@ -82,7 +81,7 @@ impl DeviceClient {
             .await
     }
 
-    /// As [`DeviceClient::wait_for_turn`] for one of many devices on a connection, which a busy leader does not refuse.
+    /// Like [`DeviceClient::wait_for_turn`], for a device on a multiplexed connection. A busy leader is not an error.
     ///
     /// # Errors
     /// 429001 above a limit.
@@ -102,8 +101,8 @@ impl DeviceClient {
         Ok(self.context.throttle(demand, THROTTLE_TIMEOUT).await?)
     }
 
-    /// As [`DeviceClient::attach`] when the turn has come, with the client's address for the identity's history. It must
-    /// run to its end.
+    /// Like [`DeviceClient::attach`], with the permit already acquired. `peer` is recorded in the identity's connection
+    /// history. Not cancel-safe.
     ///
     /// # Errors
     /// As [`DeviceClient::attach`]; 409000 for a claim that not all nodes know yet.
@@ -158,7 +157,7 @@ impl DeviceClient {
         context.sessions.insert(Arc::clone(&session));
         // A deletion closes only the sessions that are in the table by then.
         context.check_not_deleted()?;
-        // A link with a full queue is awake.
+        // If the queue is full, the link needs no wake-up.
         let _ = LinkHandle::of(context, partition)
             .queue
             .try_send(LinkMessage::Attached);
@@ -182,7 +181,7 @@ impl DeviceClient {
         }
         let had = current.contains(Channel::DesiredProperties);
         if !had {
-            // A change that came after an earlier subscription had ended is no news.
+            // Discard changes that arrived after the previous subscription ended.
             session.desired.lock().unsubscribed();
         }
         let request = SetSubscriptions {

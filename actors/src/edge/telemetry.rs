@@ -20,7 +20,7 @@ use crate::wire::session::CloseReason;
 use crate::wire::telemetry::SendEvents;
 use crate::wire::trouble::TroubleKind;
 
-/// How long an event waits for the hub's rate.
+/// How long an event may wait for the hub's rate limit.
 const THROTTLE_TIMEOUT: Duration = Duration::from_secs(30);
 const SEND_DEADLINE: Duration = Duration::from_secs(10);
 
@@ -28,10 +28,10 @@ const SEND_DEADLINE: Duration = Duration::from_secs(10);
 pub type Receipt = oneshot::Receiver<Result<(), SendFailure>>;
 
 impl DeviceClient {
-    /// Queues an event behind the session's earlier ones, waiting for room and for the rates of device and hub.
+    /// Queues an event after the session's earlier ones. Waits for queue capacity and the device and hub rate limits.
     ///
     /// # Errors
-    /// The reason why the session is over; a limit that it has waited for in vain.
+    /// The session is closed, or the wait for a rate limit timed out.
     pub async fn send(
         &self,
         session: &Arc<EdgeSession>,
@@ -40,7 +40,7 @@ impl DeviceClient {
         self.queue_event(session, event, true).await
     }
 
-    /// As [`DeviceClient::send`], but fails at once above a rate.
+    /// Like [`DeviceClient::send`], but fails immediately if a rate limit is exceeded.
     ///
     /// # Errors
     /// As [`DeviceClient::send`].
@@ -93,7 +93,7 @@ impl DeviceClient {
         Ok(receipt)
     }
 
-    /// Stores telemetry of a device without a session; all events or none.
+    /// Atomically stores the events of a device that has no session.
     ///
     /// # Errors
     /// As [`DeviceClient::attach`].
@@ -119,7 +119,7 @@ impl DeviceClient {
     }
 }
 
-/// An event with the model that its device speaks by. Only the hub says that.
+/// Stamps the event with the device's Plug and Play model id. Only the hub sets this property.
 pub(crate) fn with_model_id(mut event: Event, model_id: Option<&str>) -> Event {
     if let Some(model_id) = model_id {
         let schema = (SystemProperty::DataSchema, model_id.to_owned());

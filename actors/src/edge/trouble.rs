@@ -1,4 +1,4 @@
-//! Records refusals, so that operators can look up a device's troubles.
+//! Records refusals, so that operators can look up a device's recent errors.
 
 use roost_model::feed::{Category, Operation};
 use roost_model::{ErrorCode, Identity};
@@ -46,8 +46,7 @@ impl DeviceClient {
             .claim_refused(identity, incident, self.now());
     }
 
-    /// Gives the last refusal of an identity for this reason the name under which it stands in the log. Does nothing
-    /// when there was none.
+    /// Attaches the log's `tracking_id` to the identity's latest refusal with `code`, if there is one.
     pub fn name_refusal(&self, identity: &Identity, code: ErrorCode, tracking_id: &str) {
         let troubles = &self.context.troubles;
         troubles.name_refusal(identity, code, tracking_id);

@@ -20,7 +20,7 @@ use crate::wire::twin::{FetchOwnTwin, decode_twin};
 const TWIN_DEADLINE: Duration = Duration::from_secs(8);
 
 impl DeviceClient {
-    /// The session's own twin, linearizably.
+    /// Reads the session's own twin linearizably.
     ///
     /// # Errors
     /// 400027 when the session is over; a transient code when the partition has no leader.

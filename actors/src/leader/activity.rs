@@ -40,7 +40,7 @@ impl Activity {
         self.in_flight.fetch_sub(1, Ordering::AcqRel);
     }
 
-    /// Whether nothing is in flight and nothing was for at least `after`.
+    /// Returns whether no work has been in flight for at least `after`.
     pub(crate) fn idle_since(&self, now: Instant, after: Duration) -> bool {
         let ended = self.started + Duration::from_millis(self.last_ended.load(Ordering::Acquire));
         self.in_flight.load(Ordering::Acquire) == 0 && now.duration_since(ended) >= after

@@ -16,11 +16,10 @@ use crate::wire::error::Refused;
 
 /// Authenticates a device and checks that it is enabled. Returns its record and the proof.
 ///
-/// A refusal is repeated after a read barrier: a deposed leader has stale tables, and a refused
-/// device may never come back. An admission needs no barrier, because `apply` checks it again.
+/// A failed check is repeated after a read barrier, because a deposed leader has stale tables and a refused device may
+/// never retry. A successful check needs no barrier, because `apply` checks again.
 ///
-/// That an identity is disabled is an answer to its genuine credential only. See [`crate::auth::stranger`] for one that
-/// does not exist.
+/// Only a valid credential reveals that an identity is disabled. See [`crate::auth::stranger`] for unknown identities.
 pub(crate) async fn admit(
     leadership: &Leadership,
     identity: &Identity,
@@ -60,8 +59,8 @@ async fn check_admission(
     Ok((record, proof))
 }
 
-/// The device whose certificate is valid for this identity too: only that of the agent's module, and only once all
-/// nodes know of it.
+/// Returns the device of an agent module, which may log in with that device's certificate. `None` for any other
+/// identity, and until all nodes support this.
 pub(super) fn agents_device(
     leadership: &Leadership,
     identity: &Identity,
@@ -72,7 +71,7 @@ pub(super) fn agents_device(
     leadership.identity(&Identity::device(identity.device.clone()))
 }
 
-/// The identity, if it exists and may connect.
+/// Returns the identity's record if it exists and is enabled.
 pub(crate) fn enabled_record(
     leadership: &Leadership,
     identity: &Identity,
@@ -82,7 +81,7 @@ pub(crate) fn enabled_record(
     Ok(record)
 }
 
-/// Whether an identity may connect.
+/// Fails if the identity, or a module's device, is disabled.
 fn check_enabled(leadership: &Leadership, record: &IdentityRecord) -> Result<(), Refused> {
     let identity = &record.identity;
     if record.effective_status(|device| leadership.identity(device))? == Status::Enabled {
@@ -95,7 +94,7 @@ fn check_enabled(leadership: &Leadership, record: &IdentityRecord) -> Result<(),
     }
 }
 
-/// Checks a device's credential against its record and the hub's policies and authorities.
+/// Checks a device's credential against its record and the hub's policies and CAs.
 pub(super) async fn verify_credential(
     leadership: &Leadership,
     record: &IdentityRecord,
@@ -136,7 +135,7 @@ fn device_keys(
     })
 }
 
-/// Whether a module's session relies on a credential that its device has still. Both records may change on their own.
+/// Returns `false` if a module used a credential that its device no longer has. The two records change independently.
 async fn has_device_credential(
     leadership: &Leadership,
     identity: &Identity,
@@ -158,10 +157,10 @@ async fn has_device_credential(
     Ok(keys.is_some_and(|keys| proof.key.is_some_and(|key| keys.have(key))))
 }
 
-/// Ends a new session whose credential was revoked while it was being attached. `apply` cannot see
-/// this: policies and authorities are not in the partition's log, and a device's keys are not in
-/// its modules' records. Revalidation finds the sessions granted before it ran; this check finds
-/// the later ones. `credential` is none if it was checked against the record that `apply` has compared.
+/// Ends a new session whose credential was revoked while it was attaching. `apply` cannot detect this: policies and CAs
+/// are not in the partition's log, and a device's keys are not in its modules' records. Revalidation covers the
+/// sessions granted before it ran; this check covers the later ones. `credential` is `None` if it was verified against
+/// the same record that `apply` compared.
 pub(crate) async fn recheck_grant(
     leadership: &Leadership,
     identity: &Identity,

@@ -1,4 +1,4 @@
-//! The module of `roost agent`: the hub creates it at its first connection, and takes its device's certificate for it.
+//! The module identity of `roost agent`. It is created on first connect, and may use its device's certificate.
 
 use roost_model::device_stream::is_agent;
 use roost_model::{AuthScope, Identity, IdentityRecord, Status};
@@ -10,8 +10,8 @@ use crate::wire::credential::Credential;
 use crate::wire::error::Refused;
 use crate::wire::registry::IdentityDraft;
 
-/// Creates the agent's module if it is missing and the credential is its device's own, which may manage its modules
-/// over HTTPS too. Any other credential is left to the usual refusal.
+/// Creates the agent's module if it is missing and the credential is the device's own, which could create it over HTTPS
+/// too. Any other credential is left for the normal admission check to refuse.
 pub(super) async fn register_agent(
     leadership: &Leadership,
     identity: &Identity,
@@ -38,7 +38,7 @@ pub(super) async fn register_agent(
     }
     let draft = IdentityDraft::new(identity.clone());
     match create_identity(leadership.clone(), draft).await {
-        // Another connection may have come first.
+        // A concurrent connection may have created it.
         Err(refused) if leadership.identity(identity)?.is_none() => Err(refused),
         _ => Ok(()),
     }

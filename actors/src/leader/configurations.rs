@@ -1,7 +1,7 @@
-//! Brings the twins of a partition to what the hub's configurations give.
+//! Reconciles a partition's twins with the hub's configurations.
 //!
-//! A pass over all twins follows every change of the configurations, and every change of leader. Twins that change in
-//! between come from the change feed, and go first. A twin whose matches are as before is not written.
+//! Every change of configurations or leader triggers a scan of all twins. Twins that change in between arrive through
+//! the change feed and take priority. A twin is not written if its matching configurations are unchanged.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -25,11 +25,11 @@ use crate::wire::request::Answer;
 const IDLE_INTERVAL: Duration = Duration::from_millis(100);
 const RESTART_BACKOFF: Duration = Duration::from_millis(500);
 const PAGE_TWINS: usize = 512;
-/// Twins that one entry updates, and bytes of their patches.
+/// Limits per log entry: the number of twins, and the total size of their patches.
 const BATCH_TWINS: usize = 256;
 const BATCH_BYTES: usize = 256 << 10;
 
-/// All that the results depend on beside the twins.
+/// The inputs of reconciliation, other than the twins.
 #[derive(Debug, PartialEq)]
 struct Inputs {
     etags: Vec<ETag>,
@@ -39,7 +39,7 @@ struct Inputs {
 struct Reconciler {
     layering: Layering,
     limits: Limits,
-    /// For the modules that deployments create.
+    /// Limits on the modules that deployments create.
     registry: RegistryLimits,
 }
 
@@ -51,7 +51,7 @@ struct Update {
     deployment: Option<DeployModules>,
 }
 
-/// Duty: reconciles for as long as the hub has configurations, or twins have had one.
+/// Duty: reconciles twins while the hub has configurations, or twins still record one.
 pub(super) async fn reconcile_configurations(leadership: Leadership) {
     let mut meta = leadership.context.meta.clone();
     loop {
@@ -61,14 +61,14 @@ pub(super) async fn reconcile_configurations(leadership: Leadership) {
             Ok(false) if meta.changed().await.is_ok() => {}
             Ok(false) => return,
             Err(refused) => {
-                tracing::debug!(?refused, "configurations are reconciled anew");
+                tracing::debug!(?refused, "restarting configuration reconciliation");
                 sleep(RESTART_BACKOFF).await;
             }
         }
     }
 }
 
-/// Works with the present configurations. True when they have changed, false when there is nothing to do until they do.
+/// Applies the current configurations. Returns `true` if they changed, or `false` if idle until they do.
 async fn reconcile(leadership: &Leadership) -> Result<bool, Refused> {
     let (context, reader) = (&leadership.context, leadership.reader());
     let mut meta = context.meta.clone();
@@ -106,7 +106,7 @@ async fn reconcile(leadership: &Leadership) -> Result<bool, Refused> {
         if cursor.is_none() && std::mem::take(&mut is_pass_wanted) {
             cursor = Some(Vec::new());
         }
-        // The feed also has the twins that the last page has changed.
+        // Take two pages, because the feed also reports the twins that the last page updated.
         let (changed, begun) = (feed.take(2 * PAGE_TWINS), Instant::now());
         if changed.is_empty() && cursor.is_none() {
             sleep(IDLE_INTERVAL).await;
@@ -118,7 +118,7 @@ async fn reconcile(leadership: &Leadership) -> Result<bool, Refused> {
             .read(move |reader| own.find_updates(reader, &changed, after))
             .await?;
         if updates.is_empty() {
-            // As after a change of leader, when devices need the processors more.
+            // Throttle a scan that finds no work, as after a leader change, when devices need the CPU more.
             sleep(begun.elapsed()).await;
         }
         reconciler.log(leadership, revision, updates).await?;
@@ -135,7 +135,7 @@ fn read_inputs(leadership: &Leadership, meta: &roost_cluster::MetaState) -> Inpu
 }
 
 impl Reconciler {
-    /// Looks at the changed twins and at the page after a cursor, and gives the next cursor.
+    /// Returns the updates for the `changed` twins and for one page after the cursor, along with the next cursor.
     fn find_updates(
         &self,
         reader: &Reader,
@@ -147,7 +147,7 @@ impl Reconciler {
         let Some(after) = after else {
             return Ok((updates, None));
         };
-        // The feed gives its identities in order.
+        // `changed` is sorted by the feed.
         let look = |row: &TwinRow<'_>| {
             changed
                 .binary_search(row.identity())
@@ -180,7 +180,7 @@ impl Reconciler {
         })
     }
 
-    /// The change of the twin's own desired properties, and the statuses of its configurations.
+    /// Returns the patch for the twin's desired properties, and the new statuses of its configurations.
     fn configure(
         &self,
         row: &TwinRow<'_>,
@@ -208,7 +208,7 @@ impl Reconciler {
         }
     }
 
-    /// The change of an Edge device's modules, and the statuses of its deployments. `None` when they cannot be read.
+    /// Returns the update for an Edge device's modules and its deployments' statuses, or `None` on a read error.
     fn deploy(
         &self,
         reader: &Reader,

@@ -1,4 +1,4 @@
-//! The twins of an Edge device's modules, from deployments or from one `modulesContent`.
+//! Applies deployments, or a single `modulesContent`, to the twins of an Edge device's modules.
 
 use roost_model::document::{
     AppliedConfiguration, ConfigurationStatus, Deployment, InvalidDocument, Layering,
@@ -14,7 +14,7 @@ use crate::wire::error::{Refused, damaged, not_found};
 use crate::wire::gateway::ApplyContent;
 use crate::wire::request::Answer;
 
-/// The deployments that target a twin, the winning one first.
+/// Returns the deployments that target a twin, highest precedence first.
 pub(super) fn matching<'a>(layering: &'a Layering, row: &TwinRow<'_>) -> Vec<&'a Deployment> {
     let matches = |one: &&Deployment| {
         row.is_edge_device() && one.condition.as_ref().is_some_and(|it| row.matches(it))
@@ -22,12 +22,12 @@ pub(super) fn matching<'a>(layering: &'a Layering, row: &TwinRow<'_>) -> Vec<&'a
     layering.deployments.iter().filter(matches).collect()
 }
 
-/// Whether a deployment has set the modules, or would have if they had room.
+/// Returns whether a deployment was applied, or was refused only for exceeding a limit.
 pub(super) fn applies(status: &AppliedConfiguration) -> bool {
     status.status != ConfigurationStatus::Targeted
 }
 
-/// The command that brings a device's modules to a content, or why they cannot hold it.
+/// Builds the command that applies `content` to a device's modules. The inner error means that it does not fit.
 pub(super) fn plan(
     reader: &Reader,
     (device, generation): (&Identity, Generation),
@@ -45,10 +45,10 @@ pub(super) fn plan(
             Err(unfit) => return Ok(Err(unfit)),
         }
     }
-    let most = registry.modules_per_device as usize;
-    if count > most.max(before) {
+    let limit = registry.modules_per_device as usize;
+    if count > limit.max(before) {
         let reason = format!(
-            "{device} would have {count} modules, and limits.max_modules_per_device is {most}"
+            "{device} would have {count} modules, and limits.max_modules_per_device is {limit}"
         );
         return Ok(Err(InvalidDocument::Content(reason)));
     }

@@ -20,7 +20,7 @@ use crate::wire::error::Refused;
 use crate::wire::reply::ReplyPort;
 use crate::wire::request::{AtDeviceActor, Request};
 
-/// Serves a request that passes the device's actor.
+/// Serves a request through the device's actor.
 pub(crate) trait ServeAtDevice:
     Request<Server = AtDeviceActor, Address = PartitionId>
 {
@@ -53,7 +53,7 @@ pub(crate) struct Device {
     /// Notified when the device may have a new subscription.
     pub(super) subscribed: Arc<Notify>,
     pub(super) pump: Option<PumpHandle>,
-    /// Of its telemetry without a session, through whichever node that comes.
+    /// The rate limiter for the device's sessionless telemetry, across all nodes.
     pub(super) telemetry_rate: Arc<DeviceRate>,
 }
 
@@ -102,7 +102,7 @@ impl DeviceRef {
 }
 
 impl Device {
-    /// Runs a task beside the actor, which stays active until the task ends.
+    /// Spawns a task and keeps the actor active until it ends.
     pub(super) fn spawn(&self, task: impl Future<Output = ()> + Send + 'static) {
         let work = ActivityGuard::begin(&self.myself.activity);
         tokio::spawn(task.map(|()| drop(work)));
@@ -123,7 +123,7 @@ impl Device {
         self.wake_pump();
     }
 
-    /// Starts a pump if there is something to deliver, and to whom.
+    /// Wakes the pump, or starts one if the device is subscribed and has queued messages.
     pub(crate) fn wake_pump(&mut self) {
         if let Some(pump) = &self.pump
             && !matches!(

@@ -22,7 +22,7 @@ use crate::wire::error::{Refused, not_found};
 use crate::wire::reply::ReplyPort;
 use crate::wire::request::Answer;
 
-/// How long a node may take to close revoked streams before the leader goes on without.
+/// How long the leader waits for a node to close revoked streams.
 const REVALIDATION_TIMEOUT: Duration = Duration::from_secs(1);
 
 impl ServeAtDevice for FindStreamSession {
@@ -38,7 +38,7 @@ impl ServeAtDevice for FindStreamSession {
     }
 }
 
-/// Returns at the first change of the identity's subscriptions; the caller asks again.
+/// Finds the session subscribed to streams, waiting for at most one subscription change. The caller retries on `None`.
 async fn await_session(
     leadership: &Leadership,
     request: &FindStreamSession,
@@ -136,8 +136,8 @@ impl ServeAtLeader for StoreStreamEvent {
     }
 }
 
-/// Has every node close the streams that a change of these devices or their modules has revoked. Await it before
-/// acknowledging the change. A node that is not reached finds out by its periodic check.
+/// Asks every node to close the streams revoked by a change to these devices or their modules. Await it before
+/// acknowledging the change. An unreachable node catches up in its periodic check.
 pub(super) async fn revalidate_streams(leadership: &Leadership, devices: Vec<DeviceId>) {
     let context = &leadership.context;
     if devices.is_empty() || context.meta.borrow().level < Level::DOCUMENTS {

@@ -1,4 +1,4 @@
-//! The work that a leader does without being asked, begun and ended with its term.
+//! Duties: the background tasks that a leader runs for the length of its term.
 
 use futures::future::BoxFuture;
 
@@ -7,8 +7,8 @@ use super::{
     revocation, routing,
 };
 
-/// The function is called before the term's first request is served, so it can subscribe to events
-/// without a gap. Its future is dropped, wherever it waits, when the term ends.
+/// Creates a duty's future. Called before the term's first request is served, so that it can subscribe to events
+/// without a gap. The future is cancelled when the term ends.
 type Duty = fn(Leadership) -> BoxFuture<'static, ()>;
 
 const DUTIES: &[Duty] = &[

@@ -13,11 +13,11 @@ use crate::node::metrics;
 use crate::wire::error::Refused;
 use crate::wire::session::{CloseReason, CloseSession, CloseSessions, EdgeAnswer};
 
-/// Sessions that one entry ends. Applying it takes a few milliseconds.
+/// The maximum number of sessions ended per log entry. Applying a full entry takes a few milliseconds.
 pub(super) const BATCH: usize = 512;
-/// Entries of a revocation that are under way at a time. With one, it would only keep pace with the devices that return.
+/// Revocation entries in flight at once. With only one, revocation would just keep pace with reconnecting devices.
 const REVOKING_ENTRIES: usize = 4;
-/// How long a session's end may take to reach its edge before the leader goes on without.
+/// Timeout for telling an edge that a session has ended.
 const CLOSE_DEADLINE: Duration = Duration::from_secs(1);
 /// Retries are needed because a session may end before its edge has learned of the grant.
 const CLOSE_TRIES: u32 = 4;
@@ -107,7 +107,7 @@ impl Leadership {
                 Ok(EdgeAnswer::NoSession | EdgeAnswer::Full) => {}
                 Err(_) => {
                     let identity = &request.identity;
-                    return tracing::warn!(%edge, %identity, "an edge did not hear that a session ended");
+                    return tracing::warn!(%edge, %identity, "cannot notify an edge of a session's end");
                 }
             }
         }
@@ -120,7 +120,7 @@ pub(super) async fn revoke_sessions(
     sessions: &[EndedSession],
 ) -> Result<(), Refused> {
     for round in sessions.chunks(REVOKING_ENTRIES * BATCH) {
-        // All run to their end: a session that is detached must also be closed.
+        // Do not cancel the other batches on an error: a detached session must also be closed.
         let batches = round
             .chunks(BATCH)
             .map(|batch| revoke_batch(leadership, batch));

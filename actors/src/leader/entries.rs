@@ -1,4 +1,4 @@
-//! Key-value entries and histories at their leader.
+//! Serves key-value entries and connection histories at the leader.
 
 use super::{Leadership, ServeAtLeader};
 use crate::node::offload;

@@ -16,7 +16,7 @@ use crate::wire::files::{
 };
 use crate::wire::request::Answer;
 
-/// Since when and why copies to the object store have been failing in this term.
+/// When copying to the object store started to fail in this term, and why.
 pub(super) type CopyFailure = parking_lot::Mutex<Option<(Timestamp, String)>>;
 
 impl ServeAtLeader for ChangeFiles {
@@ -109,7 +109,7 @@ impl ServeAtLeader for ReadFileUsage {
     }
 }
 
-/// Why an upload's token is no longer honoured.
+/// Returns why an upload's token is no longer valid, or `None` if it is valid.
 fn refusal(leadership: &Leadership, upload: &Upload) -> Result<Option<FileRefusal>, Refused> {
     if leadership.now() >= upload.expires_at {
         return Ok(Some(FileRefusal::Expired));

@@ -1,7 +1,8 @@
-//! Gateways at a leader: the identities that one connects, and their revocation.
+//! Authorizes and revokes the sessions that gateways open for other identities.
 //!
-//! A gateway and the devices below it live in different partitions. So a session is checked again after its entry, and a
-//! change of a gateway has every leader revalidate its sessions before it is acknowledged: either finds the other.
+//! A gateway and its descendants may be in different partitions. To close the race between attach and revocation, a
+//! session is rechecked after it commits, and a gateway change is acknowledged only after every leader has revalidated
+//! its sessions.
 
 use std::collections::BTreeSet;
 use std::time::Duration;
@@ -23,7 +24,7 @@ use crate::wire::error::{Refused, damaged};
 use crate::wire::gateway::{GatewayView, ReadGateway, RevalidateChildren};
 use crate::wire::request::Answer;
 
-const DEADLINE: Duration = Duration::from_secs(5);
+const REVALIDATION_TIMEOUT: Duration = Duration::from_secs(5);
 /// All sessions behind gateways are revalidated this often, in case a leader died between a change and its revocation.
 const REVALIDATION_INTERVAL: Duration = Duration::from_secs(30);
 
@@ -114,7 +115,8 @@ pub(super) async fn upholds(
     Ok(is_below && Gateways::new(&leadership.context).uphold(grant).await?)
 }
 
-/// The Edge devices that a change of these identities may revoke. Call it before the change, and [`revoke_below`] after.
+/// Returns the gateways whose grants a change to `identities` may revoke. Call it before the change, and
+/// [`revoke_below`] after.
 pub(super) fn gateways_among<'a>(
     leadership: &Leadership,
     identities: impl IntoIterator<Item = &'a Identity>,
@@ -138,7 +140,7 @@ pub(super) fn gateways_among<'a>(
     Ok(gateways)
 }
 
-/// Has every leader end the sessions that these changed gateways no longer vouch for.
+/// Asks every leader to end the sessions that these gateways no longer authorize.
 pub(super) async fn revoke_below(
     leadership: &Leadership,
     gateways: Vec<DeviceId>,
@@ -150,10 +152,10 @@ pub(super) async fn revoke_below(
             context,
             PartitionId(id),
             RevalidateChildren(gateways.clone()),
-            DEADLINE,
+            REVALIDATION_TIMEOUT,
         )
     };
-    // The change itself is in the log: to do it again would not be the same.
+    // The change is committed and not idempotent, so return an error that is not retried.
     try_join_all(Vec::from_iter(partitions.map(ask)))
         .await
         .map(drop)

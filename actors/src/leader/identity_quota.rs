@@ -17,9 +17,9 @@ use crate::ask;
 use crate::wire::registry::ReadStatistics;
 
 /// The cached counts are used while less than this percentage of the quota is taken.
-const ROOMY: u64 = 90;
+const CACHE_THRESHOLD_PERCENT: u64 = 90;
 /// A partition that does not answer within this time keeps its last count.
-const TIMEOUT: Duration = Duration::from_secs(1);
+const COUNT_TIMEOUT: Duration = Duration::from_secs(1);
 
 /// The limits for a command that adds identities to this partition.
 pub(crate) async fn remaining_quota(leadership: &Leadership) -> RegistryLimits {
@@ -32,9 +32,12 @@ pub(crate) async fn remaining_quota(leadership: &Leadership) -> RegistryLimits {
 async fn count_elsewhere(leadership: &Leadership, limit: u64) -> u64 {
     let (context, me) = (&leadership.context, leadership.partition());
     let here = leadership.reader().statistics();
-    let (here, roomy) = (here.total + here.modules, limit / 100 * ROOMY);
+    let (here, threshold) = (
+        here.total + here.modules,
+        limit / 100 * CACHE_THRESHOLD_PERCENT,
+    );
     if let Some(known) = context.identity_counts.known(me, Instant::now())
-        && known + here < roomy
+        && known + here < threshold
     {
         return known;
     }
@@ -42,7 +45,7 @@ async fn count_elsewhere(leadership: &Leadership, limit: u64) -> u64 {
         .map(PartitionId)
         .filter(|partition| *partition != me);
     let counting = others.map(|partition| async move {
-        let part = ask::leader(context, partition, ReadStatistics, TIMEOUT)
+        let part = ask::leader(context, partition, ReadStatistics, COUNT_TIMEOUT)
             .await
             .ok()?;
         Some((partition, part.total_devices + part.total_modules))

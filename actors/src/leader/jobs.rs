@@ -2,7 +2,7 @@
 //!
 //! | module | does |
 //! |---|---|
-//! | `coordinator` | in partition 0: starts and ends jobs, and deals out allowances |
+//! | `coordinator` | in partition 0: starts and ends jobs, and distributes allowances |
 //! | `runner` | one task for each share with work left |
 //! | `rules` | decides the next step of one target |
 //! | `selection` | finds a job's targets |
@@ -33,23 +33,23 @@ use crate::wire::jobs::{
 };
 use crate::wire::request::Answer;
 
-/// A list of jobs ends with the one that takes it past this size.
+/// A page of jobs ends once it reaches this size.
 const PAGE_BYTES: usize = 2 << 20;
 
-/// What a term knows of its jobs beside their rows.
+/// The in-memory job state of one term.
 #[derive(Debug, Default)]
 pub(super) struct JobTable {
-    /// By the jobs' numbers: the targets that could start now.
+    /// The number of targets that are ready to start, by job number.
     demand: Mutex<BTreeMap<u64, u64>>,
     catalog_changed: Notify,
     /// Changes with every new directive.
     directives: watch::Sender<()>,
-    /// One batch of all jobs and configurations is in the log at a time, so that telemetry passes.
+    /// Allows one job or configuration batch in flight at a time, so that telemetry is not starved.
     turn: tokio::sync::Mutex<()>,
 }
 
 impl Leadership {
-    /// Proposes a batch, and tells devices of their new desired properties. Gives which steps were taken.
+    /// Proposes a batch and notifies devices of new desired properties. Returns whether each step was applied.
     pub(super) async fn propose_batch(&self, command: JobCommand) -> Result<Vec<bool>, Refused> {
         let _turn = self.state.jobs.turn.lock().await;
         let JobOutcome::Changed { taken, desired } = self.propose(command).await? else {

@@ -75,7 +75,7 @@ pub(super) fn check_has_topic(
     }
 }
 
-/// Puts the hub's limits of retained messages into the log, where apply can see them.
+/// Replicates the hub's limits on retained messages through the partition's log, so that `apply` can enforce them.
 pub(super) async fn store_retained_limits(leadership: &Leadership) -> Result<(), Refused> {
     let wanted = leadership
         .context

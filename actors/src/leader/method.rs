@@ -1,6 +1,6 @@
-//! A direct method, at the leader: find the device's connection, wait for one if asked to, hand over.
+//! Direct methods at the leader: finds the device's session, waits for one if requested, and forwards the call.
 //!
-//! Nothing is replicated and nothing is tried twice once an edge may have it.
+//! Calls are not replicated, and are never retried once an edge may have received them.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -23,9 +23,9 @@ use crate::wire::reply::ReplyPort;
 use crate::wire::session::EdgeAnswer;
 
 /// The interval of checks that the caller still waits and that this node still leads.
-const RECHECK: Duration = Duration::from_secs(5);
+const RECHECK_INTERVAL: Duration = Duration::from_secs(5);
 /// The back-off step for an edge that did not know the session.
-const RETRY: Duration = Duration::from_millis(50);
+const RETRY_BACKOFF: Duration = Duration::from_millis(50);
 
 impl ServeAtDevice for InvokeMethod {
     fn identity(&self) -> &Identity {
@@ -88,7 +88,7 @@ async fn deliver_when_subscribed(
     let mut unknown_to_edge = 0;
     loop {
         let changed = subscribed.notified();
-        let mut pause = RECHECK;
+        let mut delay = RECHECK_INTERVAL;
         if let Some(session) = subscribed_session(leadership, &identity) {
             let request = DeliverMethod {
                 identity: identity.clone(),
@@ -104,11 +104,11 @@ async fn deliver_when_subscribed(
                 // the grant.
                 Ok(EdgeAnswer::NoSession) => {
                     unknown_to_edge += 1;
-                    pause = pause.min(RETRY * unknown_to_edge);
+                    delay = delay.min(RETRY_BACKOFF * unknown_to_edge);
                 }
             }
         }
-        let next = give_up.min(Instant::now() + pause);
+        let next = give_up.min(Instant::now() + delay);
         if tokio::time::timeout_at(next, changed).await.is_err() && next == give_up {
             return Some(InvocationResult::NotOnline);
         }

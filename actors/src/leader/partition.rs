@@ -1,4 +1,4 @@
-//! The actor of a led partition: activates device actors, and keeps the sessions honest.
+//! The leader's partition actor: activates device actors, and ends sessions that no edge holds.
 //!
 //! ```text
 //!   PartitionActor (one per led partition and term)
@@ -6,8 +6,7 @@
 //!     └── DeviceActor
 //! ```
 //!
-//! The actor lives for one term. Durable state is in the partition's tables, from which its own is
-//! rebuilt.
+//! The actor lives for one term, and rebuilds its state from the partition's tables.
 
 mod lost;
 mod unconfirmed;
@@ -31,7 +30,7 @@ use crate::wire::reply::ReplyPort;
 use crate::wire::session::{CloseReason, ConfirmSessions};
 use unconfirmed::UnconfirmedSessions;
 
-const TICK: Duration = Duration::from_secs(1);
+const TICK_INTERVAL: Duration = Duration::from_secs(1);
 
 /// A message to a partition's actor.
 pub(crate) enum PartitionMessage {
@@ -39,7 +38,7 @@ pub(crate) enum PartitionMessage {
     ForDevice(Identity, DeviceJob),
     /// An edge lists its sessions.
     Confirm(ConfirmSessions, ReplyPort<Vec<Option<CloseReason>>>),
-    /// The link to a node broke: its sessions must be confirmed anew.
+    /// The link to a node broke, so its sessions must be confirmed again.
     EdgeLost(NodeId),
     /// A session was granted to an edge.
     Granted(EndedSession),
@@ -48,9 +47,9 @@ pub(crate) enum PartitionMessage {
         identity: Identity,
         has_messages: bool,
     },
-    /// Their edges do not seem to hold these sessions.
+    /// These sessions may be unknown to their edges.
     MarkUnconfirmed(Vec<EndedSession>),
-    /// Time to look after unconfirmed sessions and idle actors.
+    /// Triggers the periodic checks for unconfirmed sessions and idle actors.
     Tick,
 }
 
@@ -131,8 +130,7 @@ impl Actor for PartitionActor {
         event: SupervisionEvent,
         state: &mut State,
     ) -> Result<(), ActorProcessingErr> {
-        // A device actor that failed is forgotten; the next request starts a fresh one from the
-        // tables. Its callers hear that their outcome is unknown.
+        // Remove a failed device actor; the next request starts a new one. Its callers get an unknown outcome.
         if let SupervisionEvent::ActorFailed(cell, error) = event {
             tracing::error!(%error, "a device actor failed");
 
@@ -147,7 +145,7 @@ impl Actor for PartitionActor {
 // === impl State ===
 
 impl State {
-    /// The device's actor, activated if it is not.
+    /// Returns the device's actor, activating it if needed.
     fn activate(
         &mut self,
         myself: &ActorRef<PartitionMessage>,
@@ -178,8 +176,7 @@ impl State {
         }
     }
 
-    /// Stops idle device actors. Only this actor gives them new work, so none can be on its way to
-    /// an idle one.
+    /// Stops idle device actors. This cannot race with new work, because only this actor sends work to an idle one.
     fn passivate(&mut self, now: Instant) {
         let after = self.leadership.context.timings.passivate_after;
         self.devices.retain(|_, active| {
@@ -195,7 +192,7 @@ impl State {
 /// Duty: lets the actor expire unconfirmed sessions and passivate idle devices.
 pub(super) async fn tick_actor(leadership: Leadership) {
     loop {
-        tokio::time::sleep(TICK).await;
+        tokio::time::sleep(TICK_INTERVAL).await;
         leadership.cast(PartitionMessage::Tick);
     }
 }

@@ -1,4 +1,4 @@
-//! Typed proposals: a command names its outcome. Every proposal is fenced by the leader's term.
+//! Typed proposals: each command has an associated outcome type. Every proposal is fenced by the leader's term.
 
 use roost_model::queue::Fate;
 use roost_model::{ETag, FeedbackBatch, Generation, IdentityRecord, LockToken};
@@ -19,7 +19,7 @@ use crate::wire::error::Refused;
 pub(super) trait Proposal: Into<Command> + Send + 'static {
     type Outcome: Send;
 
-    /// `None` for the outcome of another command.
+    /// Extracts this command's outcome, or returns `None` for any other variant.
     fn own_outcome(outcome: Outcome) -> Option<Self::Outcome>;
 }
 
@@ -108,7 +108,7 @@ impl Leadership {
     }
 }
 
-/// An entry that had been applied before ([`Outcome::Skipped`]) has an unknown outcome.
+/// Converts an outcome to the command's type. The outcome of a duplicate entry ([`Outcome::Skipped`]) is unknown.
 fn typed_outcome<P: Proposal>(outcome: Outcome) -> Result<Applied<P>, Refused> {
     match outcome {
         Outcome::Rejected(rejection) => Ok(Err(rejection)),

@@ -51,7 +51,7 @@ use protocol::{Load, Now, PumpAction, PumpCommand, PumpEvent, Receiver, StoredMe
 
 /// Capacity of a pump's command queue.
 const QUEUED_COMMANDS: usize = 256;
-/// The pause between a pump's failure and the start of the next one.
+/// Backoff before a failed pump is restarted.
 const RESTART_DELAY: Duration = Duration::from_millis(500);
 
 /// The sending end of a pump's command queue. The pump ends when the last handle is dropped.
@@ -101,7 +101,7 @@ impl PumpHandle {
             drop(counted);
             if let Err(refused) = ended {
                 tracing::debug!(%identity, ?refused, "messages are not delivered by this leader");
-                // A leader without a quorum is refused, too, and may still lead when the quorum is back.
+                // Restart, because a leader that has lost its quorum may still lead when the quorum returns.
                 tokio::time::sleep(RESTART_DELAY).await;
                 leadership.wake_device(identity);
             }
@@ -152,7 +152,7 @@ impl PumpTask {
         }
     }
 
-    /// `None` when all handles are dropped.
+    /// Waits for an outcome, a command or the timer. Returns `None` when all handles are dropped.
     async fn next_event(&mut self, wait: Wait) -> Option<PumpEvent<EnqueueRequest>> {
         if wait.is_idle {
             self.busy = None;
@@ -287,7 +287,7 @@ impl PumpTask {
     }
 }
 
-/// The terms of a new lock for a session.
+/// Returns the parameters of a new message lock for a session.
 fn new_hold(leadership: &Leadership, receiver: ConnectionEpoch) -> Result<Hold, Refused> {
     let seconds = leadership.context.limits().devicebound_lock_seconds;
     Ok(Hold {

@@ -18,13 +18,12 @@ use crate::wire::query::{QueryAnswer, RunQuerySlice};
 use crate::wire::request::Answer;
 
 /// The longest wait for a permit; by then the caller has given up.
-const TIMEOUT: Duration = Duration::from_secs(8);
+const PERMIT_TIMEOUT: Duration = Duration::from_secs(8);
 
-/// Answers a slice of a query with everything that was acknowledged before it was asked.
+/// Runs one slice of a query linearizably.
 ///
-/// A short lookup by index runs on this thread. Other work runs on a blocking thread, one for each
-/// processor at most. It ends after the time that the request grants, or earlier when a caller on
-/// this node has gone.
+/// A short index lookup runs on this thread. Other work runs on a blocking thread, at most one per CPU. It stops when
+/// the request's time budget is spent, or when a caller on this node cancels.
 impl ServeAtLeader for RunQuerySlice {
     async fn serve(self, leadership: &Leadership) -> Answer<Self> {
         let query = Query::parse(&self.text)
@@ -74,7 +73,11 @@ async fn run_blocking(
     program: Program,
     request: RunQuerySlice,
 ) -> Result<(QueryRun, Duration), Refused> {
-    let turn = tokio::time::timeout(TIMEOUT, leadership.context.node.query_permits.acquire()).await;
+    let turn = tokio::time::timeout(
+        PERMIT_TIMEOUT,
+        leadership.context.node.query_permits.acquire(),
+    )
+    .await;
     let (Ok(Ok(_turn)), true) = (turn, request.wanted.is_wanted()) else {
         return Err(Refused::NotLeader(None));
     };
@@ -87,8 +90,8 @@ async fn run_blocking(
         (run, started.elapsed())
     });
     let (run, took) = looking.await.map_err(|error| {
-        tracing::error!(%error, "a query did not come to an end");
-        Refused::rejected(ErrorCode::ServerError, "the query did not come to an end")
+        tracing::error!(%error, "a query task failed");
+        Refused::rejected(ErrorCode::ServerError, "the query task failed")
     })?;
     Ok((run.map_err(refusal)?, took))
 }

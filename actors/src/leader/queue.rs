@@ -1,4 +1,4 @@
-//! Cloud-to-device messages at their leader: the requests that pass the device's actor, because they concern its pump.
+//! Cloud-to-device requests that involve the delivery pump, and so go through the device's actor.
 
 mod admin;
 mod feedback;
@@ -27,7 +27,7 @@ use crate::wire::queue::{
 use crate::wire::reply::ReplyPort;
 use crate::wire::request::Answer;
 
-/// Messages pass the pump, which keeps their order.
+/// Messages go through the pump, which preserves their order.
 impl ServeAtDevice for SendMessage {
     fn identity(&self) -> &Identity {
         &self.identity
@@ -87,12 +87,12 @@ impl ServeAtDevice for SettleReceived {
             };
             reply.send(());
             let settled = PumpCommand::Settled { lock, again };
-            let is_told = match pump {
+            let is_notified = match pump {
                 Some(pump) => pump.0.send(settled).await.is_ok(),
                 None => false,
             };
             // The next pump finds the settlement in the tables.
-            if !is_told {
+            if !is_notified {
                 myself.wake();
             }
         });
@@ -119,7 +119,7 @@ impl ServeAtDevice for ResubmitMessage {
     }
 }
 
-/// An empty queue costs no log entry.
+/// Locks and returns the next message. Writes no log entry if the queue is empty.
 async fn lock_next_message(
     leadership: Leadership,
     request: ReceiveMessage,
@@ -131,12 +131,12 @@ async fn lock_next_message(
     if reader.queue_depth(&identity).map_err(damaged)? == 0 {
         return Ok(None);
     }
-    let usual = leadership.context.limits().devicebound_lock_seconds;
+    let default_seconds = leadership.context.limits().devicebound_lock_seconds;
     let command = LockMessages {
         identity: identity.clone(),
         hold: Hold {
             receiver: ConnectionEpoch(0),
-            duration: hold.unwrap_or(Duration::from_secs(usual.into())),
+            duration: hold.unwrap_or(Duration::from_secs(default_seconds.into())),
             seed: random::draw()?,
         },
         most: 1,
@@ -165,10 +165,10 @@ async fn settle_message(leadership: &Leadership, request: SettleReceived) -> Res
     leadership.propose(command).await
 }
 
-/// More back ends send to the device at once than its pump can take on.
+/// Refuses a message because the pump's command queue is full.
 fn refuse_as_busy(command: PumpCommand<EnqueueRequest>) {
     if let PumpCommand::Enqueue(EnqueueRequest { reply, .. }) = command {
-        let reason = "too many messages for this device are under way";
+        let reason = "too many messages for this device are in flight";
         reply.refuse(Refused::rejected(ErrorCode::ServerBusy, reason));
     }
 }

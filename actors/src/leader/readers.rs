@@ -1,4 +1,4 @@
-//! The leader's side: gives out leases, and has the links detached of those that lose theirs.
+//! Reader leases at the leader: grants them, and evicts the readers that lose theirs.
 
 mod leases;
 
@@ -26,10 +26,10 @@ use leases::{Evicted, LeaseRegistry};
 /// A new leader grants no leases for this time, in which edges renew the existing ones.
 const RECOVERY_WINDOW: Duration = Duration::from_millis(500);
 /// The timeout of requests to an edge, which only has to record them.
-const DEADLINE: Duration = Duration::from_secs(1);
+const EDGE_TIMEOUT: Duration = Duration::from_secs(1);
 /// Attempts to send an eviction. An unreachable edge learns of it with its next renewal.
-const TRIES: u32 = 3;
-const RETRY: Duration = Duration::from_millis(200);
+const MAX_ATTEMPTS: u32 = 3;
+const RETRY_BACKOFF: Duration = Duration::from_millis(200);
 
 /// The leases of a led partition, for as long as the leadership lasts.
 #[derive(Debug)]
@@ -77,7 +77,7 @@ impl ServeAtLeader for RenewLeases {
     }
 }
 
-/// The registry with the current limit, after a read barrier: a deposed leader must not grant leases.
+/// Returns the registry with its limit refreshed, after a read barrier: a deposed leader must not grant leases.
 async fn confirmed_registry(leadership: &Leadership) -> Result<&Mutex<LeaseRegistry>, Refused> {
     leadership.barrier().await?;
     let registry = &leadership.state.leases.registry;
@@ -117,7 +117,13 @@ pub(super) fn collect_leases(leadership: Leadership) -> impl Future<Output = ()>
 fn prompt_renewal(leadership: &Leadership, node: NodeId) {
     let (context, partition) = (Arc::clone(&leadership.context), leadership.partition());
     tokio::spawn(async move {
-        let _ = ask::node(&context, node, PromptLeaseRenewal { partition }, DEADLINE).await;
+        let _ = ask::node(
+            &context,
+            node,
+            PromptLeaseRenewal { partition },
+            EDGE_TIMEOUT,
+        )
+        .await;
     });
 }
 
@@ -135,9 +141,9 @@ fn evict(leadership: &Leadership, evicted: Vec<Evicted>) {
 async fn send_evictions(leadership: Leadership, node: NodeId, readers: Vec<(u64, LeaseDenial)>) {
     let (context, partition) = (&leadership.context, leadership.partition());
     let request = EvictReaders { partition, readers };
-    for attempt in 0..TRIES {
-        tokio::time::sleep(RETRY * attempt).await;
-        let told = ask::node(context, node, request.clone(), DEADLINE).await;
+    for attempt in 0..MAX_ATTEMPTS {
+        tokio::time::sleep(RETRY_BACKOFF * attempt).await;
+        let told = ask::node(context, node, request.clone(), EDGE_TIMEOUT).await;
         if told.is_ok() {
             return;
         }

@@ -1,4 +1,4 @@
-//! The registry at a partition's leader. Reads are here, changes in the children.
+//! The registry at a partition's leader. This module serves reads; its submodules serve writes.
 
 mod bulk;
 mod children;

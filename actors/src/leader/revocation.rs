@@ -1,10 +1,10 @@
-//! Ends the sessions that rely on a revoked policy, key or authority.
+//! Ends the sessions that rely on a revoked policy, key or CA.
 //!
 //! ```text
 //!  change in the meta group ─► every node's settings ─► every leader revalidates its sessions
 //!                                                          │ a session's credential is revoked
 //!                                                          ▼
-//!                                          Detach in the log ─► its edge cuts the connection
+//!                                          Detach in the log ─► its edge closes the connection
 //! ```
 //!
 //! A leader revalidates its sessions when its term begins, when the settings change, and on request
@@ -25,8 +25,8 @@ use crate::wire::error::{Refused, damaged};
 use crate::wire::request::Answer;
 use crate::wire::revocation::RevalidateSessions;
 
-/// The pause after a failed revalidation.
-const RETRY: Duration = Duration::from_secs(1);
+/// Backoff after a failed revalidation.
+const RETRY_BACKOFF: Duration = Duration::from_secs(1);
 
 impl ServeAtLeader for RevalidateSessions {
     async fn serve(self, leadership: &Leadership) -> Answer<Self> {
@@ -46,13 +46,13 @@ pub(super) async fn revalidate_on_change(leadership: Leadership) {
     let revision_in = |meta: &MetaState| meta.units.get(&id).map(|hub| hub.settings.revision);
     loop {
         let revision = revision_in(&meta.borrow_and_update());
-        // A task of its own: a session that is detached as the term ends must still be closed at its edge.
+        // Spawned, so that a session detached just as the term ends is still closed at its edge.
         let leader = leadership.clone();
         let pass = tokio::spawn(async move { revalidate_sessions(&leader).await });
         if let Err(refused) = pass.await.unwrap_or(Err(Refused::Unknown)) {
             let partition = leadership.partition();
             tracing::debug!(%partition, ?refused, "sessions were not revalidated");
-            tokio::time::sleep(RETRY).await;
+            tokio::time::sleep(RETRY_BACKOFF).await;
             continue;
         }
         let changed = meta.wait_for(|meta| revision_in(meta) != revision);
@@ -70,7 +70,7 @@ async fn revalidate_sessions(leadership: &Leadership) -> Result<(), Refused> {
     let settings = leadership.settings().ok_or(Refused::NotLeader(None))?;
     let trust = leadership.context.trust.of(&settings);
     let revoked = leadership.read(move |reader| {
-        // A fleet shares a few policies' keys, and checking one takes two hashes.
+        // Cache the result per policy key: many devices share a few keys, and each check costs two hashes.
         let mut policies: Vec<(Grant, bool)> = Vec::new();
         reader.session_names_where(|SessionState { grant, .. }| {
             if let Some((_, holds)) = policies.iter().find(|(known, _)| known == grant) {
@@ -118,7 +118,7 @@ pub(crate) async fn end_modules_without_key(
                     node,
                     incarnation,
                 }];
-                // The change itself is in the log: to do it again would not be the same.
+                // The change is committed and not idempotent, so return an error that is not retried.
                 revoke_sessions(leadership, &ended)
                     .await
                     .map_err(|_| Refused::Unknown)?;
@@ -128,7 +128,8 @@ pub(crate) async fn end_modules_without_key(
     Ok(())
 }
 
-/// False for a thumbprint, as the session does not record which one it matched: the agent connects again.
+/// Returns whether the device still has the session's credential. Always `false` for thumbprints, because the session
+/// does not record which one matched; the agent then reconnects.
 fn has_credential(device: &IdentityRecord, session: &SessionState) -> bool {
     match &device.authentication {
         Authentication::Sas(keys) => session.key.is_some_and(|key| keys.have(key)),

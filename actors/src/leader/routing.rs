@@ -1,12 +1,12 @@
-//! The router: one lane for each endpoint, which reads the partition's own events behind its place.
+//! The router: one route worker (`Lane`) per endpoint reads the partition's events from its cursor.
 //!
 //! ```text
-//!  apply ─► events ─► page ─► conditions, enrichments ─► sink ─► place in the lane table
+//!  apply ─► events ─► page ─► conditions, enrichments ─► sink ─► cursor in memory
 //!                                                                  │ once a second
-//!  the next leader ◄── the lane's row ◄── log ◄────────────────────┘
+//!  the next leader ◄── stored cursor ◄─── log ◄────────────────────┘
 //! ```
 //!
-//! Nothing here stands in the way of an acknowledgement. After a leader's death up to a second is sent again.
+//! Routing never delays an acknowledgement. After a leader fails, up to one second of events is delivered again.
 
 mod backoff;
 mod dead_letters;
@@ -38,10 +38,10 @@ use crate::wire::routing::{LaneReport, ReadLanes};
 use lane::Lane;
 pub(super) use table::LaneTable;
 
-/// Between two saves of the lanes' places, and two attempts to start lanes.
-const INTERVAL: Duration = Duration::from_secs(1);
+/// The interval between saves of the route workers' cursors, and between attempts to start the workers.
+const TICK_INTERVAL: Duration = Duration::from_secs(1);
 
-/// Duty: runs the lanes of the hub's routing, and starts them anew when that changes.
+/// Duty: runs the route workers, and restarts them when the routing changes.
 pub(super) async fn run_lanes(leadership: Leadership) {
     let context = &leadership.context;
     let current = || context.routing().zip(context.hub.name());
@@ -51,9 +51,9 @@ pub(super) async fn run_lanes(leadership: Leadership) {
         if let Some((routing, hub)) = &running
             && let Err(refused) = start_lanes(&leadership, routing, hub, &mut lanes).await
         {
-            tracing::debug!(partition = %leadership.partition(), ?refused, "lanes cannot start yet");
+            tracing::debug!(partition = %leadership.partition(), ?refused, "route workers cannot start yet");
             lanes.shutdown().await;
-            tokio::time::sleep(INTERVAL).await;
+            tokio::time::sleep(TICK_INTERVAL).await;
             continue;
         }
         while current() == running {
@@ -71,7 +71,7 @@ async fn start_lanes(
     hub: &HubName,
     lanes: &mut JoinSet<()>,
 ) -> Result<(), Refused> {
-    // The rows then show every seal of earlier terms.
+    // After the barrier, the tables contain every seal of earlier terms.
     leadership.barrier().await?;
     let stored = leadership.reader().lanes().map_err(damaged)?;
     if stored.iter().any(|lane| lane.routing > routing.etag) {
@@ -122,12 +122,12 @@ async fn stored_or_first_record(
     })
 }
 
-/// Duty: proposes the lanes that have changed, together and at most once a second.
+/// Duty: saves the route workers' changed records, together and at most once a second.
 pub(super) async fn save_lanes(leadership: Leadership) {
     let table = &leadership.state.lanes;
     loop {
         let changed = table.take_changed().await;
-        // No cursor is stored that has passed a dead letter which is not.
+        // Save dead letters first: a stored cursor must never be past an unsaved dead letter.
         let has_failed = dead_letters::save(&leadership).await.is_err();
         let saves = changed.into_iter().map(async |lane| {
             let id = lane.id;
@@ -136,7 +136,7 @@ pub(super) async fn save_lanes(leadership: Leadership) {
             }
         });
         join_all(saves).await;
-        tokio::time::sleep(INTERVAL).await;
+        tokio::time::sleep(TICK_INTERVAL).await;
         table.newest_page.lock().await.take();
     }
 }
@@ -145,7 +145,7 @@ impl ServeAtLeader for ReadLanes {
     async fn serve(self, leadership: &Leadership) -> Answer<Self> {
         leadership.barrier().await?;
         let routing = leadership.context.routing().unwrap_or_default();
-        // Lanes that have only just been made, or whose term has only just begun, are not in memory yet.
+        // A worker is not yet in memory just after its creation or the start of the term.
         let mut known = leadership.state.lanes.all();
         known.extend(leadership.reader().lanes().map_err(damaged)?);
         let mut reports = Vec::new();
@@ -171,7 +171,7 @@ fn backlog(leadership: &Leadership, place: SequenceNumber) -> u64 {
         .saturating_sub(place.max(bounds.begin).get())
 }
 
-/// The number and time of the first event at or behind a place.
+/// Returns the sequence number and enqueue time of the first event at or after `from`.
 async fn first_event(
     leadership: &Leadership,
     from: SequenceNumber,

@@ -1,6 +1,6 @@
 //! Sessions at their leader: attaching, subscribing, renewing the credential and detaching.
 //!
-//! The log orders these, so they start no device actor: a fleet that reconnects would start one for each device.
+//! The log orders these requests, so they bypass device actors. A reconnect storm would start one actor per device.
 
 use roost_model::{Channels, ErrorCode, Generation, Grant, Identity, IdentityRecord};
 use roost_partition::{
@@ -25,7 +25,7 @@ use crate::wire::session::{
 };
 
 /// An identity may be edited between the check and the commit; then the check is repeated.
-const TRIES: usize = 3;
+const MAX_ATTEMPTS: usize = 3;
 
 impl ServeAtLeader for AttachSession {
     async fn serve(self, leadership: &Leadership) -> Answer<Self> {
@@ -40,7 +40,7 @@ impl ServeAtLeader for AttachSession {
     }
 }
 
-/// Checks the claim, makes the connection the identity's session, and ends the one before.
+/// Verifies the claim, attaches the new session and ends the previous one.
 impl ServeAtLeader for ConnectSession {
     async fn serve(self, leadership: &Leadership) -> Answer<Self> {
         check_leading(leadership)?;
@@ -50,7 +50,7 @@ impl ServeAtLeader for ConnectSession {
             ..
         } = &self.attach;
         register_agent(leadership, identity, credential).await?;
-        for _ in 0..TRIES {
+        for _ in 0..MAX_ATTEMPTS {
             let (record, proof) = self.check_claim(leadership).await?;
             let (granted, generation) = match self.propose(leadership, &record, &proof).await? {
                 Ok(granted) => granted,
@@ -154,7 +154,7 @@ impl ConnectSession {
     }
 }
 
-/// Sessions must be confirmed to the next leader, and their requests end in a write.
+/// Refuses requests during a handover: they need a write, and sessions must be confirmed with the next leader.
 fn check_leading(leadership: &Leadership) -> Result<(), Refused> {
     match leadership.is_handed_over() {
         true => Err(Refused::NotLeader(None)),
@@ -162,7 +162,7 @@ fn check_leading(leadership: &Leadership) -> Result<(), Refused> {
     }
 }
 
-/// Closes a session that another has replaced. One at a lost node was not taken over: its device has moved.
+/// Closes a replaced session and records the takeover, unless its node is unreachable and the device just failed over.
 fn close_replaced(leadership: &Leadership, replaced: EndedSession) {
     if leadership.context.reaches(replaced.node) {
         leadership
@@ -246,7 +246,7 @@ async fn prove_credential(
     request: ProveCredential,
 ) -> Answer<ProveCredential> {
     let identity = request.identity;
-    for _ in 0..TRIES {
+    for _ in 0..MAX_ATTEMPTS {
         let (record, proof) = admit(leadership, &identity, &request.credential).await?;
         let proved = Proved {
             auth: proof.method,

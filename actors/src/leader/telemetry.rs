@@ -1,7 +1,7 @@
 //! The leader's end of an edge's append stream.
 //!
-//! Frames go straight to the partition's proposer, in their order and without passing through an
-//! actor: the device actor granted the session, and the log checks every record against it.
+//! Frames go directly to the partition's proposer, in order and without passing through an actor: the session is
+//! already granted, and the log checks every record against it.
 
 use std::sync::Arc;
 
@@ -32,7 +32,7 @@ type Pending = oneshot::Receiver<Result<Exceptions, ProposeError>>;
 pub(crate) async fn serve_append_stream(leadership: Option<Leadership>, stream: Stream) {
     let (mut sender, receiver) = stream.split();
     let Some(leadership) = leadership else {
-        // The edge looks for the leader again. If it has gone, so has the stream.
+        // This makes the edge look up the leader again. A send error means that the edge has gone.
         let _ = sender.send(AppendAnswer::Stop.encode()).await;
         return;
     };
@@ -73,7 +73,7 @@ async fn propose_frames(
     }
 }
 
-/// Answers in order; the first frame that was not taken ends the stream.
+/// Responds to frames in order. The first failed proposal ends the stream.
 async fn answer_frames(mut sender: StreamSender, mut pending: mpsc::Receiver<Pending>) {
     while let Some(next) = pending.recv().await {
         let answer = match next.await {

@@ -1,7 +1,6 @@
-//! Twins at their leader: reading, changing, and telling devices.
+//! Twins at the leader: reads, updates and notifications to devices.
 //!
-//! None of it passes through actors: the log decides about every change, and a session's row says
-//! whether the device wants to be told.
+//! No actor is involved: the log orders all changes, and a session's row records whether the device is subscribed.
 
 pub(crate) mod notify;
 
@@ -19,10 +18,10 @@ use crate::wire::twin::{
 };
 use notify::{encode_notice, notify_desired};
 
-/// An answer about many twins carries at most about this many bytes; the others are asked about again.
-const CHANGED_BYTES: usize = 1 << 20;
-/// Changes that one session is told of at once; its inbox takes no more.
-const MISSED: usize = 64;
+/// The approximate size limit of a catch-up response. The edge asks again for the remaining sessions.
+const MAX_RESPONSE_BYTES: usize = 1 << 20;
+/// The maximum number of changes per session in one response, so that they fit its inbox.
+const MAX_MISSED_CHANGES: usize = 64;
 
 impl ServeAtLeader for ReadTwin {
     async fn serve(self, leadership: &Leadership) -> Answer<Self> {
@@ -96,7 +95,7 @@ impl ServeAtLeader for ReadMissedDesired {
         let sessions = &self.sessions;
         leadership.barrier().await?;
         let reader = leadership.reader();
-        let mut room = CHANGED_BYTES;
+        let mut room = MAX_RESPONSE_BYTES;
         let mut answers = Vec::with_capacity(sessions.len());
         for (identity, epoch, known) in sessions {
             if room == 0 {
@@ -116,7 +115,7 @@ impl ServeAtLeader for ReadMissedDesired {
     }
 }
 
-/// `$version` of an identity's desired properties, if they are among these channels.
+/// Returns the `$version` of an identity's desired properties, if `channels` subscribes to them.
 pub(crate) fn subscribed_desired_version(
     leadership: &Leadership,
     identity: &Identity,
@@ -129,8 +128,8 @@ pub(crate) fn subscribed_desired_version(
     Ok(Some(twin.view().desired_version))
 }
 
-/// The changes after version `known`, one by one, because only a change names a removed property.
-/// If they are no longer buffered, all properties instead.
+/// Returns the individual changes after version `known`, because only a patch can express a removal. Falls back to all
+/// properties if the changes are no longer buffered.
 fn missed_changes(
     leadership: &Leadership,
     identity: &Identity,
@@ -153,7 +152,7 @@ fn missed_changes(
             more: false,
         });
     };
-    let told = changes.iter().take(MISSED).map(|change| {
+    let told = changes.iter().take(MAX_MISSED_CHANGES).map(|change| {
         let notice = DesiredNotice {
             patch: change.patch.view(),
             version: change.version,
@@ -162,7 +161,7 @@ fn missed_changes(
     });
     Ok(MissedChanges {
         notices: told.collect::<Result<_, Refused>>()?,
-        more: changes.len() > MISSED,
+        more: changes.len() > MAX_MISSED_CHANGES,
     })
 }
 

@@ -1,13 +1,13 @@
-//! Admission by rank: how much work for sessions an edge has under way at a partition's leader.
+//! Admission control: limits the session requests that an edge has in flight to a partition's leader, by priority.
 //!
-//! Each rank has a window of requests. A place becomes free with an answer, so work is admitted at the rate at which the
-//! leader serves it, and the telemetry of attached devices, which needs no place, waits behind a few windows at most.
+//! Each class of request has a window of permits. A response frees a permit, so work is admitted at the rate at which
+//! the leader serves it. Telemetry needs no permit, and waits behind a few windows of requests at most.
 //!
-//! | rank | work | when the window is full |
+//! | class | work | when the window is full |
 //! |---|---|---|
 //! | attached | subscriptions, twins, new tokens | waits |
-//! | newcomer | attaching, proving a credential | waits behind the attached; refused when the queue is long or slow |
-//! | multiplexed newcomer | attaching on a shared connection | waits without a limit; one window of them at a time is among the newcomers |
+//! | newcomer | connecting, verifying a credential | yields to attached; refused if the queue is long or slow |
+//! | multiplexed newcomer | attaching on a shared connection | waits indefinitely; one window queues with newcomers |
 //! | clean-up | detaching | waits |
 
 use std::sync::Arc;
@@ -21,12 +21,12 @@ use super::Context;
 use super::metrics::{self, Population};
 use crate::wire::error::HubError;
 
-/// Newcomers that are being served, of all partitions of a hub together.
+/// The window for new connections, divided among a hub's partitions.
 const HUB_WINDOW: usize = 512;
 const MIN_WINDOW: usize = 16;
-/// The window of attached devices is so many times that of newcomers.
+/// The window for attached devices is this multiple of the window for new connections.
 const ATTACHED_FACTOR: usize = 4;
-/// Newcomers of a hub that may wait, and for how long.
+/// Limits on a hub's queue of new connections: its length and the wait time.
 const MAX_WAITING: usize = 16_384;
 const MAX_WAIT: Duration = Duration::from_secs(5);
 
@@ -45,7 +45,7 @@ struct Windows {
     cleanup: Arc<Semaphore>,
 }
 
-/// A place in a window, which is free again when this is dropped.
+/// An admission permit, released on drop.
 #[derive(Debug)]
 pub struct Turn {
     _permit: Option<OwnedSemaphorePermit>,
@@ -75,7 +75,7 @@ impl Context {
         wait_for(self.windows(partition).cleanup).await
     }
 
-    /// A newcomer's turn, if nobody waits.
+    /// Returns a permit for a new connection if one is available without waiting.
     pub(crate) fn free_newcomer_turn(&self, partition: PartitionId) -> Option<Turn> {
         let windows = self.windows(partition);
         let is_free = windows.attached.available_permits() > 0;
@@ -85,7 +85,7 @@ impl Context {
         })
     }
 
-    /// Waits for a newcomer's turn. A caller that gives up leaves the queue.
+    /// Waits for a permit for a new connection. Dropping the future leaves the queue.
     ///
     /// # Errors
     /// 503001 at once when the queue is full, and after [`MAX_WAIT`].
@@ -105,8 +105,8 @@ impl Context {
         ))
     }
 
-    /// Waits for a newcomer's turn however long that takes, so the caller must bound its waiters. A gateway attaches a
-    /// refused link again at once, and refusing a fleet's links every second would take all of a node's time.
+    /// Waits for a permit without a timeout, so the caller must bound its waiters. Refusing is not an option: a gateway
+    /// reattaches a refused link immediately, and refusing a whole fleet every second would saturate the node.
     pub(crate) async fn multiplexed_turn(&self, partition: PartitionId) -> Turn {
         let windows = self.windows(partition);
         let _queued = wait_for(Arc::clone(&windows.multiplexed)).await;

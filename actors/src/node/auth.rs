@@ -1,8 +1,6 @@
-//! Authentication and authorization: shared access signatures and certificates against identities,
-//! policies and authorities.
+//! Checks shared access signatures and certificates against identities, policies and CAs.
 //!
-//! Everything is denied unless a rule here allows it. The checks are pure; the caller brings the
-//! identity, the hub's settings and the time.
+//! Access is denied by default. The checks are pure: the caller supplies the identity, the settings and the time.
 
 pub(crate) mod stranger;
 
@@ -37,10 +35,10 @@ pub enum AuthError {
     /// The token names a policy that the hub does not have.
     #[error("there is no shared access policy named {0}")]
     UnknownPolicy(String),
-    /// No key of the identity or policy made it.
+    /// No key of the identity or policy matches the signature.
     #[error("the token's signature is wrong")]
     WrongSignature,
-    /// The policy's permissions do not reach this far.
+    /// The policy lacks a required permission.
     #[error("the policy {policy} lacks the permission {needed}")]
     NotPermitted { policy: String, needed: Permissions },
     /// The identity authenticates with a certificate, not with a token.
@@ -49,7 +47,7 @@ pub enum AuthError {
     /// The identity authenticates with a token, or not at all.
     #[error("the identity does not authenticate with a certificate")]
     NoCertificates,
-    /// The certificate is not the one asked for, or not trusted.
+    /// The certificate does not match the identity, or is not trusted.
     #[error(transparent)]
     Certificate(#[from] CertificateError),
 }
@@ -57,8 +55,7 @@ pub enum AuthError {
 // === impl AuthError ===
 
 impl AuthError {
-    /// The reason as a sentence. A device whose clock is behind makes tokens that have expired already: it is told by
-    /// how much.
+    /// Formats the error. For an expired token, adds how long ago it expired, which helps to diagnose a slow clock.
     pub(crate) fn explain(&self, now: Timestamp) -> String {
         match self {
             AuthError::Expired(at) => {
@@ -77,11 +74,11 @@ impl AuthError {
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(crate) struct Proof {
     pub(crate) method: AuthMethod,
-    /// The key, policy or authority that the session relies on.
+    /// The key, policy or CA that the session relies on.
     pub(crate) grant: Grant,
     /// The key that signed, if it is the identity's own or, for a module, its device's.
     pub(crate) key: Option<KeyFingerprint>,
-    /// When the token or a certificate of its path runs out.
+    /// When the token, or any certificate in the chain, expires.
     pub(crate) expires_at: Timestamp,
 }
 
@@ -94,7 +91,7 @@ impl Proof {
     }
 }
 
-/// The Edge device whose `$edgeHub` a token claims to be of, if it is shown for another identity. Nothing is verified.
+/// Returns the gateway if the token names its `$edgeHub` but is presented for another identity. Verifies nothing.
 pub(crate) fn gateway_of(credential: &Credential, identity: &Identity) -> Option<DeviceId> {
     let token = match credential {
         Credential::Sas(token) if token.contains(&EDGE_HUB[1..]) => SasToken::parse(token).ok()?,
@@ -112,11 +109,11 @@ pub(crate) fn gateway_of(credential: &Credential, identity: &Identity) -> Option
     (!is_hub || identity.device != gateway).then_some(gateway)
 }
 
-/// Checks a service-side token: a policy's, for `resource`, with `needed` among its permissions. Gives the
-/// policy and which of its keys made the token.
+/// Verifies that a policy's token covers `resource` and has the `needed` permissions. Returns the policy and the
+/// fingerprint of the signing key.
 ///
 /// # Errors
-/// [`AuthError`], telling the first rule that says no.
+/// The [`AuthError`] of the first check that fails.
 pub fn verify_policy<'a>(
     settings: &'a HubSettings,
     token: &str,
@@ -131,11 +128,10 @@ pub fn verify_policy<'a>(
     Ok((policy, key.fingerprint()))
 }
 
-/// Checks a device's credential: a token of its own, or of a policy with the permission to stand for
-/// devices, or a certificate of the kind that its record asks for.
+/// Verifies a device's credential: its own token, the token of a policy with `DeviceConnect`, or a certificate of the
+/// kind that its record requires.
 ///
-/// A module's token may be signed with a key of its device, which manages it: `device_keys`, none where only the
-/// module's own count.
+/// A device manages its modules, so a module's token may also be signed with one of `device_keys`, if given.
 pub(crate) fn verify_device(
     settings: &HubSettings,
     trust: &TrustStore,
@@ -201,7 +197,7 @@ fn verify_certificate(
     let (grant, expires_at) = match &record.authentication {
         Authentication::SelfSigned(thumbprints) => {
             let facts = thumbprints.check(chain.leaf(), now)?;
-            // The last second belongs to it.
+            // `notAfter` is inclusive.
             let expires_at = facts.not_after.saturating_add(Duration::from_secs(1));
             (Grant::Own, expires_at)
         }
@@ -246,9 +242,8 @@ fn covers(settings: &HubSettings, token: &SasToken, resource: &[&str]) -> Result
     }
 }
 
-/// As [`covers`], also when the token names its resource in lower case, which IoT Hub's documentation asks for and
-/// the identity service of IoT Edge does. Only for what an identity's own key signed: that key, not the spelling,
-/// tells `Dev1` from `dev1`.
+/// Like [`covers`], but also accepts a lower-cased resource, which IoT Hub's documentation prescribes and IoT Edge's
+/// identity service sends. Only for tokens signed with an identity's own key, which distinguishes `Dev1` from `dev1`.
 fn covers_in_any_case(
     settings: &HubSettings,
     token: &SasToken,
@@ -275,7 +270,7 @@ fn signed_by_policy<'a>(
     Ok((policy, key))
 }
 
-/// The key that made the token.
+/// Returns the key that signed the token.
 fn signed_by_one_of<'a>(
     token: &SasToken,
     keys: [&'a SymmetricKey; 2],

@@ -6,7 +6,7 @@
 //!  second WebSocket ─► G ─► A: claim         G opens a pipe to H; A is no longer needed
 //! ```
 //!
-//! Each stream is counted once: at A until its first end has come, then at H.
+//! Each stream is counted once: at A until its first end connects, then at H.
 
 pub(crate) mod hosted;
 pub(crate) mod offer;
@@ -35,7 +35,7 @@ pub(crate) struct DeviceStreams {
     pub(crate) hosted: HostedStreams,
 }
 
-/// Hands the pipe from another node to the end that waits for it. Without one, dropping it tells that node.
+/// Passes a pipe from another node to the waiting end. If there is none, the pipe is dropped, which that node detects.
 pub(crate) fn accept_pipe(context: &Context, slot: u64, peer: String, stream: Stream) {
     let pipe = StreamPipe::remote(stream);
     context.streams.hosted.arrive(slot, Arrival { pipe, peer });
@@ -50,7 +50,7 @@ pub(crate) fn close_revoked_streams(context: &Context) {
     }
 }
 
-/// Checks a stream's credentials against the hub's policies and authorities. The error is the reason.
+/// Checks a stream's credentials against the hub's policies and CAs. The error is the reason.
 pub(crate) fn check_settings(context: &Context, record: &StreamRecord) -> Result<(), String> {
     let settings = context.settings().ok_or("the hub was deleted")?;
     let name = &record.summary.policy;

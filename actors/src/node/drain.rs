@@ -8,23 +8,23 @@ use tokio::time::Instant;
 
 /// The longest pause between two disconnects: fifty reconnects a second are a small load for the
 /// other nodes.
-const PACE: Duration = Duration::from_millis(20);
+const MAX_INTERVAL: Duration = Duration::from_millis(20);
 
-/// Ends connections one after the other: devices that come to the other nodes all at once wait for each
-/// other's handshakes, and hold up those that are there already.
+/// Spreads disconnects over time. Devices that all reconnect at once would queue for handshakes at the other nodes, and
+/// delay the devices already there.
 #[derive(Debug, Default)]
 pub(crate) struct DrainPacer {
-    /// When the first one asked, and the time between two.
+    /// When the drain began, and the interval between disconnects.
     begun: OnceLock<(Instant, Duration)>,
     turns: AtomicU32,
 }
 
 impl DrainPacer {
-    /// How long the next connection stays. The last of `sessions` goes after `longest`, however many there are.
+    /// Returns the delay before the next connection closes, such that all `sessions` close within `longest`.
     pub(crate) fn next_delay(&self, sessions: usize, longest: Duration) -> Duration {
         let (begin, pace) = *self.begun.get_or_init(|| {
             let sessions = u32::try_from(sessions).unwrap_or(u32::MAX);
-            (Instant::now(), PACE.min(longest / sessions.max(1)))
+            (Instant::now(), MAX_INTERVAL.min(longest / sessions.max(1)))
         });
         let turn = self.turns.fetch_add(1, Ordering::Relaxed);
         let at = pace.saturating_mul(turn).min(longest);
@@ -36,14 +36,14 @@ impl DrainPacer {
 mod tests {
     use super::*;
 
-    const LONGEST: Duration = Duration::from_secs(10);
+    const DRAIN_TIME: Duration = Duration::from_secs(10);
 
     #[tokio::test(start_paused = true)]
-    async fn a_few_go_quickly_and_many_within_the_longest_time() {
+    async fn few_sessions_drain_quickly_and_many_within_the_drain_time() {
         for (sessions, last) in [(1, 0), (24, 460), (1_000, 9_990), (50_000, 9_999)] {
             let drain = DrainPacer::default();
             let turns: Vec<_> = (0..sessions)
-                .map(|_| drain.next_delay(sessions, LONGEST))
+                .map(|_| drain.next_delay(sessions, DRAIN_TIME))
                 .collect();
             assert!(turns.is_sorted());
             assert_eq!(turns[sessions - 1].as_millis(), last, "{sessions}");
@@ -53,11 +53,11 @@ mod tests {
     #[tokio::test(start_paused = true)]
     async fn a_connection_that_asks_late_need_not_wait_again() {
         let drain = DrainPacer::default();
-        drain.next_delay(100, LONGEST);
-        tokio::time::advance(3 * PACE).await;
-        assert_eq!(drain.next_delay(100, LONGEST), Duration::ZERO);
-        // more than there were sessions, as some came and went
-        let turns = (0..10_000).map(|_| drain.next_delay(100, LONGEST));
-        assert!(turns.max() <= Some(LONGEST));
+        drain.next_delay(100, DRAIN_TIME);
+        tokio::time::advance(3 * MAX_INTERVAL).await;
+        assert_eq!(drain.next_delay(100, DRAIN_TIME), Duration::ZERO);
+        // More calls than the initial session count, as happens when connections come and go.
+        let turns = (0..10_000).map(|_| drain.next_delay(100, DRAIN_TIME));
+        assert!(turns.max() <= Some(DRAIN_TIME));
     }
 }

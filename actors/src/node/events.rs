@@ -1,4 +1,4 @@
-//! Reading at this node's replica.
+//! Reads events from this node's replica.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -18,31 +18,31 @@ use crate::wire::reply::ReplyPort;
 
 /// A page of events carries at most this many bytes.
 const PAGE_BYTES: usize = 1 << 20;
-/// How long a replica may take to come as far as the reader is, until another one is asked.
-const CATCH_UP: Duration = Duration::from_secs(1);
-/// The interval at which a waiting read checks that the replica is still fit.
-const RECHECK: Duration = Duration::from_secs(2);
+/// How long to wait for a replica to reach the reader's position before trying another.
+const CATCH_UP_TIMEOUT: Duration = Duration::from_secs(1);
+/// How often a waiting read checks that the replica may still serve reads.
+const RECHECK_INTERVAL: Duration = Duration::from_secs(2);
 
 /// The events that a replica has read.
 #[derive(Debug)]
 pub(crate) struct ReplicaPage {
-    /// The first one is cut to where the reader wants to begin.
+    /// The first batch is trimmed to the reader's start position.
     pub(crate) batches: Vec<StoredBatch>,
     pub(crate) next: SequenceNumber,
-    /// The stream as the replica knew it right after reading.
+    /// The partition's bounds at this replica just after the read.
     pub(crate) info: PartitionInfo,
 }
 
-/// Why a replica does not answer.
+/// Why a replica cannot serve a read.
 #[derive(Debug)]
 pub(crate) enum ReplicaError {
-    /// There is none here that may, or it has not come far enough.
+    /// This node has no eligible replica, or the replica is behind.
     Unfit,
-    /// The token cannot be parsed.
+    /// The replica's stored events cannot be read.
     Damaged(HubError),
 }
 
-/// Reads at this node's replica.
+/// Reads a page of events from this node's replica.
 pub(crate) async fn read_replica(
     context: &Arc<Context>,
     partition: PartitionId,
@@ -60,9 +60,9 @@ pub(crate) async fn read_replica(
     let reader = replica.reader();
     let start = start(reader, request.from).await?;
     let end = Instant::now() + Duration::from_millis(u64::from(request.wait_ms));
-    // Ends early, without events, when the replica is not fit any more: the reader moves on.
+    // Stop waiting if the replica becomes ineligible, so that the reader moves to another.
     while *appended.borrow_and_update() <= start && Instant::now() < end && fit().is_some() {
-        let look = end.min(Instant::now() + RECHECK);
+        let look = end.min(Instant::now() + RECHECK_INTERVAL);
         // After a timeout, the loop checks the replica again.
         let _ = tokio::time::timeout_at(look, appended.wait_for(|next| *next > start)).await;
     }
@@ -76,7 +76,7 @@ pub(crate) async fn read_replica(
         }
     };
     metrics::page_read(&context.hub, leads(&replica), asker);
-    // Where no event was found, the numbers up to the end were skipped by a restore: the reader waits behind them.
+    // If no event was found, a restore skipped the remaining sequence numbers, so continue after them.
     let reached = if max_events > 0 {
         start.max(stored)
     } else {
@@ -85,7 +85,7 @@ pub(crate) async fn read_replica(
     Ok(page(reader, reached, batches))
 }
 
-/// `reached` is where the reader goes on if there are no batches.
+/// Builds a page. `reached` is the next offset if there are no batches.
 fn page(reader: &Reader, reached: SequenceNumber, batches: Vec<StoredBatch>) -> ReplicaPage {
     let last = batches.last();
     let next = last.map_or(reached, |batch| batch.header.next_sequence());
@@ -109,7 +109,7 @@ async fn caught_up(
     };
     let wanted = place.max(request.applied);
     let waiting = appended.wait_for(|next| *next >= wanted);
-    if let Ok(Ok(_)) = tokio::time::timeout(CATCH_UP, waiting).await {
+    if let Ok(Ok(_)) = tokio::time::timeout(CATCH_UP_TIMEOUT, waiting).await {
         return Ok(());
     }
     let next = *appended.borrow();
@@ -127,7 +127,7 @@ fn leads(replica: &PartitionHandle) -> bool {
     matches!(*replica.role().borrow(), Role::Leader { .. })
 }
 
-/// The number to begin at.
+/// Resolves `from` to a sequence number.
 async fn start(reader: &Reader, from: ReadFrom) -> Result<SequenceNumber, ReplicaError> {
     let bounds = PartitionInfo::from(reader.bounds());
     match from.place(&bounds) {

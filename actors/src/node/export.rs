@@ -16,7 +16,7 @@ use crate::wire::stream::StreamPurpose;
 
 /// The approximate size of a page.
 const PAGE_BYTES: usize = 128 << 10;
-/// Pages that wait when the leader is on this node.
+/// Capacity of the page channel when the leader is on this node.
 const PAGES: usize = 2;
 
 /// The receiving end.
@@ -66,7 +66,7 @@ pub(crate) async fn serve_export(
     }
 }
 
-/// Sends all pages, the empty one last. An end without it means that it was cut short.
+/// Sends all pages, followed by an empty one. A stream that ends without it was interrupted.
 async fn send_pages(replica: PartitionHandle, after: Option<Identity>, mut sink: Sink) {
     if replica.read_barrier().await.is_err() {
         return;
@@ -118,7 +118,7 @@ impl Sink {
 }
 
 impl ExportPages {
-    /// The next page; none when it was cut short.
+    /// Returns the next page, or `None` if the stream was interrupted.
     pub(crate) async fn next(&mut self) -> Option<ExportPage> {
         let bytes = match self {
             ExportPages::Local(pages) => pages.recv().await?,

@@ -1,7 +1,7 @@
 //! This node's part of a hub's feed of operations: the newest records, in memory.
 //!
-//! Each category and level has a budget for each second, so that a stranger's refusals cost little and leave room for
-//! the rest. What is over the budget is counted in the next record.
+//! Records are rate-limited per category and severity, so that refusals of unauthenticated clients are cheap and cannot
+//! crowd out other records. The next record reports how many were suppressed.
 
 use std::collections::{HashMap, VecDeque};
 use std::sync::Arc;
@@ -17,9 +17,9 @@ use crate::wire::reply::ReplyPort;
 
 const KEPT_RECORDS: usize = 10_000;
 const PAGE_RECORDS: usize = 1000;
-/// The budgets of one category in one second.
+/// Records allowed per second, for each category and severity.
 const INFORMATION_PER_SECOND: u32 = 1000;
-const TROUBLE_PER_SECOND: u32 = 200;
+const ERRORS_PER_SECOND: u32 = 200;
 
 #[derive(Debug, Default)]
 pub(crate) struct Feed {
@@ -30,7 +30,7 @@ pub(crate) struct Feed {
 #[derive(Debug, Default)]
 struct Records {
     kept: VecDeque<Operation>,
-    /// The number of the newest.
+    /// The sequence number of the newest record.
     last: u64,
     budgets: HashMap<(Category, Severity), Budget>,
 }
@@ -51,11 +51,11 @@ impl Records {
         if budget.second != operation.time.as_secs() {
             (budget.second, budget.used) = (operation.time.as_secs(), 0);
         }
-        let most = match operation.level {
+        let limit = match operation.level {
             Severity::Information => INFORMATION_PER_SECOND,
-            _ => TROUBLE_PER_SECOND,
+            _ => ERRORS_PER_SECOND,
         };
-        if budget.used >= most {
+        if budget.used >= limit {
             budget.suppressed += 1;
             return;
         }
@@ -90,7 +90,7 @@ impl Records {
 }
 
 impl Context {
-    /// Adds an operation to the feed, with this node and its time.
+    /// Adds an operation to the feed, stamped with this node's id and time.
     pub(crate) fn record(&self, mut operation: Operation) {
         (operation.time, operation.node) = (self.cluster.clock().now(), self.cluster.me().get());
         self.feed.records.lock().push(operation);
@@ -139,9 +139,9 @@ mod tests {
         records.push(at(1, connect()));
         records.push(at(2, refusal));
         let page = records.page(1, FeedPosition::default());
-        assert_eq!(page.operations.len(), TROUBLE_PER_SECOND as usize + 2);
+        assert_eq!(page.operations.len(), ERRORS_PER_SECOND as usize + 2);
         let suppressed = page.operations.last().unwrap().suppressed;
-        assert_eq!(suppressed, 5000 - u64::from(TROUBLE_PER_SECOND));
+        assert_eq!(suppressed, 5000 - u64::from(ERRORS_PER_SECOND));
     }
 
     #[test]

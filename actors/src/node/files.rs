@@ -1,4 +1,4 @@
-//! A node's part in a hub's files: its store of their bytes, and what it knows of its replicas.
+//! A node's state for a hub's files: the content store, and the repair progress of its replicas.
 
 mod metrics;
 mod peers;
@@ -27,7 +27,7 @@ use crate::wire::reply::ReplyPort;
 
 /// Backups of one hub that may hold its files at once.
 const MAX_HOLDS: usize = 64;
-/// File notifications that wait in one partition.
+/// The maximum number of queued file notifications per partition.
 const MAX_WAITING_NOTIFICATIONS: u64 = 1_000_000;
 
 /// Where a node keeps the bytes of files.
@@ -44,11 +44,11 @@ pub(crate) struct Files {
     store: Result<FileStore, HubError>,
     min_free_bytes: u64,
     last_stamp: Mutex<u64>,
-    /// Of each hosted replica.
+    /// The repair progress of each hosted replica.
     pub(crate) progress: watch::Sender<BTreeMap<PartitionId, RepairProgress>>,
     /// When each hold ends.
     holds: Mutex<BTreeMap<u64, Instant>>,
-    /// The last answers of the partitions' leaders, and when they were asked.
+    /// The partition leaders' latest usage reports, and when they were requested.
     pub(crate) usage: tokio::sync::Mutex<Option<(Instant, Vec<FileUsage>)>>,
 }
 
@@ -101,7 +101,7 @@ impl Files {
         matches!(free, Some(Ok(free)) if free < self.min_free_bytes)
     }
 
-    /// Orders the writes of one block: the cluster's time in microseconds, and never the same twice at this node.
+    /// Returns a stamp that orders writes of one block: cluster time in microseconds, strictly increasing on this node.
     pub(crate) fn next_stamp(&self, now: Timestamp) -> u64 {
         let mut last = self.last_stamp.lock();
         *last = now.as_millis().saturating_mul(1000).max(*last + 1);

@@ -7,8 +7,8 @@ use parking_lot::Mutex;
 use roost_model::PartitionId;
 use tokio::time::Instant;
 
-/// How long a count is good for while there is much room.
-const FRESH: Duration = Duration::from_secs(5);
+/// How long cached counts are valid while the hub is well below its quota.
+const CACHE_TTL: Duration = Duration::from_secs(5);
 
 /// The last known number of identities in each partition.
 #[derive(Debug, Default)]
@@ -21,10 +21,10 @@ struct Counts {
 }
 
 impl IdentityCounts {
-    /// Identities of the other partitions, if they were counted lately.
+    /// Returns the number of identities in the other partitions, unless the cache has expired.
     pub(crate) fn known(&self, me: PartitionId, now: Instant) -> Option<u64> {
         let at = self.0.lock().at?;
-        (now < at + FRESH).then(|| self.without(me))
+        (now < at + CACHE_TTL).then(|| self.without(me))
     }
 
     pub(crate) fn record(&self, counted: impl Iterator<Item = (PartitionId, u64)>, now: Instant) {
@@ -48,13 +48,13 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_count_is_good_for_a_while_and_a_partition_counts_with_what_it_last_had() {
+    fn the_cache_expires_and_unreported_partitions_keep_their_last_count() {
         let (identity_counts, now) = (IdentityCounts::default(), Instant::now());
         assert_eq!(identity_counts.known(PartitionId(0), now), None);
         let count = |partition, count| (PartitionId(partition), count);
         identity_counts.record([count(0, 3), count(1, 5), count(2, 7)].into_iter(), now);
         assert_eq!(identity_counts.known(PartitionId(1), now), Some(10));
-        let later = now + FRESH;
+        let later = now + CACHE_TTL;
         assert_eq!(identity_counts.known(PartitionId(1), later), None);
         identity_counts.record([count(0, 4)].into_iter(), later);
         assert_eq!(identity_counts.known(PartitionId(1), later), Some(11));

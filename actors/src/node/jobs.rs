@@ -23,7 +23,7 @@ const RECONCILED: &str = "roost_configuration_updates_total";
 /// The catalog of jobs is in this partition, whose leader is the coordinator.
 pub(crate) const CATALOG: PartitionId = PartitionId(0);
 
-/// The results of configurations' custom metrics by their queries, with the time of each.
+/// The time and result of each custom configuration metric, keyed by query.
 pub(crate) type MetricCache = Mutex<BTreeMap<String, (Instant, u64)>>;
 
 pub(super) fn describe_metrics() {
@@ -78,7 +78,7 @@ pub(crate) fn stored_configurations(
     documents.flat_map(|all| all.of_kind(DocumentKind::DeviceConfiguration))
 }
 
-/// None if one of them cannot be read, which must not count as its deletion.
+/// Compiles a hub's configurations. Returns `None` if one is unreadable, so that it is not treated as deleted.
 pub(crate) fn layering(meta: &MetaState, hub: UnitId) -> Option<Layering> {
     let all = stored_configurations(meta, hub)
         .map(|(id, stored)| Some((id.to_owned(), stored.read::<DeviceConfiguration>().ok()?)));
@@ -93,7 +93,7 @@ pub(crate) fn layering(meta: &MetaState, hub: UnitId) -> Option<Layering> {
     ))
 }
 
-/// The targets that one partition has to know of.
+/// Filters a list of target devices to those in `partition`. Other kinds of target are returned unchanged.
 pub(crate) fn targets_in(targets: &JobTargets, partition: PartitionId, count: u16) -> JobTargets {
     match targets {
         JobTargets::Devices(all) => {
@@ -114,11 +114,11 @@ pub(crate) fn retried(spec: &JobSpec) -> Option<&JobId> {
     }
 }
 
-/// The downloads by link of one hub at this node.
+/// A hub's downloads through job links on this node.
 #[derive(Debug, Default)]
 pub(crate) struct Downloads {
     pub(crate) open: u32,
-    /// The time up to which their rate is used up.
+    /// The time up to which bandwidth is reserved.
     pub(crate) paced_until: Option<tokio::time::Instant>,
 }
 

@@ -14,9 +14,9 @@ use crate::wire::session::CloseReason;
 pub enum SendFailure {
     /// The session is over, for this reason.
     Closed(CloseReason),
-    /// The device may retain no more messages. The session goes on.
+    /// The device has reached its limit on retained messages. The session stays open.
     RetainedLimit,
-    /// The device or its hub is above a limit. The session goes on.
+    /// The device or its hub has exceeded a limit. The session stays open.
     Throttled(Throttled),
 }
 
@@ -43,7 +43,7 @@ pub(crate) enum LinkMessage<R = Submission> {
 #[derive(Debug, Clone)]
 pub(crate) struct LinkHandle {
     pub(crate) queue: mpsc::Sender<LinkMessage>,
-    /// The passes over its sessions that are under way.
+    /// Counts the session confirmation passes in progress.
     pub(crate) confirming: Population,
 }
 
@@ -63,7 +63,7 @@ impl LinkHandle {
 }
 
 impl Submission {
-    /// Resolves the receipt. A record that is not of the current session ends it.
+    /// Resolves the receipt. Any rejection other than the retained limit closes the session as superseded.
     pub(crate) fn complete(self, rejection: Option<AppendRejection>) {
         let outcome = match rejection {
             None => Ok(()),

@@ -17,8 +17,7 @@ use super::{Context, ServeAtNode};
 use crate::wire::method::{InvocationResult, IsResultAwaited, ReturnMethodResult};
 use crate::wire::reply::ReplyPort;
 
-/// This node's invocations. Their numbers differ from start to start, so that late results for an
-/// earlier start match none.
+/// This node's invocations. Their numbers are unique across restarts, so a stale result matches none.
 #[derive(Debug)]
 pub(crate) struct Invocations {
     next: AtomicU64,
@@ -40,22 +39,20 @@ pub(crate) struct InFlightPermit {
     key: (Identity, u64),
 }
 
-/// The device is to do something and to say how it went.
+/// A direct method call for a device.
 #[derive(Debug)]
 pub struct MethodRequest {
-    /// The method's name.
     pub name: String,
     /// JSON; `null` when the caller gave nothing.
     pub payload: Bytes,
-    /// Where the answer goes.
     pub reply: MethodReply,
 }
 
-/// Takes the device's answer. Dropped without one, it says that the connection ended.
+/// Sends the device's response. Dropping it reports that the connection was lost.
 #[derive(Debug)]
 pub struct MethodReply(oneshot::Sender<InvocationResult>);
 
-/// An invocation that waits for its result; forgotten when dropped.
+/// An invocation that waits for its result. Deregistered on drop.
 #[derive(Debug)]
 pub(crate) struct Waiting<'a> {
     invocations: &'a Invocations,
@@ -93,7 +90,7 @@ impl Invocations {
     /// Hands a result to its caller, if that still waits.
     pub(crate) fn resolve(&self, number: u64, result: InvocationResult) {
         if let Some((_, waiting)) = self.waiting.remove(&number) {
-            // Its caller may have given up this very moment.
+            // The caller may have just cancelled.
             let _ = waiting.send(result);
         }
     }
@@ -145,7 +142,7 @@ impl MethodReply {
         let _ = self.0.send(InvocationResult::Answered { status, payload });
     }
 
-    /// Whether the time for the answer is over.
+    /// Returns whether the response timeout has passed.
     pub fn is_over(&self) -> bool {
         self.0.is_closed()
     }

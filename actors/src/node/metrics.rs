@@ -134,7 +134,7 @@ fn describe_requests() {
     );
 }
 
-/// Where a reader is that a replica on this node answers.
+/// Whether a reader is on the same node as the replica that serves it.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) enum ReaderLocation {
     Here,
@@ -192,7 +192,7 @@ pub(crate) fn index_built(hub: &Hub) {
     counter!("roost_query_indexes_built_total", "hub" => hub.label()).increment(1);
 }
 
-/// Sessions were ended because the policy, authority or gateway that they rested on is gone.
+/// Counts sessions ended because the policy, CA or gateway that authorized them is gone.
 pub(crate) fn sessions_revoked(hub: &Hub, count: usize) {
     counter!("roost_sessions_revoked_total", "hub" => hub.label()).increment(count as u64);
 }

@@ -1,14 +1,14 @@
-//! Work on many things at once, kept off threads that serve others.
+//! Moves large batches of work off the async threads.
 
 use roost_cluster::blocking;
 use roost_model::ErrorCode;
 
 use crate::wire::error::HubError;
 
-/// So many are worked on where the caller runs: a hop to another thread takes as long.
-const FEW: usize = 256;
+/// Up to this many items are processed inline, because a thread hop would cost as much.
+const MAX_INLINE_ITEMS: usize = 256;
 
-/// Does work that takes time in proportion to `count`, on a thread of its own if there are many.
+/// Runs `work`, whose cost is proportional to `count`: inline if it is small, otherwise on a blocking thread.
 ///
 /// # Errors
 /// 500001 when the work panicked, or the node is stopping.
@@ -16,7 +16,7 @@ pub(crate) async fn run<T: Send + 'static>(
     count: usize,
     work: impl FnOnce() -> T + Send + 'static,
 ) -> Result<T, HubError> {
-    if count <= FEW {
+    if count <= MAX_INLINE_ITEMS {
         return Ok(work());
     }
     let done = blocking::run(work).await;
@@ -34,9 +34,9 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn only_work_on_many_things_leaves_the_callers_thread() {
+    async fn only_large_batches_are_offloaded() {
         let here = thread::current().id();
-        assert_eq!(thread_for(FEW).await, here);
-        assert_ne!(thread_for(FEW + 1).await, here);
+        assert_eq!(thread_for(MAX_INLINE_ITEMS).await, here);
+        assert_ne!(thread_for(MAX_INLINE_ITEMS + 1).await, here);
     }
 }

@@ -1,6 +1,6 @@
-//! Slow hashes of passwords, on few threads.
+//! Runs slow password hashes with limited concurrency.
 //!
-//! Devices whose last password was wrong wait in a queue of their own, so a wave of guesses holds up only itself.
+//! Devices whose last login failed ("suspects") use a separate queue, so password guessing does not delay others.
 
 use std::collections::HashSet;
 use std::time::Duration;
@@ -15,14 +15,14 @@ use tokio::time::{Instant, sleep, timeout};
 use crate::wire::error::HubError;
 
 const MAX_WAIT: Duration = Duration::from_secs(5);
-/// The set of suspects begins anew at this size.
+/// The set of suspects is cleared when it reaches this size.
 const MAX_SUSPECTS: usize = 65_536;
-/// The queue of suspects rests so many times as long as it has hashed.
-const SUSPECT_REST: u32 = 3;
+/// After hashing for a suspect, sleep this multiple of the hash time.
+const SUSPECT_SLEEP_FACTOR: u32 = 3;
 
 #[derive(Debug)]
 pub(crate) struct PasswordHasher {
-    usual: Semaphore,
+    regular: Semaphore,
     suspect: Semaphore,
     /// Devices whose password is being verified, or was wrong the last time.
     suspects: Mutex<HashSet<DeviceId>>,
@@ -31,16 +31,16 @@ pub(crate) struct PasswordHasher {
 impl PasswordHasher {
     pub(crate) fn new(processors: usize) -> Self {
         PasswordHasher {
-            usual: Semaphore::new((processors / 2).max(1)),
+            regular: Semaphore::new((processors / 2).max(1)),
             suspect: Semaphore::new(1),
             suspects: Mutex::default(),
         }
     }
 
-    /// The fingerprint of the login's password that this one is.
+    /// Returns the fingerprint of the stored hash that matches `password`.
     ///
     /// # Errors
-    /// 503001 when too many passwords wait.
+    /// 503001 if the wait for the hash queue times out.
     pub(crate) async fn verify(
         &self,
         device: &DeviceId,
@@ -82,7 +82,7 @@ impl PasswordHasher {
         let queue = if is_suspect {
             &self.suspect
         } else {
-            &self.usual
+            &self.regular
         };
         let _turn = timeout(MAX_WAIT, queue.acquire())
             .await
@@ -90,7 +90,7 @@ impl PasswordHasher {
         let begun = Instant::now();
         let hashed = blocking::run(hash).await.map_err(|_| busy())?;
         if is_suspect {
-            sleep(SUSPECT_REST * begun.elapsed()).await;
+            sleep(SUSPECT_SLEEP_FACTOR * begun.elapsed()).await;
         }
         Ok(hashed)
     }

@@ -9,10 +9,10 @@ use parking_lot::Mutex;
 use roost_model::PartitionId;
 use roost_partition::IndexPath;
 
-/// A node that answers from its replicas sends one query in this time to the leader, so that the index counts as used.
+/// A node that serves queries locally sends one per interval to the leader, so that the index counts as used.
 const REPORT_INTERVAL: Duration = Duration::from_secs(120);
 
-/// When this node last let the leaders see the use of each index.
+/// When this node last reported the use of each index to its leader.
 #[derive(Debug, Default)]
 pub(crate) struct IndexUseReports(Mutex<HashMap<(PartitionId, IndexPath), Instant>>);
 

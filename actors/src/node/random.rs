@@ -1,4 +1,4 @@
-//! Randomness, drawn before something is proposed: applying draws none.
+//! Random values. They are generated before a command is proposed, because `apply` must be deterministic.
 
 use base64::Engine as _;
 use base64::engine::general_purpose::URL_SAFE_NO_PAD;
@@ -14,7 +14,7 @@ const CODE_BYTES: usize = 24;
 /// A random number.
 ///
 /// # Errors
-/// 500001 when the system has none to give.
+/// 500001 if the OS random source fails.
 pub(crate) fn draw() -> Result<u64, Refused> {
     let mut bytes = [0; 8];
     fill(&mut bytes)?;
@@ -24,16 +24,16 @@ pub(crate) fn draw() -> Result<u64, Refused> {
 /// Sixteen random bytes, for an id or a secret.
 ///
 /// # Errors
-/// 500001 when the system has none to give.
+/// 500001 if the OS random source fails.
 pub(crate) fn sixteen_bytes() -> Result<[u8; 16], Refused> {
     let mut bytes = [0; 16];
     fill(&mut bytes).map(|()| bytes)
 }
 
-/// Two new keys.
+/// Generates a primary and a secondary key.
 ///
 /// # Errors
-/// 500001 when the system has no randomness to give.
+/// 500001 if the OS random source fails.
 pub(crate) fn symmetric_keys() -> Result<SymmetricKeys, Refused> {
     Ok(SymmetricKeys {
         primary: symmetric_key()?,
@@ -41,10 +41,10 @@ pub(crate) fn symmetric_keys() -> Result<SymmetricKeys, Refused> {
     })
 }
 
-/// One new key.
+/// Generates a symmetric key.
 ///
 /// # Errors
-/// 500001 when the system has no randomness to give.
+/// 500001 if the OS random source fails.
 pub(crate) fn symmetric_key() -> Result<SymmetricKey, Refused> {
     let mut bytes = vec![0; limits::GENERATED_KEY_BYTES];
     fill(&mut bytes)?;
@@ -54,7 +54,7 @@ pub(crate) fn symmetric_key() -> Result<SymmetricKey, Refused> {
 /// An unguessable code, in hexadecimal.
 ///
 /// # Errors
-/// 500001 when the system has no randomness to give.
+/// 500001 if the OS random source fails.
 pub(crate) fn verification_code() -> Result<String, Refused> {
     use std::fmt::Write as _;
     let mut bytes = [0; CODE_BYTES];
@@ -65,7 +65,7 @@ pub(crate) fn verification_code() -> Result<String, Refused> {
     }))
 }
 
-/// A bearer token of 256 bits. The C SDK would split it at `/`, `&` or `=`.
+/// Generates a 256-bit bearer token in unpadded URL-safe Base64, because the C SDK splits tokens at `/`, `&` and `=`.
 pub(crate) fn token() -> Result<String, Refused> {
     let mut bytes = [0; 32];
     fill(&mut bytes)?;

@@ -24,7 +24,7 @@ const MAX_NAME: usize = 128;
 #[derive(Debug)]
 pub(crate) struct ReaderTable {
     state: Mutex<State>,
-    /// There is something to tell a leader.
+    /// Wakes the lease renewal task.
     pub(crate) news: Notify,
 }
 
@@ -50,7 +50,7 @@ pub(crate) struct LocalReader {
 // === impl ReaderTable ===
 
 impl ReaderTable {
-    /// `first` is the number of the first reader; an earlier start of this node gave out lower ones.
+    /// `first` is the number of the first reader. It must exceed all numbers used before this node restarted.
     pub(crate) fn new(first: u64) -> ReaderTable {
         let state = State {
             next: first,
@@ -63,7 +63,7 @@ impl ReaderTable {
         }
     }
 
-    /// Keeps a reader, and gives it a number.
+    /// Registers a reader and assigns its number.
     pub(crate) fn insert(
         &self,
         partition: PartitionId,
@@ -80,12 +80,12 @@ impl ReaderTable {
         readers.insert(number, Arc::clone(&slot));
         state.next += 1;
         drop(state);
-        // The renewals sleep while no partition is read here.
+        // The renewal task has no timer while this node has no readers.
         self.news.notify_one();
         Ok(slot)
     }
 
-    /// Forgets a reader, and has its leader told.
+    /// Removes a reader, and schedules a renewal so that the leader learns of it.
     pub(crate) fn remove(&self, partition: PartitionId, slot: &LocalReader) {
         let mut state = self.state.lock();
         if let Some(readers) = state.partitions.get_mut(&partition) {
@@ -100,7 +100,7 @@ impl ReaderTable {
         self.news.notify_one();
     }
 
-    /// Has a partition's leader told of all readers.
+    /// Schedules an immediate renewal of the partition's leases.
     pub(crate) fn request_renewal(&self, partition: PartitionId) {
         let mut state = self.state.lock();
         if state.partitions.contains_key(&partition) {
@@ -143,7 +143,7 @@ impl ReaderTable {
         std::mem::take(&mut self.state.lock().changed)
     }
 
-    /// Partitions that are read here.
+    /// Returns the partitions that have readers on this node.
     pub(crate) fn partitions(&self) -> Vec<PartitionId> {
         self.state.lock().partitions.keys().copied().collect()
     }
@@ -152,7 +152,7 @@ impl ReaderTable {
 // === impl LocalReader ===
 
 impl LocalReader {
-    /// A reader without a number.
+    /// Creates a reader. Its number is assigned when it is inserted into the table.
     pub(crate) fn new(group: &str, level: Option<i64>, name: &str) -> LocalReader {
         let end = name.floor_char_boundary(MAX_NAME);
         LocalReader {
@@ -238,7 +238,7 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn a_reader_hears_that_it_has_to_go_once_and_is_not_named_again() {
+    async fn an_evicted_reader_is_notified_once_and_not_renewed() {
         let table = ReaderTable::new(40);
         let (slot, other) = (insert(&table, "a"), insert(&table, "b"));
         let heard = slot.evicted();
@@ -255,7 +255,10 @@ mod tests {
         let table = ReaderTable::new(0);
         let slot = insert(&table, "a");
         let heard = slot.evicted();
-        assert!(table.take_changed().is_empty(), "who comes asks by itself");
+        assert!(
+            table.take_changed().is_empty(),
+            "a new reader needs no renewal"
+        );
         table.remove(PARTITION, &slot);
         assert_eq!(table.take_changed(), [PARTITION].into());
         assert_eq!(table.claims(PARTITION), (1, vec![]));

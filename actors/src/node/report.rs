@@ -1,4 +1,4 @@
-//! This node's numbers about a hub, and the positions of the readers that it serves.
+//! This node's statistics for a hub, and the positions of the readers that it serves.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -117,7 +117,7 @@ fn node_report(context: &Context) -> NodeReport {
     }
 }
 
-/// None for a replica whose tables cannot be read: the other replicas speak for the partition.
+/// Returns `None` if the replica's tables cannot be read. The other replicas still report on the partition.
 fn replica_report(replica: &PartitionHandle, status: PartitionStatus) -> Option<ReplicaReport> {
     let reader = replica.reader();
     let checkpoints = reader.checkpoints().ok()?.into_iter();

@@ -9,7 +9,7 @@ use crate::wire::error::Refused;
 use crate::wire::reply::ReplyPort;
 use crate::wire::revocation::AwaitRevision;
 
-/// How long a node may lag behind a change of the settings that it was told of.
+/// How long to wait for a settings change to reach this node.
 pub(crate) const CATCH_UP: Duration = Duration::from_secs(3);
 
 /// Waits until this node knows the settings of `revision`; false after a timeout.

@@ -1,4 +1,4 @@
-//! The metrics of lanes.
+//! The metrics of route workers.
 
 use std::time::Duration;
 
@@ -51,7 +51,7 @@ pub(super) fn describe_metrics() {
     );
 }
 
-/// The series of one lane. Its gauges return to zero when it ends.
+/// The metrics of one route worker. Its gauges are zeroed on drop.
 #[derive(Debug)]
 pub(crate) struct LaneMetrics {
     pub(crate) delivered: Counter,

@@ -19,7 +19,7 @@ use super::twin::desired::DesiredFeed;
 use crate::wire::session::{Attached, CloseReason};
 use inbox::Inbox;
 
-/// One session as its edge keeps it.
+/// The edge's state of one session.
 #[derive(Debug)]
 pub struct EdgeSession {
     /// The attached device or module.
@@ -29,11 +29,11 @@ pub struct EdgeSession {
     /// The identity's generation when it attached.
     pub generation: Generation,
     credential: parking_lot::Mutex<SessionCredential>,
-    /// Where its device lives.
+    /// The device's partition.
     pub partition: PartitionId,
     /// The Plug and Play model that the device named.
     pub(crate) model_id: Option<Box<str>>,
-    /// The sequence of the last event; held over queueing, so order of calls is order of storage.
+    /// The last event's sequence number. Locked while an event is queued, so that events are stored in call order.
     pub(crate) sequence: Mutex<u64>,
     /// The subscriptions; locked during a change, so that changes keep their order.
     pub(crate) channels: Mutex<Channels>,
@@ -45,22 +45,22 @@ pub struct EdgeSession {
 
     pub(crate) telemetry_rate: DeviceRate,
     pub(crate) twin_rate: DeviceRate,
-    /// Records that the partition has not answered for.
+    /// The number of records in flight to the partition.
     open_records: AtomicU32,
     records_answered: Notify,
     closed: watch::Sender<Option<CloseReason>>,
 }
 
-/// How a session proved itself last.
+/// The session's most recent authentication.
 #[derive(Debug, Clone, Copy)]
 struct SessionCredential {
     /// Stamped on its events.
     auth: AuthMethod,
-    /// When its token, or a certificate that it relies on, runs out.
+    /// When the token, or any certificate in the chain, expires.
     expires_at: Option<Timestamp>,
 }
 
-/// The session of one record that waits for the partition's answer; counts until dropped.
+/// A guard that counts one of a session's records as in flight until it is dropped.
 #[derive(Debug)]
 pub(crate) struct OpenRecord(Arc<EdgeSession>);
 
@@ -96,7 +96,7 @@ impl EdgeSession {
         }
     }
 
-    /// How the session proved itself.
+    /// Returns how the session authenticated.
     pub(crate) fn auth(&self) -> AuthMethod {
         self.credential.lock().auth
     }
@@ -107,12 +107,12 @@ impl EdgeSession {
         Some((expires_at?, auth.kind))
     }
 
-    /// The session relies on another credential from now on.
+    /// Replaces the session's credential.
     pub(crate) fn renewed(&self, auth: AuthMethod, expires_at: Option<Timestamp>) {
         *self.credential.lock() = SessionCredential { auth, expires_at };
     }
 
-    /// Ends the session; the first reason stands.
+    /// Closes the session. Only the first reason is kept.
     pub fn close(&self, reason: CloseReason) {
         self.closed.send_if_modified(|closed| {
             let first = closed.is_none();
@@ -121,12 +121,12 @@ impl EdgeSession {
         });
     }
 
-    /// The next thing that the hub has for the device. Cancel-safe; for one taker at a time.
+    /// Waits for the next delivery to the device. Cancel-safe. Supports one consumer at a time.
     pub async fn next_delivery(&self) -> Delivery {
         self.inbox.next().await
     }
 
-    /// Counts one more record that is on its way.
+    /// Counts a record as in flight until the returned guard is dropped.
     pub(crate) fn open_record(self: &Arc<Self>) -> OpenRecord {
         self.open_records.fetch_add(1, Ordering::AcqRel);
         OpenRecord(Arc::clone(self))

@@ -1,4 +1,4 @@
-//! The hub's settings of a moment, and the authorities made ready for checking certificates.
+//! Snapshots of the hub's settings, and a cache of the trust store built from its CAs.
 
 use std::ops::Deref;
 use std::sync::Arc;
@@ -14,7 +14,7 @@ pub struct Settings {
     unit: UnitId,
 }
 
-/// The trust store of the latest settings that were asked about.
+/// Caches the trust store of the newest settings seen.
 #[derive(Debug, Default)]
 pub(crate) struct TrustCache {
     latest: Mutex<Option<(u64, Arc<TrustStore>)>>,
@@ -30,7 +30,7 @@ impl Settings {
             .then_some(Settings { meta, unit })
     }
 
-    /// Whether these settings still grant a session.
+    /// Returns whether `grant` is still valid under these settings.
     pub(crate) fn grants(&self, grant: &Grant, trust: &TrustStore) -> bool {
         grant.holds(&self.policies, trust)
     }
@@ -40,7 +40,7 @@ impl Deref for Settings {
     type Target = HubSettings;
 
     fn deref(&self) -> &HubSettings {
-        // Made only of states that have the unit, and states never change.
+        // The constructor checked that the hub exists, and the snapshot is immutable.
         &self.meta.units[&self.unit].settings
     }
 }

@@ -1,4 +1,4 @@
-//! The joint between a leader's lanes and the systems that routes lead to.
+//! The interface between route workers and the external systems that they deliver to.
 
 use std::fmt::Debug;
 use std::io;
@@ -14,7 +14,7 @@ use roost_model::{HubName, PartitionId, Timestamp};
 
 /// Opens sinks: real ones in a node, simulated ones in the simulation.
 pub trait Connector: Debug + Send + Sync {
-    /// Checks, without I/O, what the endpoint's protocol and this node's configuration demand.
+    /// Validates an endpoint against its protocol's rules and this node's configuration, without I/O.
     ///
     /// # Errors
     /// The cause, without secrets.
@@ -45,9 +45,9 @@ pub trait Connector: Debug + Send + Sync {
 
 /// A bucket or container. Every request has a timeout, and no failure shows a secret.
 pub trait ObjectStore: Debug + Send + Sync {
-    /// Writes an object whole or not at all. False if the key is taken: no object is ever replaced.
+    /// Atomically creates an object. Returns `false` if the key exists; it never replaces an object.
     ///
-    /// `is_unique` says that only these bytes are ever given this key.
+    /// `is_unique` promises that no other content is ever written under this key.
     fn create<'a>(
         &'a self,
         key: &'a str,
@@ -55,17 +55,17 @@ pub trait ObjectStore: Debug + Send + Sync {
         body: BoxStream<'static, io::Result<Bytes>>,
     ) -> BoxFuture<'a, Result<bool, Failure>>;
 
-    /// Writes an object whole or not at all, in place of any with this key. Only import and export jobs do.
+    /// Atomically creates or replaces an object. Used only by import and export jobs.
     fn replace<'a>(
         &'a self,
         key: &'a str,
         body: BoxStream<'static, io::Result<Bytes>>,
     ) -> BoxFuture<'a, Result<(), Failure>>;
 
-    /// An object's size, and a text that changes with its content.
+    /// Returns an object's size, and a version tag that changes with its content.
     fn describe<'a>(&'a self, key: &'a str) -> BoxFuture<'a, Result<(u64, String), Failure>>;
 
-    /// The first bytes of a range that is not empty.
+    /// Reads a prefix of `range`, which must not be empty.
     fn read<'a>(&'a self, key: &'a str, range: Range<u64>)
     -> BoxFuture<'a, Result<Bytes, Failure>>;
 
@@ -73,24 +73,24 @@ pub trait ObjectStore: Debug + Send + Sync {
     fn url(&self, key: &str) -> String;
 }
 
-/// Keeps a hub whose owner need not be the operator away from the nodes and from other hubs' folders.
+/// Stops a hub's endpoints from reaching the nodes or other hubs' folders, since its owner may not be the operator.
 #[derive(Debug, Clone, Default)]
 pub struct Confinement {
     /// Where nodes listen, each as `host:port`.
     pub nodes: Vec<String>,
     /// See [`HubRouting::identity`](roost_model::routing::HubRouting::identity).
     pub identity: Option<Timestamp>,
-    /// False for an endpoint that is older than these rules, which goes on with a warning.
+    /// `false` for an endpoint that predates these rules. Its violations are only logged.
     pub is_enforced: bool,
-    /// Shared by all connections of a lane.
+    /// Whether the warning was logged. Shared by all connections of a route worker.
     pub has_warned: Arc<AtomicBool>,
 }
 
 impl Confinement {
-    /// Notes that the endpoint breaks a rule.
+    /// Reports a violation of the rules. If they are not enforced, logs a warning once.
     ///
     /// # Errors
-    /// The rules are enforced for it.
+    /// The rules are enforced for this endpoint.
     pub fn violate(&self, reason: &str) -> Result<(), Failure> {
         if self.is_enforced {
             return Err(Failure::new(FailureKind::Unauthorized, reason));
@@ -98,14 +98,14 @@ impl Confinement {
         if !self.has_warned.swap(true, Ordering::Relaxed) {
             tracing::warn!(
                 reason,
-                "the endpoint goes on, but a new one like it would be refused"
+                "the endpoint stays in use, but a new one like it would be refused"
             );
         }
         Ok(())
     }
 }
 
-/// Where one lane sends.
+/// The destination of one route worker.
 #[derive(Debug, Clone)]
 pub struct Destination {
     pub hub: HubName,
@@ -118,11 +118,11 @@ pub struct Destination {
 
 /// One connection to an endpoint, or one file. It is dropped after a failure other than throttling.
 pub trait Sink: Send {
-    /// Sends the first of `messages`, as many as suit the protocol, and gives a verdict for each of these.
+    /// Sends a prefix of `messages`, as long as suits the protocol, and returns a verdict for each message in it.
     ///
-    /// No message may reach the endpoint before an earlier one of its device has, or is refused for good. The answer
-    /// may be empty if the next call tries fewer. A message comes again until its verdict settles it; an error is the
-    /// failure of all.
+    /// A message must not reach the endpoint until all earlier ones of its device are delivered or permanently refused.
+    /// The result may be empty if the next call will try fewer. A message is passed again until its verdict is final.
+    /// An error applies to all messages.
     fn send<'a>(
         &'a mut self,
         messages: &'a [RoutedMessage],
@@ -138,27 +138,27 @@ pub trait Sink: Send {
         0
     }
 
-    /// Makes the file visible, whole, unless one of its name has all of its content. It never replaces a file.
+    /// Publishes the file atomically, unless one of that name already has all its content. Never replaces a file.
     fn finish(&mut self) -> BoxFuture<'_, Result<(), Failure>> {
         Box::pin(async { Ok(()) })
     }
 
-    /// After [`Sink::finish`] has failed because the name is taken: the name under which to write the file again.
+    /// Returns the name to retry with after [`Sink::finish`] has failed because of a name conflict.
     fn other_name(&self) -> Option<&str> {
         None
     }
 }
 
-/// What became of one message.
+/// The result of sending one message.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum Verdict {
-    /// The endpoint has it.
+    /// The endpoint accepted the message.
     Accepted,
-    /// The endpoint has refused it, for this reason. It is dead-lettered once the endpoint is known to take others.
+    /// The endpoint refused the message. It is dead-lettered once the endpoint is known to accept others.
     Refused(String),
-    /// It can never pass, however well the endpoint works, and is dead-lettered at once.
+    /// The message is undeliverable even to a healthy endpoint, and is dead-lettered immediately.
     Unfit(String),
-    /// It did not get through, and may later.
+    /// Delivery failed, but a retry may succeed.
     Failed(Failure),
     /// It was not tried.
     Unsent,

@@ -1,7 +1,7 @@
 //! A hub's rate limits and quotas at this node.
 //!
-//! A device's limit is exact where its requests meet. A hub's limit is a [bucket](bucket) at each node, whose rate is that
-//! node's share: four times a second the nodes tell each other their demand, and each works out the same shares.
+//! A device's limit is exact, because one node sees the requests. A hub's limit is split into one [bucket](bucket) per
+//! node: four times a second the nodes exchange their demand, and each computes the same shares.
 
 pub(crate) mod bucket;
 pub(crate) mod shares;
@@ -27,12 +27,12 @@ const DEVICE_TELEMETRY: &str = "device_telemetry_per_second";
 const DEVICE_TWINS: &str = "device_twins_per_second";
 const CONNECTIONS: &str = "max_connections";
 const DAILY_MESSAGES: &str = "daily_messages";
-/// Rates change with each round, so a waiting caller looks again at least this often.
-const LONGEST_SLEEP: Duration = Duration::from_millis(50);
+/// Rates change with each round, so a waiting caller rechecks at least this often.
+const MAX_SLEEP: Duration = Duration::from_millis(50);
 
 #[derive(Debug)]
 pub(crate) struct Throttle {
-    /// Whether the hub has any limit. Without one, nothing else is looked at.
+    /// Whether the hub has any limit. If not, all checks are skipped.
     is_on: AtomicBool,
     state: Mutex<State>,
     /// Callers that wait for a token, first come, first served.
@@ -50,20 +50,20 @@ struct State {
     usage: Usage,
 }
 
-/// Operations that want to pass.
+/// Operations to be counted against the limits.
 #[derive(Debug, Clone, Copy)]
 pub(crate) struct Demand<'a> {
     pub(crate) class: OperationClass,
     pub(crate) count: u32,
     pub(crate) identity: Option<&'a Identity>,
-    /// For telemetry and twins of a device.
+    /// The device's own rate limiter, for its telemetry and twin operations.
     pub(crate) device: Option<&'a DeviceRate>,
 }
 
-/// The limit that operations are above.
+/// The error for an exceeded limit.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct Throttled {
-    /// Its name in the section `throttle`.
+    /// The setting's name in the `throttle` section.
     setting: &'static str,
     limit: u64,
 }
@@ -84,7 +84,7 @@ impl Context {
         self.throttle.is_on.load(Ordering::Relaxed)
     }
 
-    /// Lets operations pass now, or refuses them.
+    /// Admits or refuses the operations without waiting.
     pub(crate) fn try_throttle(&self, demand: Demand<'_>) -> Result<(), Throttled> {
         if !self.is_throttling() {
             return Ok(());
@@ -100,7 +100,7 @@ impl Context {
         Ok(())
     }
 
-    /// Lets operations pass as soon as the rates allow, and refuses them after `longest_wait`.
+    /// Waits until the rate limits admit the operations. Fails after waiting `longest_wait` for the hub's limit.
     pub(crate) async fn throttle(
         &self,
         demand: Demand<'_>,
@@ -132,7 +132,7 @@ impl Context {
         Ok(())
     }
 
-    /// Gives back the token of a connection that was refused, so that strangers use up nothing.
+    /// Refunds the token of a refused connection, so that unauthenticated clients cannot use up the limit.
     pub(crate) fn refund_connect(&self) {
         if self.is_throttling()
             && let Some(bucket) =
@@ -167,7 +167,7 @@ impl Context {
         }
     }
 
-    /// A device that replaces its own connection adds none.
+    /// Returns whether the identity already has a session, in which case reconnecting adds no connection.
     fn is_attached(&self, identity: &Identity) -> bool {
         let Some(home) = self.partition_of(identity) else {
             return false;
@@ -227,13 +227,13 @@ impl Context {
         };
         while let Some(seconds) = shortfall() {
             sleep(Duration::from_secs_f64(
-                seconds.min(LONGEST_SLEEP.as_secs_f64()),
+                seconds.min(MAX_SLEEP.as_secs_f64()),
             ))
             .await;
         }
     }
 
-    /// Counts operations above a limit, and fails if that is enforced.
+    /// Records that a limit was exceeded, and fails if the limit is enforced.
     fn exceeded(
         &self,
         demand: &Demand<'_>,
@@ -293,7 +293,7 @@ impl From<Throttled> for HubError {
             DAILY_MESSAGES => (
                 ErrorCode::IotHubQuotaExceeded,
                 "hub",
-                "the quota begins anew at 00:00 UTC",
+                "the quota resets at 00:00 UTC",
             ),
             _ => (ErrorCode::ThrottlingException, "hub", "try again later"),
         };

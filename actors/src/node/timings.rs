@@ -16,7 +16,7 @@ pub struct Timings {
     /// A device actor that was idle for this long is stopped.
     #[serde(with = "humantime_serde")]
     pub passivate_after: Duration,
-    /// How long a node that stops may take to end its devices' connections one after the other.
+    /// The time over which a stopping node spreads the disconnects of its devices.
     #[serde(with = "humantime_serde")]
     pub drain: Duration,
     /// How often event retention is enforced.
@@ -25,7 +25,7 @@ pub struct Timings {
 }
 
 impl Timings {
-    /// The usual `drain`.
+    /// The default `drain`.
     pub const DRAIN: Duration = Duration::from_secs(10);
 }
 

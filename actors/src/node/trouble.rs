@@ -1,4 +1,4 @@
-//! The recent troubles of devices, kept for diagnosis.
+//! Recent errors of devices ("troubles"), kept for diagnosis.
 //!
 //! ```text
 //!  edge:   connection, message or request refused ─┐
@@ -20,12 +20,12 @@ use crate::wire::reply::ReplyPort;
 use crate::wire::trouble::{ReadTroubles, SHARED, Trouble, TroubleKind};
 use ledger::{Incident, Ledger};
 
-/// Identities whose troubles a node keeps.
-const KNOWN: usize = 4096;
-/// The same limit for ids that were refused without a look into the registry.
-const CLAIMED: usize = 256;
+/// The maximum number of identities whose errors a node keeps.
+const MAX_IDENTITIES: usize = 4096;
+/// The same limit for ids that were refused before the registry was read.
+const MAX_CLAIMED_IDS: usize = 256;
 
-/// The troubles that this node has seen.
+/// The device errors that this node has seen.
 #[derive(Debug)]
 pub(crate) struct Troubles {
     refusals: Mutex<Ledger>,
@@ -38,9 +38,9 @@ pub(crate) struct Troubles {
 impl Default for Troubles {
     fn default() -> Troubles {
         Troubles {
-            refusals: Mutex::new(Ledger::new(KNOWN)),
-            claims: Mutex::new(Ledger::new(CLAIMED)),
-            takeovers: Mutex::new(Ledger::new(KNOWN)),
+            refusals: Mutex::new(Ledger::new(MAX_IDENTITIES)),
+            claims: Mutex::new(Ledger::new(MAX_CLAIMED_IDS)),
+            takeovers: Mutex::new(Ledger::new(MAX_IDENTITIES)),
         }
     }
 }
@@ -71,12 +71,12 @@ impl Troubles {
         self.claims.lock().note(identity, incident, now);
     }
 
-    /// Gives the last refusal for this reason the name that it has in the log.
+    /// Attaches the log's `tracking_id` to the identity's latest refusal with `code`.
     pub(crate) fn name_refusal(&self, identity: &Identity, code: ErrorCode, tracking_id: &str) {
         self.refusals.lock().name(identity, code, tracking_id);
     }
 
-    /// Notes that a client took the identity's session from another one, and says so in the log when it is a habit.
+    /// Records that a client took over the identity's session, and logs a warning if that happens often.
     pub(crate) fn taken_over(&self, identity: &Identity, now: Timestamp) {
         let incident = Incident {
             kind: TroubleKind::TakenOver,
@@ -97,7 +97,7 @@ impl Troubles {
         }
     }
 
-    /// The troubles of an identity at this node.
+    /// Returns the errors that this node has recorded for an identity.
     pub(crate) fn of(&self, identity: &Identity, now: Timestamp) -> Vec<Trouble> {
         [&self.refusals, &self.claims, &self.takeovers]
             .into_iter()
@@ -106,8 +106,7 @@ impl Troubles {
     }
 }
 
-/// Merges an identity's troubles from several nodes, the latest first. A few takeovers are left
-/// out.
+/// Merges an identity's errors from several nodes, newest first. Occasional takeovers are omitted.
 pub(crate) fn merge_troubles(all: impl IntoIterator<Item = Trouble>) -> Vec<Trouble> {
     let mut merged: Vec<Trouble> = Vec::new();
     for trouble in all {

@@ -11,12 +11,12 @@ use crate::wire::twin::Report;
 
 /// The most reports in one request.
 const BATCH_REPORTS: usize = 64;
-/// A batch takes no further report once it has this many bytes.
+/// A batch is full once it has this many bytes.
 const BATCH_BYTES: usize = 256 << 10;
 
 type Reported = Result<u64, HubError>;
 
-/// The reports of one session that are not answered.
+/// One session's pending updates of reported properties.
 #[derive(Debug, Default)]
 pub(crate) struct Reports {
     waiting: parking_lot::Mutex<VecDeque<(Report, oneshot::Sender<Reported>)>>,

@@ -1,4 +1,4 @@
-//! Tells whether a replica is level with its leader, in its rows and in the bytes of its files.
+//! Checks whether a replica has caught up with its leader, in both its tables and its file contents.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -11,12 +11,12 @@ use crate::node::{Context, ServeAtNode};
 use crate::wire::files::{CheckFileReplica, ReadAppliedIndex};
 use crate::wire::reply::ReplyPort;
 
-/// For a replica to catch up with its leader, and then for its repair to come to the newest file.
+/// Timeout for each of two steps: catching up with the leader, and repairing up to the newest file.
 const CHECK_TIMEOUT: Duration = Duration::from_secs(2);
 const POLL_INTERVAL: Duration = Duration::from_millis(20);
 
-/// Waits until the rows show all that was acknowledged before the call. Unlike a read at a follower, this works for a
-/// learner, and for any number of replicas.
+/// Waits until the replica has applied every write acknowledged before the call. Unlike a follower read, this works for
+/// a learner, and for any number of replicas.
 pub(super) async fn catch_up(context: &Arc<Context>, replica: &PartitionHandle) -> Option<()> {
     let level = async {
         let index = ask::leader(context, replica.id(), ReadAppliedIndex, CHECK_TIMEOUT)

@@ -1,4 +1,4 @@
-//! Frees the bytes that no row names: those of files that are gone, and blocks that were never listed.
+//! Garbage collection of unreferenced content: deleted files, and blocks that were never committed.
 
 use std::collections::BTreeSet;
 use std::io;
@@ -11,7 +11,7 @@ use tokio::time::Instant;
 use super::Replica;
 use super::check::catch_up;
 
-/// A walk over all folders takes at most one part in so many of the time.
+/// Between scans of all folders, wait this multiple of the time that the last scan took.
 const WALK_DUTY_CYCLE: u32 = 30;
 /// A walk is repeated after this time even if nothing was released: a slow write may have ended after the last one.
 const WALK_INTERVAL: Duration = Duration::from_secs(3600);
@@ -20,22 +20,22 @@ const TRIM_INTERVAL: Duration = Duration::from_secs(2);
 #[derive(Default)]
 pub(super) struct Collector {
     last_walk: Option<Walk>,
-    /// Uploads that have a file, and may have further blocks.
+    /// Committed uploads that may still have unused blocks.
     untrimmed: BTreeSet<UploadId>,
     last_trim: Option<Instant>,
 }
 
 #[derive(Clone, Copy)]
 struct Walk {
-    /// The partition's count of releases before it.
+    /// The partition's release counter when the scan began.
     releases: u64,
     ended: Instant,
     took: Duration,
 }
 
-/// What the rows need of an upload's bytes.
+/// The part of an upload's content that is still referenced.
 enum Need {
-    /// It is open.
+    /// The upload is still open.
     Everything,
     Only(FileContent),
     Nothing,
@@ -80,7 +80,7 @@ impl Collector {
         self.trim(replica, uploads).await
     }
 
-    /// Needs no read barrier: this replica has applied each upload's commit, and what follows an upload's end is final.
+    /// Frees unused blocks. Needs no read barrier: each commit is applied here, and a finished upload cannot change.
     async fn trim(&mut self, replica: &Replica, uploads: Vec<UploadId>) -> io::Result<()> {
         if uploads.is_empty() || replica.context.files.is_held() {
             return Ok(());
@@ -101,8 +101,8 @@ impl Collector {
         Ok(())
     }
 
-    /// The folders are listed before the read barrier. An upload's start is committed before its first block is
-    /// written, so the rows then know every listed upload that is still needed.
+    /// Removes unreferenced uploads. Folders are listed before the read barrier: an upload's start commits before its
+    /// first block is written, so after the barrier the tables contain every listed upload that is still needed.
     async fn walk(&mut self, replica: &Replica, releases: u64) -> io::Result<()> {
         let (partition, begun) = (replica.handle.id(), Instant::now());
         let uploads = replica.store.uploads(partition).await?;
@@ -134,7 +134,7 @@ impl Collector {
     }
 }
 
-/// Reads the upload before its file, because only an open upload can become one.
+/// Returns what to keep of each upload. Reads the upload before its file, as only an open upload can become a file.
 fn needs(reader: &Reader, uploads: Vec<UploadId>) -> Result<Vec<(UploadId, Need)>, PartitionError> {
     let need = |id| {
         if reader.upload(id)?.is_some_and(|upload| !upload.is_finished) {

@@ -1,4 +1,4 @@
-//! Removes the files of deleted hubs, and of restores that were given up.
+//! Removes the files of deleted hubs and abandoned restores.
 
 use std::io;
 use std::path::{Path, PathBuf};
@@ -7,7 +7,7 @@ use std::time::Duration;
 use roost_cluster::{Cluster, MetaState, blocking};
 use roost_model::UnitId;
 
-/// A write that was under way may create a folder again.
+/// The check repeats because a write in flight may recreate a folder.
 const RECHECK_INTERVAL: Duration = Duration::from_secs(60);
 
 pub(crate) async fn erase_deleted_hubs(cluster: Cluster, dir: PathBuf) {

@@ -42,7 +42,8 @@ fn placed(context: &Context, partition: PartitionId) -> Vec<NodeId> {
     meta.replicas(context.hub.id(), partition).to_vec()
 }
 
-/// Asks for the open uploads first: any other has its last commit among those that the replicas then vouch for.
+/// Frees closed uploads once all replicas have every file. Open uploads are queried first, so that the replica checks
+/// cover the last commit of every closed one.
 async fn hand_off(context: &Arc<Context>, store: &FileStore, partition: PartitionId) -> Option<()> {
     let uploads = store.uploads(partition).await.ok()?;
     let uploads = Vec::from_iter(uploads.into_iter().map(|(upload, _)| upload));
@@ -83,7 +84,7 @@ async fn check(
     answer.await.ok().flatten()
 }
 
-/// Names the first of these replicas that lacks files which a reachable node has, or cannot tell.
+/// Describes the first of `replicas` that lacks files which a reachable node has, or whose state is unknown.
 pub(crate) async fn describe_incomplete(
     context: Arc<Context>,
     replicas: Vec<(PartitionId, NodeId)>,

@@ -1,4 +1,4 @@
-//! Fetches the files that a replica lacks, because it was away, is new, or has met damage.
+//! Fetches the files that a replica lacks because it was offline, is new, or has corrupt data.
 
 use std::collections::BTreeMap;
 use std::io;
@@ -17,23 +17,23 @@ use crate::wire::files::MissingFiles;
 const PAGE_FILES: usize = 256;
 const CONCURRENT_FETCHES: usize = 4;
 const RETRY_INTERVAL: Duration = Duration::from_secs(2);
-/// Retries take at most one part in so many of the time.
+/// Between retries, wait at least this multiple of the time that the last retry took.
 const RETRY_DUTY_CYCLE: u32 = 10;
-/// After this time a replica looks for all its files again.
+/// How often a replica rechecks that it has all its files.
 const RECHECK_INTERVAL: Duration = Duration::from_secs(3600);
 const SCRUB_BYTES_PER_SECOND: u64 = 4 << 20;
 /// A small file counts as this many bytes.
 const SCRUB_MIN_BYTES: u64 = 128 << 10;
-/// Before the first pass of the scrub.
+/// Delay before the first scrub.
 const SCRUB_DELAY: Duration = Duration::from_secs(600);
-/// Between two passes.
+/// Delay between scrubs.
 const SCRUB_INTERVAL: Duration = Duration::from_secs(24 * 3600);
 
-/// Follows the commits in their order, from the first one on after every start.
+/// Checks files in commit order, starting from the first after every restart.
 #[derive(Default)]
 pub(super) struct Repair {
     checked: ETag,
-    /// Each with whether a reachable node has it.
+    /// Each missing content, and whether a reachable node has it.
     missing: BTreeMap<FileContent, bool>,
     next_retry: Option<Instant>,
     next_recheck: Option<Instant>,
@@ -71,8 +71,8 @@ impl Repair {
         if !self.missing.is_empty() && self.next_retry.is_none_or(|due| due <= Instant::now()) {
             let begun = Instant::now();
             self.retry(replica).await?;
-            let pause = RETRY_INTERVAL.max(begun.elapsed() * RETRY_DUTY_CYCLE);
-            self.next_retry = Some(Instant::now() + pause);
+            let backoff = RETRY_INTERVAL.max(begun.elapsed() * RETRY_DUTY_CYCLE);
+            self.next_retry = Some(Instant::now() + backoff);
         }
         self.publish(replica);
         Ok(())
@@ -149,7 +149,7 @@ impl Repair {
     }
 }
 
-/// A failure comes with whether a reachable node has the content.
+/// Fetches a content if it is missing. The error includes whether a reachable node has it.
 async fn fetch_one(
     replica: &Replica,
     content: FileContent,
@@ -164,7 +164,7 @@ async fn fetch_one(
     }
 }
 
-/// Reads all files slowly, so that damage is repaired while other replicas are sound. Never ends.
+/// Verifies all files at a limited rate, so that corruption is repaired while other replicas are intact. Never returns.
 pub(super) async fn scrub(replica: &Replica) {
     sleep(SCRUB_DELAY).await;
     let (store, partition) = (&replica.store, replica.handle.id());

@@ -1,4 +1,4 @@
-//! Brings calls and streams to the part of this node that serves them. Nothing here blocks.
+//! Dispatches calls and streams to their handlers on this node. Nothing here blocks.
 
 use std::sync::{Arc, Weak};
 use std::time::Duration;
@@ -46,7 +46,7 @@ struct Router<'a> {
 
 impl Service for NodeService {
     fn call(&self, _from: NodeId, payload: Bytes, reply: Reply) {
-        // The call of a deleted hub is dropped, and its reply port answers.
+        // A call to a deleted hub is dropped, and its reply port responds on drop.
         if let Some(call) = Call::decode(&payload, reply)
             && let Some(context) = self.context.upgrade()
         {
@@ -142,7 +142,8 @@ impl Router<'_> {
         message: impl FnOnce(ReplyPort<A>) -> PartitionMessage + Send + 'static,
     ) {
         self.with_leadership(partition, reply, |leadership, reply| {
-            // Requests to actors end in a write, and sessions must be confirmed to the next leader.
+            // Refuse during a handover: these requests need a write, and sessions must be confirmed with the next
+            // leader.
             if leadership.is_handed_over() {
                 return reply.refuse(Refused::NotLeader(None));
             }
@@ -169,7 +170,7 @@ impl Router<'_> {
         }
     }
 
-    /// Waits a moment for the term of an elected replica: a refused caller would ask again later than necessary.
+    /// Waits briefly for an elected replica's term to start, which is faster than making the caller retry.
     fn await_term(
         &self,
         partition: PartitionId,

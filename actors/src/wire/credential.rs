@@ -12,16 +12,15 @@ pub enum Credential {
     Sas(String),
     /// A client certificate with its chain. TLS has verified possession of its key.
     Certificate(CertificateChain),
-    /// Nothing.
+    /// No credential was presented.
     None,
 }
 
-/// Certificates beside a device's own with which they are checked at once: a root and an authority below it.
+/// Chains with up to this many certificates besides the leaf (a root and one intermediate CA) are verified inline.
 const FEW_INTERMEDIATES: usize = 2;
 
 impl Credential {
-    /// Whether checking it may hold up others on its thread. How many signatures there are to check grows with the
-    /// square of the certificates that a client sends.
+    /// Returns whether verification needs a blocking thread. Signature checks grow quadratically with chain length.
     pub(crate) fn is_long_work(&self) -> bool {
         match self {
             Credential::Certificate(chain) => chain.intermediates().count() > FEW_INTERMEDIATES,

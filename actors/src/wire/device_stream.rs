@@ -16,7 +16,7 @@ pub(crate) struct FindStreamSession {
     pub(crate) wait_ms: u32,
 }
 
-/// Fails if the credential on which a stream rests was revoked in the registry.
+/// Fails if the credential that authorized a stream was revoked in the registry.
 #[derive(Debug, Clone, Encode, Decode)]
 pub(crate) struct VerifyStreamCredential {
     pub(crate) identity: Identity,
@@ -68,13 +68,13 @@ pub(crate) struct CloseStream {
     pub(crate) id: StreamId,
 }
 
-/// Has a node verify the streams of devices that were changed, and close those that are revoked.
+/// Asks a node to verify the streams of changed devices and close the revoked ones.
 #[derive(Debug, Clone, Encode, Decode)]
 pub(crate) struct RevalidateStreams {
     pub(crate) devices: Vec<DeviceId>,
 }
 
-/// A session that takes streams.
+/// A session that is subscribed to streams.
 #[derive(Debug, Clone, Encode, Decode)]
 pub(crate) struct StreamSession {
     pub(crate) node: NodeId,
@@ -82,17 +82,17 @@ pub(crate) struct StreamSession {
     pub(crate) credential: DeviceCredential,
 }
 
-/// The credential of the session that accepted a stream. The stream outlives the session, but not this.
+/// The credential of the session that accepted a stream. The stream may outlive the session, but not the credential.
 #[derive(Debug, Clone, Encode, Decode)]
 pub(crate) struct DeviceCredential {
     pub(crate) generation: Generation,
     pub(crate) grant: Grant,
-    /// Whether a module showed a credential of its device.
+    /// Whether a module authenticated with its device's credential.
     pub(crate) is_of_device: bool,
     pub(crate) key: Option<KeyFingerprint>,
-    /// The registered thumbprints, if the session rests on one of them.
+    /// The registered thumbprints, if the session authenticated with one of them.
     pub(crate) thumbprints: Option<Thumbprints>,
-    /// The expiry of its certificate. That of a token does not end a stream.
+    /// The certificate's expiry. An expired token does not end a stream.
     pub(crate) expires_at: Option<Timestamp>,
 }
 
@@ -119,7 +119,7 @@ pub(crate) enum OfferResult {
     ConnectionLost,
 }
 
-/// The answer to [`ClaimStream`].
+/// The response to [`ClaimStream`].
 #[derive(Debug, Clone, Encode, Decode)]
 pub(crate) struct Claimed {
     pub(crate) record: StreamRecord,
@@ -127,7 +127,7 @@ pub(crate) struct Claimed {
     pub(crate) host: Option<Slot>,
 }
 
-/// A stream with the credentials on which it rests.
+/// A stream and the credentials that authorized it.
 #[derive(Debug, Clone, Encode, Decode)]
 pub(crate) struct StreamRecord {
     pub(crate) summary: StreamSummary,
@@ -136,7 +136,7 @@ pub(crate) struct StreamRecord {
     pub(crate) credential: DeviceCredential,
 }
 
-/// Names an end that waits for the other one.
+/// Identifies an end of a stream that waits for the other one.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Encode, Decode)]
 pub(crate) struct Slot {
     pub(crate) node: NodeId,

@@ -1,4 +1,4 @@
-//! The bytes of requests and answers.
+//! The encoding of requests and responses.
 //!
 //! ```text
 //! to a node:   [version][tags][fields]
@@ -75,7 +75,7 @@ pub(super) fn encode_answer<R: Request>(answer: &Answer<R>) -> Bytes {
     }
 }
 
-/// Bytes that are neither this request's answer nor a refusal leave its outcome unknown.
+/// Decodes a response or refusal. Anything else becomes [`Refused::Unknown`].
 pub(crate) fn decode_answer<R: Request>(bytes: &[u8]) -> Answer<R> {
     let decoded = if bytes.get(1) == Some(&REFUSAL) {
         decode_versioned::<(u8, Refused)>(bytes).map(|(_, refused)| Err(refused))
@@ -95,7 +95,7 @@ fn expect_tags<D: Decoder>(decoder: &mut D, tags: &[u8]) -> Result<(), DecodeErr
 }
 
 impl<R: Request> Addressed<R> {
-    /// The call whose answer is encoded and sent to the asking node.
+    /// Builds a call whose response is encoded and sent to `reply`.
     pub(super) fn answered_on(self, reply: Reply) -> Call {
         let port = ReplyPort::new(move |answer| reply(Ok(encode_answer::<R>(&answer))));
         self.1.into_call(self.0, port)

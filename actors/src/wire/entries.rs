@@ -1,4 +1,4 @@
-//! Requests for key-value entries, and for what the state machine keeps in them.
+//! Requests for key-value entries, and for the logins and connection histories stored in them.
 
 use bincode::{Decode, Encode};
 use roost_model::kv::Key;
@@ -34,17 +34,17 @@ pub(crate) struct ReadHistory(pub(crate) Identity);
 #[derive(Debug, Clone, Encode, Decode)]
 pub(crate) struct ReadLogin(pub(crate) DeviceId);
 
-/// Replaces logins. The sessions that this revokes are closed before the answer, which has an item for each.
+/// Replaces logins and closes the revoked sessions. The response has one item per login.
 #[derive(Debug, Clone, Encode, Decode)]
 pub(crate) struct SetLogins(pub(crate) Vec<(DeviceId, Login, Precondition)>);
 
-/// A device's login, with the facts of its identity that go with it.
+/// A device's login, with its identity's ETag and status.
 #[derive(Debug, Clone, PartialEq, Eq, Encode, Decode)]
 #[non_exhaustive]
 pub struct LoginView {
     /// None if it never had one.
     pub login: Option<Login>,
-    /// Of the identity; a change of the login changes it.
+    /// The identity's ETag, which also changes with the login.
     pub etag: ETag,
     pub is_enabled: bool,
 }

@@ -5,7 +5,7 @@ use roost_cluster::ProposeError;
 use roost_model::{ErrorCode, Identity, NodeId};
 use roost_partition::{PartitionError, Rejection};
 
-/// Why a service call failed: the service's code for it, and a sentence.
+/// A failed service call: its error code and a description.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 #[error("{reason}")]
 pub struct HubError {
@@ -13,18 +13,18 @@ pub struct HubError {
     reason: String,
 }
 
-/// Why the leader did not do it.
+/// Why a request between nodes failed.
 #[derive(Debug, Clone, PartialEq, Eq, Encode, Decode)]
 pub(crate) enum Refused {
     /// The request may be sent again: to the named node, or after a new lookup of the leader.
     NotLeader(Option<NodeId>),
     /// The request may or may not have been executed.
     Unknown,
-    /// A rule of the service says no.
+    /// The request was rejected with a service error code.
     Rejected { code: u32, reason: String },
 }
 
-/// Why one of many things was not done.
+/// The failure of one item in a batch.
 #[derive(Debug, Clone, PartialEq, Eq, Encode, Decode)]
 pub(crate) struct ItemFailure {
     pub(crate) code: u32,
@@ -52,7 +52,7 @@ impl HubError {
         self.code
     }
 
-    /// Whether trying again later makes sense.
+    /// Returns whether the error is 503001, which a later retry may resolve.
     pub fn is_transient(&self) -> bool {
         self.code == ErrorCode::ServiceUnavailable
     }
@@ -130,7 +130,7 @@ impl From<Rejection> for ItemFailure {
     }
 }
 
-/// 404001 or 404010.
+/// Returns 404001 for a device, or 404010 for a module.
 pub(crate) fn not_found(identity: &Identity) -> Refused {
     use ErrorCode::{DeviceNotFound, ModuleNotFound};
     let code = if identity.is_module() {

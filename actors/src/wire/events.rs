@@ -36,7 +36,7 @@ pub(crate) struct ReadEvents {
     pub(crate) range: EventRange,
 }
 
-/// A replica's answer to a reader at another node.
+/// A replica's response to a reader on another node.
 #[derive(Debug, Clone, Encode, Decode)]
 pub(crate) struct EncodedPage {
     /// Stored batches, of which the first is cut to the reader's position.
@@ -48,14 +48,14 @@ pub(crate) struct EncodedPage {
 /// The events that a reader asks a replica for.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Encode, Decode)]
 pub(crate) struct EventRange {
-    /// Never [`ReadFrom::Latest`], which only a leader can tell.
+    /// Never [`ReadFrom::Latest`], which only a leader can resolve.
     pub(crate) from: ReadFrom,
     pub(crate) max_events: u32,
     /// How long to wait for the first event when there is none.
     pub(crate) wait_ms: u32,
     /// A replica answers only once it has applied all events before this one.
     pub(crate) applied: SequenceNumber,
-    /// A replica that is out of touch may answer, too.
+    /// Whether a replica that has no contact with a leader may serve the read.
     pub(crate) lenient: bool,
 }
 
@@ -90,7 +90,7 @@ pub enum ReadFrom {
 pub struct Checkpoint {
     /// The last event that counts as read.
     pub sequence: SequenceNumber,
-    /// When this was said.
+    /// When the checkpoint was stored.
     pub updated_at: Timestamp,
 }
 
@@ -113,10 +113,10 @@ impl From<EventBounds> for PartitionInfo {
 }
 
 impl ReadFrom {
-    /// The number to begin at in a stream with these bounds.
+    /// Resolves the position to a sequence number in a stream with these bounds.
     ///
     /// # Errors
-    /// The first millisecond that counts, for a time: only the tables can place it.
+    /// For `EnqueuedAfter`, the first matching millisecond, which the caller must look up in the tables.
     pub(crate) fn place(self, bounds: &PartitionInfo) -> Result<SequenceNumber, Timestamp> {
         let begin = bounds.begin_sequence;
         match self {
@@ -128,9 +128,8 @@ impl ReadFrom {
         }
     }
 
-    /// Refuses an event behind the end of a stream with these bounds, which have to come from the leader: a
-    /// follower may not have got there yet. The next event that will be stored is no such place, and neither is
-    /// one that retention has dropped.
+    /// Refuses a position past the end of the stream. `bounds` must come from the leader, because a follower may lag.
+    /// The next event to be stored is a valid position, and so is one that retention has dropped.
     ///
     /// # Errors
     /// 400004 with the last offset.
@@ -203,7 +202,7 @@ mod tests {
     }
 
     #[test]
-    fn a_place_behind_the_end_is_refused_with_the_last_offset() {
+    fn a_position_past_the_end_is_refused_with_the_last_offset() {
         for from in [
             ReadFrom::Sequence(SequenceNumber(11)),
             ReadFrom::After(SequenceNumber(10)),

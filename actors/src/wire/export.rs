@@ -12,6 +12,6 @@ pub(crate) struct ExportPage {
 #[derive(Debug, Encode, Decode)]
 pub(crate) struct ExportRow {
     pub(crate) record: Vec<u8>,
-    /// None of a twin that was never changed.
+    /// `None` if the twin was never changed.
     pub(crate) twin: Option<Vec<u8>>,
 }

@@ -11,7 +11,7 @@ use roost_partition::FileCommand;
 #[derive(Debug, Clone, Encode, Decode)]
 pub(crate) struct ChangeFiles(pub(crate) FileCommand);
 
-/// Reads an upload with the present file of its name.
+/// Reads an upload and the current file of the same name.
 #[derive(Debug, Clone, Encode, Decode)]
 pub(crate) struct ReadUpload(pub(crate) UploadId);
 
@@ -19,7 +19,7 @@ pub(crate) struct ReadUpload(pub(crate) UploadId);
 pub(crate) struct UploadView {
     pub(crate) upload: Upload,
     pub(crate) file: Option<StoredFile>,
-    /// Why its token is no longer honoured.
+    /// Set if the upload's token is no longer valid.
     pub(crate) refusal: Option<FileRefusal>,
 }
 
@@ -49,7 +49,7 @@ pub(crate) struct ReadAppliedIndex;
 pub(crate) struct FileUsage {
     pub(crate) totals: FileTotals,
     pub(crate) is_disk_full: bool,
-    /// Since when and why copies to the object store fail.
+    /// When copying to the object store started to fail, and why.
     pub(crate) copy_failure: Option<(Timestamp, String)>,
 }
 

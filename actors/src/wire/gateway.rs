@@ -3,11 +3,11 @@
 use bincode::{Decode, Encode};
 use roost_model::{ConnectionEpoch, DeviceId, IdentityRecord};
 
-/// Reads an Edge device. The answer is `None` for one that is missing, disabled or no Edge device.
+/// Reads an Edge device. The response is `None` if it is missing, disabled or not an Edge device.
 #[derive(Debug, Clone, Encode, Decode)]
 pub(crate) struct ReadGateway(pub(crate) DeviceId);
 
-/// Ends the sessions that these Edge devices can no longer vouch for, and closes them before the answer.
+/// Ends and closes the sessions that these Edge devices no longer authorize.
 #[derive(Debug, Clone, Encode, Decode)]
 pub(crate) struct RevalidateChildren(pub(crate) Vec<DeviceId>);
 
@@ -19,7 +19,7 @@ pub(crate) struct ListChildren {
     pub(crate) most: u32,
 }
 
-/// Counts them.
+/// Counts a partition's devices below a scope.
 #[derive(Debug, Clone, Encode, Decode)]
 pub(crate) struct CountChildren(pub(crate) String);
 

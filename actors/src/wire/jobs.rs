@@ -7,7 +7,7 @@ use roost_model::query::Source;
 use roost_model::{Identity, Patch};
 use roost_partition::{CatalogCommand, DirectShare, DropShare};
 
-/// To the coordinator, which leads partition 0.
+/// Changes the job catalog. Sent to the coordinator, which leads partition 0.
 #[derive(Debug, Clone, Encode, Decode)]
 pub(crate) struct ChangeCatalog(pub(crate) CatalogCommand);
 
@@ -18,7 +18,7 @@ pub(crate) enum CatalogAnswer {
     Transfer(Box<TransferJob>),
 }
 
-/// A job with what it does.
+/// A job's state and specification.
 #[derive(Debug, Clone, PartialEq, Eq, Encode, Decode)]
 pub struct JobView {
     pub job: Job,
@@ -28,7 +28,7 @@ pub struct JobView {
 #[derive(Debug, Clone, Encode, Decode)]
 pub(crate) struct ReadJob(pub(crate) JobId);
 
-/// The newest jobs whose numbers are below `before`, as many as fit one answer.
+/// Lists the newest jobs numbered below `before`, as many as fit in one response.
 #[derive(Debug, Clone, Encode, Decode)]
 pub(crate) struct ListJobs {
     pub(crate) before: u64,
@@ -42,7 +42,7 @@ pub(crate) struct ListTransfers;
 #[derive(Debug, Clone, Encode, Decode)]
 pub(crate) struct ListJobFiles;
 
-/// Logs the directives that are newer than a partition's, and asks for its reports. `None` stands for no share.
+/// Commits the directives that are newer than the partition's, and returns its reports: `None` where it has no share.
 #[derive(Debug, Clone, Encode, Decode)]
 pub(crate) struct SyncShares(pub(crate) Vec<DirectShare>);
 
@@ -64,9 +64,9 @@ pub(crate) struct PreviewTargets {
 pub struct Preview {
     pub devices: u64,
     pub connected: u64,
-    /// Those that do not exist, or whose twins have no room.
+    /// Targets that do not exist, or whose twins would exceed a limit.
     pub refused: u64,
-    /// Up to twenty of them.
+    /// Up to twenty of the targets.
     pub sample: Vec<Identity>,
     /// The running totals of a rollout's waves.
     pub waves: Vec<u64>,

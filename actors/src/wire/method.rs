@@ -1,5 +1,4 @@
-//! A direct method on its way: from the node that was called, by the leader, to the device's edge, and
-//! its result from there straight back.
+//! Direct methods. A call goes from the caller's node via the leader to the device's edge; the result returns directly.
 
 use bincode::{Decode, Encode};
 use roost_model::{ConnectionEpoch, Identity, NodeId};
@@ -35,11 +34,11 @@ pub(crate) struct IsResultAwaited {
     pub(crate) number: u64,
 }
 
-/// One call of a method. Its result goes to `caller` under `number`, exactly once or never.
+/// One call of a method. Its result is sent to `caller` at most once.
 #[derive(Debug, Clone, PartialEq, Eq, Encode, Decode)]
 pub(crate) struct Invocation {
     pub(crate) caller: NodeId,
-    /// The caller's own number for it.
+    /// The correlation id, assigned by the caller's node.
     pub(crate) number: u64,
     pub(crate) name: String,
     /// JSON.
@@ -61,7 +60,7 @@ pub(crate) enum InvocationResult {
     TimedOut,
     /// The device's connection ended before it answered.
     ConnectionLost,
-    /// As many calls as may be wait for this device.
+    /// The device's limit on calls in flight is reached.
     TooMany,
     /// The leader changed; the device may or may not have been called.
     Unknown,

@@ -10,10 +10,10 @@ use wanted::Wanted;
 /// A slice of a query over one partition.
 #[derive(Debug, Clone, Encode, Decode)]
 pub(crate) struct RunQuerySlice {
-    /// The query's text; it was read once, at the coordinator.
+    /// The query's text, already validated by the coordinator.
     pub(crate) text: String,
     pub(crate) slice: QuerySlice,
-    /// The most time to work on it, in milliseconds.
+    /// The time budget, in milliseconds.
     pub(crate) work_ms: u32,
     /// Whether the caller still waits.
     pub(crate) wanted: Wanted,
@@ -23,9 +23,9 @@ pub(crate) struct RunQuerySlice {
 #[derive(Debug, Clone, Encode, Decode)]
 pub(crate) struct QueryAnswer {
     pub(crate) part: QueryPart,
-    /// Behind which key to go on; none at the partition's end.
+    /// The key after which to resume, or `None` at the end of the partition.
     pub(crate) next: Option<Vec<u8>>,
     pub(crate) plan: QueryPlan,
-    /// Rows that were looked at.
+    /// The number of rows scanned.
     pub(crate) looked_at: u64,
 }

@@ -99,9 +99,9 @@ pub(crate) struct DeliverMessages {
 /// How a receiver proves that it is the device.
 #[derive(Debug, Clone, Encode, Decode)]
 pub(crate) enum SettledBy {
-    /// The edge that holds its session says so.
+    /// The edge has already authenticated the device's session.
     Session,
-    /// A request brings a credential.
+    /// The request carries a credential.
     Credential(Credential),
 }
 
@@ -121,7 +121,7 @@ pub struct MessageDraft {
 pub struct EnqueuedMessage {
     /// Its number, unique in the device's queue.
     pub sequence: u64,
-    /// When the hub took it.
+    /// When the hub stored it.
     pub enqueued_at: Timestamp,
     /// When it expires.
     pub expires_at: Timestamp,
@@ -129,20 +129,20 @@ pub struct EnqueuedMessage {
     pub waiting: u32,
 }
 
-/// A message in the hands of a receiver, which has to settle it.
+/// A locked message, which its receiver must settle.
 #[derive(Debug, Clone, PartialEq, Eq, Encode, Decode)]
 pub struct ReceivedMessage {
     /// The token for settling it.
     pub lock: LockToken,
     /// Its number, unique in the device's queue.
     pub sequence: u64,
-    /// When the hub took it.
+    /// When the hub stored it.
     pub enqueued_at: Timestamp,
     /// When it expires.
     pub expires_at: Timestamp,
     /// How often it was abandoned.
     pub delivery_count: u8,
-    /// Whether a receiver had it before.
+    /// Whether it was delivered before.
     pub redelivered: bool,
     /// The outcomes for which its sender wants feedback.
     pub acknowledge: Acknowledge,
@@ -150,12 +150,11 @@ pub struct ReceivedMessage {
     pub content: Event,
 }
 
-/// A batch of feedback in the hands of a receiver, which has to settle it.
+/// A locked feedback batch, which its receiver must settle.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct ReceivedFeedback {
     /// The token for settling it.
     pub lock: LockToken,
-    /// The records.
     pub batch: FeedbackBatch,
 }
 

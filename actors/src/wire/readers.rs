@@ -12,7 +12,7 @@ pub(crate) struct AcquireLease {
     pub(crate) claim: ReaderClaim,
 }
 
-/// Lists all readers of a partition at one node. The answer says for each why it is evicted, if it is.
+/// Renews the leases of all of a node's readers of a partition. The response has a reason for each evicted reader.
 #[derive(Debug, Clone, Encode, Decode)]
 pub(crate) struct RenewLeases {
     pub(crate) node: NodeId,
@@ -34,16 +34,16 @@ pub(crate) struct EvictReaders {
     pub(crate) readers: Vec<(u64, LeaseDenial)>,
 }
 
-/// A reader.
+/// A reader that requests or holds a lease.
 #[derive(Debug, Clone, PartialEq, Eq, Encode, Decode)]
 pub(crate) struct ReaderClaim {
-    /// Tells it from all others of its node, also of an earlier start. A later one has a higher number.
+    /// The reader's id on its node. It increases monotonically, even across restarts.
     pub(crate) number: u64,
     /// Its consumer group, in lower case.
     pub(crate) group: String,
     pub(crate) level: Option<i64>,
     pub(crate) name: String,
-    /// The lease that it was granted, if it was.
+    /// The lease that the reader holds, if any.
     pub(crate) granted: Option<LeaseStamp>,
 }
 
@@ -57,16 +57,16 @@ pub(crate) struct LeaseStamp {
 /// Why a reader gets no lease, or loses it.
 #[derive(Debug, Clone, PartialEq, Eq, Encode, Decode)]
 pub(crate) enum LeaseDenial {
-    /// Another one owns the partition.
+    /// Another reader owns the partition.
     Owned { level: i64, by: String },
-    /// As many read as may.
+    /// The group has reached its limit on readers.
     Crowded { most: u32 },
 }
 
 // === impl LeaseDenial ===
 
 impl LeaseDenial {
-    /// The label of metrics.
+    /// Returns the value of the `reason` metric label.
     pub(crate) fn label(&self) -> &'static str {
         match self {
             LeaseDenial::Owned { .. } => "owned",

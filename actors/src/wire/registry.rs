@@ -53,7 +53,7 @@ pub(crate) struct ListModules {
 #[derive(Debug, Clone, Encode, Decode)]
 pub(crate) struct ReadStatistics;
 
-/// Runs operations in order, in one log entry. The answer lists those that failed, by index.
+/// Runs operations in order, in as few log entries as possible. The response lists the failures by index.
 #[derive(Debug, Clone, Encode, Decode)]
 pub(crate) struct ApplyBulk {
     pub(crate) operations: Arc<Vec<BulkOperation>>,
@@ -72,20 +72,19 @@ pub(crate) struct ReadConnection {
     pub(crate) identity: Identity,
 }
 
-/// The wanted state of an identity.
+/// The input for creating or updating an identity.
 #[derive(Debug, Clone, PartialEq, Encode, Decode)]
 pub struct IdentityDraft {
-    /// Which device or module.
     pub identity: Identity,
     /// Whether it may connect; modules are always enabled.
     pub status: Status,
     /// Free text, at most 128 characters.
     pub status_reason: Option<String>,
-    /// How it proves itself. None: on create, keys are generated; on update, as it was.
+    /// If `None`, a create generates keys and an update keeps the existing authentication.
     pub authentication: Option<Authentication>,
     /// Whether it is an Edge device.
     pub iot_edge: bool,
-    /// The scope of its parent, for a leaf; given by the hub for an Edge device.
+    /// For a leaf device, its parent's scope. For an Edge device, the hub assigns it.
     pub device_scope: Option<String>,
     /// The scope of an Edge device's parent; ignored for a leaf.
     pub parent_scopes: Vec<String>,
@@ -100,18 +99,18 @@ pub struct IdentityView {
     pub record: IdentityRecord,
     /// Whether it has a session.
     pub connected: bool,
-    /// Messages that wait for it.
+    /// The number of queued messages.
     pub cloud_to_device_message_count: u32,
 }
 
-/// Counts over the registry.
+/// Device and module counts of the registry.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Encode, Decode)]
 pub struct RegistryStatistics {
     /// Devices, modules not counted.
     pub total_devices: u64,
     /// Devices that may connect.
     pub enabled_devices: u64,
-    /// Devices that may not.
+    /// Devices that may not connect.
     pub disabled_devices: u64,
     /// Devices with a session.
     pub connected_devices: u64,
@@ -119,20 +118,20 @@ pub struct RegistryStatistics {
     pub total_modules: u64,
 }
 
-/// An identity's connection, exactly as the log has it.
+/// An identity's committed connection state.
 #[derive(Debug, Clone, PartialEq, Eq, Encode, Decode)]
 pub struct ConnectionView {
-    /// Since when it is as it is; [`Timestamp::NEVER`] when it was never connected.
+    /// When the state last changed; [`Timestamp::NEVER`] if the identity has never connected.
     pub changed_at: Timestamp,
     /// The last connect or message over MQTT.
     pub last_activity_at: Timestamp,
-    /// The connection that there is.
+    /// The current session, if any.
     pub session: Option<SessionView>,
-    /// How the last one ended that was not followed by another at once.
+    /// How the last session ended, ignoring sessions that were directly replaced by another.
     pub last_ending: Option<Ending>,
 }
 
-/// A connection that there is.
+/// An active session.
 #[derive(Debug, Clone, PartialEq, Eq, Encode, Decode)]
 pub struct SessionView {
     /// The node that holds the socket.
@@ -141,7 +140,7 @@ pub struct SessionView {
     pub protocol: u8,
     /// How it was authenticated.
     pub auth: AuthMethod,
-    /// When the credential runs out, if it does.
+    /// When the credential expires, if ever.
     pub expires_at: Option<Timestamp>,
 }
 
@@ -153,7 +152,7 @@ pub enum BulkOperation {
         /// The wanted state. Without authentication, an existing identity keeps its own and a new
         /// one gets keys.
         draft: Box<IdentityDraft>,
-        /// Whether it may, or must, be there.
+        /// Whether to create, update or do either.
         mode: PutMode,
         /// The condition on an existing identity's entity tag.
         precondition: Precondition,
@@ -180,12 +179,12 @@ pub enum BulkOperation {
 pub struct TwinDraft {
     /// The condition on an existing twin's entity tag.
     pub precondition: Precondition,
-    /// Reported properties included.
+    /// The update, which may include reported properties.
     pub update: TwinUpdate,
 }
 
 impl IdentityDraft {
-    /// An enabled identity with keys that the hub makes.
+    /// Returns a draft of an enabled identity whose keys the hub generates.
     pub fn new(identity: Identity) -> IdentityDraft {
         IdentityDraft {
             identity,
@@ -225,7 +224,7 @@ impl BulkOperation {
         }
     }
 
-    /// Whether doing it twice comes to the same as doing it once.
+    /// Returns whether the operation is safe to repeat.
     pub(crate) fn is_idempotent(&self) -> bool {
         match self {
             Self::Put {
@@ -245,7 +244,7 @@ impl BulkOperation {
     }
 }
 
-/// Doing it changes the version.
+/// Returns whether the precondition requires a specific version, which a successful first attempt would change.
 fn asks_for_version(precondition: Precondition) -> bool {
     matches!(precondition, Precondition::Matches(_))
 }

@@ -4,7 +4,7 @@ use super::error::Refused;
 
 type Respond<A> = Box<dyn FnOnce(Result<A, Refused>) + Send>;
 
-/// Takes exactly one answer. Dropped without one, it answers that the outcome is unknown.
+/// Sends exactly one response. If dropped unused, it responds with [`Refused::Unknown`].
 pub(crate) struct ReplyPort<A> {
     respond: Option<Respond<A>>,
 }

@@ -1,17 +1,17 @@
-//! The request for one node's numbers about a hub.
+//! The request for one node's statistics of a hub.
 
 use bincode::{Decode, Encode};
 use roost_model::{NodeId, PartitionId, SequenceNumber, Timestamp};
 
-/// Reads a node's numbers. It needs no leader and no read barrier, so it is answered without a quorum.
+/// Reads a node's statistics. Needs no leader or read barrier, so it works without a quorum.
 #[derive(Debug, Clone, Encode, Decode)]
 pub(crate) struct ReadNodeReport;
 
-/// One node's numbers about a hub.
+/// One node's statistics for a hub.
 #[derive(Debug, Clone, PartialEq, Eq, Encode, Decode)]
 #[non_exhaustive]
 pub struct NodeReport {
-    /// The version of its program.
+    /// The node's software version.
     pub version: String,
     /// The hub's sessions whose sockets it holds.
     pub sessions: u64,
@@ -21,7 +21,7 @@ pub struct NodeReport {
     pub replicas: Vec<ReplicaReport>,
     /// The readers of the event stream that it serves, and the last one of each group that has left.
     pub readers: Vec<ReaderPosition>,
-    /// Each rate limit of the hub: its setting, its value, whether it is enforced, and the demand of the last second here.
+    /// For each rate limit: its setting, its value, whether it is enforced, and this node's demand in the last second.
     pub throttles: Vec<(String, u64, bool, u64)>,
 }
 
@@ -30,7 +30,7 @@ pub struct NodeReport {
 #[non_exhaustive]
 pub struct ReplicaReport {
     pub partition: PartitionId,
-    /// Whether it takes itself for the leader.
+    /// Whether the replica believes that it is the leader.
     pub leads: bool,
     pub term: u64,
     pub voters: Vec<NodeId>,

@@ -17,7 +17,7 @@ pub(crate) trait Request:
     type Server: Server;
     type Address: Address;
     const RETRY: Retry<Self>;
-    /// The level since which nodes know it.
+    /// The first cluster level that supports the request.
     const LEVEL: Level;
     const TAGS: &'static [u8];
     const ANSWER_TAGS: &'static [u8];

@@ -1,4 +1,4 @@
-//! Requests that put a change of the hub's settings in force.
+//! Requests that apply a change of the hub's settings.
 
 use bincode::{Decode, Encode};
 

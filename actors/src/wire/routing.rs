@@ -1,28 +1,28 @@
-//! The requests about a partition's lanes and their dead letters.
+//! Requests about a partition's route workers and their dead letters.
 
 use bincode::{Decode, Encode};
 use roost_model::routing::{LaneId, LaneRecord};
 use roost_model::{SequenceNumber, Timestamp};
 
-/// Sent only in hubs that have routes, so at level 5 and above.
+/// Reads the route workers' reports. Sent only in hubs that have routes, so at cluster level 5 and above.
 #[derive(Debug, Clone, Encode, Decode)]
 pub(crate) struct ReadLanes;
 
-/// Dead-letters an event that waits.
+/// Dead-letters a pending event.
 #[derive(Debug, Clone, Encode, Decode)]
 pub(crate) struct SkipEvent {
     pub(crate) lane: LaneId,
     pub(crate) sequence: SequenceNumber,
 }
 
-/// Answers with a page of dead letters; an empty one is the last.
+/// Lists a page of dead letters. An empty page marks the end.
 #[derive(Debug, Clone, Encode, Decode)]
 pub(crate) struct ListLaneDeadLetters {
     pub(crate) lane: LaneId,
     pub(crate) from: SequenceNumber,
 }
 
-/// Has the lane send one dead letter again, or all. Answers whether there is any.
+/// Schedules one or all dead letters for resending. The response says whether any matched.
 #[derive(Debug, Clone, Encode, Decode)]
 pub(crate) struct ResendLaneDeadLetters {
     pub(crate) lane: LaneId,
@@ -34,7 +34,7 @@ pub(crate) struct ResendLaneDeadLetters {
 pub struct LaneReport {
     pub id: LaneId,
     pub record: LaneRecord,
-    /// Events that the lane has not passed yet, whether routes select them or not.
+    /// Events at or after the worker's cursor, whether or not a route selects them.
     pub backlog: u64,
     /// When the oldest of these was enqueued.
     pub waiting_since: Option<Timestamp>,

@@ -17,7 +17,7 @@ use super::credential::Credential;
 /// How long an edge waits for [`AttachSession`]; it does not use a session that is granted later.
 pub(crate) const ATTACH_DEADLINE: Duration = Duration::from_secs(10);
 
-/// A device wants to be attached at an edge.
+/// Opens a session for a device that has connected to an edge.
 #[derive(Debug, Clone, Encode, Decode)]
 pub(crate) struct AttachSession {
     pub(crate) identity: Identity,
@@ -30,7 +30,7 @@ pub(crate) struct AttachSession {
     pub(crate) will: Option<Will>,
 }
 
-/// As [`AttachSession`], with the client's address and what its right to the identity rests on.
+/// Like [`AttachSession`], with the client's address and its [`Claim`].
 #[derive(Debug, Clone, Encode, Decode)]
 pub(crate) struct ConnectSession {
     pub(crate) attach: AttachSession,
@@ -38,7 +38,7 @@ pub(crate) struct ConnectSession {
     pub(crate) claim: Claim,
 }
 
-/// What a connection's right to its identity rests on. The order of variants is the encoding: append only.
+/// How a connection proves its identity. The order of variants is part of the encoding: append only.
 #[derive(Debug, Clone, PartialEq, Eq, Encode, Decode)]
 #[non_exhaustive]
 pub enum Claim {
@@ -64,7 +64,7 @@ pub(crate) struct DetachSession {
     pub(crate) why: DetachReason,
 }
 
-/// Lists sessions that an edge still holds. The answer says for each why it is over, if it is.
+/// Lists sessions that an edge still holds. The response has a close reason for each one that has ended.
 #[derive(Debug, Clone, Encode, Decode)]
 pub(crate) struct ConfirmSessions {
     pub(crate) node: NodeId,
@@ -97,7 +97,7 @@ pub(crate) struct CloseSession {
     pub(crate) reason: CloseReason,
 }
 
-/// As [`CloseSession`] for many. The answer says of each whether the edge knew it.
+/// Like [`CloseSession`], for a batch. The response says whether the edge knew each session.
 #[derive(Debug, Clone, Encode, Decode)]
 pub(crate) struct CloseSessions {
     pub(crate) partition: PartitionId,
@@ -111,7 +111,7 @@ pub(crate) struct PromptConfirmation {
     pub(crate) partition: PartitionId,
 }
 
-/// Asks an edge which of the sessions that it was granted it holds.
+/// Asks an edge which of these sessions it holds.
 #[derive(Debug, Clone, Encode, Decode)]
 pub(crate) struct CheckSessionsHeld {
     pub(crate) partition: PartitionId,
@@ -125,13 +125,13 @@ pub(crate) struct Attached {
     pub(crate) generation: Generation,
     pub(crate) auth: AuthMethod,
     pub(crate) expires_at: Option<Timestamp>,
-    /// Subscriptions of the identity's last connection that hold for this one.
+    /// Subscriptions carried over from the identity's last connection.
     pub(crate) resumed: Option<Channels>,
-    /// `$version` of the desired properties, if they are among those.
+    /// The `$version` of the desired properties, if `resumed` includes them.
     pub(crate) desired_version: Option<u64>,
 }
 
-/// A credential that was checked and fits.
+/// A successfully verified credential.
 #[derive(Debug, Clone, Copy, Encode, Decode)]
 pub(crate) struct Proved {
     pub(crate) auth: AuthMethod,
@@ -164,14 +164,14 @@ pub enum CloseReason {
     TokenExpired,
     /// A certificate that the session relies on has expired (401003).
     CertificateExpired,
-    /// The cluster gave the session up because this node was out of reach for too long.
+    /// The cluster ended the session because this node was unreachable for too long.
     Unreachable,
     /// The node is stopping; the device should connect elsewhere.
     Shutdown,
 }
 
 impl CloseReason {
-    /// The service's code for it, for logs.
+    /// Returns the matching service error code, for logs.
     pub fn code(self) -> ErrorCode {
         match self {
             CloseReason::Superseded => ErrorCode::ConnectionForcefullyClosedOnNewConnection,

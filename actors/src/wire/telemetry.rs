@@ -21,10 +21,10 @@ pub(crate) struct SendEvents {
     pub(crate) events: Vec<Event>,
 }
 
-/// The leader's answer to one frame of records.
+/// The leader's response to one frame of records.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(crate) enum AppendAnswer {
-    /// Durable, but for the exceptions.
+    /// All records are durable, except the listed rejections.
     Taken(Exceptions),
     /// The stream is over; unanswered frames must be sent again on a new one.
     Stop,

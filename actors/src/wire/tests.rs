@@ -20,7 +20,7 @@ use super::stream::StreamPurpose;
 
 const SAMPLES: &str = include_str!("samples.txt");
 
-/// Decodes and encodes a sample's answer, and writes the sample's paragraph anew.
+/// Round-trips a sample's request and response, and regenerates its paragraph.
 struct Replay {
     answer: Vec<u8>,
     paragraph: OnceLock<String>,

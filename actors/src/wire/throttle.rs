@@ -1,4 +1,4 @@
-//! What nodes tell each other to share a hub's limits.
+//! The usage reports that nodes exchange to share a hub's limits.
 
 use bincode::{Decode, Encode};
 use roost_model::throttle::OperationClass;
@@ -13,6 +13,6 @@ pub(crate) struct ReportDemand {
     pub(crate) connections: u64,
     /// Days since 1970.
     pub(crate) day: u64,
-    /// That day's messages at each start of each node, as far as the sender knows: a node that restarts forgets its own.
+    /// That day's message count for each known node incarnation. They are relayed because a restart loses a node's own.
     pub(crate) messages: Vec<((NodeId, Incarnation), u64)>,
 }

@@ -1,4 +1,4 @@
-//! The request for the troubles of a device.
+//! The request for a device's recent errors.
 
 use bincode::{Decode, Encode};
 use roost_model::{Identity, Timestamp};
@@ -7,53 +7,52 @@ use roost_model::{Identity, Timestamp};
 /// reconnect before the hub notices its loss.
 pub(crate) const SHARED: u32 = 5;
 
-/// Reads the troubles of an identity that one node has seen. Only for nodes of level 2 and above.
+/// Reads the errors that one node has recorded for an identity. Needs cluster level 2.
 #[derive(Debug, Clone, Encode, Decode)]
 pub(crate) struct ReadTroubles {
     pub(crate) identity: Identity,
 }
 
-/// The kind of a device's trouble.
+/// The kind of a device's error.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Encode, Decode)]
 pub enum TroubleKind {
-    /// A connection, or a credential on one.
+    /// A connection, or a credential sent on one, was refused.
     ConnectionRefused,
-    /// Something that it sent.
+    /// A message from the device was refused.
     MessageRefused,
-    /// Something that it asked for, such as its twin.
+    /// A request from the device, such as a twin operation, was refused.
     RequestRefused,
     /// Its session ended because another client connected with its identity.
     TakenOver,
 }
 
-/// A trouble of an identity: how often, when, and why the last time.
+/// The aggregated occurrences of one error for an identity.
 #[derive(Debug, Clone, PartialEq, Eq, Encode, Decode)]
 pub struct Trouble {
-    /// The kind of trouble.
     pub kind: TroubleKind,
-    /// The service's number for the reason, such as 401003.
+    /// The service error code, such as 401003.
     pub code: u32,
-    /// A sentence for people.
+    /// A human-readable description of the latest occurrence.
     pub reason: String,
-    /// How often since `first_at`.
+    /// Occurrences since `first_at`.
     pub count: u32,
-    /// How often in the last minute.
+    /// Occurrences in the last minute.
     pub last_minute: u32,
-    /// When it began; after an hour without it, it begins anew.
+    /// The first occurrence. Resets after an hour without one.
     pub first_at: Timestamp,
-    /// The last time.
+    /// The latest occurrence.
     pub last_at: Timestamp,
     /// The id of the last incident in the log, if it has one.
     pub tracking_id: Option<String>,
 }
 
 impl Trouble {
-    /// Whether two clients use the identity: one that reconnects by itself takes over less often.
+    /// Returns whether takeovers are frequent enough to suggest that two clients share the identity.
     pub fn is_shared_identity(&self) -> bool {
         self.kind == TroubleKind::TakenOver && self.count >= SHARED
     }
 
-    /// Adds the same trouble from another node.
+    /// Merges in another node's record of the same error.
     pub(crate) fn merge(&mut self, other: Trouble) {
         let (count, last_minute) = (
             self.count.saturating_add(other.count),

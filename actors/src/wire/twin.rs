@@ -22,7 +22,7 @@ pub(crate) struct ChangeTwin {
     pub(crate) change: TwinChange,
 }
 
-/// Reads a twin for its device. The answer is for [`decode_twin`].
+/// Reads a twin for its device. Decode the response with [`decode_twin`].
 #[derive(Debug, Clone, Encode, Decode)]
 pub(crate) struct FetchOwnTwin {
     pub(crate) identity: Identity,
@@ -68,7 +68,7 @@ pub(crate) struct Report {
 pub struct TwinChange {
     /// The condition of `If-Match` on the twin's entity tag.
     pub precondition: Precondition,
-    /// Whether change events call it a replacement.
+    /// Whether change events report the update as a replacement.
     pub replace: bool,
     /// The change of the tags.
     pub tags: Option<SectionChange>,
@@ -76,13 +76,13 @@ pub struct TwinChange {
     pub desired: Option<SectionChange>,
 }
 
-/// Notifications that a session has not handed on.
+/// Desired-property notifications that a session has missed.
 #[derive(Debug, Clone, Default, Encode, Decode)]
 pub(crate) struct MissedChanges {
-    /// `$version` and body of each, in order: the changes behind the version that the session knows,
-    /// or one of all properties, when those changes are too long ago.
+    /// The `$version` and body of each change after the session's version, in order. If those changes are no longer
+    /// buffered, a single notification with all properties.
     pub(crate) notices: Vec<(u64, Vec<u8>)>,
-    /// There are later ones, too many for one answer.
+    /// Whether later changes did not fit in the response.
     pub(crate) more: bool,
 }
 

@@ -1,7 +1,7 @@
 //! Accepting connections, for all protocols.
 //!
-//! The frameworks' own accept threads take sockets as fast as they come, and a burst would use up the process's files
-//! before any worker could close one. Here each socket is admitted or closed before the next one is accepted.
+//! The frameworks' own accept threads accept sockets as fast as they arrive, so a burst would exhaust the file
+//! descriptors before a worker could close any. Here each socket is admitted or closed before the next is accepted.
 
 use std::io::{self, ErrorKind};
 use std::os::fd::OwnedFd;
@@ -13,7 +13,7 @@ use tokio::io::Interest;
 use tokio::net::UnixStream;
 use tokio::sync::Mutex;
 
-/// The wait after an error that would repeat at once, such as a system without free files.
+/// Backoff after an error that would recur immediately, such as running out of file descriptors.
 const ERROR_BACKOFF: Duration = Duration::from_millis(500);
 
 /// A listening socket that worker threads share. It closes with its last clone and [`Acceptor`].
@@ -35,7 +35,7 @@ pub struct Acceptor {
 // === impl Listener ===
 
 impl Listener {
-    /// Takes over a TCP or Unix socket that listens.
+    /// Takes ownership of a listening TCP or Unix socket.
     pub fn new(socket: impl Into<OwnedFd>) -> Listener {
         Listener {
             socket: Arc::new(Socket::from(socket.into())),
@@ -46,7 +46,7 @@ impl Listener {
     /// Registers the socket with the caller's runtime.
     ///
     /// # Errors
-    /// The system's.
+    /// Any I/O error from configuring or registering the socket.
     pub fn register(self) -> io::Result<Acceptor> {
         self.socket.set_nonblocking(true)?;
         Ok(Acceptor {
@@ -59,8 +59,8 @@ impl Listener {
 // === impl Acceptor ===
 
 impl Acceptor {
-    /// The next connection for which `admit` gives a permit, as a non-blocking socket. Others are closed at once.
-    /// Errors are logged and retried. Cancel-safe.
+    /// Returns the next connection for which `admit` returns a permit, as a non-blocking socket. Others are closed
+    /// immediately. Errors are logged and retried. Cancel-safe.
     pub async fn accept<P>(&self, admit: impl Fn() -> Option<P>) -> (OwnedFd, P) {
         let _turn = self.turn.lock().await;
         loop {

@@ -1,4 +1,4 @@
-//! The edge of a node: every node is one, for every partition of every hub.
+//! The edge of a node. Every node accepts devices of every partition and hub.
 
 mod admission;
 mod authorize;
@@ -35,9 +35,9 @@ pub use receive::{QueueRequest, Receive, Settle};
 
 /// A handle to the node's edge. Cheap to clone, usable from any thread.
 ///
-/// A new handle serves each request of a device at the hub that the request names; its other methods mean the first
-/// hub. [`Edge::named`] and its like give handles that are *pinned*: all their methods mean one hub, even if another
-/// hub takes that name later.
+/// A new handle routes each device request to the hub that it names; its other methods act on the first hub.
+/// [`Edge::named`] and similar methods return *pinned* handles, whose methods all act on one hub, even if another hub
+/// later takes its name.
 #[derive(Debug, Clone)]
 pub struct Edge {
     node: Arc<NodeEdge>,
@@ -59,12 +59,12 @@ struct NodeEdge {
 // === impl Edge ===
 
 impl Edge {
-    /// An edge for one hub only. `name` stands for the hub's until the cluster is formed.
+    /// Creates an edge that serves one hub. `name` is used as the hub's name until the cluster is formed.
     pub fn new(system: &ActorSystem, name: HubName) -> Edge {
         Edge::with_directory(system, None, name)
     }
 
-    /// An edge for all hubs of the cluster. `name` stands for the first hub's until the cluster is formed.
+    /// Creates an edge that serves all hubs. `name` is used as the first hub's name until the cluster is formed.
     pub fn for_hubs(hubs: &Hubs, name: HubName) -> Edge {
         Edge::with_directory(&hubs.first(), Some(hubs.clone()), name)
     }
@@ -84,34 +84,34 @@ impl Edge {
         }
     }
 
-    /// The same with load balancers in front of its listeners.
+    /// Sets the load balancers in front of the listeners.
     #[must_use]
     pub fn behind(mut self, proxies: ProxyConfig) -> Edge {
         Arc::make_mut(&mut self.node).proxies = proxies;
         self
     }
 
-    /// The same with a limit on the open files of all its listeners together.
+    /// Sets the open-file budget shared by all listeners.
     #[must_use]
     pub fn within(mut self, files: FileBudget) -> Edge {
         Arc::make_mut(&mut self.node).files = files;
         self
     }
 
-    /// The same with a service of a layer above, which all protocols can then find by its type.
+    /// Registers a service from a higher layer, which protocols can look up by type.
     #[must_use]
     pub fn with_extension<T: Any + Send + Sync>(mut self, extension: Arc<T>) -> Edge {
         Arc::make_mut(&mut self.node).extensions.push(extension);
         self
     }
 
-    /// The service of this type that [`Edge::with_extension`] was given.
+    /// Returns the service of type `T` registered with [`Edge::with_extension`].
     pub fn extension<T: Any + Send + Sync>(&self) -> Option<Arc<T>> {
         let mut extensions = self.node.extensions.iter();
         extensions.find_map(|extension| Arc::clone(extension).downcast().ok())
     }
 
-    /// The open files that its listeners may use.
+    /// Returns the listeners' open-file budget.
     pub fn files(&self) -> &FileBudget {
         &self.node.files
     }
@@ -156,7 +156,7 @@ impl Edge {
         Refusal::hub_deleted()
     }
 
-    /// Whether Event Hubs clients may call the hub's event stream so; in whatever case.
+    /// Returns whether `name` is an Event Hubs name of the hub's event stream, ignoring case.
     pub fn is_event_stream(&self, name: &str) -> bool {
         let settings = self.scope.devices.settings();
         settings.is_some_and(|settings| {
@@ -165,30 +165,29 @@ impl Edge {
         })
     }
 
-    /// Whether clients may call the hub by this name, with or without a port after it.
+    /// Returns whether `host` is a name or alias of the hub, ignoring any port.
     pub fn is_hub(&self, host: &str) -> bool {
         self.scope.devices.is_hub(host)
     }
 
-    /// The time of this node.
+    /// Returns the current time on this node's clock.
     pub fn now(&self) -> Timestamp {
         self.scope.devices.now()
     }
 
-    /// The hub's limits of the moment.
+    /// Returns the hub's current limits.
     pub fn limits(&self) -> Limits {
         self.scope.devices.limits()
     }
 
-    /// Waits until a new connection may begin its handshake: connections come one after the other, as fast as
-    /// the node keeps up, so that those which stand are served meanwhile.
+    /// Waits until a new connection may start its handshake. Handshakes are paced by the node's load, so that
+    /// established connections are still served.
     pub async fn wait_for_admission(&self) {
         self.node.admission.wait(&self.scope.runtime).await;
     }
 
-    /// How long a connection stays that is to end because the node stops: they end one after the other, so
-    /// that their devices do not all come to the other nodes at once. To be asked once for each connection, when
-    /// no new ones are taken any more.
+    /// Returns how long a connection should stay open while the node drains. The delays are staggered, so that devices
+    /// do not all reconnect at once. Call it once per connection, after the node has stopped accepting new ones.
     pub fn drain_delay(&self) -> Duration {
         self.scope.devices.drain_delay()
     }
@@ -206,8 +205,8 @@ impl Edge {
         Ok(self.scope.client.throttle(class)?)
     }
 
-    /// Records why a connection was refused, for the device's connection diagnostics. To be called by protocols as
-    /// well that refuse one before [`Edge::connect`].
+    /// Records why a connection was refused, for the device's connection diagnostics. Protocols must also call it when
+    /// they refuse a connection before [`Edge::connect`].
     pub fn note_claim(&self, identity: &Identity, refusal: &Refusal) {
         let devices = &self.scope.devices;
         devices.note_claim(identity, refusal.code(), &refusal.to_string());
@@ -218,7 +217,7 @@ impl Edge {
         self.scope.devices.name_refusal(identity, code, tracking_id);
     }
 
-    /// Checks a credential that a device shows before it asks for anything; gives when it expires.
+    /// Verifies a device's credential without opening a session, and returns its expiry.
     ///
     /// # Errors
     /// As [`Edge::connect`].
@@ -266,7 +265,7 @@ impl Edge {
         edge.count_refusal(Protocol::Https, proved).map(drop)
     }
 
-    /// Stores telemetry of a device without a session: all events durable on a majority, or none.
+    /// Atomically stores the events of a device without a session. They are durable on a majority when this returns.
     ///
     /// # Errors
     /// As [`Edge::connect`], and 413001 for events above the hub's limits.

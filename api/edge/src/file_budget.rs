@@ -1,4 +1,4 @@
-//! The open files that clients' connections may take, over all listeners of a node.
+//! The budget of file descriptors for client connections, shared by all listeners of a node.
 //!
 //! A process that runs out of files cannot write its databases or reach other nodes, so connections get only a part of
 //! them. Every accepted socket holds a permit from `accept` to `close`, whether or not it ever finishes a handshake.
@@ -18,7 +18,7 @@ pub struct FileBudget {
     rejected: Arc<AtomicU64>,
 }
 
-/// The right to keep one file open, until it is dropped.
+/// A permit for one open file, released on drop.
 #[derive(Debug)]
 pub struct FilePermit {
     pool: Arc<Pool>,
@@ -50,7 +50,7 @@ impl FileBudget {
         }
     }
 
-    /// Changes the limit. Connections above a lower one stay open.
+    /// Changes the limit. Lowering it does not close existing connections.
     pub fn set_limit(&self, limit: usize) {
         self.regular.limit.store(limit, Relaxed);
     }
@@ -60,7 +60,7 @@ impl FileBudget {
         self.regular.used.load(Relaxed) + self.spare.used.load(Relaxed)
     }
 
-    /// A permit; none, and a rejection counted for `listener`, when all files are in use.
+    /// Acquires a permit. If none is left, counts a rejection for `listener` and returns `None`.
     pub fn acquire(&self, listener: &'static str) -> Option<FilePermit> {
         let permit = self.regular.acquire();
         if permit.is_none() {
@@ -69,7 +69,7 @@ impl FileBudget {
         permit
     }
 
-    /// As [`FileBudget::acquire`], for a connection that may turn out to be an operator's.
+    /// Like [`FileBudget::acquire`], but falls back to the reserve. For connections that may be an operator's.
     pub fn acquire_or_spare(&self, listener: &'static str) -> Option<FilePermit> {
         let permit = self.regular.acquire().or_else(|| self.spare.acquire());
         if permit.is_none() {
@@ -130,7 +130,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn spare_files_are_given_only_to_those_who_ask_and_only_when_no_others_are_left() {
+    fn spare_permits_are_used_only_on_request_and_as_a_last_resort() {
         let budget = FileBudget::new(1, 1);
         let regular = budget.acquire_or_spare("https").unwrap();
         assert!(!regular.is_spare() && budget.acquire("mqtt").is_none());

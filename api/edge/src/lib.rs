@@ -1,8 +1,7 @@
 //! A device session, whatever the protocol: the edge layer of Roost.
 //!
-//! Protocol crates turn bytes into [`ConnectRequest`]s and [`Event`](roost_model::Event)s and turn [`Refusal`]s and
-//! [`CloseReason`]s back into what their protocol can say. A device's rights are decided here and below, never in a
-//! protocol.
+//! Protocol crates decode bytes into [`ConnectRequest`]s and [`Event`](roost_model::Event)s, and map [`Refusal`]s and
+//! [`CloseReason`]s to their protocol's errors. Authorization happens here and below, never in a protocol crate.
 
 mod accept;
 mod edge;

@@ -5,20 +5,20 @@ use std::net::{SocketAddr, TcpListener};
 
 use socket2::{Domain, Protocol, Socket, Type};
 
-/// Listens on `address`, one of those that a listener has.
+/// Binds a listening socket to `address`, one of the listener's addresses `all`.
 ///
-/// An IPv6 socket takes IPv4 connections as well, unless another address of the same listener is there for
-/// them: `0.0.0.0:8883` and `[::]:8883` stand side by side.
+/// An IPv6 socket also accepts IPv4, unless `all` has an IPv4 address with the same port. This lets `0.0.0.0:8883` and
+/// `[::]:8883` coexist.
 ///
 /// # Errors
-/// The system's, as when another program listens there.
+/// Any I/O error, such as the address being in use.
 pub fn listen(address: SocketAddr, all: &[SocketAddr], backlog: u32) -> io::Result<TcpListener> {
     let socket = Socket::new(
         Domain::for_address(address),
         Type::STREAM,
         Some(Protocol::TCP),
     )?;
-    // A node that starts again need not wait for the connections of the one before.
+    // Lets a restarted node bind while old connections are in TIME_WAIT.
     socket.set_reuse_address(true)?;
     let is_beside = |other: &SocketAddr| other.is_ipv4() && other.port() == address.port();
     if address.is_ipv6() && address.port() != 0 && all.iter().any(is_beside) {

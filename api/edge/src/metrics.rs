@@ -51,7 +51,7 @@ pub fn describe() {
     );
 }
 
-/// The server's certificate that new handshakes see expires then.
+/// Publishes the earliest expiry among the server's current certificates.
 pub(crate) fn certificate_not_after(at: Timestamp) {
     gauge!("roost_tls_certificate_not_after_seconds").set(at.as_secs() as f64);
 }
@@ -64,7 +64,7 @@ pub(crate) fn certificate_reload_failed() {
     counter!("roost_tls_certificate_reloads_total", "result" => "failed").increment(1);
 }
 
-/// Makes the series exist, so that the first rejection is an increase.
+/// Registers the series at zero, so that the first rejection shows as an increase.
 pub(crate) fn no_connection_rejected_yet() {
     for listener in ["mqtt", "amqp", "https"] {
         counter!("roost_edge_connections_rejected_total", "listener" => listener).increment(0);
@@ -75,7 +75,7 @@ pub(crate) fn connection_rejected(listener: &'static str) {
     counter!("roost_edge_connections_rejected_total", "listener" => listener).increment(1);
 }
 
-/// A new connection that waits, until it is dropped.
+/// Counts a connection as waiting for admission until dropped.
 #[derive(Debug)]
 pub(crate) struct Waiting;
 

@@ -1,5 +1,4 @@
-//! Classifies the first bytes of a connection. When no TLS session comes of it, that tells why better than the TLS
-//! library does, which knows only what it did not find.
+//! Classifies the first bytes of a connection, to explain a failed handshake better than the TLS library's error does.
 
 mod hello;
 
@@ -10,19 +9,19 @@ pub(crate) use hello::{Certificates, Hello};
 /// How a connection begins.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) enum Opening {
-    /// TLS, with what the client can do.
+    /// TLS, with the client's capabilities.
     Tls(Hello),
-    /// SSL 2, which some libraries of before 2010 begin with.
+    /// An SSL 2 hello, as sent by some pre-2010 libraries.
     OldSsl,
     /// A header of the PROXY protocol.
     Proxy,
-    /// A protocol without the TLS around it.
+    /// The named protocol, without TLS.
     Plain(&'static str),
-    /// Nothing that is known here.
+    /// Unrecognized bytes.
     Other,
 }
 
-/// How a request of HTTP begins.
+/// Prefixes of HTTP requests.
 const HTTP: [&[u8]; 7] = [
     b"GET ",
     b"POST ",
@@ -34,11 +33,11 @@ const HTTP: [&[u8]; 7] = [
 ];
 
 impl Opening {
-    /// Looks at the first bytes, which may end anywhere.
+    /// Classifies the first bytes, which may be truncated at any point.
     pub(crate) fn read(bytes: &[u8]) -> Opening {
         match bytes {
             [0x16, 3, ..] => Opening::Tls(Hello::read(bytes)),
-            // A record of two bytes' length, and CLIENT-HELLO.
+            // A two-byte record length, then CLIENT-HELLO.
             [0x80..=0xff, _, 1, ..] => Opening::OldSsl,
             bytes if is_header(bytes) => Opening::Proxy,
             // CONNECT, whose protocol is called MQTT, or MQIsdp before 3.1.1.

@@ -1,9 +1,8 @@
-//! The PROXY protocol: a load balancer that passes connections on says before their first byte who has made
-//! them.
+//! The PROXY protocol, with which a load balancer sends the client's address at the start of a connection.
 //!
 //! ```text
 //!  socket ─► peer in `proxy.from`? ─ yes ─► header (version 1 or 2) ─► the client's own address
-//!                                  └ no ──► the peer's address; a header is nothing but a wrong beginning
+//!                                  └ no ──► the peer's address; a header is treated as invalid TLS
 //! ```
 //!
 //! The sender of a header chooses the address that logs show, so it is accepted from configured addresses only, and
@@ -23,7 +22,7 @@ pub use receive::{Arrival, ArrivalError};
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(default, deny_unknown_fields)]
 pub struct ProxyConfig {
-    /// Addresses and networks whose connections begin with a PROXY protocol header, all of them.
+    /// Addresses and networks whose connections must all begin with a PROXY protocol header.
     pub from: Vec<Network>,
 }
 

@@ -2,31 +2,31 @@
 
 use std::net::{IpAddr, Ipv4Addr, Ipv6Addr, SocketAddr};
 
-/// How version 1 begins, the blank included.
+/// The signature of version 1, including the space.
 const TEXT: &[u8] = b"PROXY ";
-/// The longest line of version 1, its end included.
+/// The maximum length of a version 1 line, including CRLF.
 const MAX_LINE: usize = 107;
 
-/// How version 2 begins.
+/// The signature of version 2.
 const BINARY: &[u8] = b"\r\n\r\n\0\r\nQUIT\n";
-/// The length of what stands before the addresses in version 2.
+/// The length of the fixed part of a version 2 header, before the addresses.
 const FIXED: usize = 16;
-/// Bytes of addresses and additions that are read; the longest address takes 216.
+/// The size limit for addresses and TLVs. The largest address block takes 216 bytes.
 const MAX_BLOCK: usize = 4096;
 
 /// Why a connection does not begin with a header.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, thiserror::Error)]
 pub enum InvalidHeader {
-    /// It begins otherwise.
+    /// The connection does not start with either signature.
     #[error("it sent no PROXY header")]
     Missing,
-    /// A line that the protocol does not know.
+    /// A malformed version 1 line.
     #[error("it sent a damaged PROXY header of version 1")]
     Text,
-    /// Binary values that the protocol does not know.
+    /// A malformed version 2 header.
     #[error("it sent a damaged PROXY header of version 2")]
     Binary,
-    /// Nobody needs that much.
+    /// The header exceeds the size limit.
     #[error("it sent a PROXY header of more than {MAX_BLOCK} bytes")]
     TooLong,
 }
@@ -34,13 +34,12 @@ pub enum InvalidHeader {
 /// A header, and how many bytes it takes.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) struct Header {
-    /// The client for whom the connection was made; none when the proxy made it for itself, or does not
-    /// know.
+    /// The original client, or `None` if it is unknown or the connection is the proxy's own.
     pub(crate) client: Option<SocketAddr>,
     pub(crate) length: usize,
 }
 
-/// Whether bytes begin as a header does, as far as they go.
+/// Returns whether `bytes` could be the start of a header.
 pub(crate) fn is_header(bytes: &[u8]) -> bool {
     begins(bytes, TEXT) || begins(bytes, BINARY)
 }
@@ -51,10 +50,10 @@ fn begins(bytes: &[u8], with: &[u8]) -> bool {
 }
 
 impl Header {
-    /// The header at the front of `bytes`; none while it is incomplete.
+    /// Parses the header at the start of `bytes`. Returns `None` if it is incomplete.
     ///
     /// # Errors
-    /// [`InvalidHeader`] as soon as it is certain.
+    /// [`InvalidHeader`] as soon as the bytes are known to be invalid.
     pub(crate) fn read(bytes: &[u8]) -> Result<Option<Header>, InvalidHeader> {
         if bytes.is_empty() {
             Ok(None)
@@ -104,7 +103,7 @@ fn source(line: &str) -> Result<Option<SocketAddr>, InvalidHeader> {
     let mut port = || {
         let text = word()?;
         let port: u16 = text.parse().map_err(|_| InvalidHeader::Text)?;
-        // Neither signs nor zeros in front.
+        // Reject a leading sign or zero.
         match port.to_string() == text {
             true => Ok(port),
             false => Err(InvalidHeader::Text),
@@ -137,7 +136,7 @@ fn binary(bytes: &[u8]) -> Result<Option<Header>, InvalidHeader> {
         (true, _) => None,
         (false, 0x11) => Some(v4(block).ok_or(InvalidHeader::Binary)?),
         (false, 0x21) => Some(v6(block).ok_or(InvalidHeader::Binary)?),
-        // Unspecified, datagrams, and sockets of Unix: the connection's own address counts.
+        // Unspecified, datagram and Unix families: use the connection's own address.
         (false, 0x00 | 0x12 | 0x22 | 0x31 | 0x32) => None,
         _ => return Err(InvalidHeader::Binary),
     };
@@ -147,7 +146,7 @@ fn binary(bytes: &[u8]) -> Result<Option<Header>, InvalidHeader> {
     }))
 }
 
-/// Both addresses, then both ports.
+/// Returns the source of an IPv4 block, which holds both addresses and then both ports.
 fn v4(block: &[u8]) -> Option<SocketAddr> {
     let address: [u8; 4] = block.first_chunk().copied()?;
     Some((Ipv4Addr::from(address), port(block, 8)?).into())
@@ -158,7 +157,7 @@ fn v6(block: &[u8]) -> Option<SocketAddr> {
     Some((Ipv6Addr::from(address), port(block, 32)?).into())
 }
 
-/// The client's port, if the server's is there as well.
+/// Returns the source port at offset `at`, or `None` if the block is too short for both ports.
 fn port(block: &[u8], at: usize) -> Option<u16> {
     let ports: [u8; 4] = block.get(at..)?.first_chunk().copied()?;
     Some(u16::from_be_bytes([ports[0], ports[1]]))

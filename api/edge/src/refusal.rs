@@ -1,11 +1,11 @@
-//! Why the edge did not do what it was asked: the service's code, and a sentence for the log.
+//! The edge's error type.
 
 use std::time::Duration;
 
 use roost_actors::{CloseReason, HubError, SendFailure, auth::AuthError};
 use roost_model::ErrorCode;
 
-/// A refusal. Each protocol maps the code to what it can say; the text is for people.
+/// A service error code with a human-readable reason. Each protocol maps the code to its own errors.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 #[error("{reason}")]
 pub struct Refusal {
@@ -17,7 +17,7 @@ pub struct Refusal {
 // === impl Refusal ===
 
 impl Refusal {
-    /// A refusal with the service's code for it.
+    /// Creates a refusal.
     pub fn new(code: ErrorCode, reason: impl Into<String>) -> Refusal {
         Refusal {
             code,
@@ -31,7 +31,7 @@ impl Refusal {
         self.code
     }
 
-    /// Whether trying again later makes sense.
+    /// Returns whether a later retry may succeed.
     pub fn is_transient(&self) -> bool {
         self.code.is_transient()
     }
@@ -58,8 +58,8 @@ impl Refusal {
         Refusal::new(ErrorCode::ServiceUnavailable, "the hub is starting")
     }
 
-    /// Whether the client has addressed the wrong hub, or has mixed up a hub's key and the cluster key. Unlike those of
-    /// other refused credentials, such a reason helps nobody to guess, and may be shown to the client.
+    /// Returns whether the client addressed the wrong hub, or confused a hub's key with the cluster key. Unlike other
+    /// authentication failures, the reason does not help an attacker, so it may be shown to the client.
     pub fn is_misdirected(&self) -> bool {
         self.is_misdirected
     }
@@ -80,7 +80,7 @@ impl Refusal {
         Refusal::misdirected(ErrorCode::IotHubNotFound, "the hub was deleted")
     }
 
-    /// A token for the host `resource` was shown to the hub `addressed`.
+    /// Returns the error for a token issued for the host `resource` but presented to the hub `addressed`.
     pub(crate) fn token_of_another_hub(resource: &str, addressed: &str) -> Refusal {
         let (resource, addressed) = (shortened(resource), shortened(addressed));
         let reason = format!(

@@ -1,4 +1,4 @@
-//! Names of release 0.1 that have better ones now.
+//! Deprecated names from release 0.1.
 
 use std::time::Duration;
 
@@ -27,7 +27,7 @@ impl Edge {
     /// See [`Edge::revalidate`].
     ///
     /// # Errors
-    /// As there.
+    /// As [`Edge::revalidate`].
     #[deprecated(note = "use `revalidate`")]
     pub fn uphold(&self, principal: &Principal) -> Result<(), Refusal> {
         self.revalidate(principal)
@@ -36,7 +36,7 @@ impl Edge {
     /// See [`Edge::revalidate_token`].
     ///
     /// # Errors
-    /// As there.
+    /// As [`Edge::revalidate_token`].
     #[deprecated(note = "use `revalidate_token`")]
     pub fn uphold_token(&self, principal: &Principal) -> Result<(), Refusal> {
         self.revalidate_token(principal)

@@ -5,35 +5,34 @@ use std::fmt;
 use roost_actors::{Claim, Credential};
 use roost_model::{CertificateChain, DeviceId, Event, Identity, ModuleId, history, plain};
 
-/// A device wants to be attached.
+/// A device's request to open a session.
 #[derive(Debug, Clone)]
 pub struct ConnectRequest {
     /// The identity that the client claims.
     pub identity: Identity,
-    /// The hub's name as the device wrote it.
+    /// The hub's host name as sent by the device.
     pub host: String,
     /// The credential for that claim.
     pub credential: Credential,
-    /// How it speaks.
     pub protocol: Protocol,
-    /// Where it comes from, for logs and the identity's history.
+    /// The client's address, for logs and the identity's history.
     pub peer: String,
     /// The Plug and Play model that it announces.
     pub model_id: Option<String>,
-    /// Whether it wants a fresh session.
+    /// Whether the client requests a clean session.
     pub clean_session: bool,
     /// The event that is stored when its connection is lost.
     pub will: Option<Event>,
 }
 
-/// What only some clients send with a [`ConnectRequest`].
+/// Optional parameters that accompany a [`ConnectRequest`].
 #[derive(Debug, Clone, Default)]
 pub struct ConnectOptions {
     pub(crate) auth_chain: Option<String>,
     pub(crate) is_multiplexed: bool,
 }
 
-/// What a plain MQTT device proves itself with.
+/// The credential of a plain MQTT device.
 pub enum Secret {
     Password(Vec<u8>),
     Certificate(CertificateChain),
@@ -55,10 +54,10 @@ pub struct PlainOptions {
     pub client_id: Option<ModuleId>,
     /// From [`Publish::into_will`](roost_model::plain::Publish::into_will).
     pub will: Option<Event>,
-    /// Where it comes from.
+    /// The client's address.
     pub peer: String,
     pub websocket: bool,
-    /// Without it, a delayed will of the session that this one replaces is not published.
+    /// If `false`, the delayed will of the session that this one replaces is not published.
     pub clean_start: bool,
 }
 
@@ -67,17 +66,17 @@ pub struct PlainOptions {
 pub struct SendRequest {
     /// The identity that the client claims.
     pub identity: Identity,
-    /// The hub's name as the device wrote it.
+    /// The hub's host name as sent by the device.
     pub host: String,
     /// The credential for that claim.
     pub credential: Credential,
-    /// Where it comes from, for logs.
+    /// The client's address, for logs.
     pub peer: String,
-    /// Stored all together, or not at all.
+    /// The events, which are stored atomically.
     pub events: Vec<Event>,
 }
 
-/// How a device speaks.
+/// The protocol of a device's connection.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash)]
 pub enum Protocol {
     /// MQTT 3.1.1 over TLS.
@@ -95,14 +94,14 @@ pub enum Protocol {
 /// How a connection ended, as seen from here.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Departure {
-    /// The device said goodbye.
+    /// The device disconnected gracefully.
     Clean,
-    /// It did not: its will is published.
+    /// The connection was lost, so the device's will is published.
     Lost,
 }
 
 impl ConnectOptions {
-    /// The devices from the identity up to the gateway that connects for it, as the gateway names them.
+    /// Sets the chain of devices from the identity up to its gateway, as claimed by the gateway.
     #[must_use]
     pub fn auth_chain(self, chain: impl Into<String>) -> Self {
         Self {
@@ -111,7 +110,7 @@ impl ConnectOptions {
         }
     }
 
-    /// Whether the device shares its connection with others. Then it waits for a busy hub instead of being refused.
+    /// Sets whether the device shares its connection. If so, it waits for a busy hub instead of being refused.
     #[must_use]
     pub fn multiplexed(self, is_multiplexed: bool) -> Self {
         Self {
@@ -145,7 +144,7 @@ impl Protocol {
         Protocol::AmqpWebSocket,
     ];
 
-    /// The number under which the session table keeps it; never reused.
+    /// Returns the code stored in the session table. Codes are never reused.
     pub(crate) fn code(self) -> u8 {
         match self {
             Protocol::Mqtt => 1,
@@ -156,7 +155,7 @@ impl Protocol {
         }
     }
 
-    /// The protocol that the session table keeps under a number.
+    /// Returns the protocol for a code from the session table.
     pub fn from_code(code: u8) -> Option<Self> {
         match code {
             plain::PROTOCOL => Some(Protocol::Mqtt),

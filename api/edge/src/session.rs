@@ -1,4 +1,4 @@
-//! One attached device, as its protocol holds it.
+//! A protocol's handle to one attached device.
 
 use std::fmt;
 use std::pin::Pin;
@@ -30,7 +30,8 @@ pub struct Session {
     detached: AtomicBool,
     /// Held while subscriptions change.
     subscribing: Arc<Mutex<()>>,
-    /// Held while JSON of the twin is read or written: reports keep their order, and a device takes one thread at most.
+    /// Held while twin JSON is parsed or serialized, so that reports stay in order and a device uses at most one
+    /// thread.
     pub(crate) twin_turn: Mutex<()>,
 }
 
@@ -85,23 +86,23 @@ impl Session {
         self.slot.epoch
     }
 
-    /// Looks at the length of what the device is about to send, whatever it is for.
+    /// Checks the length of an incoming payload of any kind.
     ///
     /// # Errors
-    /// 413001 for more than anything may have: it need not be read.
+    /// 413001 if it exceeds every payload limit, in which case it need not be read.
     pub fn check_payload(&self, bytes: usize) -> Result<(), Refusal> {
-        let most = self.limits().max_payload_bytes();
-        if bytes > most {
-            return Err(self.too_large(bytes, most));
+        let limit = self.limits().max_payload_bytes();
+        if bytes > limit {
+            return Err(self.too_large(bytes, limit));
         }
         Ok(())
     }
 
-    /// Queues an event after earlier ones. Waits while the queue is full or a rate is used up: a protocol that awaits
-    /// this stops reading its socket.
+    /// Queues an event after earlier ones. Waits while the queue is full or a rate limit is exceeded, which applies
+    /// back-pressure to the protocol's socket.
     ///
     /// # Errors
-    /// 413001 for an event above the hub's limit; 429001, 429005 and 403002 for rates and quotas; the reason of the close when the session is over.
+    /// 413001 above the size limit; 429001, 429005 or 403002 for rates and quotas; the close reason once closed.
     pub async fn send(&self, event: Event) -> Result<Receipt, Refusal> {
         let size = self.check_size(&event)?;
         let receipt = self.scope.devices.send(&self.slot, event).await?;
@@ -109,7 +110,7 @@ impl Session {
         Ok(Receipt(receipt))
     }
 
-    /// As [`Session::send`], for a connection that other devices share: above a rate it does not wait.
+    /// Like [`Session::send`], but fails instead of waiting for a rate limit. For multiplexed connections.
     ///
     /// # Errors
     /// As [`Session::send`].
@@ -122,18 +123,19 @@ impl Session {
 
     fn check_size(&self, event: &Event) -> Result<usize, Refusal> {
         match (event.size(), self.limits().max_message_bytes) {
-            (size, most) if size > most => Err(self.too_large(size, most)),
+            (size, limit) if size > limit => Err(self.too_large(size, limit)),
             (size, _) => Ok(size),
         }
     }
 
-    fn too_large(&self, size: usize, most: usize) -> Refusal {
-        let refusal = Refusal::too_large(size, most);
+    fn too_large(&self, size: usize, limit: usize) -> Refusal {
+        let refusal = Refusal::too_large(size, limit);
         self.note_refusal(TroubleKind::MessageRefused, &refusal);
         refusal
     }
 
-    /// Records a refusal for the device's connection diagnostics and the feed. A plain MQTT client's is its device's.
+    /// Records a refusal in the connection diagnostics and the feed. Plain MQTT clients are recorded under their
+    /// device.
     pub fn note_refusal(&self, kind: TroubleKind, refusal: &Refusal) {
         let mut identity = self.slot.identity.clone();
         identity.module.take_if(|_| self.is_plain);
@@ -146,7 +148,7 @@ impl Session {
         );
     }
 
-    /// Gives the last refusal for this reason the name under which it stands in the log.
+    /// Attaches the log's `tracking_id` to the identity's latest refusal with the same code.
     pub fn name_refusal(&self, refusal: &Refusal, tracking_id: &str) {
         self.scope
             .devices
@@ -159,8 +161,7 @@ impl Session {
         self.slot.resumed
     }
 
-    /// Changes what the hub is to send to the device; gives all that it sends then. Changes are made
-    /// in the order in which their futures are first polled.
+    /// Updates the session's subscriptions and returns the new set. Updates apply in the order of their first poll.
     ///
     /// # Errors
     /// 400027 when the session is over, 503001 without a leader.
@@ -169,7 +170,7 @@ impl Session {
         change: impl FnOnce(Channels) -> Channels + Send + 'static,
     ) -> Result<Channels, Refusal> {
         let (devices, slot) = self.parts();
-        // Tasks that are started one after the other need not run so.
+        // Lock before spawning, because tasks may run in any order.
         let turn = Arc::clone(&self.subscribing).lock_owned().await;
         let changed = self.scope.runtime.spawn(async move {
             let _turn = turn;
@@ -178,12 +179,12 @@ impl Session {
         Ok(changed.await.map_err(|_| Refusal::stopping())??)
     }
 
-    /// Waits until the changes of [`Session::subscribe`] that have begun are made.
+    /// Waits for all [`Session::subscribe`] calls in progress to finish.
     pub(crate) async fn wait_for_subscriptions(&self) {
         drop(self.subscribing.lock().await);
     }
 
-    /// The time of this node.
+    /// Returns the current time on this node's clock.
     pub fn now(&self) -> Timestamp {
         self.scope.devices.now()
     }
@@ -201,22 +202,20 @@ impl Session {
         (self.scope.devices.clone(), Arc::clone(&self.slot))
     }
 
-    /// The next thing that the hub has for the device. Cancel-safe; for one taker at a time.
+    /// Waits for the next delivery to the device. Cancel-safe. Supports one consumer at a time.
     pub async fn next_delivery(&self) -> Delivery {
         self.slot.next_delivery().await
     }
 
-    /// Tells the hub what becomes of a message that the device received. Does not wait.
+    /// Settles a received message in the background.
     pub fn settle(&self, lock: LockToken, how: Settlement) {
         drop(self.settling(lock, how));
     }
 
-    /// As [`Session::settle`], with a future that resolves when the settlement is durable. It goes on whether anybody
-    /// waits or not.
+    /// Like [`Session::settle`], but returns a future that resolves once it is durable. Dropping that cancels nothing.
     ///
     /// # Errors
-    /// 412002 when the device does not hold the message any more, 503001 when no leader was found for so
-    /// long that it cannot.
+    /// 412002 if the lock is lost, 503001 if no leader was found in time.
     pub fn settling(
         &self,
         lock: LockToken,
@@ -230,11 +229,10 @@ impl Session {
         async move { Ok(settling.await.map_err(|_| Refusal::stopping())??) }
     }
 
-    /// Lets the session rest on a newer credential; gives when that expires.
+    /// Replaces the session's credential and returns the new expiry.
     ///
     /// # Errors
-    /// As [`Edge::connect`](crate::Edge::connect), then the session goes on as it was; 400027 when it is
-    /// over.
+    /// As [`Edge::connect`](crate::Edge::connect), in which case the session is unchanged; 400027 if it has ended.
     pub async fn renew(&self, credential: Credential) -> Result<Timestamp, Refusal> {
         let (devices, slot) = self.parts();
         let renewed = self
@@ -252,7 +250,7 @@ impl Session {
     /// Tells the hub that the connection has ended.
     pub async fn detach(&self, how: Departure) {
         if let Some(done) = self.start_detach(how) {
-            // The task runs to its end even if nobody waits for it.
+            // The task runs to completion even if this future is dropped.
             let _ = done.await;
         }
     }

@@ -2,14 +2,14 @@
 
 use thiserror::Error;
 
-/// Nobody could be served with this setting at 0.
+/// The error for a setting that must not be zero.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Error)]
 #[error("setting `{0}` must be at least 1")]
 pub struct ZeroSetting(&'static str);
 
-/// Looks for the first that is zero among settings, each with its name and whether it is.
+/// Checks that no setting is zero. Each pair holds a setting's name and whether it is zero.
 ///
-/// Errors: [`ZeroSetting`], which names it.
+/// Returns [`ZeroSetting`] for the first one that is.
 pub fn none_is_zero<const N: usize>(
     settings: [(&'static str, bool); N],
 ) -> Result<(), ZeroSetting> {

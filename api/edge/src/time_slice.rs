@@ -1,8 +1,8 @@
-//! Cooperative scheduling for tasks whose client chooses how many steps they take.
+//! Cooperative scheduling for tasks whose amount of work is controlled by a client.
 
 use std::time::Duration;
 
-/// Work after which a task lets the other tasks of its thread run.
+/// How long a task works before it yields.
 const TIME_SLICE: Duration = Duration::from_millis(2);
 
 /// The time that a task has worked since it last yielded.

@@ -1,8 +1,8 @@
-//! The certificates that clients see, and those that they show.
+//! Server and client certificates of the listeners.
 //!
 //! ```text
 //!  files ──► Identity (certificate and key) ──► ServerTls ──► every listener's handshakes: the first
-//!              ▲ read again on SIGHUP, and           identity that the client can read
+//!              ▲ read again on SIGHUP, and           identity that the client supports
 //!                when a file has changed
 //!  meta state ──► HubIdentities ──► ServerTls: a hub's own identity comes first if SNI names the hub
 //!  client's certificate ──► PossessionVerifier: its key signed this handshake, nothing more
@@ -39,8 +39,8 @@ pub struct TlsSettings {
     pub certificate: PathBuf,
     /// Private key, PEM.
     pub key: PathBuf,
-    /// Further certificates for clients that cannot read the first one: one with an RSA key beside one with
-    /// an ECDSA key. A client is shown the first that it can read.
+    /// More certificates for clients that do not support the first, such as an RSA one next to an ECDSA one. Each
+    /// client gets the first that it supports.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub additional: Vec<CertificateFiles>,
 }
@@ -55,15 +55,15 @@ pub struct TlsConfig {
     pub key: PathBuf,
 }
 
-/// A certificate beside the first one.
+/// An additional server certificate.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub struct CertificateFiles {
-    /// As for the first.
+    /// See [`TlsSettings::certificate`].
     pub certificate: PathBuf,
-    /// As for the first.
+    /// See [`TlsSettings::key`].
     pub key: PathBuf,
-    /// Whether the files may come later: they are used as soon as they are there.
+    /// Whether the files may be missing. They are loaded once they exist.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub optional: bool,
 }
@@ -101,7 +101,7 @@ impl TlsSettings {
         ServerTls::load(self.clone())
     }
 
-    /// All certificates, the first one first.
+    /// Returns the files of all certificates, in order of preference.
     fn files(&self) -> impl Iterator<Item = CertificateFiles> {
         let first = CertificateFiles {
             certificate: self.certificate.clone(),
@@ -112,8 +112,7 @@ impl TlsSettings {
     }
 }
 
-/// TLS 1.2 stays on: the Python device SDK speaks nothing newer. A client certificate is asked for and
-/// not demanded.
+/// Builds the server config. Client certificates are optional. TLS 1.2 stays on, as the Python device SDK needs it.
 fn server_config(
     certificates: Arc<dyn rustls::server::ResolvesServerCert>,
 ) -> Result<Arc<ServerConfig>, rustls::Error> {

@@ -22,10 +22,10 @@ const MAX_CHAIN: usize = MAX_CHAIN_BYTES + 128;
 
 const MAGIC: &str = "ROOST/1 ";
 
-/// Longest line, its end included. An IPv6 address with scope and port takes 58 characters.
+/// The maximum line length, including the newline. An IPv6 address with scope and port takes 58 characters.
 const MAX_LINE: usize = 128;
 
-/// The most characters that a blank and the length of a chain take.
+/// Characters reserved for a space and the chain's length.
 const MAX_LENGTH: usize = 8;
 
 /// Encodes the preface of a connection from `peer`, with its certificates if it has shown any.
@@ -41,7 +41,7 @@ pub fn preface(peer: impl Display, chain: Option<&CertificateChain>) -> Vec<u8> 
     preface
 }
 
-/// The line as far as the peer's address. Characters that it cannot hold become `?`.
+/// Formats the line up to and including the peer's address. Characters other than visible ASCII become `?`.
 fn line(peer: impl Display) -> String {
     let mut line = String::from(MAGIC);
     let room = MAX_LINE - MAGIC.len() - MAX_LENGTH - 1;
@@ -63,7 +63,7 @@ pub struct Preface {
     pub chain: Option<CertificateChain>,
 }
 
-/// Why a connection is none that the HTTPS listener handed over.
+/// Why a connection does not start with a valid preface.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, thiserror::Error)]
 pub enum PrefaceError {
     #[error("the connection does not begin with the line of the WebSocket tunnel")]
@@ -79,7 +79,7 @@ pub enum PrefaceError {
 // === impl Preface ===
 
 impl Preface {
-    /// The preface at the front of `source` and its length; none while it is incomplete.
+    /// Parses the preface at the start of `source` and returns it with its length, or `None` if it is incomplete.
     ///
     /// # Errors
     /// [`PrefaceError`] at the first byte that is wrong.
@@ -156,7 +156,7 @@ mod tests {
     }
 
     #[test]
-    fn certificates_that_are_none_or_too_many_are_refused() {
+    fn malformed_or_oversized_chains_are_refused() {
         for bad in ["a b", "a -1", "a 0", "a 2\n\x01\x00", "a 99999999"] {
             let bytes = format!("{MAGIC}{bad}\n");
             assert_eq!(

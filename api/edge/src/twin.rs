@@ -10,13 +10,12 @@ use tokio::task::unconstrained;
 use crate::refusal::Refusal;
 use crate::session::Session;
 
-/// Bytes of a twin or a report that are worked on where the caller runs. A device may ask for a hundred at once.
-const SMALL: usize = 4 * 1024;
+/// Twins and reports up to this size are processed inline. A device may send a hundred requests at once.
+const MAX_INLINE_BYTES: usize = 4 * 1024;
 
 impl Session {
-    /// The device's twin as JSON: desired and reported properties with their `$version`, without
-    /// `$metadata` and tags. It is read after the subscriptions that have begun, so a device misses no change if it
-    /// subscribes and reads without waiting in between.
+    /// Returns the device's twin as JSON: desired and reported properties with their `$version`, without `$metadata` or
+    /// tags. Waits for pending subscriptions first, so a device that pipelines a subscribe and a read misses no change.
     ///
     /// # Errors
     /// 400027 when the session is over, 503001 without a leader.
@@ -34,14 +33,12 @@ impl Session {
             .map_err(|error| Refusal::new(ErrorCode::ServerError, error.to_string()))
     }
 
-    /// Merges a JSON document into the reported properties; gives their new `$version`. With
-    /// `expected` only if they are at that `$version`. Documents are merged in the order of calls, whether
-    /// anybody waits or not.
+    /// Merges a JSON document into the reported properties and returns their new `$version`. If `expected` is set, the
+    /// current `$version` must equal it. Documents are merged in call order, even if the futures are never polled.
     ///
     /// # Errors
-    /// 400004 for what is no JSON object or breaks a rule of twins, 412001 for another `$version`,
-    /// 413001 when the reported properties would be larger than they may, 400027 when the session is
-    /// over, 503001 without a leader.
+    /// 400004 for an invalid twin document, 412001 for a `$version` mismatch, 413001 above the size limit, 400027 if
+    /// the session has ended, 503001 without a leader.
     pub fn report(
         &self,
         json: &[u8],
@@ -52,18 +49,18 @@ impl Session {
         async move { reporting?.await }
     }
 
-    /// The first half of [`Session::report`] for threads that serve other devices: a long document is parsed on
-    /// another one. Calls end in the order in which they were first polled.
+    /// Parses a document for [`Session::report_patch`], on a blocking thread if it is large. Calls complete in the
+    /// order in which they were first polled.
     ///
     /// # Errors
-    /// 400004 for what is no JSON object or breaks a rule of twins.
+    /// 400004 if it is not a JSON object or violates a twin rule.
     pub async fn parse_report(&self, json: Bytes) -> Result<Patch, Refusal> {
         let (size, devices) = (json.len(), self.parts().0);
         let parse = move || parse_patch(&json, &devices.limits());
         self.offload(size, parse).await?
     }
 
-    /// The second half of [`Session::report`], with its order and its other errors.
+    /// Like [`Session::report`], for a patch that is already parsed.
     pub fn report_patch(
         &self,
         patch: Patch,
@@ -80,9 +77,9 @@ impl Session {
         bytes: usize,
         work: impl FnOnce() -> T + Send + 'static,
     ) -> Result<T, Refusal> {
-        // A task that has used up tokio's budget would not get its place in the queue.
+        // Without `unconstrained`, a task out of tokio's coop budget would yield before it joins the queue.
         let _turn = unconstrained(self.twin_turn.lock()).await;
-        if bytes <= SMALL {
+        if bytes <= MAX_INLINE_BYTES {
             return Ok(work());
         }
         match self.runtime().spawn(blocking::run(work)).await {
@@ -94,7 +91,7 @@ impl Session {
 
 fn parse_patch(json: &[u8], limits: &Limits) -> Result<Patch, Refusal> {
     let invalid = |reason: String| Refusal::new(ErrorCode::ArgumentInvalid, reason);
-    // Before a reader of JSON has rounded them.
+    // Check integers before the JSON parser rounds them.
     check_integers(json).map_err(|error| invalid(error.to_string()))?;
     let object: Object = serde_json::from_slice(json)
         .map_err(|error| invalid(format!("the reported properties cannot be read: {error}")))?;

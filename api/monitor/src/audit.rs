@@ -5,7 +5,7 @@
 //!                       └─► if a policy made it: queue ─► batch ─► audit log
 //! ```
 //!
-//! Requests that were refused, and those of devices, stay in memory: they cannot fill a disk.
+//! Refused requests and device requests stay in memory only, so that they cannot fill a disk.
 
 mod log;
 mod writer;
@@ -39,15 +39,15 @@ pub struct Change {
     pub code: Option<u32>,
     pub tracking_id: Option<String>,
     pub reason: Option<String>,
-    /// Whether its subject is the cluster and no hub.
+    /// Whether the change concerns the cluster rather than a hub.
     pub of_cluster: bool,
 }
 
 impl Change {
     /// Records the change in the node's feed, and returns the record for the audit log if it belongs there.
     pub(crate) fn record(self, edge: &Edge) -> Option<(LogKind, Operation)> {
-        // The owners of hubs are not told of the cluster's changes, which may name other hubs.
-        // The last further hub is gone by the time that its deletion is recorded.
+        // Cluster changes may name other hubs, so they are hidden from hub owners. "delete hub" is checked separately,
+        // because only one hub may be left by the time it is recorded.
         let is_private =
             self.of_cluster && (edge.has_several_hubs() || self.action == "delete hub");
         let mut operation = self.operation();
@@ -81,7 +81,7 @@ impl Change {
         self.by.is_some() && !self.is_by_device() && self.result != "refused"
     }
 
-    /// Frequent changes have a log of their own, so that they cannot push out those of rights and settings.
+    /// Selects the log. Frequent changes have their own, so that they cannot evict changes to permissions and settings.
     fn log_kind(&self) -> LogKind {
         const FREQUENT: [&str; 11] = [
             "device",
@@ -164,7 +164,7 @@ impl Change {
     }
 }
 
-/// Whether a record in a node's memory is there only to be exported: readers of the feed get it from the audit log.
+/// Returns whether an in-memory record exists only for export. Feed readers get it from the audit log instead.
 pub(crate) fn is_copy_of_durable(operation: &Operation) -> bool {
     operation.category == Category::Administrative && operation.code.is_none()
 }
@@ -184,7 +184,7 @@ mod tests {
     }
 
     #[test]
-    fn only_what_an_operator_may_have_changed_is_durable_and_the_rest_stays_visible() {
+    fn only_unrefused_operator_changes_are_durable_and_others_stay_in_the_feed() {
         for (by, result, is_durable) in [
             (Some("policy iothubowner"), "done", true),
             (Some("policy clusteroperator"), "unknown", true),

@@ -13,7 +13,7 @@ use crate::metrics::LagSeries;
 use crate::overview::LAG_TIMEOUT;
 use crate::survey::Survey;
 
-/// The pause between two measurements of the lag of all hubs.
+/// The interval between measurements of all hubs' consumer lag.
 const LAG_INTERVAL: Duration = Duration::from_secs(5);
 /// How often expired changes are deleted.
 const TRIM_INTERVAL: Duration = Duration::from_secs(600);
@@ -70,7 +70,7 @@ async fn trim_audit_logs(edge: &Edge) {
                 if hub.client().leads(log.partition())
                     && let Err(error) = log.trim(hub.now()).await
                 {
-                    tracing::debug!(hub = hub.hub_label(), %error, "expired changes stay until the next round");
+                    tracing::debug!(hub = hub.hub_label(), %error, "cannot trim the audit log; will retry");
                 }
             }
         }

@@ -3,7 +3,7 @@
 use roost_actors::HubError;
 use roost_model::ErrorCode;
 
-/// Why something cannot be read, with the service's code for it.
+/// A failed read: its service error code and a description.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 #[error("{reason}")]
 pub struct MonitorError {

@@ -1,4 +1,4 @@
-//! The feed of operations: the records in all nodes' memories and the audit logs, as one stream.
+//! The feed of operations: all nodes' in-memory records and the audit logs, merged into one stream.
 
 mod filter;
 mod source;
@@ -21,7 +21,7 @@ use crate::viewers::Viewer;
 pub use filter::FeedFilter;
 pub(crate) use source::FeedSource;
 
-/// The memory of the tail of one source.
+/// The memory limit of each source's tail buffer.
 const TAIL_BYTES: usize = 1 << 20;
 /// How long a new reader waits for a source before it begins without it.
 const OPEN_TIMEOUT: Duration = Duration::from_secs(2);
@@ -64,7 +64,7 @@ impl FeedReader {
         let after = match start {
             Start::After(time) => Some(*time),
             Start::Cursor(cursor) => cursor.position(Cursor::TIME_KEY).map(Timestamp),
-            // A source that does not answer is read from its beginning later, and its past is not wanted.
+            // An unavailable source is later read from its start, so filter out its older entries by time.
             Start::Latest | Start::Last(_) => {
                 openings.iter().any(|one| one.end.is_err()).then_some(now)
             }
@@ -93,7 +93,7 @@ impl FeedReader {
         batch.map(|entry| monitor::Operation::from(&entry.item))
     }
 
-    /// Reads the nodes that have joined from their beginning, and forgets those that were removed.
+    /// Adds newly joined nodes, reading them from the start, and drops removed ones.
     fn follow_membership(&mut self) {
         let nodes = self.hub.nodes();
         self.merge.retain(|source| match source {

@@ -14,13 +14,13 @@ use tokio::time::{Instant, timeout_at};
 
 use crate::survey::Survey;
 
-/// Oldest unread events that are read at the same time.
+/// The maximum number of concurrent reads of event timestamps.
 const CONCURRENT_READS: usize = 8;
 
 /// The times of the oldest unread events, kept from one computation to the next.
 pub(crate) type EventTimes = BTreeMap<(PartitionId, u64), Timestamp>;
 
-/// The lag of all groups in the partitions that `wants`. Ages that cannot be read by `deadline` stay unknown.
+/// Computes all groups' lag in the partitions selected by `wants`. Ages not read by `deadline` stay unknown.
 pub(crate) async fn consumer_lag(
     hub: &HubClient,
     survey: &Survey,
@@ -57,7 +57,7 @@ pub(crate) async fn consumer_lag(
         .collect()
 }
 
-/// None if the hub knows no position of the group in the partition. The age is that of a group without lag.
+/// Returns a group's lag in one partition, or `None` if its position is unknown. The caller fills in the age.
 fn partition_lag(survey: &Survey, replica: &ReplicaReport, group: &str) -> Option<PartitionLag> {
     let readers = survey.readers().filter(|reader| {
         reader.partition == replica.partition && reader.group.eq_ignore_ascii_case(group)

@@ -1,12 +1,12 @@
 //! Monitoring of a hub over all its nodes and partitions, whatever the protocol that shows it.
 //!
-//! | module | what it gives |
+//! | module | content |
 //! |---|---|
 //! | `feed` | the operations that the nodes have recorded, and the audit logs, as one stream |
 //! | `telemetry` | the events of all partitions as one stream |
-//! | `merge` | the merging, sharing, pacing and resuming under both |
+//! | `merge` | the merging, sharing, pacing and resuming that both use |
 //! | `audit`, `request` | operators' changes and back ends' requests as records |
-//! | `lag`, `overview`, `refusals` | numbers from the reports of all nodes (`survey`) |
+//! | `lag`, `overview`, `refusals` | statistics from the reports of all nodes (`survey`) |
 //! | `duties` | background work: gauges and expiry |
 
 mod audit;

@@ -6,8 +6,8 @@
 //!  source ─► tail ─────────────────────────────────────────► input ─────────────────┘
 //! ```
 //!
-//! A reader is pulled: one that is slow holds its buffers and delays nobody. Each source's entries keep their order.
-//! Between sources the order is by time as far as they have been read.
+//! Readers pull, so a slow one only holds its own buffers and delays no other. Each source's entries keep their order.
+//! Across sources, the entries read so far are ordered by time.
 
 mod cursor;
 mod input;
@@ -32,23 +32,23 @@ use rate::Rate;
 pub(crate) use source::{CHUNK_ENTRIES, Chunk, Entry, Source};
 pub(crate) use tail::Tails;
 
-/// A reader with this much in its buffers reads no further source.
+/// A reader stops filling its buffers above this total size.
 const MAX_BUFFERED_BYTES: usize = 4 << 20;
-/// A batch takes no further entry once it has this many bytes.
+/// A batch is full once it has this many bytes.
 const MAX_BATCH_BYTES: usize = 512 << 10;
 /// How long a reader that is behind collects entries for one batch.
 const CATCH_UP_SLICE: Duration = Duration::from_secs(1);
-/// The least time between two looks at the tails.
+/// The minimum interval between scans of the tails.
 const SCAN_INTERVAL: Duration = Duration::from_millis(20);
-/// The same for a reader with a rate.
+/// The minimum interval between scans for a rate-limited reader.
 const RATED_SCAN_INTERVAL: Duration = Duration::from_millis(250);
-/// The most that a search for the last entries reads, over all sources.
+/// The read budget of [`Start::Last`], over all sources.
 const MAX_LOOK_BACK_BYTES: usize = 64 << 20;
 
 /// Where a merged stream begins.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub enum Start {
-    /// With what happens from now on.
+    /// With new entries only.
     #[default]
     Latest,
     /// With the oldest entry that is kept.
@@ -64,12 +64,12 @@ pub enum Start {
 /// Entries of a merged stream, and the position after them.
 #[derive(Debug)]
 pub struct Batch<T> {
-    /// Each entry with the cursor that goes on after it.
+    /// Each entry, with the cursor that resumes after it.
     pub entries: Vec<(T, String)>,
     pub position: StreamPosition,
 }
 
-/// A source as a new reader finds it.
+/// A source and its bounds at the time that a reader opens it.
 #[derive(Debug)]
 pub(crate) struct Opening<S> {
     pub(crate) source: S,
@@ -127,7 +127,7 @@ impl<S: Source> Merge<S> {
         }
     }
 
-    /// Adds the sources that the reader begins with, and looks back if `start` says so.
+    /// Adds the initial sources. For [`Start::Last`], also loads their newest matching entries.
     pub(crate) async fn open(&mut self, openings: Vec<Opening<S>>, start: &Start) {
         let max_bytes = MAX_LOOK_BACK_BYTES / openings.len().max(1);
         for opening in openings {
@@ -155,7 +155,7 @@ impl<S: Source> Merge<S> {
             .push(Input::new(tail, opening.position, opening.end));
     }
 
-    /// Leaves out the entries up to a time from now on, and says so in the cursor.
+    /// Filters out entries at or before `time`, and records that time in the cursor.
     pub(crate) fn begin_after(&mut self, time: Timestamp) {
         let filter = std::mem::replace(&mut self.filter, Box::new(|_| false));
         self.filter = Box::new(move |entry| entry.time > time && filter(entry));
@@ -172,14 +172,14 @@ impl<S: Source> Merge<S> {
         self.inputs.retain(is_needed);
     }
 
-    /// The first error that waiting does not cure, once everything before it has been read.
+    /// Returns the first permanent error of a source whose buffered entries have all been read.
     pub(crate) fn failure(&self) -> Option<&MonitorError> {
         let drained = self.inputs.iter().filter(|input| input.buffer.is_empty());
         let mut errors = drained.filter_map(|input| input.error.as_ref());
         errors.find(|error| error.code() != ErrorCode::ServiceUnavailable)
     }
 
-    /// Reads up to `max` entries. Waits up to `wait` for one, or for something else to tell. Not cancel-safe.
+    /// Reads up to `max` entries. Waits up to `wait` for an entry, a skip or an availability change. Not cancel-safe.
     pub(crate) async fn next(&mut self, max: usize, wait: Duration) -> Batch<Shared<S>> {
         let started = Instant::now();
         let (mut entries, mut bytes) = (Vec::new(), 0);
@@ -209,14 +209,14 @@ impl<S: Source> Merge<S> {
                 return Batch { entries, position };
             }
             if !is_hurried && self.buffered() == 0 {
-                // Now and then without news, too: a source that has failed is tried again.
+                // Wake periodically even without a notification, to retry failed sources.
                 let until = (started + time_limit).min(Instant::now() + CATCH_UP_SLICE);
                 let _ = timeout_at(until, self.news.changed()).await;
             }
         }
     }
 
-    /// The position after all entries that were handed out, with what was skipped since the last call.
+    /// Returns the position after the last returned entry, with the number skipped since the previous call.
     pub(crate) fn take_position(&mut self) -> StreamPosition {
         self.unavailable = self.failing();
         StreamPosition {
@@ -235,7 +235,7 @@ impl<S: Source> Merge<S> {
         }
     }
 
-    /// Scans each source on. Returns whether any has advanced.
+    /// Fills the buffers from each source. Returns whether any source advanced.
     async fn fill(&mut self) -> bool {
         let (count, may_skip) = (self.inputs.len(), self.rate.is_some());
         let mut has_advanced = false;
@@ -284,7 +284,7 @@ impl<S: Source> Merge<S> {
             .pop()
     }
 
-    /// Drops the oldest buffered entries until at most `count` are left, and they fit. Returns how many it dropped.
+    /// Drops the oldest entries until at most `count` remain and they fit the byte limit. Returns the number dropped.
     fn keep_newest(&mut self, count: usize) -> u64 {
         let (mut left, mut dropped) = (self.buffered(), 0);
         while (left > count || self.is_crowded()) && self.pop_oldest().is_some() {
@@ -320,10 +320,10 @@ impl<S: Source> Merge<S> {
 }
 
 impl<T> Batch<T> {
-    /// The same batch with each entry converted.
+    /// Converts each entry with a fallible function.
     ///
     /// # Errors
-    /// The first of `convert`.
+    /// The first error that `convert` returns.
     pub fn try_map<U, E>(self, convert: impl Fn(T) -> Result<U, E>) -> Result<Batch<U>, E> {
         let entries = self.entries.into_iter();
         let entries = entries.map(|(entry, cursor)| Ok((convert(entry)?, cursor)));

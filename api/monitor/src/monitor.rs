@@ -17,8 +17,7 @@ use crate::overview::{self, Overviews};
 use crate::telemetry::{Partition, TelemetryFilter, TelemetryReader};
 use crate::viewers::Viewers;
 
-/// The entry to monitoring. Cheap to clone. Every method takes an [`Edge`] that is pinned to the hub in question, and
-/// sees nothing of another hub.
+/// The entry point to monitoring. Cheap to clone. Every method takes a pinned [`Edge`] and sees only that hub.
 #[derive(Debug, Clone, Default)]
 pub struct Monitor {
     hubs: Arc<Mutex<BTreeMap<UnitId, Arc<HubMonitor>>>>,
@@ -36,12 +35,12 @@ struct HubMonitor {
 }
 
 impl Monitor {
-    /// Opens a reader of the events of all partitions. With a `rate` it gets at most so many a second, the newest
-    /// ones, and a count of the others; without one it gets all.
+    /// Opens a reader of the events of all partitions. `rate` limits it to that many events per second: it gets the
+    /// newest ones, and a count of those skipped.
     ///
     /// # Errors
-    /// 400004 for an unknown partition or a cursor that does not fit, 429001 when there are too many readers, 503001
-    /// when a partition has no leader.
+    /// 400004 for an unknown partition or an invalid cursor, 429001 for too many readers, 503001 if a partition has no
+    /// leader.
     pub async fn telemetry(
         &self,
         edge: &Edge,
@@ -57,8 +56,7 @@ impl Monitor {
     /// Opens a reader of the feed, with the categories that `permissions` allow. `rate` is as for telemetry.
     ///
     /// # Errors
-    /// 400004 for a cursor that does not fit, 401002 for a category that the caller may not see, 429001 when there are
-    /// too many readers.
+    /// 400004 for an invalid cursor, 401002 for a forbidden category, 429001 for too many readers.
     pub async fn feed(
         &self,
         edge: &Edge,
@@ -72,7 +70,7 @@ impl Monitor {
         FeedReader::open(edge.client(), shared, (filter, permissions), start, rate).await
     }
 
-    /// The hub's numbers from all nodes that answer, at most half a second old.
+    /// Returns the hub's statistics from all responding nodes. Cached for half a second.
     pub async fn overview(&self, edge: &Edge) -> Arc<Overview> {
         let hub = self.hub(edge);
         hub.overviews.get(edge.client()).await

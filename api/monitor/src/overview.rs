@@ -1,4 +1,4 @@
-//! The numbers of a hub from all nodes, computed once for all who ask at about the same time.
+//! A hub's statistics from all nodes, cached briefly so that concurrent callers share one computation.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -17,16 +17,16 @@ use crate::lag::{EventTimes, consumer_lag};
 use crate::refusals::RecentRefusals;
 use crate::survey::Survey;
 
-/// How long an overview is given out again.
+/// How long an overview is cached.
 const OVERVIEW_LIFETIME: Duration = Duration::from_millis(500);
 /// How long the overview waits for a node.
 const OVERVIEW_TIMEOUT: Duration = Duration::from_millis(500);
-/// How long it then waits for the times of unread events.
+/// How long the overview waits for the timestamps of unread events.
 const AGES_TIMEOUT: Duration = Duration::from_millis(150);
-/// Both timeouts for a caller that asks for the lag alone.
+/// Replaces each of the two timeouts above when only the lag is requested.
 pub(crate) const LAG_TIMEOUT: Duration = Duration::from_secs(3);
 
-/// What is kept between the overviews of one hub.
+/// A hub's cached overview, and the state reused to compute the next.
 #[derive(Debug, Default)]
 pub(crate) struct Overviews(Mutex<State>);
 
@@ -77,7 +77,7 @@ pub(crate) async fn lag(hub: &HubClient) -> ConsumerLag {
     }
 }
 
-/// The part that follows from the nodes' reports alone.
+/// Builds the parts of the overview that need only the nodes' reports.
 fn overview(hub: &HubClient, survey: &Survey) -> Overview {
     let partitions = || (0..hub.partition_count()).map(PartitionId);
     let total = |number: fn(&ReplicaReport) -> u64| -> Option<u64> {
@@ -150,7 +150,7 @@ fn node(id: NodeId, report: Option<&NodeReport>, status: &ClusterStatus) -> Node
     }
 }
 
-/// The leader of each partition, if it can lead: one that has lost its majority does not know that at once.
+/// Returns each partition's leader if a majority is reachable. A leader takes time to notice that it has lost one.
 fn leaders(status: &ClusterStatus, survey: &Survey) -> BTreeMap<u16, u64> {
     let is_up = |id: u64| {
         status
@@ -163,7 +163,7 @@ fn leaders(status: &ClusterStatus, survey: &Survey) -> BTreeMap<u16, u64> {
         let (node, replica) = survey.partition(PartitionId(partition.id))?;
         let reached = replica.voters.iter().filter(|voter| is_up(voter.get()));
         let has_majority = reached.count() * 2 > replica.voters.len();
-        // A node of an older release gives no report, and may lead all the same.
+        // A node of an older release sends no report, but may still be the leader.
         let unreported = partition
             .leader
             .filter(|id| is_up(*id) && silent.contains(id));

@@ -11,22 +11,22 @@ use roost_model::{ErrorCode, NodeId, Timestamp};
 use tokio::time::{Instant, timeout_at};
 
 const COUNTED_PERIOD: Duration = Duration::from_secs(300);
-/// The most refusals that are kept of one node.
+/// The maximum number of refusals kept per node.
 const MAX_REFUSALS: usize = 10_000;
 
-/// Reads on in each node's feed whenever it is asked.
+/// Recent refusals by node, updated incrementally from the feeds on each query.
 #[derive(Debug, Default)]
 pub(crate) struct RecentRefusals(BTreeMap<NodeId, NodeRefusals>);
 
 #[derive(Debug, Default)]
 struct NodeRefusals {
     position: FeedPosition,
-    /// Each with its time, its code and its device.
+    /// The time, error code and device of each refusal.
     recent: VecDeque<(Timestamp, u32, Option<String>)>,
 }
 
 impl RecentRefusals {
-    /// Counts by code, with what the nodes tell until `deadline`.
+    /// Reads the nodes' feeds until `deadline` at the latest, and returns the refusal counts by code.
     pub(crate) async fn count(&mut self, hub: &HubClient, deadline: Instant) -> Vec<RefusalCount> {
         let nodes = hub.nodes();
         self.0.retain(|node, _| nodes.contains(node));
@@ -93,7 +93,7 @@ fn refusal(operation: Operation) -> Option<(Timestamp, u32, Option<String>)> {
         operation.category,
         Category::Connections | Category::DeviceTelemetry
     );
-    // A limit that only counts refuses nothing.
+    // A limit in `count` mode does not refuse the request.
     let is_served = operation
         .properties
         .get("mode")

@@ -10,11 +10,11 @@ use roost_model::feed::{Category, Operation, Severity};
 /// Bytes of an id that are recorded; a longer one was refused for its length.
 const MAX_ID_BYTES: usize = 128;
 
-/// An answered request of a back end that is no operator's change.
+/// A completed back-end request, other than an audited change.
 #[derive(Debug, Clone, Default)]
 pub struct Request<'a> {
     pub method: &'a str,
-    /// The path as the table of routes writes it.
+    /// The route's path template.
     pub template: &'a str,
     /// The path's parameter `id`.
     pub device: Option<&'a str>,

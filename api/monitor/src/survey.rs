@@ -1,4 +1,4 @@
-//! The reports of all nodes about one hub, asked for at one moment.
+//! A snapshot of all nodes' reports about one hub.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -12,7 +12,7 @@ pub(crate) struct Survey {
     pub(crate) time: Timestamp,
     /// None for a node that did not answer.
     pub(crate) nodes: BTreeMap<NodeId, Option<NodeReport>>,
-    /// For each partition the node whose replica speaks for it, and that replica's index in its report.
+    /// For each partition, the node with the most authoritative replica, and that replica's index in its report.
     best_replicas: BTreeMap<PartitionId, (NodeId, usize)>,
 }
 
@@ -55,7 +55,7 @@ impl Survey {
         Some((node, self.nodes.get(&node)?.as_ref()?.replicas.get(index)?))
     }
 
-    /// That replica of each partition of which any answers.
+    /// Returns the most authoritative replica of each partition that any node reported.
     pub(crate) fn partitions(&self) -> impl Iterator<Item = &ReplicaReport> {
         let partitions = self.best_replicas.keys();
         partitions.filter_map(|partition| Some(self.partition(*partition)?.1))

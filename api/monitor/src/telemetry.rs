@@ -18,11 +18,11 @@ use crate::merge::{
 };
 use crate::viewers::Viewer;
 
-/// The memory of the tails of all partitions of a hub.
+/// The memory limit for the tail buffers of all partitions of a hub.
 const TAILS_BYTES: usize = 16 << 20;
 /// Events of each partition that [`Start::Last`] looks through.
 const LOOK_BACK_EVENTS: u64 = 5000;
-/// About the memory of an event besides its record.
+/// The estimated memory use of an event, excluding its record.
 const EVENT_OVERHEAD_BYTES: usize = 256;
 
 /// Which events a reader wants. An empty set means all.
@@ -32,7 +32,7 @@ pub struct TelemetryFilter {
     pub devices: BTreeSet<DeviceId>,
     pub sources: BTreeSet<MessageSource>,
     pub partitions: BTreeSet<PartitionId>,
-    /// Text that the body, or an application property written `name=value`, contains in any case.
+    /// A case-insensitive substring to find in the body, or in an application property written as `name=value`.
     pub text: Option<String>,
 }
 
@@ -54,7 +54,7 @@ pub(crate) struct Partition {
     id: PartitionId,
 }
 
-/// A stored event, with what the first reader that needs it computes for all.
+/// A stored event, with lazily computed forms that all readers share.
 #[derive(Debug)]
 pub(crate) struct Event {
     partition: PartitionId,
@@ -113,7 +113,7 @@ impl TelemetryReader {
 // === impl SharedEvent ===
 
 impl SharedEvent {
-    /// The event as `render` writes it. Only the first reader's `render` runs, so all must pass the same.
+    /// Returns the event as formatted by `render`. The result is cached, so all callers must pass the same function.
     ///
     /// # Errors
     /// The stored record is damaged.
@@ -132,7 +132,7 @@ impl SharedEvent {
 // === impl TelemetryFilter ===
 
 impl TelemetryFilter {
-    /// A device's events are all in one partition, so the others are not read.
+    /// Returns the partitions that can match the filter. All events of a device are in one partition.
     fn partitions_to_read(&self, count: u16) -> Result<Vec<PartitionId>, MonitorError> {
         if count == 0 {
             return Err(MonitorError::unavailable("the cluster is not formed yet"));
@@ -150,7 +150,7 @@ impl TelemetryFilter {
             .map(PartitionId)
             .filter(|id| admits(&self.partitions, id));
         let (read, without_device): (Vec<_>, Vec<_>) = named.partition(|id| admits(&homes, id));
-        // A stream that can have no event still needs a cursor.
+        // Even a filter that can match nothing needs sources for its cursor.
         Ok(if read.is_empty() {
             without_device
         } else {
@@ -204,7 +204,7 @@ impl Partition {
     async fn opening(self, start: &Start) -> Result<Opening<Partition>, MonitorError> {
         let info = match (self.hub.partition_info(self.id).await, start) {
             (Ok(info), _) => info,
-            // Reading on needs no leader, so one partition without a leader does not hold up the others.
+            // Resuming needs no leader, so one leaderless partition does not block the others.
             (Err(error), Start::Cursor(cursor)) if error.is_transient() => {
                 let position = self.position_in(cursor, u64::MAX)?;
                 return Ok(Opening {
@@ -294,7 +294,7 @@ impl Source for Partition {
             entries: entries.collect(),
             next: page.next.get(),
             end: page.info.next_sequence.get(),
-            // Not the gap to the first event: a restore skips numbers that no event had.
+            // Count only trimmed events, not the whole gap: a restore skips sequence numbers that were never used.
             missed: page
                 .info
                 .begin_sequence

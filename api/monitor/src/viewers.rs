@@ -8,7 +8,7 @@ use tokio::sync::{OwnedSemaphorePermit, Semaphore};
 use crate::error::MonitorError;
 use crate::metrics::StreamMetrics;
 
-/// Open streams and waiting pages of one kind, for one hub at one listener.
+/// The limit on open streams and long polls of one kind, per hub and listener.
 const MAX_VIEWERS: usize = 64;
 
 /// The readers of one kind of stream of a hub.
@@ -18,7 +18,7 @@ pub(crate) struct Viewers {
     metrics: StreamMetrics,
 }
 
-/// One reader's place among them, freed when dropped.
+/// One reader's permit, released on drop.
 #[derive(Debug)]
 pub(crate) struct Viewer {
     _permit: OwnedSemaphorePermit,

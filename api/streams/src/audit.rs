@@ -1,4 +1,4 @@
-//! Records the begin and the end of a stream: a line in the audit log, and an event if the hub emits those.
+//! Records the start and end of a stream: a line in the audit log, and an event if the hub emits those.
 
 use std::time::Duration;
 
@@ -16,11 +16,11 @@ const EVENT_TIMEOUT: Duration = Duration::from_secs(2);
 
 pub(crate) struct Audit {
     hub: HubClient,
-    /// Kept, because a deleted hub has none.
+    /// The hub's label, cached because it is unavailable once the hub is deleted.
     label: String,
     generation: Generation,
     begun: Instant,
-    /// Stores the latest event.
+    /// The task that stores the latest event.
     storing: Option<JoinHandle<()>>,
 }
 
@@ -35,7 +35,7 @@ impl Audit {
         }
     }
 
-    /// Both ends are connected.
+    /// Records that both ends are connected.
     pub(crate) fn opened(&mut self, stream: StreamSummary) {
         self.record("device stream opened", stream);
     }

@@ -1,7 +1,7 @@
-//! WebSocket frames (RFC 6455, section 5): those of a client are checked, unmasked and written as a server sends them.
+//! WebSocket frames (RFC 6455, section 5): validates and unmasks client frames, and re-encodes them as server frames.
 //!
-//! A frame of more than 64 KiB is passed on in fragments, which keeps the type and the boundaries of its message (5.4).
-//! So messages have no size limit, and memory has one.
+//! A frame of more than 64 KiB is relayed in fragments, which preserves its message's type and boundaries (5.4). Memory
+//! is therefore bounded without limiting the message size.
 
 use bytes::{Buf as _, BufMut as _, Bytes, BytesMut};
 
@@ -21,7 +21,7 @@ const CLOSE: u8 = 8;
 pub(crate) const PING: u8 = 9;
 pub(crate) const PONG: u8 = 10;
 
-/// What a client has sent.
+/// An item decoded from the client's input.
 #[derive(Debug, PartialEq, Eq)]
 pub(crate) enum Decoded {
     /// An encoded [`Message::Frames`].
@@ -40,7 +40,7 @@ pub(crate) struct Decoder {
     output: BytesMut,
     /// Payload bytes in `output`, once the fragment is complete.
     payload_bytes: usize,
-    /// The data frame that is being read; its `length` is what no fragment covers yet.
+    /// The current data frame. Its `length` counts the bytes not yet assigned to a fragment.
     frame: Header,
     /// Bytes that the last fragment in `output` lacks.
     missing: usize,

@@ -11,10 +11,10 @@
 //! | `socket` | one WebSocket: data, pings and the closing handshake |
 //! | `message` | the messages in a pipe, and the causes of a stream's end |
 //! | `splice` | both pipes at the host: pairing, counting, limits and revocation |
-//! | `audit`, `metrics` | log lines, events and numbers |
+//! | `audit`, `metrics` | log lines, events and metrics |
 //!
-//! Every step holds one message of about 64 KiB at most, so an end that does not read stops the other end. The
-//! requests between nodes, with the tokens and the counts of open streams, are in `roost_actors`.
+//! Each stage buffers at most one message of about 64 KiB, so an end that stops reading applies back-pressure to the
+//! other. The requests between nodes, the tokens and the counts of open streams are in `roost_actors`.
 
 mod audit;
 mod frame;
@@ -33,10 +33,10 @@ use audit::Audit;
 use message::Cause;
 pub use metrics::describe;
 
-/// [`HubClient::request_stream`], counted by its result.
+/// Calls [`HubClient::request_stream`] and counts the result in the metrics.
 ///
 /// # Errors
-/// As that.
+/// As [`HubClient::request_stream`].
 pub async fn request(hub: &HubClient, call: StreamCall) -> Result<Option<StreamTicket>, HubError> {
     let answer = hub.request_stream(call).await;
     let result = match &answer {
@@ -68,7 +68,7 @@ pub async fn relay(
         JoinedStream::Guest(guest) => {
             let (mut summary, audit) = (guest.summary, Audit::new(hub, guest.generation));
             let carried = socket::carry(socket, side, guest.pipe, stop).await;
-            // The host, which records the end otherwise, may be dead.
+            // The host normally records the end, but it may have failed.
             if carried.end.cause == Cause::NodeLost {
                 (summary.bytes_to_device, summary.bytes_from_device) = match side {
                     Side::Service => (carried.read, carried.written),

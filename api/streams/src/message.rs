@@ -29,7 +29,7 @@ pub(crate) enum Message {
     End(End),
 }
 
-/// The end of a stream, as both WebSockets are told.
+/// Why a stream ended, as reported to both WebSockets.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(crate) struct End {
     pub(crate) cause: Cause,
@@ -85,14 +85,14 @@ causes! {
 }
 
 impl Message {
-    /// Completes frames to a message.
+    /// Appends the trailer that turns `frames` into a pipe message.
     pub(crate) fn encode_frames(mut frames: BytesMut, payload_bytes: u32) -> Bytes {
         frames.put_u32_le(payload_bytes);
         frames.put_u8(FRAMES);
         frames.freeze()
     }
 
-    /// Reads what a pipe has returned. A broken pipe and unknown bytes end the stream.
+    /// Decodes the result of a pipe read. A broken pipe or malformed bytes become [`Message::End`].
     pub(crate) fn decode(received: Result<&Bytes, PipeEnd>) -> Message {
         let bytes = match received {
             Ok(bytes) => bytes,

@@ -22,7 +22,7 @@ pub fn describe() {
 /// A hosted stream; counts as open until dropped.
 pub(crate) struct OpenStream {
     open: Gauge,
-    /// By the [`Side`] that sends.
+    /// Indexed by the sending [`Side`].
     bytes: [Counter; 2],
 }
 

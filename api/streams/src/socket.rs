@@ -1,4 +1,4 @@
-//! Carries one WebSocket to and from its pipe.
+//! Relays between one WebSocket and its pipe.
 
 use std::io;
 use std::pin::pin;
@@ -34,7 +34,7 @@ pub(crate) struct Carried {
 struct Shared {
     /// The client has sent something, or made room in its full socket, since the last ping.
     is_alive: AtomicBool,
-    /// The client is not read because the pipe is full, so its silence means nothing.
+    /// Reading is paused because the pipe is full, so missing pongs do not count against the client.
     is_blocked: AtomicBool,
     ping_due: Notify,
     /// The payload of the client's latest ping; earlier ones need no answer (RFC 6455, 5.5.3).
@@ -49,7 +49,7 @@ struct Writer<W> {
     unwritten: Bytes,
 }
 
-/// Relays until the client or the pipe ends the stream, and tells the other of the two.
+/// Relays until the client, the pipe or `stop` ends the stream, then notifies the remaining sides.
 pub(crate) async fn carry(
     socket: impl AsyncRead + AsyncWrite,
     side: Side,
@@ -88,14 +88,14 @@ pub(crate) async fn carry(
     }
 }
 
-/// From the client to the pipe, until the client ends the stream.
+/// Forwards from the client to the pipe until the client ends the stream.
 async fn inbound(
     socket: &mut (impl AsyncRead + Unpin),
     pipe: &mut PipeSender,
     side: Side,
     shared: &Shared,
 ) -> End {
-    // After the pipe's end, the other direction still delivers what the pipe holds.
+    // Do not return when the pipe closes: `outbound` must still deliver its buffered messages.
     let (mut decoder, mut is_open) = (Decoder::default(), true);
     loop {
         match decoder.decode() {
@@ -106,7 +106,7 @@ async fn inbound(
                 shared.is_blocked.store(true, Relaxed);
                 is_open = is_open && pipe.send(message).await.is_ok();
                 shared.is_blocked.store(false, Relaxed);
-                // Lets the thread look at its other sockets.
+                // Let other connections on this thread run.
                 tokio::task::yield_now().await;
             }
             Ok(Some(Decoded::Ping(payload))) => drop(shared.last_ping.send_replace(payload)),
@@ -125,7 +125,7 @@ async fn inbound(
     }
 }
 
-/// From the pipe to the client, until the pipe ends the stream.
+/// Forwards from the pipe to the client until the pipe ends the stream.
 async fn outbound(
     pipe: &mut PipeReceiver,
     mut pings: watch::Receiver<Bytes>,
@@ -225,7 +225,7 @@ mod tests {
         assert_eq!(carrying.await.unwrap().end.cause, Cause::Device);
     }
 
-    /// The directions are polled in a random order, so one connection does not try each order.
+    /// Repeats, because the two directions are polled in random order.
     #[tokio::test(start_paused = true)]
     async fn a_ping_is_answered_even_as_the_first_frame() {
         for _ in 0..100 {

@@ -1,4 +1,4 @@
-//! Joins the two ends of a stream at its host, within the hub's limits and for as long as both may use it.
+//! Joins the two ends of a stream at its host, and enforces the hub's limits and revocations.
 
 use std::sync::atomic::{AtomicU64, Ordering::Relaxed};
 use std::time::Duration;
@@ -20,7 +20,7 @@ const HANDSHAKE_TIMEOUT: Duration = Duration::from_secs(STREAM_HANDSHAKE_SECONDS
 const SETTINGS_CHECK_INTERVAL: Duration = Duration::from_secs(1);
 /// Leaders report revocations at once; this check finds those that did not reach the node.
 const REGISTRY_CHECK_INTERVAL: Duration = Duration::from_secs(30);
-/// How long the reason of the end may wait for room in a full pipe.
+/// Timeout for sending the close reason into a full pipe.
 const END_TIMEOUT: Duration = Duration::from_secs(2);
 
 struct Splice {
@@ -35,7 +35,7 @@ struct Splice {
     forwarded: AtomicU64,
 }
 
-/// Runs a stream from the arrival of its first end to its end.
+/// Runs a stream from the moment its first end connects until it closes.
 pub(crate) async fn run(
     hub: HubClient,
     mut stream: HostedStream,
@@ -66,7 +66,7 @@ pub(crate) async fn run(
         }
     };
     let end = tokio::select! {
-        // Nothing is forwarded after a cut.
+        // Check for termination first, so that nothing is forwarded after it.
         biased;
         end = splice.supervise() => end,
         () = stop => End::node_stopping(),
@@ -130,13 +130,13 @@ impl Splice {
             let payload_bytes = match Message::decode(Ok(&message)) {
                 Message::Frames { payload_bytes, .. } => u64::from(payload_bytes),
                 Message::End(end) => {
-                    // After all data, however long a slow reader takes for that.
+                    // No timeout: the close must follow all data, however slow the reader is.
                     let _ = sender.send(message).await;
                     return end;
                 }
             };
             if let rate @ 1.. = self.rate.load(Relaxed) {
-                // The timer's resolution must not lower the rate, so a late turn is made up for.
+                // Allow catching up after a late wake-up, so that timer resolution does not lower the rate.
                 next_turn = next_turn.max(Instant::now() - SETTINGS_CHECK_INTERVAL / 10);
                 next_turn += Duration::from_secs_f64(payload_bytes as f64 / rate as f64);
                 tokio::time::sleep_until(next_turn).await;
@@ -147,7 +147,7 @@ impl Splice {
                     self.metrics.count_bytes(from, payload_bytes);
                     self.forwarded.fetch_add(1, Relaxed);
                 }
-                // That side has ended; the other direction still holds its last messages.
+                // The receiver has closed. Continue, so that the other direction can deliver its last messages.
                 Err(PipeEnd::Dropped) => {}
                 Err(lost) => return lost.into(),
             }

@@ -1,4 +1,4 @@
-//! An end of a stream redeems its token. The first end's node hosts the stream; the second gets a pipe to it.
+//! Joins one end of a stream with its token. The first end's node hosts the stream; the second gets a pipe to it.
 
 use std::sync::Arc;
 
@@ -20,7 +20,7 @@ use crate::wire::error::{HubError, Refused};
 use crate::wire::reply::ReplyPort;
 use crate::wire::stream::StreamPurpose;
 
-/// The part that this node has in a stream.
+/// This node's role in a stream.
 #[derive(Debug)]
 pub enum JoinedStream {
     Host(HostedStream),
@@ -39,9 +39,9 @@ pub struct HostedStream {
 /// The second end of a stream.
 #[derive(Debug)]
 pub struct GuestStream {
-    /// Leads to the stream's host.
+    /// The pipe to the node that hosts the stream.
     pub pipe: StreamPipe,
-    /// The stream with this end's address.
+    /// The stream's summary, including this end's address.
     pub summary: StreamSummary,
     pub generation: Generation,
 }
@@ -67,7 +67,7 @@ impl HubClient {
         peer: String,
     ) -> Result<JoinedStream, HubError> {
         let context = &self.context;
-        // Open before the claim, whose answer the second end may overtake.
+        // Open the slot first: the second end may arrive before the response to the claim.
         let slot = OpenSlot::new(context)?;
         let claim = ClaimStream {
             path,
@@ -90,7 +90,7 @@ impl HubClient {
                 slot,
             };
             stream.state.set_peer(path.side, peer);
-            // Revocations find the stream from now on; this check finds the earlier ones.
+            // Later revocations see the registered stream; this check catches earlier ones.
             verify_registry(self, &stream.state).await?;
             stream.check_settings();
             return match stream.cut_reason() {
@@ -126,7 +126,7 @@ impl HubClient {
             .map_err(|_| node_unreachable())
     }
 
-    /// Stores the event of a stream's begin or end, if the hub emits `deviceStreamEvents`.
+    /// Stores a stream's start or end event, if the hub emits `deviceStreamEvents`.
     ///
     /// # Errors
     /// 503001 when the device's partition has no leader.
@@ -146,7 +146,7 @@ impl HubClient {
 }
 
 impl HostedStream {
-    /// The stream with its current counts.
+    /// Returns the stream's summary with current byte counts.
     pub fn summary(&self) -> StreamSummary {
         self.state.summary()
     }
@@ -156,7 +156,7 @@ impl HostedStream {
         self.state.record.credential.generation
     }
 
-    /// Resolves with the pipe to the second end. Only the future of the first call does.
+    /// Waits for the second end and returns the pipe to it. Futures from any later call never resolve.
     pub fn second_end(&mut self) -> impl Future<Output = StreamPipe> + Send + use<> {
         let (state, side) = (Arc::clone(&self.state), self.side.other());
         let arrival = self.slot.arrival.take();
@@ -176,12 +176,12 @@ impl HostedStream {
         self.state.count_bytes(from, bytes);
     }
 
-    /// Why the hub has cut the stream, if it has.
+    /// Returns the reason if the hub has terminated the stream.
     pub fn cut_reason(&self) -> Option<StreamCut> {
         self.state.cut.borrow().clone()
     }
 
-    /// Resolves when the hub cuts the stream. Cancel-safe.
+    /// Resolves when the hub terminates the stream. Cancel-safe.
     pub async fn cut(&self) -> StreamCut {
         let mut cut = self.state.cut.subscribe();
         let deleted = || StreamCut::Revoked("the hub was deleted".to_owned());
@@ -192,14 +192,14 @@ impl HostedStream {
         self.cut_reason().unwrap_or_else(deleted)
     }
 
-    /// Cuts the stream if the hub's settings no longer allow it, or the device's certificate has expired.
+    /// Terminates the stream if the hub's settings no longer allow it, or the device's certificate has expired.
     pub fn check_settings(&self) {
         if let Err(reason) = check_settings(&self.hub.context, &self.state.record) {
             self.state.cut(StreamCut::Revoked(reason));
         }
     }
 
-    /// Cuts the stream if the registry no longer allows it. Without a leader the stream goes on.
+    /// Terminates the stream if the registry no longer allows it. Does nothing if the partition has no leader.
     pub async fn check_registry(&self) {
         let _ = verify_registry(&self.hub, &self.state).await;
     }
@@ -246,7 +246,7 @@ impl ServeAtNode for RevalidateStreams {
     }
 }
 
-/// Cuts a stream whose credential the leader refuses. Fails if there is no leader to ask.
+/// Terminates the stream if the leader refuses its credential. Fails if there is no leader.
 async fn verify_registry(hub: &HubClient, stream: &Hosted) -> Result<(), HubError> {
     let identity = stream.record.summary.target.clone();
     let home = hub.home(&identity)?;

@@ -1,4 +1,4 @@
-//! A service's request for a stream: the hub's limits, the device's answer, and the tokens.
+//! Handles a service's stream request: checks the limits, issues the tokens and offers the stream to the device.
 
 use std::fmt;
 use std::sync::Arc;
@@ -25,10 +25,10 @@ const TOKEN_LIFETIME: Duration = Duration::from_secs(STREAM_HANDSHAKE_SECONDS);
 const LONG_POLL_TIMEOUT: Duration = Duration::from_secs(4);
 /// The backoff when the edge does not know the session that the leader named.
 const STALE_SESSION_BACKOFF: Duration = Duration::from_millis(50);
-/// The SDK for Node gives up at exactly the sum of both timeouts, so the answer comes this much earlier.
+/// The Node SDK gives up at exactly the sum of both timeouts, so the hub responds this much earlier.
 const ANSWER_MARGIN: Duration = Duration::from_millis(250);
 
-/// A stream as a service asks for it.
+/// The parameters of a stream request.
 #[derive(Debug, Clone)]
 pub struct StreamCall {
     pub target: Identity,
@@ -166,7 +166,7 @@ impl HubClient {
         }
     }
 
-    /// Issues the tokens before the device hears of the stream: the C SDK opens its WebSocket before it accepts.
+    /// Issues the tokens, then sends the offer. The order matters: the C SDK opens its WebSocket before it accepts.
     async fn offer(
         &self,
         call: &StreamCall,

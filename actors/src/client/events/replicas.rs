@@ -1,8 +1,8 @@
-//! Events are read at any replica.
+//! Reads events from any replica.
 //!
 //! ```text
 //!                         ┌─ here, if this node has a replica that is fit ─┐
-//!  reader ─► place, wait ─┤                                                ├─► page
+//!  reader ─► offset, wait ┤                                                ├─► page
 //!                         └─ else another node's: followers, then leader ──┘
 //! ```
 //!
@@ -26,14 +26,14 @@ use crate::wire::error::{HubError, Refused};
 use crate::wire::events::{EncodedPage, EventRange, ReadEvents};
 
 /// Added to the reader's own wait, for the timeout of a remote read.
-const SLACK: Duration = Duration::from_secs(3);
-/// The pause after a round in which no replica answered.
-const RETRY: Duration = Duration::from_millis(50);
+const READ_TIMEOUT_MARGIN: Duration = Duration::from_secs(3);
+/// Backoff after a round in which no replica responded.
+const RETRY_BACKOFF: Duration = Duration::from_millis(50);
 
-/// Reads at the first replica that answers.
+/// Reads from the first replica that can serve the range, retrying until `give_up`.
 ///
 /// # Errors
-/// 503001 when none did until `give_up`, 500001 when none did and one cannot read its tables.
+/// 503001 on timeout, or 500001 if a replica also failed to read its tables.
 pub(crate) async fn read_any_replica(
     context: &Arc<Context>,
     partition: PartitionId,
@@ -55,7 +55,7 @@ pub(crate) async fn read_any_replica(
             let unavailable = || HubError::unavailable("no replica of the partition answers now");
             return Err(damaged.unwrap_or_else(unavailable));
         }
-        tokio::time::sleep(RETRY).await;
+        tokio::time::sleep(RETRY_BACKOFF).await;
     }
 }
 
@@ -85,7 +85,7 @@ async fn read_remote(
     partition: PartitionId,
     request: EventRange,
 ) -> Result<ReplicaPage, ReplicaError> {
-    let deadline = Duration::from_millis(u64::from(request.wait_ms)) + SLACK;
+    let deadline = Duration::from_millis(u64::from(request.wait_ms)) + READ_TIMEOUT_MARGIN;
     let request = ReadEvents {
         partition,
         range: request,

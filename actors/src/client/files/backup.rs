@@ -1,4 +1,4 @@
-//! The bytes of files, for a backup.
+//! Access to file contents for backups.
 
 use std::io;
 use std::time::Duration;
@@ -16,8 +16,8 @@ use crate::wire::error::HubError;
 use crate::wire::files::HoldFiles;
 
 impl HubClient {
-    /// Keeps all reachable nodes from freeing the bytes of files for a while, so that a backup finds those that its rows
-    /// name. A further call with the same id replaces the hold; a duration of zero ends it.
+    /// Suspends garbage collection of file contents on all reachable nodes, so that a backup finds every file that its
+    /// rows reference. Another call with the same `id` replaces the hold; a zero `duration` releases it.
     pub async fn hold_files(&self, id: u64, duration: Duration) {
         let (context, request) = (&self.context, HoldFiles { id, duration });
         let nodes = context
@@ -28,7 +28,7 @@ impl HubClient {
             .await;
     }
 
-    /// A content in the form that a restore reads.
+    /// Streams a file's content in the backup format.
     ///
     /// # Errors
     /// This node stores no files. Every other failure is an item of the stream.

@@ -1,17 +1,17 @@
-//! Why an operation on a file has failed.
+//! Errors of file operations.
 
 use roost_files::{ListError, ReadError, WriteError};
 use roost_model::file::{FileRefusal, InvalidFileName};
 
 use crate::wire::error::{HubError, Refused};
 
-/// The protocol decides how to say it: as an error of IoT Hub, or of Blob storage.
+/// A failed file operation. The protocol layer maps it to an IoT Hub or Blob storage error.
 #[derive(Debug, thiserror::Error)]
 #[non_exhaustive]
 pub enum FileError {
     #[error(transparent)]
     Name(#[from] InvalidFileName),
-    /// A rule or a limit of the hub forbids it.
+    /// The operation violates a rule or limit of the hub.
     #[error(transparent)]
     Refused(#[from] FileRefusal),
     /// Never [`WriteError::TooLarge`], which becomes the refusal that names the setting.

@@ -5,7 +5,7 @@ use roost_model::{ErrorCode, LockToken, PartitionId, Settlement};
 use roost_partition::{FileCommand, FileOutcome, LockFileNotification, SettleFileNotification};
 
 use crate::ask;
-use crate::client::{DEADLINE, HubClient};
+use crate::client::{HubClient, REQUEST_TIMEOUT};
 use crate::node::random;
 use crate::wire::error::HubError;
 use crate::wire::files::ChangeFiles;
@@ -18,10 +18,10 @@ pub struct ReceivedFileNotification {
 }
 
 impl HubClient {
-    /// Locks the next notification, whatever partition has one; none when none has.
+    /// Locks and returns the next notification from any partition, or `None` if there is none.
     ///
     /// # Errors
-    /// 503001 when no partition has one, and one has no leader.
+    /// 503001 if no notification was found and a partition has no leader.
     pub async fn receive_file_notification(
         &self,
     ) -> Result<Option<ReceivedFileNotification>, HubError> {
@@ -38,8 +38,8 @@ impl HubClient {
         let mut result = Ok(None);
         for turn in 0..count {
             let partition = PartitionId((first % count + turn) % count);
-            // A partition without a leader is passed over at once.
-            let give_up = tokio::time::Instant::now() + DEADLINE;
+            // Skip a partition without a leader instead of retrying.
+            let give_up = tokio::time::Instant::now() + REQUEST_TIMEOUT;
             match ask::leader_once(&self.context, partition, request.clone(), give_up).await {
                 Ok(FileOutcome::Locked(lock, notification)) => {
                     let notification = *notification;
@@ -55,7 +55,7 @@ impl HubClient {
     /// Settles a notification.
     ///
     /// # Errors
-    /// 412002 when it is not, or no longer, locked under this token.
+    /// 412002 if no notification is locked with this token.
     pub async fn settle_file_notification(
         &self,
         lock: LockToken,

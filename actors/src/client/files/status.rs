@@ -1,4 +1,4 @@
-//! The sums over all partitions' files: for the hub's limit, and for operators.
+//! File usage summed over all partitions, for the hub's quota and for operators.
 
 use std::time::Duration;
 
@@ -13,14 +13,14 @@ use crate::wire::error::HubError;
 use crate::wire::files::{CheckFileReplica, FileUsage, MissingFiles, ReadFileUsage};
 
 const USAGE_LIFETIME: Duration = Duration::from_secs(1);
-/// A partition that takes longer counts with its last answer, so that it holds up no upload to another.
+/// After this timeout a partition's cached usage is used, so that it does not delay uploads to other partitions.
 const USAGE_TIMEOUT: Duration = Duration::from_millis(300);
 
 /// The state of a hub's files.
 #[derive(Debug, Clone, Default)]
 pub struct FileStatus {
     pub totals: FileTotals,
-    /// Since when and why copies to the object store fail.
+    /// When copying to the object store started to fail, and why.
     pub copy_failure: Option<(Timestamp, String)>,
     /// Whether the object store's endpoint is paused.
     pub is_copy_paused: bool,
@@ -43,7 +43,7 @@ pub struct FileReplicaStatus {
 pub(super) struct HubUsage(Vec<FileUsage>);
 
 impl HubClient {
-    /// Asks all leaders and replicas.
+    /// Collects the file status from all leaders and replicas.
     ///
     /// # Errors
     /// 503001 when a partition has no leader.
@@ -100,8 +100,8 @@ impl HubClient {
         })
     }
 
-    /// The reports of the last second; with `is_fresh`, ones that were asked for after this call began. Callers share
-    /// one round of requests.
+    /// Returns usage reports up to one second old or, if `is_fresh`, requested after this call began. Concurrent
+    /// callers share one round of requests.
     pub(super) async fn file_usage(&self, is_fresh: bool) -> HubUsage {
         let called = Instant::now();
         let mut cache = self.context.files.usage.lock().await;
@@ -131,7 +131,7 @@ impl HubClient {
         )
     }
 
-    /// Counts this node's commit until the leaders are asked again.
+    /// Adds a committed file's size to the cached usage, until the next refresh.
     pub(super) async fn note_commit(&self, partition: PartitionId, bytes: u64) {
         let mut cache = self.context.files.usage.lock().await;
         if let Some(usage) = cache
@@ -144,7 +144,7 @@ impl HubClient {
 }
 
 impl HubUsage {
-    /// The bytes of the files on the nodes, without those of one partition.
+    /// Returns the total size of the files stored on the nodes, excluding the partition `except`.
     pub(super) fn local_bytes(&self, except: Option<PartitionId>) -> u64 {
         let all = (0..).map(PartitionId).zip(&self.0);
         let counted = all.filter(|(id, _)| Some(*id) != except);

@@ -1,4 +1,4 @@
-//! Uploads: their start, their bytes, their commit and their end.
+//! Starting, writing, committing and finishing uploads.
 
 use std::io;
 use std::time::Duration;
@@ -32,7 +32,7 @@ const BACK_END_UPLOAD_TTL: Duration = Duration::from_secs(24 * 3600);
 /// What a device needs to write its file.
 #[derive(Debug, Clone)]
 pub struct StartedUpload {
-    /// With the device's id in front.
+    /// The file name, prefixed with the device id.
     pub name: FileName,
     /// Its `upload` is the correlation id.
     pub token: UploadToken,
@@ -45,11 +45,11 @@ pub struct FileBody<S> {
     pub bytes: S,
     /// If it is known, a body that is too large is refused before it is read.
     pub length: Option<u64>,
-    /// The digest that it must have.
+    /// The expected MD5 digest.
     pub md5: Option<[u8; 16]>,
 }
 
-/// An upload whose token was valid a moment ago. A commit checks that again.
+/// An upload whose token has been validated. The commit validates it again.
 #[derive(Debug, Clone)]
 pub struct OpenUpload {
     hub: HubClient,
@@ -58,7 +58,7 @@ pub struct OpenUpload {
     file: Option<StoredFile>,
 }
 
-/// The size that an upload may reach, and the limit that says so.
+/// The maximum size of an upload, and the error for exceeding it.
 #[derive(Debug, Clone, Copy)]
 struct Room {
     bytes: u64,
@@ -74,7 +74,7 @@ impl HubClient {
     /// Opens an upload for a device that the caller has authenticated.
     ///
     /// # Errors
-    /// The name is invalid, the device has too many uploads, or the hub has no room.
+    /// The name is invalid, the device has too many uploads, or the hub is out of space.
     pub async fn start_upload(
         &self,
         device: &DeviceId,
@@ -95,10 +95,10 @@ impl HubClient {
         })
     }
 
-    /// Takes a device's report. Success notifies the back end, once however often it is reported.
+    /// Records the result that a device reports. A success notifies the back end once, even if reported repeatedly.
     ///
     /// # Errors
-    /// The upload is not this device's, has expired, or has no file although it is said to have succeeded.
+    /// The upload belongs to another device, has expired, or is reported as successful but has no file.
     pub async fn finish_upload(
         &self,
         device: &DeviceId,
@@ -121,7 +121,7 @@ impl HubClient {
             .map(drop)
     }
 
-    /// The upload that a token names. A finished one may still read.
+    /// Looks up the upload for `token`. The token of a finished upload still allows reads.
     ///
     /// # Errors
     /// The token is unknown or has expired, or its device is disabled or gone.
@@ -142,7 +142,7 @@ impl HubClient {
         })
     }
 
-    /// Stores a file for a back end, with its SHA-256. Nobody is notified, and no object store gets it.
+    /// Stores a back end's file with its SHA-256. Sends no notification and makes no copy in the object store.
     ///
     /// # Errors
     /// As [`OpenUpload::put_whole`].
@@ -229,7 +229,7 @@ impl HubClient {
 // === impl OpenUpload ===
 
 impl OpenUpload {
-    /// The name that it writes, whatever path the request has.
+    /// Returns the name of the target file, which is independent of the request's path.
     pub fn name(&self) -> &FileName {
         &self.upload.name
     }
@@ -242,7 +242,7 @@ impl OpenUpload {
     /// Stores a block. It is on a majority's disks when this returns.
     ///
     /// # Errors
-    /// The upload is finished, the block is past a limit or broken, or no majority takes it.
+    /// The upload is finished, the block exceeds a limit or is corrupt, or no majority stores it.
     pub async fn put_block(
         &self,
         id: BlockId,
@@ -257,7 +257,7 @@ impl OpenUpload {
         Box::pin(block).await.map_err(|error| room.explain(error))
     }
 
-    /// Makes the listed blocks the file.
+    /// Commits the listed blocks as the file's content.
     ///
     /// # Errors
     /// A block is unknown, the file is past a limit, or the condition fails.
@@ -290,7 +290,7 @@ impl OpenUpload {
         self.commit(content, headers, condition).await
     }
 
-    /// Makes a body the file.
+    /// Stores `body` and commits it as the file's content.
     ///
     /// # Errors
     /// As [`OpenUpload::put_block`]; the condition fails.
@@ -324,7 +324,7 @@ impl OpenUpload {
         Ok(content)
     }
 
-    /// Refuses early what the commit would refuse. `If-Match` is left to it, because a repeated request has changed the tag.
+    /// Runs the commit's checks early, except `If-Match`: an earlier attempt of the request may have changed the tag.
     fn check(&self, headers: &FileHeaders, condition: FileCondition) -> Result<(), FileRefusal> {
         if headers.size() > MAX_FILE_HEADER_BYTES {
             return Err(FileRefusal::HeadersTooLarge);
@@ -337,7 +337,7 @@ impl OpenUpload {
         }
     }
 
-    /// Fails if the upload is finished, or `length` does not fit.
+    /// Returns the upload's size limit. Fails if the upload is finished or `length` exceeds the limit.
     async fn room(&self, length: Option<u64>) -> Result<Room, FileRefusal> {
         if self.upload.is_finished {
             return Err(FileRefusal::Finished);
@@ -390,7 +390,7 @@ impl OpenUpload {
         let settings = self.hub.file_settings();
         let limit = settings.max_total_size.bytes();
         let mut usage = self.hub.file_usage(false).await;
-        // Near the limit, sums that are a second old are not good enough.
+        // Near the limit, cached usage is not accurate enough.
         if usage.local_bytes(None).saturating_add(content.size) > limit / 2 {
             usage = self.hub.file_usage(true).await;
         }

@@ -14,7 +14,7 @@ use crate::wire::error::{HubError, ItemFailure};
 use crate::wire::registry::BulkOperation;
 
 /// How long a group is tried while its partition has no leader.
-const TIMEOUT: Duration = Duration::from_secs(60);
+const RETRY_TIMEOUT: Duration = Duration::from_secs(60);
 
 pub(super) async fn run(
     hub: HubClient,
@@ -53,18 +53,18 @@ pub(super) async fn run(
     }
 }
 
-/// Tries again while that can do no harm.
+/// Imports a group, retrying transient errors if all its operations are idempotent.
 async fn import_with_retries(
     hub: &HubClient,
     partition: PartitionId,
     operations: &Arc<Vec<BulkOperation>>,
 ) -> Result<Vec<(u32, ItemFailure)>, HubError> {
-    let give_up = Instant::now() + TIMEOUT;
+    let give_up = Instant::now() + RETRY_TIMEOUT;
     let repeatable = operations.iter().all(BulkOperation::is_idempotent);
     loop {
         match hub.import_into(partition, Arc::clone(operations)).await {
             Err(error) if repeatable && error.is_transient() && Instant::now() < give_up => {
-                tracing::debug!(%partition, %error, "a group of an import is tried again");
+                tracing::debug!(%partition, %error, "retrying a group of import operations");
             }
             outcome => return outcome,
         }

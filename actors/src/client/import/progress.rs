@@ -1,15 +1,15 @@
-//! How far an import is.
+//! Tracks the progress of an import.
 
 use std::collections::{BTreeMap, VecDeque};
 
 use parking_lot::Mutex;
 
-/// How far an import is.
+/// The progress of an import.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]
 pub struct ImportProgress {
-    /// Every line up to this one is done: an import that broke can go on behind it.
+    /// All lines up to this one are processed. An interrupted import can resume after it.
     pub line: u64,
-    /// Operations that were done.
+    /// Operations that succeeded.
     pub succeeded: u64,
     /// Operations that failed.
     pub failed: u64,
@@ -22,9 +22,9 @@ pub(super) struct Tracker {
 
 #[derive(Debug, Default)]
 struct State {
-    /// The last line that was taken in.
+    /// The last line received.
     last: u64,
-    /// For each lane with work its lines that are not done, oldest first.
+    /// The pending line numbers of each partition, oldest first.
     open: BTreeMap<usize, VecDeque<u64>>,
     succeeded: u64,
     failed: u64,
@@ -37,14 +37,14 @@ impl Tracker {
         state.open.entry(lane).or_default().push_back(line);
     }
 
-    /// A line that never was in a lane.
+    /// Records an empty or invalid line, which is never queued.
     pub(super) fn passed(&self, line: u64, failed: u64) {
         let mut state = self.state.lock();
         state.last = line;
         state.failed += failed;
     }
 
-    /// The oldest `count` lines of a lane are done.
+    /// Marks the oldest `count` lines of a partition as processed.
     pub(super) fn done(&self, lane: usize, count: usize, failed: usize) {
         let mut state = self.state.lock();
         if let Some(lines) = state.open.get_mut(&lane) {

@@ -1,4 +1,4 @@
-//! Reads and writes the files of import and export jobs, in a Blob container or among the hub's own.
+//! Reads and writes the files of import and export jobs, in a Blob container or in the hub's own file store.
 
 use std::io;
 
@@ -14,14 +14,14 @@ use crate::client::{FileBody, HubClient};
 /// A file that is being read. Its stream fails if the file changes meanwhile.
 pub struct ContainerFile {
     pub size: u64,
-    /// Changes with its content.
+    /// An opaque tag that changes whenever the content does.
     pub version: String,
     pub bytes: BoxStream<'static, io::Result<Bytes>>,
 }
 
 impl HubClient {
     /// # Errors
-    /// The store's answer, without the container's signature.
+    /// The store's error, with the container's signature removed.
     pub async fn read_container(&self, url: &Secret, name: &str) -> io::Result<ContainerFile> {
         let endpoint = match self.container(url)? {
             Container::Blob(endpoint) => endpoint,
@@ -65,7 +65,7 @@ impl HubClient {
         })
     }
 
-    /// Writes a file whole or not at all, in place of any of this name.
+    /// Atomically creates or replaces a file.
     ///
     /// # Errors
     /// As [`HubClient::read_container`]; `bytes` fails.

@@ -1,4 +1,4 @@
-//! Limits and paces the downloads by link at one node.
+//! Limits the concurrency and bandwidth of downloads through job links on one node.
 
 use std::io;
 use std::ops::Range;
@@ -17,7 +17,7 @@ use crate::client::{FileError, HubClient};
 use crate::node::Context;
 use crate::wire::error::HubError;
 
-/// One download's place. Dropping it frees that.
+/// A permit for one download, released on drop.
 struct Slot(Arc<Context>);
 
 impl HubClient {
@@ -59,7 +59,7 @@ impl Slot {
         Ok(Self(Arc::clone(context)))
     }
 
-    /// When a piece may be sent; none without a limit.
+    /// Reserves bandwidth for `bytes` and returns when they may be sent, or `None` if the rate is unlimited.
     fn reserve(&self, bytes: usize, rate: u64) -> Option<Instant> {
         let time = Duration::from_micros((bytes as u64 * 1_000_000).checked_div(rate)?);
         let (mut downloads, now) = (self.0.downloads.lock(), Instant::now());

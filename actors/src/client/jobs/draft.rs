@@ -1,4 +1,4 @@
-//! Checks a job before any device is touched.
+//! Validates a job before it runs on any device.
 
 use std::time::Duration;
 
@@ -16,17 +16,17 @@ use crate::node::jobs::CATALOG;
 use crate::node::random;
 use crate::wire::error::HubError;
 
-/// The time limit of a job that names none.
+/// The default time limit of a job.
 const DEFAULT_DURATION: Duration = Duration::from_secs(3600);
-/// The same for a rollout, whose waves and windows take days.
+/// The default time limit of a rollout, whose waves and windows can take days.
 const DEFAULT_ROLLOUT_DURATION: Duration = Duration::from_secs(30 * 24 * 3600);
 
-/// A job as its creator wants it. The caller has checked a method's name, payload and timeout as for a single call.
+/// The input for creating a job. The caller must validate a method's name, payload and timeout as for a single call.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct JobDraft {
     pub targets: JobTargets,
     pub action: JobAction,
-    /// Now, if none. It may lie in the past.
+    /// Defaults to now. May be in the past.
     pub start_at: Option<Timestamp>,
     /// None or zero for the default: an hour, 30 days for a rollout, and no limit for a continuous one.
     pub max_duration: Option<Duration>,
@@ -57,7 +57,7 @@ impl HubClient {
             source,
             action,
             start_at: start_at.filter(|at| !at.is_never()).unwrap_or(now),
-            max_duration: max_duration.filter(|most| !most.is_zero()).or(default),
+            max_duration: max_duration.filter(|limit| !limit.is_zero()).or(default),
             rollout,
             link_key: random::symmetric_key()?,
         };
@@ -73,7 +73,7 @@ impl HubClient {
         self.sample_patches(&spec).map(|_| spec)
     }
 
-    /// The job's twin update, with links like those that targets get: its tags, and its desired properties.
+    /// Returns the job's patches for tags and desired properties, with sample links in place of file placeholders.
     pub(super) fn sample_patches(&self, spec: &JobSpec) -> Result<[Option<Patch>; 2], HubError> {
         let JobAction::UpdateTwin { tags, desired } = &spec.action else {
             return Ok([None, None]);
@@ -114,7 +114,7 @@ impl HubClient {
         Ok([tags, desired])
     }
 
-    /// Gives whether they are devices or modules, and sorts a list.
+    /// Validates the targets and returns whether they are devices or modules. Sorts and deduplicates a list of ids.
     async fn check_targets(&self, targets: &mut JobTargets) -> Result<Source, HubError> {
         match targets {
             JobTargets::Condition(text) if text.trim().is_empty() => Err(invalid(

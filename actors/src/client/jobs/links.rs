@@ -10,7 +10,7 @@ use crate::wire::error::HubError;
 use crate::wire::jobs::{ListJobFiles, OpenLink, RenewLink};
 
 impl HubClient {
-    /// The file that a link names. It has its SHA-256.
+    /// Returns the file that a link refers to. Its SHA-256 is always set.
     ///
     /// # Errors
     /// A code with the status 403 for a link that is forged or expired, whose job is cancelled, or whose device is
@@ -29,7 +29,7 @@ impl HubClient {
         found.ok_or_else(|| HubError::new(ErrorCode::JobNotFound, gone()))
     }
 
-    /// A new link for an identity that the caller has authenticated, and for which the job has started.
+    /// Issues a new link. The caller must have authenticated `identity`, and the job must have started for it.
     ///
     /// # Errors
     /// 404002 if there is no such job, target or file; as [`HubClient::open_link`].

@@ -1,4 +1,4 @@
-//! The rows of import and export jobs. The layer that knows their file formats runs them, at the coordinator's node.
+//! Stored state of import and export jobs. The layer that parses their files runs them on the coordinator's node.
 
 use roost_model::document::JobSettings;
 use roost_model::job::{TransferJob, TransferSpec, TransferStatus};
@@ -36,8 +36,8 @@ impl HubClient {
         self.update_transfer(job).await
     }
 
-    /// Stores the next state of a job, which must have the revision that was read. Gives the job as it is stored: another
-    /// one if it has ended or changed meanwhile.
+    /// Updates a job by compare-and-set on its revision. Returns the stored job, which differs from `job` if it has
+    /// ended or changed concurrently.
     ///
     /// # Errors
     /// 404002 for a job that is gone.
@@ -69,7 +69,7 @@ impl HubClient {
         Ok(all)
     }
 
-    /// The term in which this node is the coordinator, if it is.
+    /// Returns the current term if this node is the coordinator.
     pub fn coordinator_term(&self) -> Option<u64> {
         self.context.led_replica(CATALOG).map(|(_, term)| term)
     }

@@ -1,4 +1,4 @@
-//! Where a query goes on: a position, so that it means the same to any node and any leader.
+//! Continuation tokens. A token encodes a position, so it is valid on any node and under any leader.
 
 use base64::Engine as _;
 use base64::engine::general_purpose::URL_SAFE_NO_PAD;
@@ -12,22 +12,21 @@ use crate::wire::error::HubError;
 
 const VERSION: u8 = 1;
 /// Bytes of the checksum over token and query.
-const CHECK: usize = 8;
+const CHECKSUM_BYTES: usize = 8;
 
 /// The content of `x-ms-continuation`. It is a position and grants no rights, so it has a checksum
 /// over itself and the query, and no signature.
 #[derive(Debug, Clone, PartialEq, Eq, Encode, Decode)]
 pub(super) struct Continuation {
-    /// Rows on the pages before.
+    /// The number of rows returned on earlier pages.
     pub(super) delivered: u64,
     pub(super) position: Position,
 }
 
-/// Behind a row of the answer.
+/// The position just after a result row.
 #[derive(Debug, Clone, PartialEq, Eq, Encode, Decode)]
 pub(super) enum Position {
-    /// A position in the order of partitions and keys. Without a key, it is before the partition's
-    /// first.
+    /// A position in partition and key order. Without a key, it is the start of the partition.
     Key {
         partition: u16,
         after: Option<Vec<u8>>,
@@ -51,7 +50,7 @@ impl Continuation {
             .map_err(|_| invalid_continuation())?;
         let (body, found) = bytes
             .len()
-            .checked_sub(CHECK)
+            .checked_sub(CHECKSUM_BYTES)
             .and_then(|at| bytes.split_at_checked(at))
             .ok_or_else(invalid_continuation)?;
         if check(body, query) != found {
@@ -74,14 +73,14 @@ pub(super) fn scope(hub: UnitId, query: &str) -> String {
 }
 
 pub(super) fn invalid_continuation() -> HubError {
-    let reason = "the continuation is none of this hub's, or of another query";
+    let reason = "the continuation is invalid, or belongs to another hub or query";
     HubError::new(ErrorCode::ArgumentInvalid, reason)
 }
 
-fn check(body: &[u8], query: &str) -> [u8; CHECK] {
+fn check(body: &[u8], query: &str) -> [u8; CHECKSUM_BYTES] {
     let all = [body, query.as_bytes()].concat();
-    let mut check = [0; CHECK];
-    check.copy_from_slice(&digest(&SHA256, &all).as_ref()[..CHECK]);
+    let mut check = [0; CHECKSUM_BYTES];
+    check.copy_from_slice(&digest(&SHA256, &all).as_ref()[..CHECKSUM_BYTES]);
     check
 }
 

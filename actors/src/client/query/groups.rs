@@ -1,4 +1,4 @@
-//! Answers whose rows stand for many.
+//! Queries with `GROUP BY` or aggregates.
 
 use std::collections::HashMap;
 use std::collections::hash_map::Entry;
@@ -26,7 +26,7 @@ struct Groups {
 }
 
 impl Running<'_> {
-    /// Every page counts everything again and begins behind the last group of the page before.
+    /// Returns the page of groups after `from`. Each page recomputes all groups.
     pub(super) async fn groups(
         &self,
         columns: &[Column<GroupTerm>],
@@ -51,7 +51,7 @@ impl Running<'_> {
         offload::run(count, page).await?
     }
 
-    /// Adds a partition's groups to those of the others as they come, so that each is in memory once.
+    /// Merges a partition's groups into `groups` as they arrive, so that each group is in memory only once.
     async fn count(&self, partition: PartitionId, groups: &Mutex<Groups>) -> Result<(), HubError> {
         let mut slice = QuerySlice {
             limit: u32::MAX,
@@ -74,7 +74,7 @@ impl Running<'_> {
     }
 }
 
-/// The first groups of the order behind a place.
+/// Sorts the groups and returns the first page after `beyond`.
 fn page(
     groups: Groups,
     order: &[SortKey],
@@ -228,7 +228,7 @@ mod tests {
     }
 
     #[test]
-    fn groups_of_all_partitions_are_as_many_as_there_may_be_and_no_more() {
+    fn the_number_of_merged_groups_is_limited() {
         let mut groups = Groups::default();
         for number in 0..MAX_QUERY_GROUPS {
             groups
@@ -242,7 +242,7 @@ mod tests {
     }
 
     #[test]
-    fn groups_of_all_partitions_are_as_large_as_they_may_be_and_no_larger() {
+    fn the_size_of_merged_groups_is_limited() {
         let mut groups = Groups::default();
         let room = MAX_QUERY_GROUP_BYTES - group(Vec::new()).size();
         groups.merge(group(vec![b'x'; room])).unwrap();
@@ -276,7 +276,7 @@ mod tests {
     }
 
     #[test]
-    fn texts_that_groups_keep_count_as_the_keys_do() {
+    fn aggregated_strings_count_towards_the_size_limit() {
         let mut groups = Groups::default();
         let large = |number: usize| {
             let mut most = Accumulator::new(AggregateFunction::Max);

@@ -15,9 +15,9 @@ use crate::node::{Context, metrics};
 
 /// How long the replicas may take to apply all acknowledged writes. A follower learns the commit
 /// index within a heartbeat.
-const TIMEOUT: Duration = Duration::from_millis(20);
+const CATCH_UP_TIMEOUT: Duration = Duration::from_millis(20);
 
-/// Replicas that show everything that was acknowledged before the query.
+/// Local replicas that have applied every write acknowledged before the query.
 pub(super) struct LocalQuery {
     context: Arc<Context>,
     replicas: Vec<PartitionHandle>,
@@ -38,7 +38,7 @@ impl LocalQuery {
     ) -> LocalQuery {
         let hub = &client.context.hub;
         let replicas = match inline::is_eligible(text, program) {
-            true => hub.caught_up_replicas(partitions, TIMEOUT).await,
+            true => hub.caught_up_replicas(partitions, CATCH_UP_TIMEOUT).await,
             false => None,
         };
         LocalQuery {

@@ -1,4 +1,4 @@
-//! Answers in an order of their own.
+//! Queries with `ORDER BY`.
 
 use std::cmp::Ordering;
 use std::sync::Arc;
@@ -13,11 +13,11 @@ use super::{Gathered, Running};
 use crate::node::offload;
 use crate::wire::error::HubError;
 
-/// Bytes that all leaders together give for a page. One of them may have to send all of it.
+/// The byte budget of a page over all partitions. A single leader may have to send all of it.
 const ALL_BYTES: u32 = 8 << 20;
 
 impl Running<'_> {
-    /// Every partition gives its first rows behind the place; the first of all of them are the page.
+    /// Fetches each partition's first rows after `from` and merges them into one page.
     pub(super) async fn ordered(&self, from: Option<Position>) -> Result<Gathered, HubError> {
         let beyond = match from {
             Some(Position::Place(place)) => Some(place),
@@ -51,7 +51,7 @@ impl Running<'_> {
         Ok(first.into())
     }
 
-    /// Those of a partition, from all of its slices.
+    /// Returns a partition's first rows in sort order, merged over all its slices.
     async fn first_rows(
         &self,
         partition: PartitionId,
@@ -77,11 +77,11 @@ impl Running<'_> {
     }
 }
 
-/// The first rows of some, in their order.
+/// A sorted prefix of a set of rows.
 #[derive(Debug, Default)]
 struct Part {
     rows: Vec<QueryRow>,
-    /// Whether there are more behind the last one.
+    /// Whether more rows follow the last one.
     more: bool,
 }
 
@@ -111,7 +111,7 @@ impl Bounds {
         let end = end.map(|row| row.place.clone());
         let mut rows = one.rows;
         rows.extend(other.rows);
-        // Finds that both are in order already.
+        // The stable sort detects the two sorted runs and only merges them.
         rows.sort_by(|one, other| self.order(one, other));
         let known = end.as_ref().map_or(rows.len(), |end| {
             rows.partition_point(|row| row.place.compare(end, &self.descending).is_le())
@@ -192,7 +192,7 @@ mod tests {
     }
 
     #[test]
-    fn a_page_ends_where_a_part_is_not_known_any_more() {
+    fn a_page_ends_at_the_last_row_of_a_truncated_part() {
         let parts = || {
             [
                 part(&[9, 8], true),

@@ -1,7 +1,7 @@
-//! Answers in the order of partitions and keys.
+//! Queries without `ORDER BY`, which return rows in partition and key order.
 //!
-//! A page that has a continuation is followed by one that has a row: clients take one without looking. So a page is
-//! given once a row behind it has been seen. When that takes too long, its own last row is kept for the next page.
+//! Clients assume that a continuation leads to at least one more row. A page is therefore returned only after a
+//! following row has been found. If that takes too long, the page's last row is held back for the next page.
 
 use std::sync::atomic::{AtomicUsize, Ordering};
 use std::time::Duration;
@@ -14,24 +14,24 @@ use tokio::time::Instant;
 use super::continuation::{Position, invalid_continuation};
 use super::local::LocalQuery;
 use super::slices::{AT_ONCE, plan_mismatch};
-use super::{Gathered, LONGEST, PAGE_BYTES, Running};
+use super::{Gathered, PAGE_BYTES, PAGE_TIMEOUT, Running};
 use crate::wire::error::HubError;
 
-/// A page that is not full after this long is given as it is, with a continuation.
+/// After this time a partial page is returned, with a continuation.
 const PAGE_TIME: Duration = Duration::from_secs(5);
 
 /// The rows found in one partition.
 struct Found {
     partition: PartitionId,
     rows: Vec<QueryRow>,
-    /// Behind which key there may be more; none at the partition's end.
+    /// The key after which to resume, or `None` at the end of the partition.
     next: Option<Vec<u8>>,
 }
 
 impl Running<'_> {
     /// Scans the partitions in order, with growing read-ahead: the first may fill the page.
     pub(super) async fn rows(&self, from: Option<Position>) -> Result<Gathered, HubError> {
-        let goes_on = from.is_some();
+        let is_resumed = from.is_some();
         let (first, mut after) = match from {
             Some(Position::Key { partition, after }) => (PartitionId(partition), after),
             Some(Position::Place(_)) => return Err(invalid_continuation()),
@@ -46,8 +46,8 @@ impl Running<'_> {
         let local = LocalQuery::prepare(self.client, self.text, &self.program, &left).await;
         let mut width = match &self.program {
             // Rows are many or slow to find, and those after an unfinished partition are discarded.
-            _ if goes_on => 1,
-            // All at once: few rows in each, and an index leads there.
+            _ if is_resumed => 1,
+            // An index lookup finds few rows per partition, so use full concurrency.
             program if program.asks_for_values() => AT_ONCE,
             program if program.is_filtered() => 4,
             _ => 1,
@@ -85,8 +85,8 @@ impl Running<'_> {
         Ok(page.end(None))
     }
 
-    /// Rows of a partition: as many as are wanted, or all, or those that were found in time. `is_over` says for a
-    /// number of rows whether time is up.
+    /// Scans a partition until `wanted` rows are found, the page's bytes are used up or the partition ends. Stops early
+    /// when `is_over`, called with the row count, reports that time is up.
     async fn scan_partition(
         &self,
         local: &LocalQuery,
@@ -173,18 +173,18 @@ struct Page {
 #[derive(Debug)]
 struct Row {
     json: Vec<u8>,
-    /// Where one goes on behind it.
+    /// The position at which to resume after this row.
     behind: Position,
 }
 
 /// The result of adding a partition's rows to the page.
 #[derive(Debug, PartialEq, Eq)]
 enum Taken {
-    /// The page has them, and there are no more.
+    /// All rows were added, and the partition has no more.
     Whole,
-    /// The page has no room, and there is another row.
+    /// The page is full, and at least one more row exists.
     Full,
-    /// The page has them; whether there are more is not known.
+    /// All rows were added, but the partition may have more.
     Unfinished(Position),
 }
 
@@ -198,7 +198,7 @@ impl PageDeadline {
     /// Whether a page with `rows` rows is returned now. One of them is kept back for the next page.
     fn is_over(self, now: Instant, rows: usize) -> bool {
         let took = now.saturating_duration_since(self.begun);
-        took >= LONGEST || (took >= PAGE_TIME && rows > 1)
+        took >= PAGE_TIMEOUT || (took >= PAGE_TIME && rows > 1)
     }
 }
 
@@ -212,8 +212,8 @@ impl Finds {
         }
     }
 
-    /// Notes the rows of a partition, and gives how many there are with those before it: only these can be given
-    /// while it is unfinished.
+    /// Records the row count of partition `index` and returns the total up to and including it. Only those rows can be
+    /// returned while that partition is unfinished.
     fn up_to(&self, index: usize, rows: usize) -> usize {
         if let Some(own) = self.each.get(index) {
             own.store(rows, Ordering::Relaxed);
@@ -247,7 +247,7 @@ impl Page {
         }
     }
 
-    /// When a row is known that the page has no room for.
+    /// Ends a page that is known to be followed by another row.
     fn full(self) -> Gathered {
         let next = self.rows.last().map(|row| row.behind.clone());
         self.end(next)
@@ -304,7 +304,7 @@ mod tests {
     }
 
     #[test]
-    fn a_full_page_goes_on_only_when_a_further_row_was_seen() {
+    fn a_full_page_has_a_continuation_only_if_another_row_exists() {
         let mut page = Page::default();
         assert_eq!(page.add_rows(found(0, &["a", "b"], None), 2), Taken::Whole);
         assert_eq!(page.add_rows(found(1, &[], None), 2), Taken::Whole);
@@ -327,7 +327,7 @@ mod tests {
     }
 
     #[test]
-    fn an_empty_page_is_the_last_resort_and_goes_on_where_it_stopped() {
+    fn an_empty_page_is_the_last_resort_and_resumes_where_it_stopped() {
         let mut page = Page::default();
         let taken = page.add_rows(found(1, &[], Some("x")), 9);
         assert_eq!(taken, Taken::Unfinished(behind(1, "x")));
@@ -350,7 +350,7 @@ mod tests {
     }
 
     #[test]
-    fn slow_partitions_are_followed_by_fewer_at_once() {
+    fn slow_scans_reduce_the_read_ahead() {
         for (seconds, width, next) in [
             (0, 1, 2),
             (1, 4, 8),
@@ -365,7 +365,7 @@ mod tests {
     }
 
     #[test]
-    fn rows_behind_an_unfinished_partition_end_no_page() {
+    fn rows_after_an_unfinished_partition_are_not_counted() {
         let finds = Finds::new(1, 3);
         assert_eq!(finds.up_to(2, 7), 8);
         assert_eq!(finds.up_to(0, 0), 1);

@@ -1,4 +1,4 @@
-//! Asking one partition, slice by slice.
+//! Runs a query on one partition in time-limited slices.
 
 use std::collections::BTreeSet;
 use std::num::NonZero;
@@ -14,7 +14,7 @@ use crate::wire::query::{QueryAnswer, RunQuerySlice};
 /// How long a leader works on a slice, in milliseconds. It bounds the work for a remote caller that
 /// has gone, and the wait of other queries.
 const WORK_MS: u32 = 200;
-/// Partitions that are asked at once.
+/// The maximum number of partitions queried concurrently.
 pub(super) const AT_ONCE: usize = 16;
 
 impl Running<'_> {
@@ -24,7 +24,7 @@ impl Running<'_> {
         partition: PartitionId,
         slice: QuerySlice,
     ) -> Result<QueryAnswer, HubError> {
-        // Where the first slice does not reach the end there is much to do.
+        // A query that needs more than one slice is expensive, so limit its concurrency.
         let _turn = match slice.after {
             Some(_) => self.further.acquire().await.ok(),
             None => None,
@@ -42,8 +42,8 @@ impl Running<'_> {
 }
 
 impl HubClient {
-    /// How many further slices of a query are worked on at once. The leaders of its partitions have work for all their
-    /// processors then; more would only stand in the way of other queries.
+    /// Returns the concurrency limit for a query's follow-up slices: enough to keep all CPUs of the partitions' leaders
+    /// busy. More would only delay other queries.
     pub(super) fn further_at_once(&self, partitions: &[PartitionId]) -> usize {
         let hub = &self.context.hub;
         let leaders = partitions.iter().filter_map(|one| hub.route(*one));
@@ -65,6 +65,6 @@ impl QueryExplanation {
 pub(super) fn plan_mismatch() -> HubError {
     HubError::new(
         ErrorCode::ServerError,
-        "a leader has read the query differently than this node",
+        "a leader compiled the query differently from this node",
     )
 }

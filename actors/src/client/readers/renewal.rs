@@ -13,18 +13,18 @@ use crate::node::Context;
 use crate::wire::readers::RenewLeases;
 
 /// The longest time between two renewals.
-const EVERY: Duration = Duration::from_secs(5);
-/// The pause after a renewal that reached no leader.
-const RETRY: Duration = Duration::from_millis(100);
+const RENEWAL_INTERVAL: Duration = Duration::from_secs(5);
+/// Backoff after a renewal that reached no leader.
+const RETRY_BACKOFF: Duration = Duration::from_millis(100);
 /// The timeout of one renewal.
-const DEADLINE: Duration = Duration::from_secs(2);
+const RENEWAL_TIMEOUT: Duration = Duration::from_secs(2);
 /// How long a reader's departure is retried. After that, the lease expires at the leader.
 const DEPARTURE_WINDOW: Duration = Duration::from_secs(10);
 
 /// The next renewal of each partition.
 #[derive(Debug, Default)]
 struct RenewalSchedule {
-    /// Partitions that are read here, or were a moment ago.
+    /// The renewal time of each partition that has, or recently had, a reader on this node.
     due: BTreeMap<PartitionId, Instant>,
     /// Partitions with a renewal in flight; one at a time, so that the newest arrives last.
     busy: BTreeSet<PartitionId>,
@@ -35,24 +35,28 @@ struct RenewalSchedule {
 /// Renews this node's leases, for as long as the hub is served.
 pub(crate) async fn renew_leases(context: Arc<Context>) {
     let mut schedule = RenewalSchedule::default();
-    let mut telling = JoinSet::new();
+    let mut renewals = JoinSet::new();
     loop {
         schedule.note_changes(&context, Instant::now());
         for partition in schedule.take_due(Instant::now()) {
             let context = Arc::clone(&context);
-            telling
-                .spawn(async move { (partition, renew_once(&context, partition, DEADLINE).await) });
+            renewals.spawn(async move {
+                (
+                    partition,
+                    renew_once(&context, partition, RENEWAL_TIMEOUT).await,
+                )
+            });
         }
         let next = schedule.next();
         tokio::select! {
             biased;
             () = context.readers.news.notified() => {}
             () = sleep_until(next) => {}
-            Some(told) = telling.join_next(), if !telling.is_empty() => {
+            Some(joined) = renewals.join_next(), if !renewals.is_empty() => {
                 // Renewals neither panic nor are aborted.
-                if let Ok((partition, heard)) = told {
+                if let Ok((partition, renewed)) = joined {
                     let reads = context.readers.partitions().contains(&partition);
-                    schedule.finish_renewal(partition, heard, reads, Instant::now());
+                    schedule.finish_renewal(partition, renewed, reads, Instant::now());
                 }
             }
         }
@@ -94,7 +98,7 @@ impl RenewalSchedule {
     /// Schedules the partitions whose readers have changed.
     fn note_changes(&mut self, context: &Context, now: Instant) {
         for partition in context.readers.partitions() {
-            self.due.entry(partition).or_insert(now + EVERY);
+            self.due.entry(partition).or_insert(now + RENEWAL_INTERVAL);
             self.departures.remove(&partition);
         }
         for partition in context.readers.take_changed() {
@@ -103,28 +107,28 @@ impl RenewalSchedule {
         }
     }
 
-    /// The partitions whose leaders are to be told now.
+    /// Returns the partitions that are due for renewal and marks them as in flight.
     fn take_due(&mut self, now: Instant) -> Vec<PartitionId> {
         let due = self.due.iter();
         let due = due.filter(|(partition, at)| **at <= now && !self.busy.contains(partition));
         let due: Vec<_> = due.map(|(partition, _)| *partition).collect();
         for partition in &due {
             // A change from now on makes the partition due again.
-            self.due.insert(*partition, now + EVERY);
+            self.due.insert(*partition, now + RENEWAL_INTERVAL);
             self.busy.insert(*partition);
         }
         due
     }
 
-    fn finish_renewal(&mut self, partition: PartitionId, heard: bool, reads: bool, now: Instant) {
+    fn finish_renewal(&mut self, partition: PartitionId, renewed: bool, reads: bool, now: Instant) {
         self.busy.remove(&partition);
         let over = self
             .departures
             .get(&partition)
             .is_none_or(|end| *end <= now);
         let changed = self.due.get(&partition).is_some_and(|at| *at <= now);
-        if !heard && (reads || !over) {
-            self.due.insert(partition, now + RETRY);
+        if !renewed && (reads || !over) {
+            self.due.insert(partition, now + RETRY_BACKOFF);
         } else if !reads && !changed {
             self.due.remove(&partition);
             self.departures.remove(&partition);
@@ -151,16 +155,22 @@ mod tests {
     }
 
     #[test]
-    fn a_leader_is_told_again_every_few_seconds_and_sooner_when_none_heard() {
+    fn leases_are_renewed_periodically_and_sooner_after_a_failure() {
         let now = Instant::now();
         let mut schedule = schedule(now);
         assert_eq!(schedule.take_due(now), [PARTITION]);
-        assert!(schedule.take_due(now + EVERY).is_empty(), "one at a time");
+        assert!(
+            schedule.take_due(now + RENEWAL_INTERVAL).is_empty(),
+            "one at a time"
+        );
         schedule.finish_renewal(PARTITION, true, true, now);
-        assert_eq!(schedule.next(), Some(now + EVERY));
-        schedule.take_due(now + EVERY);
-        schedule.finish_renewal(PARTITION, false, true, now + EVERY);
-        assert_eq!(schedule.next(), Some(now + EVERY + RETRY));
+        assert_eq!(schedule.next(), Some(now + RENEWAL_INTERVAL));
+        schedule.take_due(now + RENEWAL_INTERVAL);
+        schedule.finish_renewal(PARTITION, false, true, now + RENEWAL_INTERVAL);
+        assert_eq!(
+            schedule.next(),
+            Some(now + RENEWAL_INTERVAL + RETRY_BACKOFF)
+        );
     }
 
     #[test]
@@ -172,13 +182,13 @@ mod tests {
             .insert(PARTITION, now + DEPARTURE_WINDOW);
         schedule.take_due(now);
         schedule.finish_renewal(PARTITION, false, false, now);
-        assert_eq!(schedule.take_due(now + RETRY), [PARTITION]);
-        schedule.finish_renewal(PARTITION, true, false, now + RETRY);
+        assert_eq!(schedule.take_due(now + RETRY_BACKOFF), [PARTITION]);
+        schedule.finish_renewal(PARTITION, true, false, now + RETRY_BACKOFF);
         assert_eq!(schedule.next(), None);
     }
 
     #[test]
-    fn a_partition_without_a_leader_is_given_up_when_nobody_reads_it() {
+    fn retries_stop_for_a_leaderless_partition_without_readers() {
         let now = Instant::now();
         let mut schedule = schedule(now);
         schedule

@@ -1,4 +1,4 @@
-//! Many registry operations at once.
+//! Bulk registry operations.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -11,14 +11,14 @@ use crate::wire::error::{HubError, ItemFailure};
 use crate::wire::registry::{ApplyBulk, BulkOperation};
 
 impl HubClient {
-    /// Runs operations, those of one partition in their order and in one log entry. Gives, for each,
-    /// why it failed, or nothing. Sessions that they end are cut when this returns.
+    /// Runs the operations and returns the error of each, if any. Those of one partition run in order. Revoked sessions
+    /// are closed before this returns.
     ///
-    /// Parents that devices name are looked up.
+    /// Each device's parent is validated first.
     pub async fn bulk(&self, operations: Vec<BulkOperation>) -> Vec<Option<HubError>> {
         let checked = join_all(operations.iter().map(|one| self.check_parent_of(one))).await;
         let mut errors: Vec<_> = checked.into_iter().map(Result::err).collect();
-        let sound: Vec<usize> = (0..operations.len())
+        let valid: Vec<usize> = (0..operations.len())
             .filter(|at| matches!(errors.get(*at), Some(None)))
             .collect();
         let operations = operations
@@ -27,7 +27,7 @@ impl HubClient {
             .filter(|(_, error)| error.is_none())
             .map(|(operation, _)| operation)
             .collect();
-        for (at, error) in sound.into_iter().zip(self.import(operations).await) {
+        for (at, error) in valid.into_iter().zip(self.import(operations).await) {
             if let Some(slot) = errors.get_mut(at) {
                 *slot = error;
             }
@@ -35,35 +35,37 @@ impl HubClient {
         errors
     }
 
-    /// As [`HubClient::bulk`], without looking up parents: they may come later.
+    /// Like [`HubClient::bulk`], but does not validate parents, which may be imported later.
     pub async fn import(&self, operations: Vec<BulkOperation>) -> Vec<Option<HubError>> {
         let mut errors = vec![None; operations.len()];
         let mut homes: BTreeMap<PartitionId, (Vec<usize>, Vec<BulkOperation>)> = BTreeMap::new();
         for (at, operation) in operations.into_iter().enumerate() {
             match self.home(operation.identity()) {
                 Ok(home) => {
-                    let (places, group) = homes.entry(home).or_default();
-                    places.push(at);
+                    let (indexes, group) = homes.entry(home).or_default();
+                    indexes.push(at);
                     group.push(operation);
                 }
                 Err(error) => set(&mut errors, at, error),
             }
         }
-        let asked = homes.into_iter().map(|(home, (places, group))| async move {
-            (places, self.import_into(home, Arc::new(group)).await)
-        });
-        for (places, outcome) in join_all(asked).await {
+        let asked = homes
+            .into_iter()
+            .map(|(home, (indexes, group))| async move {
+                (indexes, self.import_into(home, Arc::new(group)).await)
+            });
+        for (indexes, outcome) in join_all(asked).await {
             match outcome {
                 Ok(failures) => {
                     for (at, failure) in failures {
-                        if let Some(place) = places.get(at as usize) {
-                            set(&mut errors, *place, failure.into());
+                        if let Some(index) = indexes.get(at as usize) {
+                            set(&mut errors, *index, failure.into());
                         }
                     }
                 }
                 Err(error) => {
-                    for place in places {
-                        set(&mut errors, place, error.clone());
+                    for index in indexes {
+                        set(&mut errors, index, error.clone());
                     }
                 }
             }
@@ -71,8 +73,7 @@ impl HubClient {
         errors
     }
 
-    /// Runs operations on identities of one partition, in their order and in one log entry. Gives
-    /// those that failed, by their place.
+    /// Runs one partition's operations in order. Returns the failures with their indexes.
     pub(crate) async fn import_into(
         &self,
         home: PartitionId,

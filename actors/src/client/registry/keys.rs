@@ -1,4 +1,4 @@
-//! New keys for identities.
+//! Regenerates the keys of identities.
 
 use std::collections::BTreeMap;
 
@@ -10,7 +10,7 @@ use crate::client::HubClient;
 use crate::wire::error::HubError;
 use crate::wire::registry::ReplaceKeys;
 
-/// An identity's keys as they are now, or why they are as they were.
+/// An identity's new keys, or the error that prevented the change.
 pub type Regenerated = Result<SymmetricKeys, HubError>;
 
 impl HubClient {

@@ -1,7 +1,7 @@
-//! The Edge devices that devices name as their parents.
+//! Validates the parent Edge device of a device.
 //!
-//! A parent may live in another partition, so its existence cannot be part of the log's own rules: it
-//! is looked up before, and may be deleted at any time after.
+//! The parent may be in another partition, so the state machine cannot enforce its existence. It is checked before the
+//! write, and may be deleted at any time afterwards.
 
 use roost_model::{EdgeScope, ErrorCode, Identity, IdentityRecord};
 
@@ -9,7 +9,7 @@ use crate::client::HubClient;
 use crate::wire::error::HubError;
 use crate::wire::registry::{BulkOperation, IdentityDraft};
 
-/// Edge devices above each other (IoT Edge: five; a little room costs nothing).
+/// The maximum depth of nested Edge devices. IoT Edge allows five; the margin is harmless.
 const MAX_LEVELS: usize = 8;
 
 impl HubClient {
@@ -20,8 +20,8 @@ impl HubClient {
         }
     }
 
-    /// Refuses a parent that is no Edge device of this hub, or a child of the device. A parent that
-    /// the device had before may have gone.
+    /// Refuses a parent that is not an Edge device of this hub or would form a cycle. An unchanged parent is accepted
+    /// even if it has been deleted.
     pub(super) async fn check_parent(&self, draft: &IdentityDraft) -> Result<(), HubError> {
         let named = if draft.iot_edge {
             draft.parent_scopes.first()
@@ -45,14 +45,14 @@ impl HubClient {
         for _ in 0..MAX_LEVELS {
             let record = self.edge_device(&scope).await?;
             if record.identity == *child {
-                return Err(invalid("a device cannot be above its own parent"));
+                return Err(invalid("a device cannot be its own ancestor"));
             }
             match record.parent_scopes.into_iter().next() {
                 Some(next) => scope = next,
                 None => return Ok(()),
             }
         }
-        Err(invalid("there are too many edge devices above each other"))
+        Err(invalid("edge devices are nested too deeply"))
     }
 
     async fn edge_device(&self, scope: &str) -> Result<IdentityRecord, HubError> {

@@ -1,4 +1,4 @@
-//! Names an edge's sessions to a leader, and closes those that have ended there.
+//! Confirms an edge's sessions with the leader, and closes those that the leader has ended.
 //!
 //! The log checks every record against its session, so records need not wait for this. A large fleet is confirmed in
 //! pages, with pauses that grow when the nodes are busy.
@@ -17,11 +17,11 @@ use crate::node::session::EdgeSession;
 use crate::wire::error::Refused;
 use crate::wire::session::ConfirmSessions;
 
-const PAGE: usize = 1024;
+const PAGE_SESSIONS: usize = 1024;
 const PAGE_DEADLINE: Duration = Duration::from_secs(8);
-/// After each page the pass rests so many times as long as that took, up to [`LONGEST_REST`].
-const REST: u32 = 3;
-const LONGEST_REST: Duration = Duration::from_millis(100);
+/// After each page, sleep this multiple of the time that it took, up to [`MAX_SLEEP`].
+const SLEEP_FACTOR: u32 = 3;
+const MAX_SLEEP: Duration = Duration::from_millis(100);
 
 pub(super) async fn confirm_sessions(
     context: &Arc<Context>,
@@ -50,28 +50,28 @@ pub(super) async fn confirm_sessions(
     Ok(())
 }
 
-/// Confirms all sessions of a partition, and then fetches the changes of desired properties whose notifications may have
+/// Confirms all sessions of a partition, then fetches the changes of desired properties whose notifications may have
 /// been lost with the previous leader.
 pub(super) async fn confirm_all(context: Arc<Context>, partition: PartitionId, confirming: Member) {
     let sessions = context.sessions.of(partition);
-    for page in sessions.chunks(PAGE) {
+    for page in sessions.chunks(PAGE_SESSIONS) {
         let begun = Instant::now();
         while confirm_sessions(&context, partition, page, Instant::now() + PAGE_DEADLINE)
             .await
             .is_err()
         {
-            sleep(LONGEST_REST).await;
+            sleep(MAX_SLEEP).await;
         }
-        rest_since(begun).await;
+        throttle_since(begun).await;
     }
     drop(confirming);
-    for page in sessions.chunks(PAGE) {
+    for page in sessions.chunks(PAGE_SESSIONS) {
         let begun = Instant::now();
         catch_up_all(&context, partition, page).await;
-        rest_since(begun).await;
+        throttle_since(begun).await;
     }
 }
 
-async fn rest_since(begun: Instant) {
-    sleep((REST * begun.elapsed()).min(LONGEST_REST)).await;
+async fn throttle_since(begun: Instant) {
+    sleep((SLEEP_FACTOR * begun.elapsed()).min(MAX_SLEEP)).await;
 }

@@ -6,17 +6,17 @@ use std::collections::vec_deque::Iter;
 use roost_cluster::Exceptions;
 use roost_partition::AppendRejection;
 
-/// A frame takes no further record once it has this many bytes.
+/// A frame is full once it has this many bytes.
 pub(super) const FRAME_BYTES: usize = 128 << 10;
 
-/// A record with its receipt, as far as the link's rules need to know it.
+/// The link state machine's view of a record and its receipt.
 pub(super) trait LinkRecord {
     /// Its encoded size in bytes.
     fn size(&self) -> usize;
     fn is_session_closed(&self) -> bool;
 }
 
-/// Unanswered frames, oldest first. None is empty.
+/// Unanswered frames, oldest first. No frame is empty.
 #[derive(Debug)]
 pub(super) struct Frames<R>(VecDeque<Vec<R>>);
 
@@ -67,7 +67,7 @@ impl<R: LinkRecord> Frames<R> {
         }
     }
 
-    /// Moves the records of closed sessions to `cancel`. Only between pipes: answers refer to records by index.
+    /// Passes records of closed sessions to `cancel`. Call only between pipes: responses refer to records by index.
     pub(super) fn remove_closed(&mut self, mut cancel: impl FnMut(R)) {
         self.0.retain_mut(|frame| {
             let closed = frame.extract_if(.., |record| record.is_session_closed());
@@ -88,7 +88,7 @@ impl<R: LinkRecord> Frames<R> {
 // === impl AnsweredFrame ===
 
 impl<R> AnsweredFrame<R> {
-    /// Each record in order, and why it was not stored.
+    /// Yields each record in order, with its rejection if it was not stored.
     pub(super) fn outcomes(self) -> impl Iterator<Item = (R, Option<AppendRejection>)> {
         let mut rejected = self.exceptions.into_iter().peekable();
         let records = self.records.into_iter().enumerate();

@@ -1,6 +1,6 @@
 //! The rules of a link, as a state machine without I/O or clocks.
 //!
-//! Each event gives effects, which take no time, and one action, whose result is the next event:
+//! Each event produces immediate effects and one action, whose result is the next event:
 //!
 //! ```text
 //!  (Idle) ─► FindLeader ─► Reattach ─► OpenPipe ─► Exchange ─► Exchange …
@@ -20,7 +20,7 @@ use tokio::time::Instant;
 use super::frames::{AnsweredFrame, Frames, LinkRecord};
 use crate::node::link::LinkMessage;
 
-/// Frames sent and not answered; more would only make batches smaller.
+/// Limit on unanswered frames. A higher one would only make batches smaller.
 pub(super) const FRAMES_IN_FLIGHT: usize = 8;
 /// The first timeout of `ConfirmSessions`. It doubles with each expiry: on a congested path an answer takes seconds.
 const FIRST_ATTACH_TIMEOUT: Duration = Duration::from_secs(2);
@@ -55,18 +55,17 @@ pub(super) enum AttachFailure {
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) enum LinkAction {
-    /// Wait for a message. Gives `Woken`.
+    /// Wait for a message. Produces `Woken`.
     Idle,
-    /// Look up the route. Gives `LeaderFound` or `LeaderUnreachable`.
+    /// Look up the route. Produces `LeaderFound` or `LeaderUnreachable`.
     FindLeader,
-    /// Send `ConfirmSessions`. Gives `Reattached` or `AttachFailed`.
+    /// Send `ConfirmSessions`. Produces `Reattached` or `AttachFailed`.
     Reattach { leader: NodeId, timeout: Duration },
-    /// Gives `PipeOpened` or `LeaderUnreachable`.
+    /// Produces `PipeOpened` or `LeaderUnreachable`.
     OpenPipe(NodeId),
-    /// Send the frames from index `send_from` on, then wait. Gives `Answered`, `PipeEnded` or, with `has_room`,
-    /// `Queued`.
+    /// Send the frames from index `send_from`, then wait. Produces `Answered`, `PipeEnded` or, if `has_room`, `Queued`.
     Exchange { send_from: usize, has_room: bool },
-    /// Drop the pipe and pause. Gives `Ready`.
+    /// Drop the pipe and back off. Produces `Ready`.
     Disconnect,
 }
 
@@ -119,7 +118,7 @@ impl<R: LinkRecord> LinkMachine<R> {
             LinkEvent::Ready { .. } => LinkAction::FindLeader,
             LinkEvent::Woken(message) => {
                 self.pack_messages([message]);
-                // Idle time is no outage.
+                // Idle time does not count as an outage.
                 self.broken_since = None;
                 LinkAction::FindLeader
             }

@@ -18,9 +18,9 @@ use crate::wire::telemetry::AppendAnswer;
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) struct PipeEnd;
 
-/// Frames in, answers out, both in order.
+/// Carries frames to the leader and responses back, both in order.
 pub(super) enum Pipe {
-    /// The leader is on this node: straight into its proposer.
+    /// The leader is on this node, so frames go directly to its proposer.
     Local(Box<Local>),
     /// The leader is elsewhere.
     Remote {
@@ -93,7 +93,7 @@ impl Pipe {
         }
     }
 
-    /// The answer to the oldest unanswered frame. Cancel-safe.
+    /// Waits for the response to the oldest unanswered frame. Cancel-safe.
     pub(super) async fn next(&mut self) -> Result<Exceptions, PipeEnd> {
         match self {
             Pipe::Remote { receiver, .. } => {
@@ -113,7 +113,7 @@ impl Pipe {
 impl Local {
     async fn next(&mut self) -> Result<Exceptions, PipeEnd> {
         let Some(oldest) = self.pending.front_mut() else {
-            // Idle: only the end of the leadership can happen.
+            // With nothing pending, the only possible event is the loss of leadership.
             let led = Role::Leader { term: self.term };
             let _ = self.role.wait_for(|role| *role != led).await;
             return Err(PipeEnd);

@@ -1,4 +1,4 @@
-//! The link's rules as tables. A row is an event, the effects and the action that it gives; it takes one second.
+//! Table tests of the link. A row has an event and the expected effects and action, and advances time by one second.
 
 use std::cell::Cell;
 use std::rc::Rc;
@@ -18,7 +18,7 @@ use super::machine::{FRAMES_IN_FLIGHT, LinkMachine};
 
 const LEADER: NodeId = NodeId(2);
 
-/// A record that is known by its size.
+/// A test record, identified by its size.
 #[derive(Debug, Clone, PartialEq, Eq)]
 struct Record {
     size: usize,
@@ -270,7 +270,7 @@ fn an_outage_lasts_from_the_first_break_to_the_first_answer() {
 }
 
 #[test]
-fn an_outage_without_frames_ends_with_the_new_pipe_and_idle_time_is_none() {
+fn an_outage_without_frames_ends_on_reconnect_and_excludes_idle_time() {
     let mut story = Story::connected();
     story.assert_rows([(PipeEnded, vec![], Disconnect)]);
     story.assert_rows(connect());

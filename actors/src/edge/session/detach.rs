@@ -13,9 +13,9 @@ use crate::node::session::EdgeSession;
 use crate::wire::error::HubError;
 use crate::wire::session::{CloseReason, DetachSession};
 
-const DEADLINE: Duration = Duration::from_secs(5);
-/// The pause between attempts while there is no leader.
-const RETRY: Duration = Duration::from_secs(1);
+const DETACH_TIMEOUT: Duration = Duration::from_secs(5);
+/// Backoff between attempts while there is no leader.
+const RETRY_BACKOFF: Duration = Duration::from_secs(1);
 /// How long a disconnected device's last events may take to be stored: longer than a failover.
 const FLUSH_DEADLINE: Duration = Duration::from_secs(5);
 
@@ -37,14 +37,14 @@ impl DeviceClient {
             .is_err()
         {
             let identity = &session.identity;
-            tracing::warn!(%identity, "a device has gone, and its last events are not stored");
+            tracing::warn!(%identity, "timed out storing a disconnected device's last events");
         }
         let why = match session.close_reason() {
-            // Only this node watches the clock for it.
+            // Only the edge tracks credential expiry, so the leader must be told.
             Some(CloseReason::TokenExpired | CloseReason::CertificateExpired) => {
                 DetachReason::Expired
             }
-            Some(_) => return, // the leader knows better than this node
+            Some(_) => return, // the hub has already closed the session
             None if lost => DetachReason::Lost,
             None => DetachReason::Clean,
         };
@@ -58,13 +58,13 @@ impl DeviceClient {
         match send_detach(&self.context, partition, request.clone()).await {
             Ok(()) => {}
             Err(error) if error.is_transient() => {
-                tracing::info!(%identity, %error, "the end of a session was not told yet");
+                tracing::info!(%identity, %error, "cannot detach a session; retrying");
                 let context = Arc::clone(&self.context);
                 self.context
                     .runtime
                     .spawn(async move { retry_detach(&context, partition, request).await });
             }
-            Err(error) => tracing::info!(%identity, %error, "the end of a session was not told"),
+            Err(error) => tracing::info!(%identity, %error, "cannot detach a session"),
         }
     }
 }
@@ -75,14 +75,14 @@ async fn send_detach(
     request: DetachSession,
 ) -> Result<(), HubError> {
     let _turn = context.cleanup_turn(partition).await;
-    ask::leader(context, partition, request, DEADLINE).await
+    ask::leader(context, partition, request, DETACH_TIMEOUT).await
 }
 
 /// Retries until a leader answers, because only this node knows how the session ended. The request
 /// is idempotent.
 async fn retry_detach(context: &Arc<Context>, partition: PartitionId, request: DetachSession) {
     loop {
-        tokio::time::sleep(RETRY).await;
+        tokio::time::sleep(RETRY_BACKOFF).await;
         match send_detach(context, partition, request.clone()).await {
             Err(error) if error.is_transient() => {}
             _ => return,

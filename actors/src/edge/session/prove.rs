@@ -1,4 +1,4 @@
-//! Credentials that come without a new connection: over AMQP they are put beside the links.
+//! Verifies credentials on an existing connection. AMQP sends them separately from its links.
 
 use std::time::Duration;
 
@@ -16,7 +16,7 @@ use crate::wire::trouble::TroubleKind;
 const PROVE_DEADLINE: Duration = Duration::from_secs(8);
 
 impl DeviceClient {
-    /// Checks a device's credential at its leader; gives when it runs out.
+    /// Verifies a device's credential at its leader and returns its expiry.
     ///
     /// # Errors
     /// As [`DeviceClient::attach`].
@@ -32,8 +32,7 @@ impl DeviceClient {
     /// Replaces a session's credential, and returns the new one's expiry. Nothing else changes.
     ///
     /// # Errors
-    /// As [`DeviceClient::attach`], then the session relies on what it did before; 400027 when the
-    /// session is over.
+    /// As [`DeviceClient::attach`], in which case the session keeps its old credential; 400027 if it has ended.
     pub async fn renew(
         &self,
         slot: &EdgeSession,

@@ -1,5 +1,4 @@
-//! Notifications of desired properties at the device's edge: in the order of their versions, none
-//! twice, none left out.
+//! Delivers desired-property notifications at the edge in version order, without duplicates or gaps.
 //!
 //! ```text
 //!  leader ── change n ──►┐                              ┌─► inbox ─► device
@@ -26,13 +25,13 @@ use crate::wire::reply::ReplyPort;
 use crate::wire::session::EdgeAnswer;
 use crate::wire::twin::{DeliverDesired, MissedChanges, ReadMissedDesired};
 
-/// Calls overtake each other: a change that is missing may be about to come.
-const TIMEOUT: Duration = Duration::from_millis(150);
-/// The pause after an unanswered request, and while the device does not read its socket.
-const RETRY: Duration = Duration::from_millis(500);
-const DEADLINE: Duration = Duration::from_secs(8);
-/// Sessions that are asked about in one call.
-const CHUNK: usize = 256;
+/// How long to wait for a missing change before fetching it. Notifications can arrive out of order.
+const REORDER_TIMEOUT: Duration = Duration::from_millis(150);
+/// Backoff after a failed request, and while the device does not read its socket.
+const RETRY_BACKOFF: Duration = Duration::from_millis(500);
+const FETCH_TIMEOUT: Duration = Duration::from_secs(8);
+/// The maximum number of sessions per catch-up request.
+const BATCH_SESSIONS: usize = 256;
 
 impl ServeAtNode for DeliverDesired {
     fn serve(self, context: &Arc<Context>, reply: ReplyPort<Self::Answer>) {
@@ -66,15 +65,15 @@ fn push_due(feed: &mut DesiredFeed, session: &EdgeSession) {
     });
 }
 
-/// Runs until nothing is missing any more, or the session is over.
+/// Fetches missed changes until the session is up to date or closed.
 async fn catch_up(context: Arc<Context>, session: Arc<EdgeSession>) {
-    let mut pause = TIMEOUT;
+    let mut delay = REORDER_TIMEOUT;
     loop {
         tokio::select! {
             _ = session.closed() => return,
-            () = tokio::time::sleep(pause) => {}
+            () = tokio::time::sleep(delay) => {}
         }
-        pause = RETRY;
+        delay = RETRY_BACKOFF;
         let version = {
             let mut feed = session.desired.lock();
             push_due(&mut feed, &session);
@@ -91,7 +90,7 @@ async fn catch_up(context: Arc<Context>, session: Arc<EdgeSession>) {
     }
 }
 
-/// Asks a partition's leader about those of these sessions that are subscribed, until all are up to date.
+/// Fetches missed changes from the leader for every subscribed session in `sessions`.
 pub(crate) async fn catch_up_all(
     context: &Arc<Context>,
     partition: PartitionId,
@@ -104,15 +103,16 @@ pub(crate) async fn catch_up_all(
     let subscribed = Vec::from_iter(subscribed);
     let mut rest = &subscribed[..];
     while !rest.is_empty() {
-        let answered = fetch_missed(context, partition, &rest[..rest.len().min(CHUNK)]).await;
+        let answered =
+            fetch_missed(context, partition, &rest[..rest.len().min(BATCH_SESSIONS)]).await;
         if answered == 0 {
-            tokio::time::sleep(RETRY).await;
+            tokio::time::sleep(RETRY_BACKOFF).await;
         }
         rest = rest.get(answered..).unwrap_or_default();
     }
 }
 
-/// Asks once; gives how many of the sessions are answered for.
+/// Sends one catch-up request and returns how many sessions the response covers.
 async fn fetch_missed(
     context: &Arc<Context>,
     partition: PartitionId,
@@ -124,7 +124,7 @@ async fn fetch_missed(
     let request = ReadMissedDesired {
         sessions: known.collect(),
     };
-    let Ok(answers) = ask::leader(context, partition, request, DEADLINE).await else {
+    let Ok(answers) = ask::leader(context, partition, request, FETCH_TIMEOUT).await else {
         return 0;
     };
     for ((session, _), answer) in sessions.iter().zip(&answers) {

@@ -15,12 +15,11 @@ use crate::wire::trouble::TroubleKind;
 use crate::wire::twin::{Report, ReportProperties};
 
 impl DeviceClient {
-    /// Merges a patch into the session's reported properties; gives their new `$version`. Patches are merged
-    /// in the order of calls, whenever the futures are polled.
+    /// Merges a patch into the session's reported properties and returns their new `$version`. Patches are applied in
+    /// call order, regardless of when the futures are polled.
     ///
     /// # Errors
-    /// 412001 when they are at another `$version` than `expected`, 413001 when they would be larger
-    /// than they may, and as [`DeviceClient::twin`].
+    /// 412001 if `$version` is not `expected`, 413001 above the size limit; otherwise as [`DeviceClient::twin`].
     pub fn report(
         &self,
         session: &Arc<EdgeSession>,
@@ -72,7 +71,7 @@ impl DeviceClient {
 
         for (caller, answer) in callers.into_iter().zip(answers) {
             self.record_twin_operation(session, "updateTwin", answer.as_ref().err());
-            // A device that has gone does not wait for its answer.
+            // The device may have disconnected.
             let _ = caller.send(answer);
         }
     }

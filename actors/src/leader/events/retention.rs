@@ -6,18 +6,18 @@ use roost_partition::{TrimEvents, retention};
 
 use crate::leader::Leadership;
 
-const SHORTEST_INTERVAL: Duration = Duration::from_secs(1);
+const MIN_INTERVAL: Duration = Duration::from_secs(1);
 
 /// Duty: trims the partition's events at the configured interval.
 pub(crate) async fn enforce_retention(leadership: Leadership) {
     let interval = leadership.context.timings.retention_interval;
     loop {
-        tokio::time::sleep(interval.max(SHORTEST_INTERVAL)).await;
+        tokio::time::sleep(interval.max(MIN_INTERVAL)).await;
         trim_events(&leadership).await;
     }
 }
 
-/// Proposes a trim if there is something to trim; the decision is replicated, not the clock.
+/// Proposes a trim if one is needed. The log carries the offset, so replicas do not depend on their clocks.
 async fn trim_events(leadership: &Leadership) {
     let Some(settings) = leadership.settings() else {
         return;

@@ -1,7 +1,7 @@
 //! Copies devices' files to the hub's object store, if it has one. The nodes drop their bytes afterwards.
 //!
-//! A file that fails is tried again in the next pass, without end, and holds up no other. No object is replaced or
-//! deleted, so neither a restored hub nor a second one in the same bucket can destroy anything.
+//! A failed copy is retried in every later pass and does not block other files. Objects are never replaced or deleted,
+//! so neither a restored hub nor a second hub in the same bucket can destroy data.
 
 use std::time::Duration;
 
@@ -24,7 +24,7 @@ const PAGE_FILES: usize = 16;
 /// Each copy buffers one part of 8 MiB.
 const CONCURRENT_COPIES: usize = 4;
 
-/// Duty: passes over the files that wait, again and again.
+/// Duty: repeatedly scans for uncopied files and copies them.
 pub(crate) async fn copy_files(leadership: Leadership) {
     let (mut cursor, mut backoff, mut has_failed) = (ETag(0), POLL_INTERVAL, false);
     loop {
@@ -54,7 +54,7 @@ pub(crate) async fn copy_files(leadership: Leadership) {
     }
 }
 
-/// Empty if nothing is to be done, as while the endpoint is paused.
+/// Returns the next page of uncopied files. Empty if there is no work, such as while the endpoint is paused.
 async fn next_page(
     leadership: &Leadership,
     settings: &FileStoreSettings,
@@ -81,7 +81,7 @@ async fn copy_page(
     mut page: Vec<StoredFile>,
 ) -> Vec<Result<(), Failure>> {
     let store = match settings.object_store.as_str() {
-        // The hub had a store when these were finished.
+        // The object store was unset after these uploads finished, so only release their notifications.
         "" => {
             page.retain(|file| file.withholds_notification);
             None
@@ -133,7 +133,7 @@ async fn copy_and_mark(
         .map_err(|refused| internal(HubError::from(refused)))
 }
 
-/// Gives the key under which the store has the file.
+/// Copies a file to the object store and returns its key.
 async fn copy(
     leadership: &Leadership,
     objects: &dyn ObjectStore,

@@ -1,4 +1,4 @@
-//! Removes the uploads, notifications and files whose time is over, and publishes the partition's sums.
+//! Removes expired uploads, notifications and files, and publishes the partition's totals as metrics.
 
 use std::time::Duration;
 
@@ -18,7 +18,7 @@ use crate::wire::jobs::ListJobFiles;
 const SWEEP_INTERVAL: Duration = Duration::from_secs(1);
 /// Sweeps overlap by this time, because clocks may be set back a little.
 const CLOCK_OVERLAP: Duration = Duration::from_secs(60);
-/// Uploads or files that one entry removes.
+/// The maximum number of uploads or files removed per log entry.
 const BATCH: usize = 256;
 
 /// Where the next scans begin: before that there are only tombstones.
@@ -28,7 +28,7 @@ struct Cursors {
     age: ETag,
 }
 
-/// The series that this term has set. Dropping it zeroes them, because the next leader reports the same files.
+/// The gauges set in this term. They are zeroed on drop, because the next leader reports the same files.
 struct Published(Option<FileMetrics>);
 
 /// Duty: sweeps once a second.

@@ -1,4 +1,4 @@
-//! Calls a job's method on one device, once or not at all.
+//! Calls a job's method on one device, at most once.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -13,10 +13,10 @@ use crate::wire::error::Refused;
 use crate::wire::method::{DeliverMethod, Invocation, InvocationResult};
 use crate::wire::session::EdgeAnswer;
 
-/// A result is on its way for a moment after the device's time is over.
+/// Extra time for a result to arrive after the device's timeout.
 const RESULT_TIMEOUT: Duration = Duration::from_secs(5);
 
-/// A call whose claim is in the log.
+/// A method call whose start is already recorded in the log.
 #[derive(Debug)]
 pub(super) struct Call {
     pub(super) identity: Identity,
@@ -30,11 +30,11 @@ pub(super) struct Call {
 #[derive(Debug)]
 pub(super) enum CallResult {
     Answered(MethodResponse),
-    /// The device has it, and did not answer in time.
+    /// The call was delivered, but the device did not respond in time.
     TimedOut,
-    /// It has certainly reached no device.
+    /// The call definitely did not reach the device.
     NotCalled,
-    /// It may have run.
+    /// The method may or may not have run.
     Unknown(&'static str),
 }
 

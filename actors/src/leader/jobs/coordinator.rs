@@ -1,4 +1,4 @@
-//! The coordinator: sends each job's directives to the partitions, and logs what follows from their reports.
+//! The job coordinator: sends directives to the partitions, and advances each job based on their reports.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -16,22 +16,22 @@ use crate::node::jobs::{CATALOG, retried, set_active, targets_in};
 use crate::wire::error::Refused;
 use crate::wire::jobs::{RemoveShare, SyncShares};
 
-/// Between two rounds while a job is active.
+/// The interval between rounds while a job is active.
 const ROUND_INTERVAL: Duration = Duration::from_millis(200);
 const HISTORY_INTERVAL: Duration = Duration::from_secs(5);
 const SYNC_TIMEOUT: Duration = Duration::from_secs(2);
 const FORGOTTEN_PER_ROUND: usize = 64;
 
-/// Dropping it zeroes the gauges, which the next coordinator sets.
+/// The coordinator's state. Its gauges are zeroed on drop, because the next coordinator reports the same jobs.
 struct Coordinator {
     leadership: Leadership,
-    /// Of the active jobs, by number.
+    /// The specs of the active jobs, by job number.
     specs: BTreeMap<u64, JobSpec>,
-    /// The label under which the gauges are not zero.
+    /// The hub label of the gauges that are currently non-zero.
     published: Option<String>,
 }
 
-/// Duty of the leader of partition 0.
+/// Duty: coordinates the hub's jobs. Runs only in partition 0.
 pub(crate) async fn coordinate_jobs(leadership: Leadership) {
     if leadership.partition() != CATALOG {
         return;
@@ -52,17 +52,18 @@ pub(crate) async fn coordinate_jobs(leadership: Leadership) {
             tracing::debug!(?refused, "jobs were not coordinated in this round");
         }
         let is_idle = round.is_ok() && coordinator.specs.is_empty();
-        let pause = if is_idle {
+        let interval = if is_idle {
             HISTORY_INTERVAL
         } else {
             ROUND_INTERVAL
         };
-        let _ = tokio::time::timeout(pause, leadership.state.jobs.catalog_changed.notified()).await;
+        let _ =
+            tokio::time::timeout(interval, leadership.state.jobs.catalog_changed.notified()).await;
     }
 }
 
 impl Coordinator {
-    /// Needs no read barrier: an outdated job changes no share, and its next state is refused.
+    /// Advances all active jobs. Needs no read barrier: stale directives are ignored and stale updates are rejected.
     async fn round(&mut self) -> Result<(), Refused> {
         let leadership = self.leadership.clone();
         let jobs = leadership.read(Reader::active_jobs).await?;
@@ -116,7 +117,7 @@ impl Coordinator {
         synced.map(drop)
     }
 
-    /// A partition's report on each job. A job's specification is sent only to a partition that lacks it.
+    /// Sends directives to a partition and returns its report on each job. Sends a spec only if the partition lacks it.
     async fn sync(
         &self,
         partition: PartitionId,
@@ -154,7 +155,7 @@ impl Coordinator {
         Ok(reports)
     }
 
-    /// Removes the jobs that ended long ago, except those whose failures an active job is to retry.
+    /// Removes jobs past the history retention, except those whose failed targets an active job retries.
     async fn forget_history(&self) -> Result<(), Refused> {
         let (leadership, context) = (&self.leadership, &self.leadership.context);
         if !context.cluster.may_drop_by_age() {

@@ -9,7 +9,7 @@ use crate::wire::error::{Refused, damaged};
 use crate::wire::jobs::{OpenLink, RenewLink};
 use crate::wire::request::Answer;
 
-/// Every refusal but that of a failing node has this code, whose status is 403.
+/// The code (status 403) for a link that is forged, expired or belongs to a cancelled job.
 const FORBIDDEN: ErrorCode = ErrorCode::OperationNotAvailableInCurrentTier;
 
 impl ServeAtLeader for OpenLink {

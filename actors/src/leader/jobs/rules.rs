@@ -19,18 +19,18 @@ use crate::wire::error::Refused;
 pub(super) const UNREACHABLE_BACKOFF: Duration = Duration::from_secs(2);
 const MINUTE: Duration = Duration::from_secs(60);
 
-/// A job's specification, made ready for many targets.
+/// A job's spec with its conditions compiled.
 #[derive(Debug)]
 pub(super) struct Rules {
     pub(super) spec: JobSpec,
     pub(super) selection: Selection,
-    /// The defaults for a job without one.
+    /// The job's rollout, or the defaults if it has none.
     rollout: Rollout,
     succeed_when: Option<Program>,
     fail_when: Option<Program>,
 }
 
-/// What holds for all targets of one round.
+/// The inputs shared by all targets in one round.
 #[derive(Debug)]
 pub(super) struct Moment {
     pub(super) now: Timestamp,
@@ -41,7 +41,7 @@ pub(super) struct Moment {
     pub(super) reachable: Vec<NodeId>,
 }
 
-/// What is known of one target.
+/// The current state of one target.
 pub(super) struct Target<'a> {
     pub(super) record: &'a TargetRecord,
     /// None if its identity is gone.
@@ -51,11 +51,11 @@ pub(super) struct Target<'a> {
 
 #[derive(Debug)]
 pub(super) enum Decision {
-    /// Nothing until it changes, connects or is due.
+    /// Do nothing until the target changes, connects or becomes due.
     Wait,
-    /// A pending target is to be looked at again then.
+    /// Examine the pending target again at this time.
     LookAgainAt(Timestamp),
-    /// An attempt can start. A method's comes with its payload.
+    /// Start an attempt. For a method, the string is its payload.
     Start(StepAction, Option<String>),
     Step(StepAction),
 }
@@ -63,7 +63,7 @@ pub(super) enum Decision {
 /// Why a target cannot start now.
 enum Obstacle {
     Offline,
-    /// It may at that time.
+    /// Blocked until this time.
     Until(Timestamp),
     Never(TargetError),
 }
@@ -83,7 +83,7 @@ impl Rules {
         })
     }
 
-    /// The job's twin update for targets without links: its tags, and its desired properties.
+    /// Returns the job's patches for tags and desired properties, without substituting links.
     pub(super) fn patches(&self, limits: &Limits) -> Result<[Option<Patch>; 2], TargetError> {
         let JobAction::UpdateTwin { tags, desired } = &self.spec.action else {
             return Ok([None, None]);
@@ -104,7 +104,7 @@ impl Rules {
         shared.is_some_and(|window| window.is_open(now, None) == Some(false))
     }
 
-    /// For a target that has not ended, and whose method this runner is not calling.
+    /// Decides the next step of an unfinished target. This runner must have no call in flight to it.
     pub(super) fn decide(&self, moment: &Moment, target: &Target<'_>) -> Decision {
         let (record, mode) = (target.record, moment.share.directive.mode);
         if let TargetState::Calling { .. } = record.state {
@@ -222,7 +222,7 @@ impl Rules {
         }
     }
 
-    /// Time in which no retry may start does not count against its deadline.
+    /// Starts, defers or fails a retry. Time during which retries are blocked does not count against the deadline.
     fn retry(
         &self,
         moment: &Moment,
@@ -409,7 +409,7 @@ impl Rules {
     }
 }
 
-/// When a link that is made now expires.
+/// Returns the expiry of a link issued at `now`.
 pub(super) fn link_expiry(spec: &JobSpec, now: Timestamp) -> Timestamp {
     let seconds = spec
         .rollout

@@ -1,4 +1,4 @@
-//! Does a partition's share of each job.
+//! Runs a partition's share of each job: the targets that live in that partition.
 //!
 //! ```text
 //!  change feed ───┐
@@ -6,8 +6,8 @@
 //!  passes ────────┘      └─► ready, until the allowance has room
 //! ```
 //!
-//! A runner holds a few pages at most, however many targets there are. All that it knows is in the rows, so after an
-//! error or a change of leader a new one begins with a pass over the unfinished targets.
+//! A runner keeps at most a few pages of targets in memory. All its state can be rebuilt from the tables, so after an
+//! error or a leader change a new runner starts by scanning the unfinished targets.
 
 mod batch;
 
@@ -29,13 +29,13 @@ use crate::wire::error::{Refused, damaged};
 
 const IDLE_INTERVAL: Duration = Duration::from_millis(100);
 const RESTART_BACKOFF: Duration = Duration::from_millis(500);
-/// Targets that one entry moves, and bytes of twin updates in it.
+/// Limits per log entry: the number of targets, and the total size of their twin updates.
 const BATCH_TARGETS: usize = 256;
 const BATCH_BYTES: usize = 256 << 10;
-/// Targets that are kept ready, and calls that are open, for one job in one partition.
+/// Limits per job and partition: ready targets kept in memory, and calls in flight.
 const MAX_READY: usize = 1024;
 const MAX_CALLS: usize = 1024;
-/// Repeated passes over the pending targets take at most one part in so many of the time.
+/// Before a paced scan repeats, it waits this multiple of the time that the previous scan took.
 const PASS_DUTY_CYCLE: u32 = 10;
 /// Scans for due targets overlap by this time, because clocks may be set back a little.
 const CLOCK_OVERLAP: Duration = Duration::from_secs(60);
@@ -49,14 +49,14 @@ struct Runner {
     ready: VecDeque<Identity>,
     pending: Pass,
     running: Pass,
-    /// Finds the devices that have joined a continuous job unseen.
+    /// Finds devices that now match a continuous job but that the change feed missed.
     joining: Pass,
-    /// When the pending targets are to be passed over again.
+    /// When to rescan the pending targets.
     look_again_at: Option<Timestamp>,
     /// No running target is due before this.
     due_from: Timestamp,
     calls: JoinSet<(Identity, TargetRecord, CallResult)>,
-    /// The targets whose calls are open, or whose results are not logged yet.
+    /// The targets whose calls are in flight, or whose results are not yet committed.
     calling: BTreeSet<Identity>,
 }
 
@@ -64,9 +64,9 @@ struct Runner {
 #[derive(Debug, Default)]
 struct Pass {
     cursor: Option<Vec<u8>>,
-    /// Whether another one is to follow.
+    /// Whether another scan is requested.
     is_wanted: bool,
-    /// The time that the last one has spent on its pages, and when it ended.
+    /// The time that the latest scan spent on its pages.
     took: Duration,
     ended: Option<Instant>,
 }
@@ -97,7 +97,7 @@ async fn run_share(leadership: Leadership, share: JobShare) {
     let result = async { Runner::open(leadership.clone(), share).await?.run().await }.await;
     leadership.state.jobs.demand.lock().remove(&number);
     if let Err(refused) = result {
-        tracing::debug!(job = %id, ?refused, "a job's runner starts again");
+        tracing::debug!(job = %id, ?refused, "restarting a job's runner");
         sleep(RESTART_BACKOFF).await;
     }
 }
@@ -156,7 +156,7 @@ impl Runner {
         Ok(())
     }
 
-    /// Reads the share again. False once there is nothing left to do.
+    /// Reloads the share. Returns `false` once there is nothing left to do.
     fn refresh(&mut self) -> Result<bool, Refused> {
         let share = self
             .leadership
@@ -182,7 +182,7 @@ impl Runner {
         Ok(!self.share.is_done())
     }
 
-    /// Takes one page from each source of work. False if there was none.
+    /// Processes one page from each source of work. Returns `false` if there was no work.
     async fn round(&mut self) -> Result<bool, Refused> {
         let mode = self.share.directive.mode;
         // All targets are selected first, so that the job's own updates cannot change its set.
@@ -211,7 +211,7 @@ impl Runner {
         Ok(self.examine_pending().await? || has_worked)
     }
 
-    /// Adds a page of targets, and gives the next cursor. Only the first selection logs its cursor.
+    /// Adds a page of targets and returns the next cursor. Only the initial selection persists its cursor.
     async fn select(&mut self, after: Vec<u8>, is_first: bool) -> Result<Option<Vec<u8>>, Refused> {
         let (rules, id) = (Arc::clone(&self.rules), self.share.id.clone());
         let page = self.leadership.read(move |reader| {
@@ -248,19 +248,21 @@ impl Runner {
 
     /// Examines the running targets that are due, or else a page of a pass over all of them.
     async fn examine_running(&mut self) -> Result<bool, Refused> {
-        let (id, most, now) = (
+        let (id, limit, now) = (
             self.share.id.clone(),
             self.capacity(),
             self.leadership.now(),
         );
-        if most == 0 || self.share.counts.running == 0 {
+        if limit == 0 || self.share.counts.running == 0 {
             return Ok(false);
         }
         let (pass, from, begun) = (self.running.next_page(false), self.due_from, Instant::now());
         let is_pass = pass.is_some();
         let page = self.leadership.read(move |reader| match pass {
-            Some(after) => reader.running_targets(&id, Timestamp(0)..=Timestamp::MAX, &after, most),
-            None => reader.running_targets(&id, from..=now, &[], most),
+            Some(after) => {
+                reader.running_targets(&id, Timestamp(0)..=Timestamp::MAX, &after, limit)
+            }
+            None => reader.running_targets(&id, from..=now, &[], limit),
         });
         let (targets, cursor) = page.await?;
         if is_pass {
@@ -272,7 +274,7 @@ impl Runner {
     }
 
     async fn examine_pending(&mut self) -> Result<bool, Refused> {
-        let (id, most, now) = (
+        let (id, limit, now) = (
             self.share.id.clone(),
             self.capacity(),
             self.leadership.now(),
@@ -280,8 +282,8 @@ impl Runner {
         self.pending.is_wanted |= self.look_again_at.take_if(|at| *at <= now).is_some();
         let is_open = self.share.directive.mode.is_open();
         let is_blocked =
-            is_open && (self.ready.len() + most > MAX_READY || self.rules.is_closed_for_all(now));
-        if most == 0 || is_blocked || self.share.counts.pending == 0 {
+            is_open && (self.ready.len() + limit > MAX_READY || self.rules.is_closed_for_all(now));
+        if limit == 0 || is_blocked || self.share.counts.pending == 0 {
             return Ok(false);
         }
         let Some(after) = self.pending.next_page(is_open) else {
@@ -290,16 +292,16 @@ impl Runner {
         let begun = Instant::now();
         let (targets, cursor) = self
             .leadership
-            .read(move |reader| reader.pending_targets(&id, &after, most))
+            .read(move |reader| reader.pending_targets(&id, &after, limit))
             .await?;
         let has_logged = self.examine(targets).await?;
-        // Only looking in vain counts against the duty cycle.
+        // Only pages that produced no work count against the duty cycle.
         self.pending
             .advance(cursor, if has_logged { Instant::now() } else { begun });
         Ok(true)
     }
 
-    /// How many targets may be examined at once, each of which may start.
+    /// Returns how many targets can be examined at once, assuming that all of them start.
     fn capacity(&self) -> usize {
         let by_size = BATCH_BYTES / self.rules.spec.action.template().len().max(1);
         by_size
@@ -318,12 +320,12 @@ impl Runner {
 }
 
 impl Pass {
-    /// The cursor of the next page, if a pass is under way or may begin.
+    /// Returns the cursor of the next page, if a scan is in progress or may start.
     fn next_page(&mut self, is_paced: bool) -> Option<Vec<u8>> {
-        let has_rested = self
+        let is_due = self
             .ended
             .is_none_or(|ended| ended.elapsed() >= self.took * PASS_DUTY_CYCLE);
-        if self.cursor.is_none() && self.is_wanted && (has_rested || !is_paced) {
+        if self.cursor.is_none() && self.is_wanted && (is_due || !is_paced) {
             *self = Pass {
                 cursor: Some(Vec::new()),
                 ..Pass::default()

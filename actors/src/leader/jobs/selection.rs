@@ -11,10 +11,10 @@ use crate::wire::error::Refused;
 use crate::wire::jobs::{Preview, PreviewTargets};
 use crate::wire::request::Answer;
 
-/// Targets that one entry adds.
+/// The maximum number of targets added per log entry.
 const PAGE_TARGETS: usize = 2048;
 
-/// A job's targets, made ready for searching.
+/// A job's targets with their condition compiled.
 #[derive(Debug)]
 pub(super) struct Selection {
     targets: JobTargets,
@@ -37,7 +37,7 @@ impl Selection {
         Ok(Self { targets, condition })
     }
 
-    /// Blocks on the disk. An empty cursor is the beginning.
+    /// Returns the page of targets after the cursor, or the first page if it is empty. Performs blocking I/O.
     pub(super) fn page(&self, reader: &Reader, after: &[u8]) -> Result<TargetPage, PartitionError> {
         match (&self.targets, &self.condition) {
             (JobTargets::FailedOf(id), _) => reader.failed_targets(id, after, PAGE_TARGETS),

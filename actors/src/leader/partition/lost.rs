@@ -16,11 +16,11 @@ use crate::node::metrics;
 use crate::wire::session::{CheckSessionsHeld, CloseReason};
 
 const ASK_DEADLINE: Duration = Duration::from_secs(2);
-const RETRY: Duration = Duration::from_secs(1);
-/// Cleaning up has the lowest rank: after each entry it rests so many times as long as that took, up to [`RETRY`].
-const REST: u32 = 3;
-/// It rests so much longer while devices wait to connect. Most of them are those whose sessions it would end.
-const REST_FOR_NEWCOMERS: Duration = Duration::from_secs(4);
+const RETRY_BACKOFF: Duration = Duration::from_secs(1);
+/// Cleanup has low priority: after each full batch, sleep this multiple of its duration, up to [`RETRY_BACKOFF`].
+const SLEEP_FACTOR: u32 = 3;
+/// Extra delay while devices wait to connect. Most of them are about to replace the sessions being cleaned up.
+const BUSY_DELAY: Duration = Duration::from_secs(4);
 
 /// Detaches those of an edge's sessions that it does not hold. Runs until that is done, or the term ends.
 pub(super) async fn detach_if_lost(
@@ -34,13 +34,13 @@ pub(super) async fn detach_if_lost(
         count += loop {
             match detach_batch(&leadership, edge, batch).await {
                 Some(count) => break count,
-                None => sleep(RETRY).await,
+                None => sleep(RETRY_BACKOFF).await,
             }
         };
         if batch.len() == BATCH {
-            sleep((REST * begun.elapsed()).min(RETRY)).await;
+            sleep((SLEEP_FACTOR * begun.elapsed()).min(RETRY_BACKOFF)).await;
             if leadership.context.admission.waiting.count() > 0 {
-                sleep(REST_FOR_NEWCOMERS).await;
+                sleep(BUSY_DELAY).await;
             }
         }
     }
@@ -50,7 +50,7 @@ pub(super) async fn detach_if_lost(
     }
 }
 
-/// `None` when the edge did not answer, or the entry was not committed.
+/// Detaches the lost sessions in `batch` and counts them. `None` if the edge did not respond or the commit failed.
 async fn detach_batch(
     leadership: &Leadership,
     edge: NodeId,
@@ -90,7 +90,7 @@ fn current(leadership: &Leadership, sessions: &[EndedSession]) -> Vec<EndedSessi
     sessions.iter().filter(is_current).cloned().collect()
 }
 
-/// The current ones of these sessions that their edge does not hold; `None` without an answer.
+/// Returns the sessions that are current but not held by `edge`, or `None` if it does not respond.
 pub(super) async fn not_held(
     leadership: &Leadership,
     edge: NodeId,

@@ -1,11 +1,11 @@
-//! Sessions that the tables name and whose edges have yet to confirm them.
+//! Tracks stored sessions that their edges have not yet confirmed.
 //!
-//! A new leader knows sessions only from the tables. For each edge it notes the newest epoch, and then the epochs that
-//! the edge confirms, so beginning to lead costs no list. After the grace period the rest are [checked, and detached if
-//! they are lost](super::lost). The same happens when the link to an edge breaks.
+//! A new leader knows sessions only from the tables. For each edge it records the newest epoch and then the epochs that
+//! the edge confirms, so it need not list all sessions at the start of a term. After the grace period the rest are
+//! [checked, and detached if they are lost](super::lost). The same happens when the link to an edge breaks.
 //!
-//! Nodes have a link each way, and one of the two may break alone. Then the leader has lost an edge, while the edge
-//! sees no reason to confirm anything. So the leader prompts each reachable edge that it has not heard since.
+//! Nodes have one link in each direction, and either can break alone. The leader may thus lose an edge that sees no
+//! reason to confirm its sessions, so it prompts every reachable edge that has not confirmed since.
 //!
 //! An edge may miss the grant of a session: the entry took too long, or the answer was lost with a link. So each grant
 //! is checked once with its edge, after the edge's deadline.
@@ -26,26 +26,26 @@ use crate::leader::ending::BATCH;
 use crate::wire::session::{ATTACH_DEADLINE, CloseReason, ConfirmSessions, PromptConfirmation};
 
 const PROMPT_DEADLINE: Duration = Duration::from_secs(1);
-/// An edge learns of a grant within this time, or never.
-const HEARD_AFTER: Duration = ATTACH_DEADLINE.saturating_add(Duration::from_secs(2));
+/// The maximum time for a grant to reach its edge.
+const GRANT_TIMEOUT: Duration = ATTACH_DEADLINE.saturating_add(Duration::from_secs(2));
 
-/// Times are on the node's clock of punctual time: a node that was late itself gives nobody up for it.
+/// The sessions that await confirmation. Deadlines exclude this node's own stalls, so that a stall ends no sessions.
 #[derive(Debug)]
 pub(super) struct UnconfirmedSessions {
     leadership: Leadership,
     rounds: Vec<Round>,
-    /// Single sessions, and when they are checked: new ones, and those that their edge did not seem to hold.
+    /// Individual sessions with their check times: newly granted ones, and those that their edge did not confirm.
     granted: VecDeque<(Instant, EndedSession)>,
     suspects: VecDeque<(Instant, EndedSession)>,
-    /// Edges that have not named their sessions since they were lost. They may hold some that ended meanwhile.
+    /// Edges that have not confirmed their sessions since they were lost. They may hold sessions that have ended.
     unheard: BTreeSet<NodeId>,
-    /// The newest start of each edge that has confirmed.
+    /// The incarnation in each edge's latest confirmation.
     incarnations: BTreeMap<NodeId, Incarnation>,
-    /// Checks that are under way. They end with the term.
+    /// Checks in progress. They are aborted when the term ends.
     tasks: JoinSet<()>,
 }
 
-/// The sessions of one edge up to an epoch, which count as unconfirmed at a deadline.
+/// One edge's sessions up to epoch `newest`, which must be confirmed by `deadline`.
 #[derive(Debug)]
 struct Round {
     edge: NodeId,
@@ -55,7 +55,7 @@ struct Round {
 }
 
 impl UnconfirmedSessions {
-    /// Every session there is.
+    /// Starts with all of the partition's sessions unconfirmed.
     pub(super) fn all(leadership: Leadership) -> UnconfirmedSessions {
         let edges = leadership.reader().session_nodes();
         let mut all = UnconfirmedSessions {
@@ -100,13 +100,14 @@ impl UnconfirmedSessions {
             .extend(sessions.into_iter().map(|session| (deadline, session)));
     }
 
-    /// Remembers to ask for a session that has just been granted.
+    /// Schedules a check that the edge has learned of a newly granted session.
     pub(super) fn grant(&mut self, session: EndedSession) {
-        self.granted.push_back((self.now() + HEARD_AFTER, session));
+        self.granted
+            .push_back((self.now() + GRANT_TIMEOUT, session));
     }
 
-    /// Confirms an edge's sessions. Returns for each why it is over, if it is. Sessions of an older incarnation of the
-    /// edge end at once.
+    /// Confirms an edge's sessions, and returns a close reason for each one that has ended. Sessions of an older
+    /// incarnation of the edge get no grace period.
     pub(super) fn confirm(&mut self, request: &ConfirmSessions) -> Vec<Option<CloseReason>> {
         let (edge, incarnation) = (request.node, request.incarnation);
         if self.leadership.context.reaches(edge) {
@@ -200,7 +201,7 @@ async fn prompt_confirmation(leadership: Leadership, edge: NodeId) {
         partition: leadership.partition(),
     };
     if let Err(refused) = ask::node(&leadership.context, edge, request, PROMPT_DEADLINE).await {
-        tracing::debug!(%edge, ?refused, "an edge was not asked for its sessions");
+        tracing::debug!(%edge, ?refused, "cannot prompt an edge to confirm sessions");
     }
 }
 

@@ -5,7 +5,7 @@ use std::time::Duration;
 use roost_model::{LockToken, Timestamp};
 
 /// Added to a lock's expiry, so that the log's time has passed it, too.
-const MARGIN: Duration = Duration::from_millis(20);
+const EXPIRY_MARGIN: Duration = Duration::from_millis(20);
 
 /// Lock tokens with their expiry. The window keeps the list short.
 #[derive(Debug, Default)]
@@ -35,7 +35,7 @@ impl HeldLocks {
 
     pub(super) fn until_first_expiry(&self, now: Timestamp) -> Option<Duration> {
         let first = self.0.iter().map(|(_, until)| *until).min()?;
-        Some(first.since(now) + MARGIN)
+        Some(first.since(now) + EXPIRY_MARGIN)
     }
 
     pub(super) fn clear(&mut self) {
@@ -67,7 +67,7 @@ mod tests {
         held.add(lock(2), Timestamp(10));
         assert_eq!(held.len(), 2);
         let first = held.until_first_expiry(Timestamp(4)).unwrap();
-        assert_eq!(first, Duration::from_millis(6) + MARGIN);
+        assert_eq!(first, Duration::from_millis(6) + EXPIRY_MARGIN);
         assert!(!held.remove_expired(Timestamp(9)));
         assert!(held.remove_expired(Timestamp(10)));
         assert!(held.contains(lock(1)) && !held.contains(lock(2)));

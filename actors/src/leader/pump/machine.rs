@@ -22,8 +22,8 @@ use super::protocol::{
 use crate::wire::error::Refused;
 use crate::wire::queue::ReceivedMessage;
 
-/// Messages that a session holds at the same time; a few unsettled ones do not block those behind them. Inboxes of
-/// earlier releases have room for 64 deliveries, methods and notifications included.
+/// The maximum number of messages locked for a session, so that a few unsettled ones do not block the rest. It must fit
+/// the inboxes of earlier releases, which hold 64 deliveries including methods and notifications.
 pub(super) const WINDOW: usize = 48;
 /// Proposals in flight for one device; beyond this, commands wait.
 pub(super) const PROPOSALS_IN_FLIGHT: usize = 64;
@@ -43,7 +43,7 @@ pub(super) struct DeliveryPump {
     resyncing: bool,
     /// The queue may have messages to lock.
     backlog: bool,
-    /// For each proposal in flight, oldest first: the places of the window that are reserved for it.
+    /// The number of window slots reserved by each proposal in flight, oldest first.
     reserved: VecDeque<usize>,
     /// A proposal to lock is in flight.
     locking: bool,

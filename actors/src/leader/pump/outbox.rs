@@ -12,8 +12,8 @@ use crate::wire::queue::ReceivedMessage;
 /// The size limit of a batch; a larger message goes alone.
 const BATCH_BYTES: usize = 1 << 20;
 /// The first back-off. An edge may not know the session yet, or its inbox may be full.
-const FIRST_RETRY: Duration = Duration::from_millis(25);
-const LAST_RETRY: Duration = Duration::from_secs(1);
+const MIN_BACKOFF: Duration = Duration::from_millis(25);
+const MAX_BACKOFF: Duration = Duration::from_secs(1);
 
 /// First in, first out; one call at a time, so that messages stay in order.
 #[derive(Debug)]
@@ -21,7 +21,7 @@ pub(super) struct Outbox {
     messages: VecDeque<ReceivedMessage>,
     /// When to try again after a failure.
     retry_at: Option<Instant>,
-    pause: Duration,
+    backoff: Duration,
 }
 
 impl Default for Outbox {
@@ -29,7 +29,7 @@ impl Default for Outbox {
         Self {
             messages: VecDeque::new(),
             retry_at: None,
-            pause: FIRST_RETRY,
+            backoff: MIN_BACKOFF,
         }
     }
 }
@@ -62,13 +62,13 @@ impl Outbox {
     pub(super) fn remove_delivered(&mut self, count: usize) {
         self.messages.drain(..count);
         self.retry_at = None;
-        self.pause = FIRST_RETRY;
+        self.backoff = MIN_BACKOFF;
     }
 
     /// Schedules the batch again. An edge that did not answer may get it twice.
     pub(super) fn back_off(&mut self, now: Instant) {
-        self.retry_at = Some(now + self.pause);
-        self.pause = (self.pause * 2).min(LAST_RETRY);
+        self.retry_at = Some(now + self.backoff);
+        self.backoff = (self.backoff * 2).min(MAX_BACKOFF);
     }
 
     pub(super) fn next_batch(&self) -> Vec<ReceivedMessage> {

@@ -1,7 +1,7 @@
 //! The events and actions between the pump's state machine and its task.
 //!
-//! They alternate: each event gives one action, and the result of that action is the next event. `R` is a request to
-//! enqueue with its reply port, which the state machine only passes on.
+//! They alternate: each event produces one action, and the result of that action is the next event. `R` is an enqueue
+//! request with its reply port, opaque to the state machine.
 
 use roost_model::{ConnectionEpoch, Event, LockToken, NodeId, QueuedMessage, Timestamp};
 use roost_partition::Locked;
@@ -15,7 +15,7 @@ use crate::wire::queue::ReceivedMessage;
 pub(crate) enum PumpCommand<R> {
     /// A back end sends a message.
     Enqueue(R),
-    /// A message was settled, which frees a place in the window. With `again` it is back in the queue.
+    /// A message was settled, which frees a slot in the window. If `again` is set, it was requeued.
     Settled { lock: LockToken, again: bool },
     /// The session, its subscriptions or the queue may have changed.
     Wake,
@@ -44,7 +44,7 @@ pub(super) enum PumpEvent<R> {
     },
     /// No lock was proposed, because the queue is empty.
     QueueEmpty,
-    /// The oldest proposal has locked messages. `depth` is the queue's, given only when no more can be locked.
+    /// The oldest proposal has locked messages. `depth` is the queue depth, set only when no more can be locked.
     Locked {
         locked: Locked,
         depth: Option<u32>,
@@ -60,19 +60,19 @@ pub(super) enum PumpEvent<R> {
 
 #[derive(Debug, PartialEq, Eq)]
 pub(super) enum PumpAction<R> {
-    /// Look up the device's session. Gives `Receiver`.
+    /// Look up the device's session. Produces `Receiver`.
     ReadReceiver,
-    /// Read messages with their content. Gives `Loaded`.
+    /// Read messages with their content. Produces `Loaded`.
     Load(Load),
-    /// Propose a message, locked for the session `lock_for` in the same entry. Gives `EnqueueProposed`, or `Tick`
+    /// Propose a message, locked for the session `lock_for` in the same entry. Produces `EnqueueProposed`, or `Tick`
     /// after refusing the request.
     ProposeEnqueue {
         request: R,
         lock_for: Option<ConnectionEpoch>,
     },
-    /// Propose to lock waiting messages. Gives `LockProposed`, `QueueEmpty` or `LockFailed`.
+    /// Propose to lock queued messages. Produces `LockProposed`, `QueueEmpty` or `LockFailed`.
     ProposeLock { epoch: ConnectionEpoch, most: usize },
-    /// Send a batch to the edge. Gives `Delivered` or `DeliveryFailed`.
+    /// Send a batch to the edge. Produces `Delivered` or `DeliveryFailed`.
     Deliver {
         to: Receiver,
         messages: Vec<ReceivedMessage>,

@@ -1,4 +1,4 @@
-//! The pump's rules as tables. A row is an input and the action that it must give.
+//! Table tests of the pump. Each row has an input and the expected action.
 
 mod story;
 

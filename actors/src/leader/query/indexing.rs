@@ -1,8 +1,7 @@
-//! Builds the indexes that queries would have used.
+//! Builds indexes on demand for queries.
 //!
-//! A query with an equality on a path that has no index makes the leader build one: step by step through
-//! the log, one index of a partition at a time. When there are as many as there may be, the one that was
-//! not used for longest goes, if it was not used for a while.
+//! An equality on an unindexed path makes the leader build an index, incrementally through the log and one at a time
+//! per partition. At the index limit, the least recently used one is evicted if it has been idle long enough.
 
 use std::collections::HashMap;
 use std::time::{Duration, Instant};
@@ -14,10 +13,10 @@ use tokio::sync::Notify;
 use crate::leader::Leadership;
 use crate::node::metrics;
 
-/// Twins that one log entry takes into an index.
-const STEP: u32 = 2048;
-/// An index that was used within this time does not go for another.
-const IN_USE: Duration = Duration::from_secs(600);
+/// The number of twins indexed per log entry.
+const TWINS_PER_STEP: u32 = 2048;
+/// An index that was used within this time is not evicted.
+const MIN_IDLE_TIME: Duration = Duration::from_secs(600);
 
 /// The use of a partition's indexes in one term. A new leader begins as if all had just been used.
 #[derive(Debug, Default)]
@@ -79,20 +78,20 @@ impl Indexing {
             path: path.clone(),
             most,
             instead_of,
-            step: STEP,
+            step: TWINS_PER_STEP,
         });
         self.wanted.notify_one();
     }
 }
 
 impl Usage {
-    /// The index that was not used for longest, if that is long enough.
+    /// Returns the least recently used index, if it has been idle long enough to be evicted.
     fn idle(&self, known: &[IndexPath]) -> Option<IndexPath> {
         let last_use = |path: &IndexPath| *self.used.get(path).unwrap_or(&self.since);
         known
             .iter()
             .min_by_key(|path| last_use(path))
-            .filter(|path| last_use(path).elapsed() >= IN_USE)
+            .filter(|path| last_use(path).elapsed() >= MIN_IDLE_TIME)
             .cloned()
     }
 }

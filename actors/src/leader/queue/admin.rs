@@ -7,9 +7,9 @@ use crate::wire::error::damaged;
 use crate::wire::queue::{ListDeadLetters, ListMessages, PurgeMessages, RemoveDeadLetters};
 use crate::wire::request::Answer;
 
-/// A page of messages carries about as many bytes.
+/// The approximate size limit of a page of messages.
 const PAGE_BYTES: usize = 1 << 20;
-/// Messages that one entry purges.
+/// The maximum number of messages purged per log entry.
 const PURGED_AT_ONCE: u32 = 1000;
 
 impl ServeAtLeader for ListMessages {

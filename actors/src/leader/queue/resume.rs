@@ -1,10 +1,10 @@
-//! Delivery of messages goes on after a change of leader.
+//! Resumes message delivery after a leader change.
 
 use roost_cluster::blocking;
 
 use crate::leader::Leadership;
 
-/// Duty: finds the attached devices that want messages and have some, and wakes their actors up.
+/// Duty: wakes the actors of subscribed devices that have queued messages.
 pub(crate) async fn wake_receivers(leadership: Leadership) {
     let reader = leadership.reader().clone();
     if reader.queue_statistics().queued == 0 {

@@ -1,4 +1,4 @@
-//! Gives up messages and feedback that have expired.
+//! Dead-letters expired messages and drops expired feedback.
 
 use std::time::Duration;
 
@@ -9,17 +9,17 @@ use roost_partition::{PartitionError, SweepQueues};
 use crate::leader::Leadership;
 use crate::wire::error::{Refused, damaged};
 
-/// Messages that one entry gives up.
-const AT_ONCE: u32 = 256;
+/// The maximum number of messages expired per log entry.
+const BATCH_MESSAGES: u32 = 256;
 /// Sweeps overlap by this time, because clocks may be set back a little.
-const OVERLAP: Duration = Duration::from_secs(10);
-const INTERVAL: Duration = Duration::from_secs(1);
+const CLOCK_OVERLAP: Duration = Duration::from_secs(10);
+const SWEEP_INTERVAL: Duration = Duration::from_secs(1);
 
 /// Duty: removes expired messages and feedback.
 pub(crate) async fn sweep_expired(leadership: Leadership) {
     let mut swept_until = Timestamp(0);
     loop {
-        tokio::time::sleep(INTERVAL).await;
+        tokio::time::sleep(SWEEP_INTERVAL).await;
         if let Err(refused) = sweep_once(&leadership, &mut swept_until).await {
             tracing::debug!(?refused, "nothing was swept by this leader");
         }
@@ -31,12 +31,12 @@ async fn sweep_once(leadership: &Leadership, swept_until: &mut Timestamp) -> Res
         let (from, now) = (*swept_until, leadership.now());
         if !is_due(leadership, from, now).map_err(damaged)? {
             // The watermark follows a clock that was set back, because new expiries do, too.
-            *swept_until = now.saturating_sub(OVERLAP);
+            *swept_until = now.saturating_sub(CLOCK_OVERLAP);
             return Ok(());
         }
         let command = SweepQueues {
             from,
-            most: AT_ONCE,
+            most: BATCH_MESSAGES,
             limits: leadership.queue_limits(),
         };
         let swept = leadership.propose(command).await?;

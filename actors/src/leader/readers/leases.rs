@@ -60,7 +60,7 @@ impl LeaseRegistry {
     /// Grants a lease, and returns the readers that it evicts. Idempotent.
     ///
     /// # Errors
-    /// Why there is none for it.
+    /// A reader with a higher owner level holds the partition, or the group has too many readers.
     pub(super) fn acquire(
         &mut self,
         node: NodeId,
@@ -123,7 +123,7 @@ impl LeaseRegistry {
         verdicts(node, &numbers, evicted)
     }
 
-    /// A node is gone, and its readers with it.
+    /// Drops all leases of `node`.
     pub(super) fn drop_node(&mut self, node: NodeId) {
         self.heard.remove(&node);
         for leases in self.groups.values_mut() {
@@ -142,7 +142,6 @@ impl LeaseRegistry {
         silent.into_iter().for_each(|node| self.drop_node(node));
     }
 
-    /// How many have a lease.
     #[cfg(test)]
     fn len(&self) -> usize {
         self.groups.values().map(Vec::len).sum()

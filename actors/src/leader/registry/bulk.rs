@@ -1,4 +1,4 @@
-//! Many changes in few log entries.
+//! Applies bulk registry operations in as few log entries as possible.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -26,13 +26,13 @@ use crate::wire::registry::{ApplyBulk, BulkOperation, IdentityDraft};
 use crate::wire::request::Answer;
 
 /// The cost of reading one twin, in the items that `offload` counts.
-const TWIN: usize = 16;
+const TWIN_COST: usize = 16;
 
-/// Bytes of stored twins that one entry may rewrite. A short command can cost as much as its twin is long, and all other
-/// clients of the partition wait while an entry is applied.
+/// The maximum size of the stored twins that one entry rewrites. Even a short command costs time proportional to its
+/// twin's size, and all other clients of the partition wait while an entry is applied.
 const ENTRY_TWIN_BYTES: usize = 256 << 10;
-/// The pause between such entries. Without it a few of these requests take all processors, and outrun the flushes.
-const ENTRY_PAUSE: Duration = Duration::from_millis(10);
+/// Delay between the entries of one request. Without it, a few requests use all CPUs and outrun the flushes.
+const ENTRY_DELAY: Duration = Duration::from_millis(10);
 
 /// The command of a [`BulkOperation`].
 struct BulkCommand(Command);
@@ -68,7 +68,7 @@ impl Proposal for BulkCommand {
 impl ServeAtLeader for ApplyBulk {
     async fn serve(self, leadership: &Leadership) -> Answer<Self> {
         let operations = Arc::unwrap_or_clone(self.operations);
-        let (places, operations, mut failures) = without_refused_ids(leadership, operations)?;
+        let (indexes, operations, mut failures) = without_refused_ids(leadership, operations)?;
         if operations.is_empty() {
             return Ok(failures);
         }
@@ -85,15 +85,15 @@ impl ServeAtLeader for ApplyBulk {
             .map(|operation| command(operation, limits))
             .collect::<Result<Vec<_>, _>>()?;
         let (commands, costs) = prepare(leadership, commands).await?;
-        let mut items = commands.into_iter().zip(places.into_iter().zip(disables));
+        let mut items = commands.into_iter().zip(indexes.into_iter().zip(disables));
         for (number, length) in entry_lengths(&costs).into_iter().enumerate() {
             if number > 0 {
-                tokio::time::sleep(ENTRY_PAUSE).await;
+                tokio::time::sleep(ENTRY_DELAY).await;
             }
             let (commands, items): (Vec<_>, Vec<_>) = items.by_ref().take(length).unzip();
             match apply_entry(leadership, commands, items).await {
                 Ok(failed) => failures.extend(failed),
-                // Earlier entries are applied, so the request must not be sent again as if nothing were.
+                // Earlier entries are already applied, so the caller must not treat the request as unstarted.
                 Err(_) if number > 0 => return Err(Refused::Unknown),
                 Err(refused) => return Err(refused),
             }
@@ -102,8 +102,8 @@ impl ServeAtLeader for ApplyBulk {
     }
 }
 
-/// Proposes commands as one entry. `items` has the place of each, and whether it disables its device: a session is closed
-/// with one code then, and with another for new keys.
+/// Proposes commands as one entry. `items` holds each command's index in the request and whether it disables its
+/// device, which selects the error code for closed sessions.
 async fn apply_entry(
     leadership: &Leadership,
     commands: Vec<Command>,
@@ -154,14 +154,13 @@ async fn apply_entry(
     Ok(failures)
 }
 
-/// Removes the parts of imported twins that equal the stored ones, and gives the bytes of the stored twin that each
-/// command rewrites or deletes.
+/// Strips unchanged parts from imported twins. Also returns the stored twin bytes that each command touches.
 async fn prepare(
     leadership: &Leadership,
     mut commands: Vec<Command>,
 ) -> Result<(Vec<Command>, Vec<usize>), Refused> {
     let reader = leadership.reader().clone();
-    let done = offload::run(commands.len() * TWIN, move || {
+    let done = offload::run(commands.len() * TWIN_COST, move || {
         reader.leave_out_unchanged(&mut commands)?;
         let costs = commands
             .iter()
@@ -189,17 +188,16 @@ fn entry_lengths(costs: &[usize]) -> Vec<usize> {
     lengths
 }
 
-/// Operations that may be tried, with their places, and failures of those that would create an identity with an id
-/// that no new one may have.
+/// The indexes of the accepted operations, those operations, and the failures of those with an invalid new id.
 type Sorted = (Vec<u32>, Vec<BulkOperation>, Vec<(u32, ItemFailure)>);
 
 fn without_refused_ids(
     leadership: &Leadership,
     operations: Vec<BulkOperation>,
 ) -> Result<Sorted, Refused> {
-    let (mut places, mut sound, mut failures) = (Vec::new(), Vec::new(), Vec::new());
+    let (mut indexes, mut valid, mut failures) = (Vec::new(), Vec::new(), Vec::new());
     for (at, operation) in (0..).zip(operations) {
-        match refused_id(leadership, &operation, &sound)? {
+        match refused_id(leadership, &operation, &valid)? {
             Some(reason) => failures.push((
                 at,
                 ItemFailure {
@@ -208,12 +206,12 @@ fn without_refused_ids(
                 },
             )),
             None => {
-                places.push(at);
-                sound.push(operation);
+                indexes.push(at);
+                valid.push(operation);
             }
         }
     }
-    Ok((places, sound, failures))
+    Ok((indexes, valid, failures))
 }
 
 fn refused_id(
@@ -248,7 +246,7 @@ fn may_create(operation: &BulkOperation) -> bool {
     matches!(operation, BulkOperation::Put { mode, .. } if *mode != PutMode::Update)
 }
 
-/// Draws the keys that the operation may need.
+/// Converts an operation to a command, generating any keys that it needs.
 fn command(
     operation: BulkOperation,
     limits: (RegistryLimits, TwinLimits),

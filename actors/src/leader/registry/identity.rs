@@ -52,7 +52,7 @@ impl ServeAtDevice for RemoveIdentity {
     }
 }
 
-/// Registers an identity; keys are drawn here, before proposing, if none were given.
+/// Registers an identity. Missing keys are generated before the command is proposed.
 pub(crate) async fn create_identity(
     leadership: Leadership,
     draft: IdentityDraft,
@@ -77,7 +77,7 @@ pub(crate) async fn create_identity(
     Ok(IdentityView::new(*record, false, 0))
 }
 
-/// Updates an identity. When the answer comes, sessions that the update ends are cut.
+/// Updates an identity, and closes the sessions that the update revokes.
 async fn update_identity(
     leadership: Leadership,
     draft: IdentityDraft,
@@ -110,7 +110,7 @@ async fn update_identity(
     identity_view(leadership.reader(), updated.record)
 }
 
-/// Deletes an identity, a device's modules with it. When the answer comes, their sessions are cut.
+/// Deletes an identity, including a device's modules, and closes their sessions.
 async fn delete_identity(
     leadership: Leadership,
     identity: Identity,
@@ -132,7 +132,7 @@ async fn delete_identity(
     revoke_below(&leadership, gateways).await
 }
 
-/// Keys for the modules that an Edge device has.
+/// Generates keys for an Edge device's system modules. Returns `None` for other identities.
 pub(crate) fn edge_keys(draft: &IdentityDraft) -> Result<Option<Box<EdgeKeys>>, Refused> {
     if !draft.iot_edge {
         return Ok(None);

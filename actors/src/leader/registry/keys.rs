@@ -1,4 +1,4 @@
-//! New keys for identities.
+//! Regenerates the keys of identities.
 
 use roost_model::{Authentication, ErrorCode};
 use roost_partition::RegenerateKeys;

@@ -1,4 +1,4 @@
-//! What a lane does after a failure: it records and logs it, and waits.
+//! Failure handling of a route worker: records the failure, logs it and backs off.
 
 use std::time::Duration;
 
@@ -9,9 +9,9 @@ use super::first_event;
 use super::forward::MAX_PROBES;
 use super::lane::{Lane, Notice};
 
-/// The backoff doubles from the first of these to the second.
+/// The initial and maximum delay of the exponential backoff.
 const BACKOFF: (Duration, Duration) = (Duration::from_secs(1), Duration::from_secs(60));
-/// For an endpoint that throttles, but has taken a message within [`THROTTLING_GRACE`]. It does not count as failing.
+/// The backoff for a throttling endpoint with a success within [`THROTTLING_GRACE`], which does not count as failing.
 const THROTTLED_BACKOFF: (Duration, Duration) =
     (Duration::from_millis(100), Duration::from_secs(2));
 const THROTTLING_GRACE: Duration = Duration::from_secs(30);
@@ -51,7 +51,7 @@ impl Lane {
                 false => tracing::warn!(reason, "the endpoint fails; its messages wait"),
             }
         }
-        // A new message can show that the endpoint works, and must not wait for the few that it has refused.
+        // A new message ends the backoff early: it may prove the endpoint healthy, and must not wait for refused ones.
         let probed_to = self
             .doubt
             .filter(|doubt| doubt.refusals < MAX_PROBES && failure.retry_after.is_none());
@@ -76,7 +76,7 @@ impl Lane {
         }
     }
 
-    /// Whether the lane is half of the way to losing events, by their age or their size.
+    /// Returns whether the backlog has reached half of the retention limit, by age or size.
     fn is_near_retention(&self) -> impl Future<Output = bool> + use<> {
         let (leadership, place, (waiting, half)) =
             (self.leadership.clone(), self.place(), self.waiting_bytes());
@@ -92,7 +92,7 @@ impl Lane {
     }
 }
 
-/// Shortened by up to a quarter according to the partition, so that an endpoint's lanes do not all try at once.
+/// Returns the next delay. It is up to 25 % shorter depending on the partition, so that workers do not retry together.
 fn backoff(
     (first, last): (Duration, Duration),
     earlier_failures: u32,

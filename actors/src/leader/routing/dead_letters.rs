@@ -1,4 +1,4 @@
-//! The dead letters of lanes: a row for each since level 6, beside the latest ones in the lane's record.
+//! Dead letters of route workers. Since cluster level 6 each has a row; the latest are also in the worker's record.
 
 use std::collections::BTreeMap;
 use std::ops::Range;
@@ -15,7 +15,7 @@ use crate::wire::routing::{ListLaneDeadLetters, ResendLaneDeadLetters, SkipEvent
 
 /// Dead letters in one command, and in one page of a list.
 const PAGE: usize = 500;
-/// Requests to resend that wait for a lane.
+/// The maximum number of pending resend requests per worker.
 const MAX_RESENDS: usize = 1000;
 const END: SequenceNumber = SequenceNumber(u64::MAX);
 
@@ -55,7 +55,7 @@ pub(super) async fn save(leadership: &Leadership) -> Result<(), Refused> {
     Ok(())
 }
 
-/// The first page of a lane's dead letters in a range.
+/// Returns the first page of a worker's dead letters in `range`.
 pub(super) async fn list(
     leadership: &Leadership,
     lane: LaneId,
@@ -68,7 +68,7 @@ pub(super) async fn list(
     })
     .await;
     let rows = rows.map_err(|failure| Refused::rejected(ErrorCode::ServerError, failure.reason))?;
-    // Those from before level 6 have no rows.
+    // Dead letters from before cluster level 6 have no rows.
     let latest = leadership
         .state
         .lanes
@@ -81,7 +81,7 @@ pub(super) async fn list(
     Ok(all.into_values().take(PAGE).collect())
 }
 
-/// The lane as this leader has it. One that has not started yet is asked for again.
+/// Returns the worker's in-memory state. Fails with a transient error if it has not started yet.
 async fn running(leadership: &Leadership, id: LaneId) -> Result<StoredLane, Refused> {
     leadership.barrier().await?;
     let all = leadership.state.lanes.all();

@@ -1,11 +1,11 @@
-//! A lane that writes files. Nothing is buffered while a file's span passes: the stream is the buffer.
+//! Routing to files. Each file covers a time span, whose events stay in the event stream instead of a buffer.
 //!
 //! ```text
 //!  wait until the span is over ─► stream its pages to the store ─► propose the seal ─► make the file visible
 //! ```
 //!
-//! A leader that finds a seal writes that range again, under the same name, so no event is in two files. Streaming
-//! begins before the span is over once enough waits to fill a file.
+//! A seal is the committed event range of a file. A leader that finds one rewrites that range under the same name, so
+//! no event is in two files. Streaming starts before the span ends if the backlog is enough to fill a file.
 
 use std::time::Duration;
 
@@ -17,22 +17,22 @@ use tokio::time::{Instant, sleep_until};
 use super::lane::{Lane, within};
 use super::{dead_letters, first_event, read};
 
-/// While a span is open, the lane looks this often how much waits.
+/// How often the backlog's size is checked while a span is open.
 const SIZE_CHECK_INTERVAL: Duration = Duration::from_secs(1);
-/// A file's own name, that with the digest of its content, and one more in case a twin has changed between.
+/// Names tried per file: the plain name, one with the content's digest, and another in case a twin changed meanwhile.
 const MAX_NAMES: usize = 3;
 
 /// The range of the next file.
 struct Span {
     seal: Seal,
-    /// Whether the file may still end earlier, by its size.
+    /// Whether the size limit may still shorten the range.
     may_shrink: bool,
-    /// While later events can still belong to it: when it is over, by the cluster's clock and by this node's timer.
+    /// When the span closes, on the cluster clock and the monotonic clock. `None` once it is closed.
     open_until: Option<(Timestamp, Instant)>,
 }
 
 impl Span {
-    /// Waits until the next look at the span's size, or until it is over.
+    /// Sleeps until the next size check or the end of the span.
     async fn wait(&self) {
         if let Some((_, timer)) = self.open_until {
             sleep_until(timer.min(Instant::now() + SIZE_CHECK_INTERVAL)).await;
@@ -41,7 +41,7 @@ impl Span {
 }
 
 impl Lane {
-    /// Writes the next file, or passes over a span without messages for the endpoint.
+    /// Writes the next file, or skips a span that has no messages for the endpoint.
     pub(super) async fn write_file(&mut self, settings: &FileSettings) -> Result<(), Failure> {
         self.skip_lost(self.leadership.reader().bounds().begin);
         let span = match self.inspect(|record| record.seal) {
@@ -71,7 +71,7 @@ impl Lane {
                     tracing::info!(
                         name,
                         other_name,
-                        "a file's name is taken by other content, which stays"
+                        "the file name is in use; writing under another name"
                     );
                     (names, span.may_shrink) = (names + 1, false);
                     continue;
@@ -85,7 +85,7 @@ impl Lane {
         Ok(())
     }
 
-    /// Sends the span's messages to a new file, and counts them. None if retention has overtaken the file.
+    /// Streams the span's messages to a new file and returns their count, or `None` if retention has removed any.
     async fn stream_span(
         &mut self,
         span: &mut Span,
@@ -117,7 +117,7 @@ impl Lane {
         Ok(Some(count))
     }
 
-    /// Waits until the span of the next event is over, or may fill a file. None if there is no event.
+    /// Waits until the next event's span ends or has enough events to fill a file. `None` if there is no event.
     async fn await_span(&mut self, settings: &FileSettings) -> Result<Option<Span>, Failure> {
         let end_of_stream = self.leadership.reader().bounds().next;
         let Some((first, first_enqueued_at)) = first_event(&self.leadership, self.place()).await?
@@ -147,7 +147,7 @@ impl Lane {
         Ok(Some(span))
     }
 
-    /// Takes in the events that have come. The span closes when it is over, or before retention can overtake it.
+    /// Adds new events to the span. Closes it when its time is up, or before retention can remove its events.
     async fn extend(&mut self, span: &mut Span) -> Result<(), Failure> {
         let Some((over, timer)) = span.open_until else {
             return Ok(());
@@ -163,7 +163,7 @@ impl Lane {
         Ok(())
     }
 
-    /// The record keeps the seal even if the proposal fails, because it may still be committed.
+    /// Commits a file's range. The record keeps the seal even if the proposal fails, because it may still commit.
     async fn commit_seal(&mut self, seal: Seal) -> Result<(), Failure> {
         self.update(|record| record.seal = Some(seal));
         let lane = StoredLane {

@@ -1,12 +1,12 @@
-//! A lane that sends messages one by one or in batches, and decides whose fault a refusal is.
+//! Routing of single or batched messages, and deciding whether a refusal is caused by the message or the endpoint.
 //!
-//! A status such as 400 does not say whether the message or the endpoint is wrong. So a refused message keeps the
-//! cursor, and the lane goes on with later ones:
+//! A status such as 400 does not say which of the two is at fault. The cursor therefore stays at a refused message
+//! while the worker tries later ones:
 //!
 //! ```text
 //!  refused ─► a later message is taken, in any partition ─► sent again ─┬─► taken
 //!     │                                                                  └─► refused ─► dead-lettered
-//!     └─────► none is taken ─► the endpoint has failed; after the backoff the first is tried, and further ones
+//!     └─────► none is taken ─► the endpoint has failed; after the backoff the first is retried, then later ones
 //! ```
 
 use std::time::Duration;
@@ -19,25 +19,25 @@ use super::lane::{Doubt, Lane};
 use super::peers;
 use crate::node::sink::Verdict;
 
-/// A lane that has caught up reads once in this time, so that its batches grow with the load.
-const LINGER: Duration = Duration::from_millis(50);
-/// Refusals between two backoffs.
+/// The minimum interval between reads once a worker has caught up, so that its batches grow with the load.
+const LINGER_TIME: Duration = Duration::from_millis(50);
+/// The maximum number of refusals before the worker backs off.
 pub(super) const MAX_PROBES: usize = 100;
-/// A success in another partition proves the endpoint if it is this much later than the first refusal here.
+/// A success in another partition shows that the endpoint is healthy if it is this long after the first refusal here.
 const PROOF_MARGIN: Duration = Duration::from_secs(1);
-/// A single refused message is dead-lettered without a proof after this time, if the endpoint took a message within
-/// [`RECENT_SUCCESS`] before it and fails nowhere else.
+/// A single refused message is dead-lettered after this time even without a later success, if the endpoint accepted a
+/// message within [`RECENT_SUCCESS`] before it and is not failing in other partitions.
 const SINGLE_REFUSAL_WAIT: Duration = Duration::from_secs(5);
 const RECENT_SUCCESS: Duration = Duration::from_secs(60);
 
-/// The refusals since the last backoff that have no success after them.
+/// The refusals since the last backoff or success.
 #[derive(Default)]
 struct Round {
     first: Option<Failure>,
     count: usize,
 }
 
-/// What became of a batch, beside its dead letters.
+/// The result of sending a batch, excluding dead-lettered messages.
 #[derive(Default)]
 pub(super) struct Sent {
     pub(super) accepted: Vec<SequenceNumber>,
@@ -72,7 +72,7 @@ impl Lane {
         }
         self.note_unblocked();
         if self.place() >= end {
-            sleep_until(began + LINGER).await;
+            sleep_until(began + LINGER_TIME).await;
         }
         Ok(())
     }
@@ -117,7 +117,7 @@ impl Lane {
             }
             self.note_delivered(sent.accepted.len() as u64);
             if is_blocked_before && round.first.is_none() {
-                // The lane goes back to its cursor.
+                // The endpoint accepts messages again, so restart from the cursor.
                 return failure.map_or(Ok(()), Err);
             }
         }
@@ -134,7 +134,7 @@ impl Lane {
         round.first.get_or_insert_with(|| refusal(message, reason));
     }
 
-    /// Gives the refusal if the doubt remains. The message goes alone, so that none overtakes it once it is taken.
+    /// Resends the first refused message on its own, to preserve order. Returns the refusal if it is refused again.
     async fn retry_first_refused(&mut self, doubt: Doubt) -> Result<Option<Failure>, Failure> {
         let mut page = self.select(self.place()..doubt.probed_to).await?;
         self.skip_lost(page.covers.start);
@@ -178,7 +178,7 @@ impl Lane {
         }
     }
 
-    /// Sends the first messages, and leaves those in `pending` that have failed or were not tried.
+    /// Sends one batch from the front of `pending`. Failed and unsent messages stay in `pending`.
     pub(super) async fn send_batch(&mut self, pending: &mut Vec<RoutedMessage>) -> Sent {
         if !self.admit(&pending[0]) {
             pending.remove(0);

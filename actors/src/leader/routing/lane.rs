@@ -1,4 +1,4 @@
-//! One endpoint in one partition. One page is under way at a time, which keeps the order of each device.
+//! The route worker of one endpoint in one partition. One page is in flight at a time, which keeps per-device order.
 
 use std::collections::BTreeSet;
 use std::ops::Range;
@@ -21,11 +21,11 @@ use crate::leader::Leadership;
 use crate::node::routing::LaneMetrics;
 use crate::node::sink::{Confinement, Destination, Sink, Verdict};
 
-/// For a connection or a batch. Sinks give up a little sooner, and keep the verdicts that they have by then.
+/// Timeout for connecting or sending a batch. Sinks time out slightly earlier, and return their partial results.
 const SINK_TIMEOUT: Duration = Duration::from_secs(35);
-/// For a part of a file.
+/// Timeout for writing one part of a file.
 const FILE_TIMEOUT: Duration = Duration::from_secs(120);
-/// A lane logs one line of a kind in this time.
+/// The minimum interval between a worker's log lines of one kind.
 const LOG_INTERVAL: Duration = Duration::from_secs(60);
 
 pub(super) struct Lane {
@@ -41,17 +41,17 @@ pub(super) struct Lane {
     /// Events after the cursor that are delivered or dead-lettered, and are not sent again.
     pub(super) settled: BTreeSet<SequenceNumber>,
     pub(super) doubt: Option<Doubt>,
-    /// A refusal of an event before it is final: the endpoint has taken others since it first refused that one.
+    /// Refusals of events before this offset are final: the endpoint has accepted others since it first refused them.
     pub(super) proven_to: SequenceNumber,
     /// Backoffs since the last success.
     pub(super) failures: u32,
-    /// None for the first hub.
+    /// Restrictions on the sink's connections. `None` for the first hub.
     confinement: Option<Confinement>,
     has_short_ids: bool,
     selector: Arc<Selector>,
-    /// Conditions that were undefined before this place are counted. A page is read again after each failure.
+    /// Undefined conditions before this offset are already counted. Pages are read again after each failure.
     counted_to: SequenceNumber,
-    /// By [`Notice`].
+    /// When each kind of [`Notice`] was last logged.
     logged_at: [Option<Instant>; 4],
 }
 
@@ -64,7 +64,7 @@ pub(super) struct Doubt {
     pub(super) probed_to: SequenceNumber,
 }
 
-/// The kinds of log lines that are rationed.
+/// The kinds of rate-limited log lines.
 #[derive(Clone, Copy)]
 pub(super) enum Notice {
     Failure,
@@ -138,7 +138,7 @@ impl Lane {
         }
     }
 
-    /// An estimate of the stored bytes from the cursor on, and half of what retention keeps.
+    /// Returns the backlog's estimated size and half of the retention size limit, both in bytes.
     pub(super) fn waiting_bytes(&self) -> (u64, u64) {
         let leadership = &self.leadership;
         let share = backlog(leadership, self.place()) as f64
@@ -152,7 +152,7 @@ impl Lane {
         )
     }
 
-    /// The endpoint's messages in the first page of a range that are not settled.
+    /// Returns the endpoint's unsettled messages in the first page of `range`.
     pub(super) async fn select(
         &mut self,
         range: Range<SequenceNumber>,
@@ -170,7 +170,7 @@ impl Lane {
             pages::select(&self.leadership, &self.selector, range, self.counted_to).await?;
         let newest = self.leadership.context.routing();
         if newest.is_none_or(|newest| newest.etag != self.routing) {
-            // The page may have events that came after the change; the lane's successor reads them.
+            // The routing has changed, and the page may have newer events. Wait for this worker to be replaced.
             std::future::pending::<()>().await;
         }
         self.counted_to = self.counted_to.max(page.covers.end);
@@ -184,7 +184,7 @@ impl Lane {
                 "a condition is undefined for a message, so this route does not take it; `roost route test --event` shows it"
             );
         }
-        // The operator's skips, and dead letters of an earlier leader.
+        // Exclude events skipped by the operator or dead-lettered by an earlier leader.
         let dead: Vec<_> = self.inspect(|record| {
             let all = record.set_aside.iter().map(|one| one.sequence);
             all.filter(|sequence| *sequence >= record.next).collect()
@@ -196,7 +196,7 @@ impl Lane {
         Ok(page)
     }
 
-    /// How many of the first messages are within the endpoint's limit of size.
+    /// Returns the number of leading messages that are within the endpoint's size limit.
     pub(super) fn count_fitting(&self, messages: &[RoutedMessage]) -> usize {
         match self.destination.endpoint.max_message_size_in_bytes {
             Some(limit) => messages
@@ -207,7 +207,7 @@ impl Lane {
         }
     }
 
-    /// Dead-letters a message that is above the endpoint's limit of size, and gives false then.
+    /// Returns whether the message is within the endpoint's size limit, and dead-letters it if not.
     pub(super) fn admit(&mut self, message: &RoutedMessage) -> bool {
         match self.destination.endpoint.max_message_size_in_bytes {
             Some(limit) if message.size() > limit as usize => {
@@ -222,7 +222,7 @@ impl Lane {
         }
     }
 
-    /// Connects first if there is no sink. A sink that fails is dropped.
+    /// Sends messages, connecting first if needed. A sink that fails is dropped.
     pub(super) async fn send(
         &mut self,
         messages: &[RoutedMessage],
@@ -274,7 +274,7 @@ impl Lane {
         }
     }
 
-    /// Notes that the endpoint has just taken messages.
+    /// Records that the endpoint accepted `count` messages.
     pub(super) fn note_delivered(&mut self, count: u64) {
         if count == 0 {
             return;
@@ -301,7 +301,7 @@ impl Lane {
             .record(reason.into_iter().fold(operation, failed));
     }
 
-    /// Notes that no message holds the lane up any more, whether the endpoint has taken one or not.
+    /// Clears the failure state once no message blocks the worker, even if none was delivered.
     pub(super) fn note_unblocked(&mut self) {
         if self.inspect(|record| record.failing_since.is_some()) {
             self.update(|record| record.failing_since = None);
@@ -327,7 +327,7 @@ impl Lane {
         }
     }
 
-    /// Moves on to `begin` if retention has passed the lane.
+    /// Advances the cursor to `begin` if retention has removed events that were not yet routed.
     pub(super) fn skip_lost(&mut self, begin: SequenceNumber) {
         let lost = begin.get().saturating_sub(self.place().get());
         if lost > 0 {

@@ -13,18 +13,18 @@ use serde_json::Value as Json;
 use super::{backlog, read, unreadable};
 use crate::leader::Leadership;
 
-/// A page ends with the batch that reaches one of these.
+/// A page ends with the batch that reaches either limit.
 const PAGE_EVENTS: usize = 4096;
 const PAGE_BYTES: usize = 512 << 10;
-/// A selection ends with the message that reaches it. Enrichments can make it much larger than its page.
+/// A selection ends once it reaches this size. Enrichments can make it much larger than its page.
 const SELECTION_BYTES: usize = 1 << 20;
 /// Twins that are kept while one page is evaluated.
 const CACHED_TWINS: usize = 64;
 
-/// Decoded events. Lanes that share a page share its parsed bodies.
+/// Decoded events. Workers that share a page also share its parsed bodies.
 #[derive(Debug)]
 pub(super) struct Page {
-    /// It begins later than was asked for if retention has been there.
+    /// Starts later than requested if retention has removed events.
     covers: Range<SequenceNumber>,
     messages: Vec<Arc<Message>>,
 }
@@ -34,7 +34,7 @@ pub(super) struct Page {
 pub(super) struct Selection {
     pub(super) covers: Range<SequenceNumber>,
     pub(super) messages: Vec<RoutedMessage>,
-    /// How often a condition was undefined, and the first route and message of which that is so.
+    /// The number of times that a condition evaluated to undefined.
     pub(super) undefined: u64,
     pub(super) first_undefined: Option<(String, String)>,
 }
@@ -73,7 +73,7 @@ impl Page {
         let page = read(leadership, move |reader| {
             let end = reader.bounds().next;
             let batches = reader.events(from, PAGE_EVENTS, PAGE_BYTES)?;
-            // Without batches there are only numbers that a restore has skipped.
+            // If there are no batches, the range holds only sequence numbers that a restore skipped.
             let first = batches
                 .first()
                 .map_or(end, |batch| batch.header.base_sequence);

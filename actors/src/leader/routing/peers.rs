@@ -1,4 +1,4 @@
-//! How an endpoint fares in the hub's other partitions.
+//! The health of an endpoint in the hub's other partitions.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -12,11 +12,11 @@ use crate::ask;
 use crate::leader::Leadership;
 use crate::wire::routing::ReadLanes;
 
-/// The answers serve all lanes of a partition for this time.
+/// How long the responses are cached for all workers of a partition.
 const CACHE_LIFETIME: Duration = Duration::from_secs(2);
 const ASK_TIMEOUT: Duration = Duration::from_secs(1);
 
-/// Of the partitions that have answered.
+/// An endpoint's health, aggregated over the partitions that responded.
 #[derive(Debug, Clone, Copy, Default)]
 pub(super) struct Peers {
     pub(super) last_success_at: Timestamp,

@@ -1,4 +1,4 @@
-//! Sends a lane's dead letters again, by the routes and enrichments of now. One that fails again stays a dead letter.
+//! Resends dead letters with the current routes and enrichments. A message that fails again stays dead-lettered.
 
 use std::collections::BTreeSet;
 
@@ -7,11 +7,11 @@ use roost_model::routing::{Failure, FailureKind, FileSettings, RoutedMessage, Se
 use super::dead_letters;
 use super::lane::{Lane, within};
 
-/// After so many messages have failed in a row, the endpoint is taken to be down and the request is dropped.
+/// After this many consecutive failures, the endpoint is considered down and the request is dropped.
 const MAX_FAILURES_IN_A_ROW: usize = 10;
 
 impl Lane {
-    /// Sends the dead letters of one page of events, if any are asked for.
+    /// Resends the requested dead letters, if any, from one page of events.
     pub(super) async fn resend(&mut self, files: Option<&FileSettings>) -> Result<(), Failure> {
         let Some(range) = self.control.resend.lock().first().cloned() else {
             return Ok(());
@@ -30,7 +30,7 @@ impl Lane {
             let mut page = self
                 .select_among(*first..last.next(), |sequence| listed.contains(&sequence))
                 .await?;
-            let goes_on = match files {
+            let should_continue = match files {
                 Some(settings) => {
                     page.messages.retain(|message| self.admit(message));
                     self.resend_as_file(&page.messages, settings)
@@ -39,7 +39,7 @@ impl Lane {
                 }
                 None => self.resend_each(page.messages).await?,
             };
-            if goes_on {
+            if should_continue {
                 done_to = page.covers.end.max(first.next());
             }
         }
@@ -49,7 +49,7 @@ impl Lane {
         Ok(())
     }
 
-    /// False if the endpoint takes nothing. Throttling is an error, after which the lane comes here again.
+    /// Returns `false` if it gave up after too many failures. Throttling is an error, so the worker retries later.
     async fn resend_each(&mut self, mut pending: Vec<RoutedMessage>) -> Result<bool, Failure> {
         let mut failures = 0;
         while !pending.is_empty() && failures < MAX_FAILURES_IN_A_ROW {

@@ -1,4 +1,4 @@
-//! The loop of a lane: wait for events, deliver them, back off after a failure.
+//! The main loop of a route worker: wait for events, deliver them, back off after a failure.
 
 use std::time::Duration;
 
@@ -11,7 +11,7 @@ use crate::node::sink::Destination;
 
 /// A connection without messages is closed after this time.
 const IDLE_TIMEOUT: Duration = Duration::from_secs(60);
-/// A paused lane counts what retention has taken once in this time.
+/// How often a paused worker counts the events lost to retention.
 const PAUSED_CHECK_INTERVAL: Duration = Duration::from_secs(30);
 
 impl Lane {
@@ -41,7 +41,7 @@ impl Lane {
         deliver.instrument(span)
     }
 
-    /// Dead letters that are sent again take turns with the events that wait.
+    /// Resends one page of dead letters, then delivers pending events, so that neither starves the other.
     async fn deliver(&mut self, files: Option<&FileSettings>) -> Result<(), Failure> {
         let resent = self.resend(files).await;
         if self.place() >= self.leadership.reader().bounds().next {

@@ -1,4 +1,4 @@
-//! The lanes' records in the leader's memory. They outlive the lanes' tasks, and are ahead of the rows.
+//! The route workers' records in the leader's memory. They outlive the workers' tasks and are ahead of the tables.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::ops::Range;
@@ -15,20 +15,20 @@ use super::peers::PeerCache;
 
 #[derive(Debug, Default)]
 pub(in crate::leader) struct LaneTable {
-    /// Each with whether it has changed since it was last proposed.
+    /// Each record, and whether it has changed since it was last proposed.
     lanes: Mutex<BTreeMap<LaneId, (StoredLane, bool)>>,
     changed: Notify,
-    /// The last page that was read near the stream's end, for the other lanes that stand there.
+    /// The last page read near the end of the stream, cached for other workers at the same offset.
     pub(super) newest_page: tokio::sync::Mutex<Option<Arc<Page>>>,
     pub(super) peers: PeerCache,
-    /// Changes of dead letters that are not proposed yet; none removes one.
+    /// Dead-letter changes that are not yet proposed. `None` is a removal.
     pub(super) unsaved: Mutex<BTreeMap<(LaneId, SequenceNumber), Option<SetAside>>>,
-    /// Held while these are proposed, which keeps their order.
+    /// Held while `unsaved` is proposed, to keep the changes in order.
     pub(super) saving: tokio::sync::Mutex<()>,
     controls: Mutex<BTreeMap<LaneId, Arc<Control>>>,
 }
 
-/// What the operator has asked of a lane in this term.
+/// The operator's requests to a worker in this term.
 #[derive(Debug, Default)]
 pub(super) struct Control {
     /// Ends a backoff, or the wait for events.
@@ -38,7 +38,7 @@ pub(super) struct Control {
 }
 
 impl LaneTable {
-    /// Adds a lane. One that is there keeps its record and takes the routing's version.
+    /// Adds a worker's record. If it exists, only its routing version is updated.
     pub(super) fn admit(&self, lane: StoredLane) {
         let (id, routing) = (lane.id, lane.routing);
         self.lanes
@@ -60,7 +60,7 @@ impl LaneTable {
         Arc::clone(self.controls.lock().entry(id).or_default())
     }
 
-    /// Adds a dead letter, or gives one a new reason. One before the cursor was counted when the lane passed it.
+    /// Adds a dead letter or updates its reason. One before the cursor is not counted again.
     pub(super) fn add_dead_letter(
         &self,
         id: LaneId,
@@ -123,7 +123,7 @@ impl LaneTable {
             .collect()
     }
 
-    /// Waits for a change, and gives the lanes that have one.
+    /// Waits for a change and returns the changed records.
     pub(super) async fn take_changed(&self) -> Vec<StoredLane> {
         self.changed.notified().await;
         let mut lanes = self.lanes.lock();

@@ -1,4 +1,4 @@
-//! How many messages a lane gives its sink at once.
+//! The adaptive batch size of a route worker.
 
 use roost_model::routing::FailureKind;
 
@@ -34,7 +34,7 @@ impl Window {
         };
     }
 
-    /// `attempted` messages were under way when the failure came.
+    /// Sets the size to half of `attempted`, the number of messages in flight at the failure.
     pub(super) fn shrink(&mut self, attempted: usize, cause: FailureKind) {
         self.size = (attempted / 2).max(1);
         if matches!(cause, FailureKind::Throttled | FailureKind::Timeout) {

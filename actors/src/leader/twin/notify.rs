@@ -1,4 +1,4 @@
-//! Telling a device that its desired properties have changed.
+//! Notifies a device that its desired properties have changed.
 
 use std::time::Duration;
 
@@ -15,10 +15,10 @@ use crate::wire::twin::DeliverDesired;
 
 /// Attempts to deliver a change: the edge may not know the session yet, or be unreachable for a
 /// moment. After a longer outage it has lost its link, and catches up by itself.
-const TRIES: u32 = 8;
-const RETRY: Duration = Duration::from_millis(60);
+const MAX_ATTEMPTS: u32 = 8;
+const RETRY_BACKOFF: Duration = Duration::from_millis(60);
 
-/// Hands a change to the edge of the identity's session, if that is subscribed. Does not wait for it.
+/// Sends a change to the session's edge in the background, if the session is subscribed.
 pub(crate) fn notify_desired(leadership: &Leadership, identity: Identity, change: DesiredChange) {
     let session = leadership.reader().session(&identity);
     let wanted = |session: &SessionState| session.channels.contains(Channel::DesiredProperties);
@@ -42,8 +42,8 @@ async fn deliver_desired(
     let Ok(patch) = encode_notice(&notice) else {
         return;
     };
-    for attempt in 0..TRIES {
-        tokio::time::sleep(RETRY * attempt).await;
+    for attempt in 0..MAX_ATTEMPTS {
+        tokio::time::sleep(RETRY_BACKOFF * attempt).await;
         let request = DeliverDesired {
             identity: identity.clone(),
             epoch: session.epoch,
@@ -61,7 +61,7 @@ async fn deliver_desired(
             return;
         }
     }
-    tracing::info!(%identity, node = %session.node, "an edge was not told of desired properties");
+    tracing::info!(%identity, node = %session.node, "cannot send desired properties to an edge");
 }
 
 pub(crate) fn encode_notice(notice: &DesiredNotice<'_>) -> Result<Vec<u8>, Refused> {

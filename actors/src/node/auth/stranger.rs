@@ -22,7 +22,7 @@ enum CredentialCheck {
     Genuine,
     /// The credential is valid for no identity.
     Wrong(AuthError),
-    /// The identity's record decides.
+    /// The result depends on the identity's record.
     Open,
 }
 
@@ -35,7 +35,7 @@ pub(super) fn uniform_refusal(
     now: Timestamp,
 ) -> Option<HubError> {
     use roost_model::ErrorCode::{DeviceNotFound, IotHubUnauthorized, ModuleNotFound};
-    // A disabled identity's leader has seen a genuine credential before it says so.
+    // `DeviceDisabled` is safe to pass on: the leader returns it only for a valid credential.
     if !matches!(
         error.code(),
         IotHubUnauthorized | DeviceNotFound | ModuleNotFound
@@ -90,9 +90,9 @@ pub(crate) fn conceal_identity(
 ) -> HubError {
     let now = context.cluster.clock().now();
     let settings = context.settings();
-    let veiled =
+    let concealed =
         settings.and_then(|settings| uniform_refusal(&settings, identity, credential, &error, now));
-    match veiled {
+    match concealed {
         Some(answer) => {
             let code = error.code().number();
             tracing::info!(%identity, code, "credential refused: {error}");

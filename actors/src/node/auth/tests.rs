@@ -89,7 +89,7 @@ fn policy_key(name: &str) -> SymmetricKey {
 }
 
 #[test]
-fn either_key_of_a_device_opens_its_own_door_under_every_name_of_the_hub() {
+fn either_device_key_is_accepted_under_every_hub_name() {
     for signer in [key(1), key(2)] {
         for host in ["hub.local", "127.0.0.2"] {
             let token = token(host, &["devices", "dev1"], &signer, None);
@@ -101,7 +101,7 @@ fn either_key_of_a_device_opens_its_own_door_under_every_name_of_the_hub() {
 }
 
 #[test]
-fn a_token_opens_no_other_door() {
+fn a_token_with_the_wrong_key_resource_or_policy_is_refused() {
     let own = ["devices", "dev1"];
     let cases: BTreeMap<&str, (String, AuthError)> = BTreeMap::from([
         ("nothing", (String::new(), AuthError::Missing)),
@@ -141,7 +141,7 @@ fn a_token_opens_no_other_door() {
 }
 
 #[test]
-fn a_module_comes_in_with_a_key_of_its_device_too() {
+fn a_module_may_authenticate_with_a_key_of_its_device() {
     let module = record("dev1/mod1", Authentication::Sas(keys(3)));
     let open = |record: &IdentityRecord, path: &[&str], signer, device: Option<&SymmetricKeys>| {
         let credential = Credential::Sas(token("hub.local", path, &key(signer), None));
@@ -182,7 +182,7 @@ fn a_module_comes_in_with_a_key_of_its_device_too() {
 }
 
 #[test]
-fn a_resource_in_lower_case_is_the_devices_own_and_no_policys() {
+fn a_lower_cased_resource_is_accepted_for_device_keys_but_not_policies() {
     let device = record("Dev1", Authentication::Sas(keys(1)));
     let lower = ["devices", "dev1"];
     let own = token("hub.local", &lower, &key(1), None);
@@ -203,7 +203,7 @@ fn a_token_ends_at_its_expiry() {
 }
 
 #[test]
-fn a_policy_stands_for_devices_only_with_the_permission_to() {
+fn a_policy_needs_device_connect_to_authenticate_devices() {
     let path = ["devices"];
     let allowed = token("hub.local", &path, &policy_key("device"), Some("device"));
     let proof = verify(&device(), &allowed, NOW).unwrap();
@@ -252,7 +252,7 @@ fn show(record: &IdentityRecord, certificate: Vec<u8>) -> Result<Proof, AuthErro
 }
 
 #[test]
-fn a_certificate_opens_the_door_of_the_identity_that_knows_its_thumbprint() {
+fn a_certificate_is_accepted_if_its_thumbprint_is_registered() {
     use ring::digest::{SHA1_FOR_LEGACY_USE_ONLY, SHA256, digest};
     let der = certificate();
     for algorithm in [&SHA1_FOR_LEGACY_USE_ONLY, &SHA256] {
@@ -281,7 +281,7 @@ fn a_certificate_opens_the_door_of_the_identity_that_knows_its_thumbprint() {
 }
 
 #[test]
-fn each_identity_takes_the_one_kind_of_credential_that_its_record_names() {
+fn an_identity_accepts_only_its_registered_kind_of_credential() {
     let refused = show(&device(), certificate()).unwrap_err();
     assert_eq!(refused, AuthError::NoCertificates);
     let refused = show(&record("dev1", Authentication::None), certificate()).unwrap_err();

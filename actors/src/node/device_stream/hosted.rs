@@ -18,7 +18,7 @@ pub(crate) struct HostedStreams {
     waiting: Mutex<BTreeMap<u64, oneshot::Sender<Arrival>>>,
 }
 
-/// The part of a stream that requests of other nodes see.
+/// The stream state that is shared with handlers of other nodes' requests.
 #[derive(Debug)]
 pub(crate) struct Hosted {
     pub(crate) record: StreamRecord,
@@ -36,7 +36,7 @@ pub(crate) struct Arrival {
     pub(crate) peer: String,
 }
 
-/// Why the hub ends a stream from outside.
+/// Why the hub terminated a stream.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum StreamCut {
     /// A credential of one end is no longer valid, for this reason.
@@ -80,7 +80,7 @@ impl HostedStreams {
         self.waiting.lock().remove(&number);
     }
 
-    /// Hands the second end to the first. If that has gone, the pipe is dropped, which its other side sees.
+    /// Passes the second end to the first. If the first has gone, the pipe is dropped, which the second detects.
     pub(crate) fn arrive(&self, number: u64, arrival: Arrival) {
         if let Some(slot) = self.waiting.lock().remove(&number) {
             let _ = slot.send(arrival);
@@ -109,7 +109,7 @@ impl Hosted {
         }
     }
 
-    /// Ends the stream; the first reason stands.
+    /// Terminates the stream. Only the first reason is kept.
     pub(crate) fn cut(&self, reason: StreamCut) {
         self.cut.send_modify(|cut| {
             cut.get_or_insert(reason);

@@ -1,4 +1,4 @@
-//! The request for a stream, as a device's protocol gets it.
+//! A stream request, as delivered to the device's protocol handler.
 
 use std::fmt;
 
@@ -13,14 +13,14 @@ pub struct StreamOffer {
     pub name: String,
     /// Where the device opens its WebSocket.
     pub path: BridgePath,
-    /// The bearer token for that.
+    /// The bearer token for the WebSocket.
     pub token: String,
     /// The version of multiplexing that the service offers.
     pub multiplex: Option<u8>,
     pub reply: StreamReply,
 }
 
-/// Takes the device's answer. Dropped without one, it says that the connection ended.
+/// Sends the device's response. Dropping it reports that the connection was lost.
 #[derive(Debug)]
 pub struct StreamReply(pub(crate) oneshot::Sender<OfferResult>);
 
@@ -35,7 +35,7 @@ impl StreamReply {
         let _ = self.0.send(OfferResult::Rejected);
     }
 
-    /// Whether the time for the answer is over.
+    /// Returns whether the response timeout has passed.
     pub fn is_over(&self) -> bool {
         self.0.is_closed()
     }

@@ -39,7 +39,7 @@ struct Entry {
 #[derive(Debug)]
 struct Issued {
     record: StreamRecord,
-    /// By [`Side`](roost_model::device_stream::Side), each with whether it was used.
+    /// The token of each [`Side`](roost_model::device_stream::Side), and whether it was used.
     tokens: [(StreamToken, bool); 2],
 }
 
@@ -59,7 +59,7 @@ impl Rendezvous {
         id
     }
 
-    /// Takes a refused request out of the rate.
+    /// Excludes a refused request from the rate limit.
     pub(crate) fn discount(&self, id: StreamId) {
         self.0.lock().recent.retain(|(_, recent)| *recent != id);
     }
@@ -76,7 +76,7 @@ impl Rendezvous {
         self.0.lock().entries.remove(&id);
     }
 
-    /// Counts earlier requests that no node hosts yet. Of simultaneous requests, the earliest thus pass the limits.
+    /// Counts earlier requests that no node hosts yet. Ignoring later ones lets the first of concurrent requests pass.
     pub(crate) fn count(&self, device: &DeviceId, before: StreamId) -> StreamCounts {
         let mut requests = self.0.lock();
         requests.recent.retain(|(at, _)| at.elapsed() < RATE_WINDOW);

@@ -1,4 +1,4 @@
-//! The metrics of files. The store of their bytes has its own.
+//! File metrics. The content store defines its own.
 
 use std::time::Duration;
 

@@ -17,8 +17,8 @@ impl Peers for HubPeers {
         self.0.cluster().me()
     }
 
-    /// The placement decides, because it names the nodes that stay. One that has left it keeps its bytes until they
-    /// have them, so any reachable node may hold something.
+    /// Uses the placement as the voters, because it lists the nodes that will keep the partition. A removed node keeps
+    /// its files until those have them, so every reachable node is a possible source.
     fn replicas(&self, partition: PartitionId) -> Replicas {
         let cluster = self.0.cluster();
         let meta = cluster.meta().borrow().clone();

@@ -1,7 +1,7 @@
-//! Short reads that run on the caller's thread, which serves others too.
+//! Short queries that run inline on the caller's async thread.
 //!
-//! A hop to another thread takes longer than most queries that an index or an id answers. Whether a query is one of
-//! them shows only as it runs, and its text and the twins are others' choice: so rows, bytes and time are bounded.
+//! A thread hop takes longer than most lookups by index or id. But a query's cost is known only as it runs, and clients
+//! control both the query and the twins, so rows, bytes and time are bounded.
 
 use std::cell::Cell;
 use std::time::Duration;
@@ -12,18 +12,17 @@ use roost_partition::{QueryFailure, QueryPart, QueryRun, QuerySlice, Reader};
 use tokio::time::Instant;
 
 /// Time that all inline reads of a request may take together.
-const TIME: Duration = Duration::from_millis(2);
+const TIME_BUDGET: Duration = Duration::from_millis(2);
 /// The most rows that one inline read scans.
-const ROWS: u32 = 64;
-/// Bytes of JSON that are enough for one of them.
-const BYTES: u32 = 64 << 10;
+const MAX_ROWS: u32 = 64;
+/// The JSON size at which one inline read stops.
+const MAX_BYTES: u32 = 64 << 10;
 /// Longer queries are not read inline, because the time for one row grows with the query.
 const QUERY_BYTES: usize = 2048;
-/// The most values in equalities: each is looked up before the first row.
-const VALUES: usize = 64;
-/// The most properties in a row of the answer: a row is written to its end, and each column may
-/// hold most of a twin.
-const WIDTH: usize = 16;
+/// The maximum number of values in equalities. All are looked up before the first row.
+const MAX_VALUES: usize = 64;
+/// The maximum number of properties per row. Writing a row cannot be interrupted, and a column may hold most of a twin.
+const MAX_WIDTH: usize = 16;
 
 /// The remaining time that a request may read on its caller's thread.
 #[derive(Debug)]
@@ -31,31 +30,31 @@ pub(crate) struct InlineBudget {
     left: Mutex<Duration>,
 }
 
-/// Whether few rows may be the whole answer, and one row is short work.
+/// Returns whether a query may run inline: it is likely to match few rows, and each row is cheap.
 pub(crate) fn is_eligible(text: &str, program: &Program) -> bool {
     let values = program.equalities.iter().map(|one| one.values.len());
     text.len() <= QUERY_BYTES
-        && values.sum::<usize>() <= VALUES
-        && width(program) <= WIDTH
+        && values.sum::<usize>() <= MAX_VALUES
+        && width(program) <= MAX_WIDTH
         && (program.asks_for_values() || program.named_devices().is_some())
 }
 
-/// How many properties a row of the answer counts for. A whole twin, with its metadata, counts for [`WIDTH`].
+/// How many properties a row of the answer counts for. A whole twin, with its metadata, counts for [`MAX_WIDTH`].
 fn width(program: &Program) -> usize {
     let of = |slot: Slot| match program.lookup(slot) {
-        Lookup::Field(RootField::Properties) => WIDTH,
+        Lookup::Field(RootField::Properties) => MAX_WIDTH,
         Lookup::Field(_) => 0,
         lookup if lookup.is_property() => 1,
-        _ => WIDTH / 2,
+        _ => MAX_WIDTH / 2,
     };
     match &program.output {
-        Output::Twins => WIDTH,
+        Output::Twins => MAX_WIDTH,
         Output::Rows(columns) => columns.iter().map(|column| of(column.value)).sum(),
         Output::Groups { keys, .. } => keys.iter().copied().map(of).sum(),
     }
 }
 
-/// Says after each row whether an inline read goes on.
+/// The row and time limits of one inline read.
 #[derive(Debug)]
 struct Bounds {
     ends: Instant,
@@ -83,13 +82,13 @@ pub(crate) fn is_whole(program: &Program, run: &QueryRun, slice: &QuerySlice) ->
 impl Default for InlineBudget {
     fn default() -> InlineBudget {
         InlineBudget {
-            left: Mutex::new(TIME),
+            left: Mutex::new(TIME_BUDGET),
         }
     }
 }
 
 impl InlineBudget {
-    /// The beginning of a slice, and how long it took; none when no time is left. See [`is_whole`].
+    /// Runs as much of a slice as the budget allows (see [`is_whole`]), and times it. `None` if the budget is spent.
     pub(crate) fn query(
         &self,
         reader: &Reader,
@@ -101,7 +100,7 @@ impl InlineBudget {
             return Ok(None);
         }
         let slice = QuerySlice {
-            bytes: slice.bytes.min(BYTES),
+            bytes: slice.bytes.min(MAX_BYTES),
             ..slice.clone()
         };
         let started = Instant::now();
@@ -125,7 +124,7 @@ impl Bounds {
 
     fn go_on(&self) -> bool {
         self.rows.set(self.rows.get() + 1);
-        self.rows.get() < ROWS && Instant::now() < self.ends
+        self.rows.get() < MAX_ROWS && Instant::now() < self.ends
     }
 }
 
@@ -170,7 +169,7 @@ mod tests {
         assert!(eligible("tags.a = 1"));
         assert!(eligible("deviceId IN ['a', 'b']"));
         assert!(!eligible("tags.a > 1"));
-        let values: Vec<_> = (0..=VALUES).map(|value| value.to_string()).collect();
+        let values: Vec<_> = (0..=MAX_VALUES).map(|value| value.to_string()).collect();
         let values = values.join(",");
         assert!(!eligible(&format!("tags.a IN [{values}]")));
         let pattern = "a".repeat(QUERY_BYTES);
@@ -181,18 +180,18 @@ mod tests {
 
     #[tokio::test(start_paused = true)]
     async fn an_inline_read_ends_after_some_rows_or_some_time() {
-        let bounds = Bounds::until(Instant::now() + TIME);
+        let bounds = Bounds::until(Instant::now() + TIME_BUDGET);
         let rows = (1..).find(|_| !bounds.go_on());
-        assert_eq!(rows, Some(ROWS));
+        assert_eq!(rows, Some(MAX_ROWS));
 
-        let bounds = Bounds::until(Instant::now() + TIME);
+        let bounds = Bounds::until(Instant::now() + TIME_BUDGET);
         assert!(bounds.go_on());
-        tokio::time::advance(TIME).await;
+        tokio::time::advance(TIME_BUDGET).await;
         assert!(!bounds.go_on());
     }
 
     #[test]
-    fn a_beginning_counts_as_the_answer_only_when_nothing_is_missing() {
+    fn an_inline_result_is_used_only_if_it_is_complete() {
         let slice = QuerySlice {
             limit: 2,
             ..QuerySlice::default()
@@ -204,7 +203,7 @@ mod tests {
 
         let ordered = program("SELECT * FROM devices WHERE tags.a = 1 ORDER BY tags.b");
         assert!(is_whole(&ordered, &run(2, true, None), &slice));
-        // Cut short by its size.
+        // Truncated by the size limit.
         assert!(!is_whole(&ordered, &run(1, true, None), &slice));
         assert!(!is_whole(&ordered, &run(2, false, Some("b")), &slice));
     }
@@ -218,7 +217,9 @@ mod tests {
         assert!(eligible("deviceId, status, tags.a, properties.reported"));
         assert!(eligible("deviceId, properties"));
         assert!(!eligible("properties AS a, properties AS b"));
-        let many: Vec<_> = (0..=WIDTH).map(|at| format!("tags.a AS a{at}")).collect();
+        let many: Vec<_> = (0..=MAX_WIDTH)
+            .map(|at| format!("tags.a AS a{at}"))
+            .collect();
         assert!(!eligible(&many.join(", ")));
     }
 }

@@ -7,18 +7,17 @@ use tokio::sync::Notify;
 
 use crate::node::Delivery;
 
-/// Leaders keep less than this under way for one device, so a full inbox is a device that does not
-/// read its socket.
+/// Leaders keep fewer deliveries than this in flight per device, so a full inbox means that the device is not reading.
 const CAPACITY: usize = 128;
 
-/// First in, first out. An empty one costs no memory beyond itself, because most are empty.
+/// A FIFO queue that frees its buffer when empty, because most inboxes are empty.
 #[derive(Debug, Default)]
 pub(crate) struct Inbox {
     waiting: Mutex<VecDeque<Delivery>>,
     arrived: Notify,
 }
 
-/// There is no room.
+/// The inbox is full.
 #[derive(Debug)]
 pub(crate) struct Full;
 
@@ -34,7 +33,7 @@ impl Inbox {
         Ok(())
     }
 
-    /// The oldest delivery, as soon as there is one. Cancel-safe; for one taker at a time.
+    /// Waits for the oldest delivery. Cancel-safe. Supports one consumer at a time.
     pub(crate) async fn next(&self) -> Delivery {
         loop {
             if let Some(delivery) = self.take() {
@@ -89,7 +88,7 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn a_taker_that_gives_up_loses_nothing() {
+    async fn a_cancelled_receive_loses_no_delivery() {
         let inbox = Inbox::default();
         let waited = tokio::time::timeout(std::time::Duration::ZERO, inbox.next()).await;
         assert!(waited.is_err());

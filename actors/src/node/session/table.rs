@@ -12,7 +12,7 @@ use roost_model::{AuthKind, ConnectionEpoch, Identity, PartitionId, Timestamp};
 use super::EdgeSession;
 use crate::wire::session::CloseReason;
 
-/// Sessions of a hub that are closed in one second for their expired credentials.
+/// The maximum number of a hub's sessions closed per second for expired credentials.
 const EXPIRED_AT_ONCE: usize = 10_000;
 
 /// A hub's sessions at this node, by partition, so that work for one partition does not visit the
@@ -20,14 +20,14 @@ const EXPIRED_AT_ONCE: usize = 10_000;
 #[derive(Debug, Default)]
 pub struct Sessions {
     by_partition: DashMap<PartitionId, HashMap<Identity, Arc<EdgeSession>>>,
-    /// No credential runs out before this time, in milliseconds.
+    /// A lower bound on the expiry of all credentials, in milliseconds.
     first_expiry: AtomicU64,
 }
 
 // === impl Sessions ===
 
 impl Sessions {
-    /// Keeps a session; an older one of the same identity on this node ends.
+    /// Inserts a session. If the identity already has one on this node, the older of the two is closed.
     pub(crate) fn insert(&self, slot: Arc<EdgeSession>) {
         let mut sessions = self.by_partition.entry(slot.partition).or_default();
         self.note_expiry(&slot);
@@ -36,14 +36,14 @@ impl Sessions {
                 free.insert(slot);
                 return;
             }
-            // Two connects crossed: the log has decided, and not for this one.
+            // Two connects raced, and the log ordered the existing session later.
             Entry::Occupied(held) if held.get().epoch > slot.epoch => slot,
             Entry::Occupied(mut held) => held.insert(slot),
         };
         over.close(CloseReason::Superseded);
     }
 
-    /// A session of this node that is not over.
+    /// Looks up an open session.
     pub(crate) fn get(
         &self,
         partition: PartitionId,
@@ -60,7 +60,7 @@ impl Sessions {
         sessions.is_some_and(|held| held.contains_key(identity))
     }
 
-    /// Says of each of these sessions of a partition whether it is here and not over.
+    /// Returns, for each of `sessions`, whether it is open on this node.
     pub(crate) fn hold(
         &self,
         partition: PartitionId,
@@ -72,7 +72,7 @@ impl Sessions {
         sessions.iter().map(held).collect()
     }
 
-    /// Forgets a session that is over.
+    /// Removes a session, unless a newer one has replaced it.
     pub(crate) fn remove(&self, slot: &EdgeSession) {
         if let Some(mut sessions) = self.by_partition.get_mut(&slot.partition) {
             let held = sessions.get(&slot.identity);
@@ -108,7 +108,7 @@ impl Sessions {
         sessions.map_or_else(Vec::new, |held| held.values().cloned().collect())
     }
 
-    /// The same if there are at most so many.
+    /// Returns a partition's sessions, or `None` if there are more than `most`.
     pub(crate) fn of_few(
         &self,
         partition: PartitionId,
@@ -121,23 +121,23 @@ impl Sessions {
         (count <= most).then(|| self.of(partition))
     }
 
-    /// Whether there is any of them.
+    /// Returns whether any session belongs to `partition`.
     pub(crate) fn has_any_of(&self, partition: PartitionId) -> bool {
         let sessions = self.by_partition.get(&partition);
         sessions.is_some_and(|held| !held.is_empty())
     }
 
-    /// How many there are.
+    /// Returns the number of sessions.
     pub fn len(&self) -> usize {
         self.by_partition.iter().map(|held| held.len()).sum()
     }
 
-    /// Whether there is none.
+    /// Returns `true` if there are no sessions.
     pub fn is_empty(&self) -> bool {
         self.by_partition.iter().all(|held| held.is_empty())
     }
 
-    /// Makes [`Sessions::expire`] look for a session whose credential is new.
+    /// Registers the expiry of a session's new credential for [`Sessions::expire`].
     pub(crate) fn note_expiry(&self, slot: &EdgeSession) {
         if let Some((expires_at, _)) = slot.expiry() {
             self.first_expiry
@@ -145,8 +145,8 @@ impl Sessions {
         }
     }
 
-    /// Ends sessions whose credential ran out: a token's after `grace`, a certificate's at once. Past
-    /// [`EXPIRED_AT_ONCE`] the rest is left to the next call, since their devices all come back.
+    /// Closes sessions with expired credentials: tokens after `grace`, certificates immediately. Closes at most
+    /// [`EXPIRED_AT_ONCE`] per call, because all those devices will reconnect.
     pub(crate) fn expire(&self, now: Timestamp, grace: Duration) {
         if now.as_millis() < self.first_expiry.load(Ordering::Acquire) {
             return;
@@ -169,7 +169,7 @@ impl Sessions {
         self.first_expiry.fetch_min(first, Ordering::AcqRel);
     }
 
-    /// Ends all sessions: the node stops.
+    /// Closes all sessions with `reason`.
     pub fn close_all(&self, reason: CloseReason) {
         self.for_each(|slot| slot.close(reason));
     }
@@ -207,7 +207,7 @@ mod tests {
     }
 
     #[test]
-    fn connects_that_cross_leave_the_newest_session() {
+    fn racing_connects_keep_the_newest_session() {
         const ROUNDS: u64 = 20_000;
         let (sessions, turn, lost) = (Sessions::default(), Barrier::new(2), AtomicU32::new(0));
         // In every round one connect is newer than the session that is there, and one is older.

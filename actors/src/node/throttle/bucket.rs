@@ -1,4 +1,4 @@
-//! Token buckets: one for a node's share of a hub's limit, and one that fits a single number for a device.
+//! Rate limiters: a token bucket for a node's share of a hub's limit, and a single-integer GCRA for a device.
 
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Duration;
@@ -6,7 +6,7 @@ use std::time::Duration;
 use roost_model::throttle::fair_share;
 use tokio::time::Instant;
 
-/// Demand is measured over so many rounds, which make a second.
+/// Rounds per second. Demand is measured over this many rounds.
 pub(super) const ROUNDS: usize = 4;
 const NANOS_PER_SECOND: u64 = 1_000_000_000;
 
@@ -19,8 +19,9 @@ pub(super) struct Limit {
 
 /// A node's share of a limit.
 ///
-/// It holds one second of the *whole* limit, so a shift of the load to this node refuses nothing while shares follow.
-/// Above the limit it holds one round of its share only, so that no reserve is added to the limit.
+/// Its capacity is one second of the *whole* limit, so that load moving to this node is not refused while the shares
+/// adjust. When demand exceeds the limit, the capacity is one round of its share, so that bursts cannot add to the
+/// limit.
 #[derive(Debug)]
 pub(super) struct Bucket {
     pub(super) limit: Limit,
@@ -29,7 +30,7 @@ pub(super) struct Bucket {
     depth: f64,
     pub(super) tokens: f64,
     refilled_at: Instant,
-    /// The operations asked for in this round, and in the last ones.
+    /// The number of operations requested in the current round.
     asked: u32,
     rounds: [u32; ROUNDS],
 }
@@ -61,7 +62,7 @@ impl Bucket {
         self.rounds.iter().copied().map(u64::from).sum()
     }
 
-    /// Takes tokens if there is one; a batch may leave a debt.
+    /// Takes `count` tokens if at least one is available. A batch may make the balance negative.
     pub(super) fn take(&mut self, count: u32, now: Instant) -> bool {
         self.refill(now);
         let has_one = self.tokens >= 1.0;
@@ -84,8 +85,8 @@ impl Bucket {
         self.refilled_at = self.refilled_at.max(now);
     }
 
-    /// Ends a round: takes a new share, given the other nodes' demand, and returns this node's. Callers that wait hide
-    /// how much they would ask for, so they count as more than the limit.
+    /// Ends a round: recomputes the share from the other nodes' demand, and returns this node's demand. Blocked callers
+    /// hide their true demand, so it is assumed to exceed the limit.
     pub(super) fn end_round(&mut self, others: &[f64], has_waiters: bool, now: Instant) -> u32 {
         self.refill(now);
         let earlier = self.demand() as f64;
@@ -99,7 +100,8 @@ impl Bucket {
             asked
         };
         self.rate = fair_share(whole, own, others);
-        // The others' reports are up to a round old. With this round's demand, load that has just moved here would count twice.
+        // The other reports are up to a round old. Using this round's demand would count load that just moved here
+        // twice.
         let settled = if has_waiters { own } else { own.min(earlier) };
         self.depth = match settled + others.iter().sum::<f64>() > whole {
             true => (self.rate / ROUNDS as f64).max(1.0),
@@ -110,7 +112,7 @@ impl Bucket {
 }
 
 impl DeviceRate {
-    /// Uses up `count` operations at `per_second`, with a burst of one second, or says how long that has to wait.
+    /// Consumes `count` operations at `per_second`, with a burst of one second. The error is the time to wait.
     pub(super) fn take(&self, count: u32, per_second: u64, now: Duration) -> Result<(), Duration> {
         let (interval, now) = (NANOS_PER_SECOND / per_second.max(1), now.as_nanos() as u64);
         let latest = now + NANOS_PER_SECOND - interval;
@@ -129,8 +131,8 @@ impl DeviceRate {
 mod tests {
     use super::*;
 
-    /// What three nodes admit in each second, when each phase offers them these rates for four seconds. A node that is
-    /// offered `None` is dead.
+    /// Returns the operations admitted per second when three nodes get each phase's rates for 4 s. `None` is a dead
+    /// node.
     fn admitted(phases: &[[Option<u32>; 3]]) -> Vec<u32> {
         let (start, limit) = (
             Instant::now(),

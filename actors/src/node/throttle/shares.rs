@@ -1,4 +1,4 @@
-//! The limits from the hub's settings, and what this node knows of the others' use of them.
+//! Loads the limits from the hub's settings, and tracks the other nodes' usage of them.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -20,7 +20,7 @@ use crate::wire::throttle::ReportDemand;
 /// The time between two reports of a node.
 pub(crate) const ROUND: Duration = Duration::from_millis(1000 / ROUNDS as u64);
 /// A node that has not reported for this long has no share.
-const SILENCE: Duration = Duration::from_secs(1);
+const REPORT_TTL: Duration = Duration::from_secs(1);
 const SECONDS_PER_DAY: u64 = 24 * 60 * 60;
 
 #[derive(Debug, Default)]
@@ -46,7 +46,7 @@ impl Usage {
 }
 
 impl Context {
-    /// Takes the limits from the hub's settings and ceilings. Returns whether there is any.
+    /// Reloads the limits from the hub's settings and ceilings. Returns whether any limit is set.
     pub(crate) fn configure_throttle(&self) -> bool {
         let (settings, ceilings) = (self.stored::<ThrottleSettings>(), self.stored::<Ceilings>());
         let (values, nodes) = (serde_json::json!(settings), self.nodes().len());
@@ -78,7 +78,7 @@ impl Context {
         is_on
     }
 
-    /// Takes new shares, and returns this node's report for the others.
+    /// Recomputes this node's shares, and returns its report for the other nodes.
     pub(crate) fn end_throttle_round(&self) -> ReportDemand {
         let (me, now, nodes) = (self.cluster.me(), Instant::now(), self.nodes().len());
         let day = self.cluster.clock().now().as_secs() / SECONDS_PER_DAY;
@@ -86,9 +86,9 @@ impl Context {
         let usage = &mut state.usage;
         usage
             .reports
-            .retain(|node, (at, _)| now < *at + SILENCE && self.reaches(*node));
+            .retain(|node, (at, _)| now < *at + REPORT_TTL && self.reaches(*node));
         if usage.day != day {
-            // What was counted before the first round belongs to this day.
+            // Reset the count, except in the first round: messages counted before it belong to today.
             usage.own_messages *= u64::from(usage.day == 0);
             (usage.day, usage.other_messages) = (day, BTreeMap::new());
         }
@@ -103,7 +103,7 @@ impl Context {
                 .map(|(_, report)| f64::from(report.demand[index]));
             let mut others = Vec::from_iter(others);
             if others.is_empty() {
-                // A node that hears nobody keeps an even share.
+                // Without reports from other nodes, assume an even split.
                 others.resize(
                     nodes.saturating_sub(1),
                     bucket.limit.value as f64 / nodes as f64,

@@ -1,4 +1,4 @@
-//! Incidents by identity, as many as there is room for.
+//! A bounded table of incidents by identity.
 
 use std::collections::HashMap;
 use std::time::Duration;
@@ -7,21 +7,21 @@ use roost_model::{ErrorCode, Identity, Timestamp};
 
 use crate::wire::trouble::{Trouble, TroubleKind};
 
-/// Reasons that are kept for an identity.
-const REASONS: usize = 4;
-/// Characters of a reason, and of a tracking id.
-const TEXT: usize = 240;
+/// The maximum number of distinct errors kept per identity.
+const MAX_REASONS: usize = 4;
+/// The maximum length of a reason or tracking id, in characters.
+const MAX_CHARS: usize = 240;
 /// After this time without an incident, the count restarts.
-const PAUSE: Duration = Duration::from_secs(60 * 60);
-/// How long an incident is told of.
-const KEPT: Duration = Duration::from_secs(24 * 60 * 60);
+const RESET_AFTER: Duration = Duration::from_secs(60 * 60);
+/// How long an incident is reported.
+const INCIDENT_TTL: Duration = Duration::from_secs(24 * 60 * 60);
 /// The shortest time between two log lines about one identity.
-const BETWEEN_LINES: Duration = Duration::from_secs(10 * 60);
+const LOG_INTERVAL: Duration = Duration::from_secs(10 * 60);
 /// A minute is counted in this many buckets of ten seconds.
-const PARTS: usize = 6;
-const PART_MS: u64 = 10_000;
+const BUCKETS: usize = 6;
+const BUCKET_MS: u64 = 10_000;
 
-/// Something that happened once.
+/// One occurrence of an error.
 #[derive(Debug, Clone, Copy)]
 pub(crate) struct Incident<'a> {
     pub(crate) kind: TroubleKind,
@@ -41,9 +41,9 @@ pub(super) struct Ledger {
 #[derive(Debug)]
 struct Entry {
     trouble: Trouble,
-    /// How often in each of the last parts of a minute; the one that `now` is in stands at its number modulo [`PARTS`].
-    recent: [u32; PARTS],
-    /// When the log was last told.
+    /// A ring of counts per ten-second bucket, indexed by the bucket number modulo [`BUCKETS`].
+    recent: [u32; BUCKETS],
+    /// When a warning was last logged.
     warned_at: Timestamp,
 }
 
@@ -64,12 +64,12 @@ impl Ledger {
         let entries = self.by_identity.entry(identity.clone()).or_default();
         let known = entries
             .iter_mut()
-            .find(|entry| entry.is_of(incident) && !entry.is_older(PAUSE, now));
+            .find(|entry| entry.is_of(incident) && !entry.is_older(RESET_AFTER, now));
         match known {
             Some(entry) => entry.note(incident, now),
             None => {
                 entries.retain(|entry| !entry.is_of(incident));
-                if entries.len() >= REASONS
+                if entries.len() >= MAX_REASONS
                     && let Some(oldest) = (0..entries.len()).min_by_key(|at| entries[*at].last_at())
                 {
                     entries.remove(oldest);
@@ -97,7 +97,7 @@ impl Ledger {
         let entries = self.by_identity.get_mut(identity)?;
         let entry = entries.iter_mut().max_by_key(|entry| entry.last_at())?;
         let count = entry.last_minute(now);
-        let quiet = now.since(entry.warned_at) >= BETWEEN_LINES;
+        let quiet = now.since(entry.warned_at) >= LOG_INTERVAL;
         (count >= often && quiet).then(|| {
             entry.warned_at = now;
             count
@@ -112,7 +112,7 @@ impl Ledger {
     pub(super) fn of(&self, identity: &Identity, now: Timestamp) -> Vec<Trouble> {
         let entries = self.by_identity.get(identity).into_iter().flatten();
         entries
-            .filter(|entry| !entry.is_older(KEPT, now))
+            .filter(|entry| !entry.is_older(INCIDENT_TTL, now))
             .map(|entry| Trouble {
                 last_minute: entry.last_minute(now),
                 ..entry.trouble.clone()
@@ -125,8 +125,11 @@ impl Ledger {
         if self.by_identity.len() < self.most {
             return;
         }
-        self.by_identity
-            .retain(|_, entries| entries.iter().any(|entry| !entry.is_older(KEPT, now)));
+        self.by_identity.retain(|_, entries| {
+            entries
+                .iter()
+                .any(|entry| !entry.is_older(INCIDENT_TTL, now))
+        });
         if self.by_identity.len() < self.most {
             return;
         }
@@ -158,7 +161,7 @@ impl Entry {
                 last_at: now,
                 tracking_id: None,
             },
-            recent: [0; PARTS],
+            recent: [0; BUCKETS],
             warned_at: Timestamp(0),
         };
         entry.note(incident, now);
@@ -179,7 +182,7 @@ impl Entry {
 
     fn note(&mut self, incident: Incident<'_>, now: Timestamp) {
         self.pass_to(now);
-        let at = part(now) as usize % PARTS;
+        let at = part(now) as usize % BUCKETS;
         self.recent[at] = self.recent[at].saturating_add(1);
         let trouble = &mut self.trouble;
         trouble.count = trouble.count.saturating_add(1);
@@ -190,33 +193,32 @@ impl Entry {
         trouble.last_at = trouble.last_at.max(now);
     }
 
-    /// Empties the parts of a minute that have come since the last incident.
+    /// Clears the buckets that have started since the last incident.
     fn pass_to(&mut self, now: Timestamp) {
         let (last, now) = (part(self.last_at()), part(now));
-        for passed in (last + 1..=now).rev().take(PARTS) {
-            self.recent[passed as usize % PARTS] = 0;
+        for passed in (last + 1..=now).rev().take(BUCKETS) {
+            self.recent[passed as usize % BUCKETS] = 0;
         }
     }
 
     fn last_minute(&self, now: Timestamp) -> u32 {
         let (last, now) = (part(self.last_at()), part(now));
         let gone = now.saturating_sub(last);
-        let kept = (PARTS as u64).saturating_sub(gone);
+        let kept = (BUCKETS as u64).saturating_sub(gone);
         (0..kept)
             .filter_map(|back| last.checked_sub(back))
-            .map(|part| self.recent[part as usize % PARTS])
+            .map(|part| self.recent[part as usize % BUCKETS])
             .fold(0, u32::saturating_add)
     }
 }
 
-/// Parts of a minute since the Unix epoch.
+/// Returns the number of the ten-second bucket of `at`, counted from the Unix epoch.
 fn part(at: Timestamp) -> u64 {
-    at.as_millis() / PART_MS
+    at.as_millis() / BUCKET_MS
 }
 
-/// Cuts a text and removes control characters: it may come from a client, and is shown on
-/// terminals.
+/// Truncates a string and replaces control characters: it may come from a client, and is shown on terminals.
 fn shortened(text: &str) -> String {
     let visible = |char: char| if char.is_control() { ' ' } else { char };
-    text.chars().take(TEXT).map(visible).collect()
+    text.chars().take(MAX_CHARS).map(visible).collect()
 }

@@ -22,7 +22,7 @@ fn wrong_key(reason: &str) -> Incident<'_> {
 }
 
 #[test]
-fn a_refusal_is_told_with_its_number_its_times_and_its_last_reason() {
+fn a_refusal_is_reported_with_its_count_times_and_last_reason() {
     let (troubles, device) = (Troubles::default(), identity("d"));
     troubles.refused(&device, wrong_key("one"), after(0));
     troubles.refused(&device, wrong_key("one"), after(50));
@@ -47,14 +47,14 @@ fn a_refusal_is_told_with_its_number_its_times_and_its_last_reason() {
         "a day later"
     );
     assert!(troubles.of(&identity("e"), after(75)).is_empty());
-    // After a pause it is another story.
+    // The count restarts after a quiet hour.
     troubles.refused(&device, wrong_key("again"), after(4_000));
     let anew = &troubles.of(&device, after(4_000))[0];
     assert_eq!((anew.count, anew.first_at), (1, after(4_000)));
 }
 
 #[test]
-fn a_refusal_that_is_no_fault_of_a_device_is_not_kept() {
+fn transient_and_not_found_errors_are_not_recorded() {
     let (troubles, device) = (Troubles::default(), identity("d"));
     for code in [
         ErrorCode::DeviceNotFound,
@@ -108,18 +108,18 @@ fn troubles_of_several_nodes_are_merged() {
 }
 
 #[test]
-fn guessing_ids_and_reasons_makes_nothing_grow() {
+fn memory_stays_bounded_for_any_ids_and_reasons() {
     let troubles = Troubles::default();
-    for number in 0..3 * KNOWN as u64 {
+    for number in 0..3 * MAX_IDENTITIES as u64 {
         let stranger = identity(&format!("d{number}"));
         let long = "x".repeat(10_000);
         troubles.refused(&stranger, wrong_key(&long), after(number));
         troubles.claim_refused(&stranger, wrong_key(&long), after(number));
     }
-    assert!(troubles.refusals.lock().len() <= KNOWN);
-    assert!(troubles.claims.lock().len() <= CLAIMED);
-    let last = identity(&format!("d{}", 3 * KNOWN - 1));
-    let told = troubles.of(&last, after(3 * KNOWN as u64));
+    assert!(troubles.refusals.lock().len() <= MAX_IDENTITIES);
+    assert!(troubles.claims.lock().len() <= MAX_CLAIMED_IDS);
+    let last = identity(&format!("d{}", 3 * MAX_IDENTITIES - 1));
+    let told = troubles.of(&last, after(3 * MAX_IDENTITIES as u64));
     assert_eq!(told.len(), 2, "the newest are kept");
     assert!(told.iter().all(|one| one.reason.len() < 1_000));
     let codes = ErrorCode::ALL.iter().copied();
@@ -134,7 +134,7 @@ fn guessing_ids_and_reasons_makes_nothing_grow() {
 }
 
 #[test]
-fn the_log_hears_of_a_shared_identity_now_and_then() {
+fn shared_identity_warnings_are_rate_limited() {
     let mut ledger = Ledger::new(4);
     let device = identity("d");
     let mut lines = 0;

@@ -1,23 +1,23 @@
-//! The reorder buffer for the changes of desired properties that one session is sent.
+//! The reorder buffer for one session's desired-property changes.
 
 use std::collections::{BTreeMap, VecDeque};
 
 use bytes::Bytes;
 
-/// Changes that may wait for those before them; one more and the leader is asked for them.
-const EARLY: usize = 32;
+/// Capacity for out-of-order changes. Any more are dropped, and fetched from the leader later.
+const MAX_BUFFERED: usize = 32;
 
-/// Which notification a session gets next.
+/// Orders a session's notifications by version and detects gaps.
 #[derive(Debug, Default)]
 pub(crate) struct DesiredFeed {
-    /// The version that the device is at; none while it is not subscribed.
+    /// The device's current version, or `None` while it is not subscribed.
     at: Option<u64>,
-    /// Changes that are to be handed on, those before them first.
+    /// Changes that wait for their predecessors to be forwarded.
     early: BTreeMap<u64, Bytes>,
     /// Changes from a catch-up. They are forwarded first, and replace the early ones up to their
     /// last version. Versions rise, and may skip.
     missed: VecDeque<(u64, Bytes)>,
-    /// The newest version that there is, as far as is known, and that was not kept.
+    /// The highest version that is known to exist but was not buffered.
     lost: u64,
     /// Whether a catch-up is running.
     pub(crate) asking: bool,
@@ -34,7 +34,7 @@ impl DesiredFeed {
 
     /// Starts the feed: the device has subscribed, and reads `version` or a later one.
     pub(crate) fn subscribed(&mut self, version: u64) {
-        // Changes that overtook the answer belong to the subscription.
+        // Changes that arrived before the subscription's response belong to the subscription.
         let first = self
             .early
             .keys()
@@ -56,20 +56,20 @@ impl DesiredFeed {
         self.at
     }
 
-    /// A change has come.
+    /// Buffers a change, unless the device already has its version.
     pub(crate) fn change(&mut self, version: u64, patch: Bytes) {
         if self.at.is_some_and(|at| version <= at) {
             return;
         }
         self.early.insert(version, patch);
-        if self.early.len() > EARLY
+        if self.early.len() > MAX_BUFFERED
             && let Some((dropped, _)) = self.early.pop_last()
         {
             self.lost = self.lost.max(dropped);
         }
     }
 
-    /// Takes the result of a catch-up; `more` when it is incomplete.
+    /// Adds the result of a catch-up. `more` means that it is incomplete.
     pub(crate) fn missed(&mut self, notices: Vec<(u64, Bytes)>, more: bool) {
         let last = |notices: Option<&(u64, Bytes)>| notices.map(|(version, _)| *version);
         let (newest, known) = (last(notices.last()), last(self.missed.back()));
@@ -80,7 +80,7 @@ impl DesiredFeed {
         if let Some(newest) = newest.filter(|newest| self.at.max(known) < Some(*newest))
             && self.at.is_some()
         {
-            // Whatever was before it is part of it.
+            // The catch-up includes all changes up to `newest`.
             self.early.retain(|early, _| *early > newest);
             self.missed = notices.into();
         }
@@ -111,7 +111,7 @@ impl DesiredFeed {
         }
     }
 
-    /// The device lacks something that is not about to be handed on.
+    /// Returns whether a subscribed device is missing any known change.
     pub(crate) fn is_behind(&self) -> bool {
         let waits = !self.missed.is_empty() || !self.early.is_empty();
         self.at.is_some_and(|at| self.lost > at || waits)
@@ -144,7 +144,7 @@ mod tests {
     }
 
     #[test]
-    fn changes_are_handed_on_in_the_order_of_versions_and_once() {
+    fn changes_are_forwarded_once_in_version_order() {
         let mut feed = feed(4);
         for version in [6, 5, 6, 4, 8] {
             feed.change(version, body("x"));
@@ -172,7 +172,7 @@ mod tests {
         feed.missed([5, 6, 7].map(again).into(), true);
         assert_eq!(due(&mut feed), [6, 7]);
         assert!(feed.is_behind(), "there is more");
-        // A restored section may have gone further than by one.
+        // Restoring a section may advance the version by more than one.
         feed.missed([8, 12].map(again).into(), false);
         assert_eq!(due(&mut feed), [8, 12]);
         assert!(!feed.is_behind());
@@ -249,18 +249,18 @@ mod tests {
     }
 
     #[test]
-    fn too_many_early_ones_are_dropped_and_noticed() {
+    fn buffer_overflow_drops_changes_and_marks_the_feed_as_behind() {
         let mut feed = feed(0);
         for version in 2..100 {
             feed.change(version, body("x"));
         }
-        assert_eq!(feed.early.len(), EARLY);
+        assert_eq!(feed.early.len(), MAX_BUFFERED);
         assert!(feed.is_behind());
     }
 
     proptest! {
         #[test]
-        fn versions_never_go_back_whatever_comes(
+        fn forwarded_versions_increase_for_any_input(
             steps in prop::collection::vec((0u8..3, 1u64..20, any::<bool>()), 1..60)
         ) {
             let mut feed = feed(0);

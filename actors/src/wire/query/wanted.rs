@@ -1,4 +1,4 @@
-//! Whether anybody still waits for an answer.
+//! Cancellation of work whose caller has stopped waiting.
 
 use std::sync::{Arc, Weak};
 
@@ -10,8 +10,7 @@ use bincode::error::{DecodeError, EncodeError};
 #[derive(Debug, Default)]
 pub(crate) struct Interest(Arc<()>);
 
-/// The worker's side of an [`Interest`]. It is not encoded: a request from another node counts as
-/// wanted until its time is over.
+/// The worker's side of an [`Interest`]. It is not encoded, so a remote request runs until its time budget is spent.
 #[derive(Debug, Clone, Default)]
 pub(crate) struct Wanted(Option<Weak<()>>);
 
@@ -61,7 +60,7 @@ mod tests {
     }
 
     #[test]
-    fn messages_say_nothing_of_it() {
+    fn cancellation_is_not_encoded() {
         let gone = Interest::default().wanted();
         assert_eq!(codec::encode(1, &gone), codec::encode(1, &()));
         let (_, received) = codec::decode::<Wanted>(1, &codec::encode(1, &gone)).unwrap();

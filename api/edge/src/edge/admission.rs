@@ -1,8 +1,8 @@
 //! Admission control: the rate at which new connections begin their handshakes.
 //!
-//! When a node dies, its devices come to the others at once, and a handshake costs as much as many messages.
-//! Established connections must not wait behind all of them, so new ones begin only as fast as the node keeps up.
-//! Timers that fire late are taken as the sign of a saturated CPU.
+//! When a node fails, its devices all reconnect to the others, and a handshake costs as much as many messages. To keep
+//! established connections responsive, new ones are admitted only as fast as the node keeps up. Late timers serve as
+//! the signal for a saturated CPU.
 
 use std::time::Duration;
 
@@ -16,30 +16,30 @@ use crate::metrics;
 const MIN_INTERVAL: Duration = Duration::from_micros(100);
 /// The interval under overload: 250 a second.
 const MAX_INTERVAL: Duration = Duration::from_millis(4);
-/// A timer that fires later than this has waited for a processor. It is 1 ms on an idle machine, as timers are
-/// no finer, and 9 ms in half of the cases where all processors are busy.
+/// A timer that is later than this indicates CPU saturation. The delay is 1 ms (the timer resolution) on an idle
+/// machine, and has a median of 9 ms when all CPUs are busy.
 const MAX_TIMER_DELAY: Duration = Duration::from_millis(5);
-/// Connections that may begin at once after a quiet time.
+/// Connections admitted without delay after an idle period.
 const BURST: u32 = 10;
 
-/// A connection that has waited so long lets newer ones pass. In a lasting overload, a plain FIFO queue would serve only
-/// clients that are about to time out, and their handshakes would be wasted.
+/// After waiting this long, a connection lets newer ones pass. Under sustained overload, a plain FIFO queue would serve
+/// only clients that are about to time out, and their handshakes would be wasted.
 const MAX_FIFO_WAIT: Duration = Duration::from_secs(1);
 
 /// The queue in which new connections wait.
 #[derive(Debug)]
 pub(super) struct Admission {
     line: Mutex<Pace>,
-    /// Those who have waited for [`MAX_FIFO_WAIT`]. One of them at a time is in `line`.
+    /// The queue of connections that have exceeded [`MAX_FIFO_WAIT`]. Only one of them at a time waits for `line`.
     overflow: Mutex<()>,
 }
 
 /// A rate limiter (GCRA) whose interval follows the load.
 #[derive(Debug)]
 struct Pace {
-    /// The time up to which the rate is used up.
+    /// The theoretical arrival time of the next connection.
     full: Instant,
-    pause: Duration,
+    interval: Duration,
 }
 
 // === impl Admission ===
@@ -49,7 +49,7 @@ impl Admission {
         Admission {
             line: Mutex::new(Pace {
                 full: Instant::now(),
-                pause: MIN_INTERVAL,
+                interval: MIN_INTERVAL,
             }),
             overflow: Mutex::default(),
         }
@@ -81,20 +81,20 @@ impl Admission {
 
 impl Pace {
     fn adapt(&mut self, late: Duration) {
-        self.pause = if late > MAX_TIMER_DELAY {
-            (self.pause * 2).clamp(MAX_INTERVAL / 8, MAX_INTERVAL)
+        self.interval = if late > MAX_TIMER_DELAY {
+            (self.interval * 2).clamp(MAX_INTERVAL / 8, MAX_INTERVAL)
         } else {
-            (self.pause * 7 / 8).max(MIN_INTERVAL)
+            (self.interval * 7 / 8).max(MIN_INTERVAL)
         };
     }
 
     fn due(&self) -> Instant {
-        let ahead = self.pause * (BURST - 1);
+        let ahead = self.interval * (BURST - 1);
         self.full.checked_sub(ahead).unwrap_or(self.full)
     }
 
     fn count(&mut self, now: Instant) {
-        self.full = self.full.max(now) + self.pause;
+        self.full = self.full.max(now) + self.interval;
     }
 }
 
@@ -103,7 +103,7 @@ mod tests {
     use super::*;
 
     #[tokio::test(start_paused = true)]
-    async fn a_crowd_comes_one_after_the_other() {
+    async fn connections_are_paced_after_the_initial_burst() {
         let admission = Admission::new();
         let begin = Instant::now();
         for _ in 0..BURST {
@@ -119,7 +119,7 @@ mod tests {
     }
 
     #[tokio::test(start_paused = true)]
-    async fn a_newcomer_passes_those_who_have_waited_long() {
+    async fn a_new_connection_overtakes_those_that_have_waited_too_long() {
         let (admission, runtime) = (Admission::new(), Handle::current());
         let order = std::cell::RefCell::new(Vec::new());
         let wait = async |name: &'static str| {
@@ -136,16 +136,16 @@ mod tests {
     }
 
     #[test]
-    fn a_busy_node_takes_fewer_until_it_keeps_up_again() {
+    fn the_rate_drops_under_load_and_then_recovers() {
         let begin = Instant::now();
         let mut pace = Pace {
             full: begin,
-            pause: MIN_INTERVAL,
+            interval: MIN_INTERVAL,
         };
         for _ in 0..5 {
             pace.adapt(2 * MAX_TIMER_DELAY);
         }
-        assert_eq!(pace.pause, MAX_INTERVAL);
+        assert_eq!(pace.interval, MAX_INTERVAL);
         for _ in 0..250 {
             pace.count(begin);
         }
@@ -153,7 +153,7 @@ mod tests {
         for _ in 0..50 {
             pace.adapt(MAX_TIMER_DELAY / 5);
         }
-        assert_eq!(pace.pause, MIN_INTERVAL);
+        assert_eq!(pace.interval, MIN_INTERVAL);
     }
 
     #[tokio::test]

@@ -38,7 +38,7 @@ impl Edge {
     /// Checks the token of a service-side request.
     ///
     /// # Errors
-    /// 401003 for a token that does not fit, 401002 for a policy without the permission.
+    /// 401003 for an invalid token, 401002 for a policy without the permission.
     pub fn authorize(
         &self,
         authorization: Option<&str>,
@@ -67,8 +67,7 @@ impl Edge {
         principal.expires_at.since(self.now())
     }
 
-    /// As [`Edge::revalidate`], for what gives its caller something new for as long as it goes on: that ends with the
-    /// token as well.
+    /// Like [`Edge::revalidate`], but also checks expiry. Use it for open-ended requests that keep delivering new data.
     ///
     /// # Errors
     /// As [`Edge::revalidate`], and 401003 when the token has expired.
@@ -80,31 +79,30 @@ impl Edge {
         Ok(())
     }
 
-    /// Whether a request that goes on for long may still do so: its policy has the key that signed it and
-    /// the permission that it needs. The token may have expired meanwhile: one that has an end of its own, such as an
-    /// export, comes to it.
+    /// Checks that a long-running request is still authorized: its policy still has the signing key and the required
+    /// permission. Token expiry is ignored, so that finite requests such as exports can finish.
     ///
     /// # Errors
     /// 401003 when the policy has lost either, 401001 when the hub was deleted.
     pub fn revalidate(&self, principal: &Principal) -> Result<(), Refusal> {
         let settings = self.scope.devices.settings().ok_or_else(|| self.absent())?;
         let policy = settings.policies.get(&principal.policy);
-        let stands = policy.is_some_and(|policy| {
+        let is_valid = policy.is_some_and(|policy| {
             let mut keys = policy.keys().into_iter().map(SymmetricKey::fingerprint);
             policy.permissions.contains(principal.needed) && keys.any(|key| key == principal.key)
         });
-        if stands {
+        if is_valid {
             return Ok(());
         }
         let reason = format!("the policy {} was changed or deleted", principal.policy);
         Err(Refusal::new(ErrorCode::IotHubUnauthorized, reason))
     }
 
-    /// Checks the token of a request about the cluster: it must be signed with the cluster key. Until there is one,
-    /// the cluster has one hub, and a policy of it with the permissions `of_owner` has the right.
+    /// Checks that a cluster-level request is signed with the cluster key. A single-hub cluster without such a key
+    /// accepts a hub policy with the permissions `of_owner` instead.
     ///
     /// # Errors
-    /// 401003 for a token that does not fit, 401002 for a valid token of a hub.
+    /// 401003 for an invalid token, 401002 for a valid token of a hub.
     pub fn authorize_operator(
         &self,
         authorization: Option<&str>,
@@ -118,7 +116,7 @@ impl Edge {
             return Ok(verify_cluster_token(key, &token, resource, self.now())?);
         }
         let edge = self.for_request("", authorization)?;
-        // Several hubs imply a key; should it be missing, no owner inherits its rights.
+        // A cluster with several hubs should have a key. If it is missing, hub owners must not inherit its rights.
         if meta.cluster_key.is_none() && meta.units.len() <= 1 {
             return edge.authorize(authorization, resource, of_owner);
         }

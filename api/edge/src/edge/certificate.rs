@@ -11,7 +11,7 @@ use crate::refusal::Refusal;
 use crate::tls::{CertificateSummary, HubIdentity, ServerTls};
 
 impl Edge {
-    /// The same edge behind listeners that use `tls`, which from now on presents the hubs' own certificates by SNI.
+    /// Sets the listeners' TLS state, and makes it present the hubs' own certificates by SNI.
     #[must_use]
     pub fn presenting(mut self, tls: ServerTls) -> Edge {
         let meta = self.unit().cluster().meta();
@@ -27,10 +27,10 @@ impl Edge {
         Some(HubIdentity::parse(stored).ok()?.summary())
     }
 
-    /// Checks a certificate that is to become the hub's.
+    /// Validates a certificate before it is installed for the hub.
     ///
     /// # Errors
-    /// 400004 with the cause: too long, unreadable, the key of another certificate, not valid now, or not for this hub.
+    /// 400004 if it is too long, unreadable, not currently valid, not for this hub, or does not match its key.
     pub fn check_certificate(
         &self,
         certificate: &HubCertificate,
@@ -47,8 +47,8 @@ impl Edge {
         checked.map_err(|error| Refusal::new(ErrorCode::ArgumentInvalid, error.to_string()))
     }
 
-    /// Whether the hub's owner may rename it so. A hub's name decides about certificate and tokens, so a name that
-    /// clients of other hubs may dial is only given by the operator, to a new hub.
+    /// Returns whether the hub's owner may rename it to `name`. The name selects certificates and tokens, so only the
+    /// operator may assign one that other hubs' clients might dial, and only to a new hub.
     pub fn may_rename_to(&self, name: &HubName) -> bool {
         !self.has_several_hubs() || *name == self.hub() || !self.is_shared_host(name)
     }

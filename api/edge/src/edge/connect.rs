@@ -15,7 +15,7 @@ use crate::request::{
 };
 use crate::session::Session;
 
-/// A connection on its way to a session.
+/// A connection that is waiting for its session to open.
 struct Newcomer {
     options: AttachOptions,
     claim: Claim,
@@ -30,14 +30,13 @@ impl Edge {
     /// newest session of an identity wins.
     ///
     /// # Errors
-    /// 401001 for an unknown hub, 401003 for a credential that does not fit, 404001 and 404010
-    /// for an unknown identity, 403012 for a disabled one, 429001 above a limit, 503001 without a leader or with a busy
-    /// one.
+    /// 401001 for an unknown hub, 401003 for an invalid credential, 404001 or 404010 for an unknown identity, 403012
+    /// for a disabled one, 429001 above a limit, 503001 if the leader is missing or busy.
     pub async fn connect(&self, request: ConnectRequest) -> Result<Session, Refusal> {
         self.connect_with(request, ConnectOptions::default()).await
     }
 
-    /// As [`Edge::connect`], with what only some clients send.
+    /// Like [`Edge::connect`], with additional options.
     ///
     /// # Errors
     /// As [`Edge::connect`].
@@ -78,8 +77,8 @@ impl Edge {
     /// Checks the secret of a plain MQTT device of this handle's hub.
     ///
     /// # Errors
-    /// 401003 alike for an unknown device and a wrong secret. For the right one 403012 when the device is disabled, and
-    /// 401002 when it has no profile. 503001 when the hub is busy, 409000 before the cluster's upgrade is finished.
+    /// 401003 for both an unknown device and a wrong secret. With a valid secret, 403012 if the device is disabled and
+    /// 401002 if it has no profile. 503001 if the hub is busy, 409000 before the cluster's upgrade is finished.
     pub async fn authenticate(
         &self,
         device: DeviceId,
@@ -112,8 +111,8 @@ impl Edge {
     /// Attaches a plain MQTT device.
     ///
     /// # Errors
-    /// As [`Edge::connect`]. With a client id also 413003 when the device has as many modules as it may, and 409301 for
-    /// the id of one of its real modules.
+    /// As [`Edge::connect`]. With a client id, also 413003 at the device's module limit, and 409301 if a registered
+    /// module has that id.
     pub async fn connect_plain(
         &self,
         login: Authenticated,
@@ -226,8 +225,7 @@ impl Edge {
                 .await?
             }
         };
-        // On the hub's runtime to its end: a caller that gives up meanwhile leaves no session
-        // behind, because the session is dropped there, which detaches it.
+        // Spawned so that it runs to completion. If the caller cancels, the session is dropped, which detaches it.
         let attached = self.scope.runtime.spawn(async move {
             let is_plain = plain::is_plain(options.protocol);
             let slot = scope.devices.connect(turn, options, &peer, claim).await?;
@@ -236,7 +234,7 @@ impl Edge {
         attached.await.map_err(|_| Refusal::stopping())?
     }
 
-    /// Runs work on the hub's runtime, and drops it when the caller gives up.
+    /// Runs `work` on the hub's runtime, and aborts it if this future is dropped.
     pub(super) async fn unless_given_up<T: Send + 'static>(
         &self,
         work: impl Future<Output = Result<T, HubError>> + Send + 'static,
@@ -245,7 +243,7 @@ impl Edge {
         Ok(task.await.map_err(|_| Refusal::stopping())??)
     }
 
-    /// Notes a wrong host name at the hub that the device must have meant: the only one, or that of its token.
+    /// Records a wrong host name at the hub that the device must have meant: the only one, or the one in its token.
     fn note_unknown_host(&self, request: &ConnectRequest, refusal: &Refusal) {
         let meant = match &request.credential {
             _ if self.is_pinned || !self.has_several_hubs() => Some(self.clone()),

@@ -12,7 +12,7 @@ use tokio::sync::watch;
 
 use crate::scope::HubScope;
 
-/// Makes the scope of a hub on first use, and forgets it when the hub is deleted.
+/// Creates a hub's scope on first use, and removes it when the hub is deleted.
 #[derive(Debug)]
 pub(super) struct Directory {
     first: ActorSystem,

@@ -15,7 +15,7 @@ use crate::request::Protocol;
 pub struct QueueRequest<W> {
     /// The identity that the client claims.
     pub identity: Identity,
-    /// The hub's name as the device wrote it.
+    /// The hub's host name as sent by the device.
     pub host: String,
     /// The credential for that claim.
     pub credential: Credential,
@@ -23,14 +23,14 @@ pub struct QueueRequest<W> {
     pub what: W,
 }
 
-/// How long the device wants to hold the next message.
+/// A request for the next message, with an optional lock duration.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct Receive(pub Option<Duration>);
 
 /// The settlement of a message that the device holds.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct Settle {
-    /// Which lock on which message.
+    /// The message's lock token.
     pub lock: LockToken,
     /// Complete, abandon or reject.
     pub how: Settlement,
@@ -39,7 +39,7 @@ pub struct Settle {
 // === impl Edge ===
 
 impl Edge {
-    /// Locks the next message for a device without a session; none when none waits.
+    /// Locks and returns the next message for a device without a session, or `None` if none is available.
     ///
     /// # Errors
     /// As [`Edge::connect`].
@@ -57,7 +57,7 @@ impl Edge {
     ) -> Result<Option<ReceivedMessage>, Refusal> {
         self.check_credential(&request.host, &request.credential)?;
         let devices = self.scope.devices.clone();
-        // To its end, also when the client goes: a lock that nobody hears of lapses.
+        // Runs to completion even if the client disconnects; the unused lock then expires.
         let receiving = self.scope.runtime.spawn(async move {
             let Receive(hold) = request.what;
             devices
@@ -70,7 +70,7 @@ impl Edge {
     /// Settles a message for a device without a session.
     ///
     /// # Errors
-    /// As [`Edge::connect`], and 412002 when the device does not, or no longer, hold the message.
+    /// As [`Edge::connect`], and 412002 if the device does not hold the lock.
     pub async fn settle(&self, request: QueueRequest<Settle>) -> Result<(), Refusal> {
         let edge = self.for_device(&request.host, Protocol::Https)?;
         match edge.try_settle(request).await {

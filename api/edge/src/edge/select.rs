@@ -1,4 +1,4 @@
-//! Selects the hub that a client means, by the names that it writes; never by SNI.
+//! Selects a client's hub from the host names in its request, never from SNI.
 //!
 //! | client | hub |
 //! |---|---|
@@ -6,8 +6,9 @@
 //! | HTTPS and AMQP with a token | the host in the token's resource |
 //! | HTTPS and AMQP with a certificate | `Host`; the link's address or the hostname of `open` |
 //!
-//! `Host` and the hostname of `open` are often just the address that was dialed, which one hub may have as an alias.
-//! They contradict a token only if they are the *name* of a further hub, so an alias takes no clients from other hubs.
+//! `Host` and the hostname of `open` are often just the dialed address, which one hub may have as an alias. They
+//! conflict with a token only if they are the *name* of a hub other than the first, so an alias cannot capture other
+//! hubs' clients.
 
 use std::net::IpAddr;
 use std::sync::Arc;
@@ -21,7 +22,7 @@ use crate::refusal::Refusal;
 use crate::scope::HubScope;
 
 impl Edge {
-    /// A handle that is pinned to the hub with this name or alias, in any case, with or without a port.
+    /// Returns a handle pinned to the hub with this name or alias, ignoring case and any port.
     ///
     /// # Errors
     /// 401001 if there is no such hub, 503001 while the node does not serve it yet.
@@ -34,15 +35,15 @@ impl Edge {
         }
     }
 
-    /// As [`Edge::named`], if no client of another hub would dial `host`: it is no alias, IP address or `localhost`,
-    /// nor the name of the first hub, by which the nodes are known.
+    /// Like [`Edge::named`], but returns `None` for hosts that other hubs' clients may dial: aliases, IP addresses,
+    /// `localhost`, and the first hub's name, by which the nodes are known.
     pub fn named_exclusively(&self, host: &str) -> Option<Edge> {
         let edge = self.named(host).ok()?;
         let name = &edge.scope.name;
         (name.matches(host) && !is_node_address(name) && !edge.is_first_hub()).then_some(edge)
     }
 
-    /// A handle that is pinned to the hub of this one.
+    /// Returns a handle pinned to this handle's hub.
     #[must_use]
     pub fn pinned(&self) -> Edge {
         let current = self.pinned_to(&self.node.directory.meta(), self.scope.unit.id());
@@ -56,11 +57,11 @@ impl Edge {
         ids.filter_map(|id| self.pinned_to(&meta, *id)).collect()
     }
 
-    /// The hub of a client that has dialed `host` and shows `token`, which is not verified here. Without a readable
-    /// token it is the hub that `host` names, or else this handle's.
+    /// Selects the hub of a client that dialed `host` and presents `token`, which is not verified here. Without a
+    /// parsable token, uses the hub that `host` names, or else this handle's.
     ///
     /// # Errors
-    /// 401003 if `host` is the name of a further hub and the token is for another one; else as [`Edge::named`].
+    /// 401003 if `host` belongs exclusively to one hub and the token is for another; otherwise as [`Edge::named`].
     pub fn for_request(&self, host: &str, token: Option<&str>) -> Result<Edge, Refusal> {
         let Some(token) = token.and_then(|token| SasToken::parse(token).ok()) else {
             return Ok(self.named(host).unwrap_or_else(|_| self.pinned()));
@@ -104,12 +105,12 @@ impl Edge {
         self.node.directory.meta().units.keys().next() == Some(&self.scope.unit.id())
     }
 
-    /// Whether the cluster has further hubs beside its first one.
+    /// Returns whether the cluster has more than one hub.
     pub fn has_several_hubs(&self) -> bool {
         self.node.directory.meta().units.len() > 1
     }
 
-    /// The handle that serves a device which wrote `host`. For a pinned one any host of the cluster will do.
+    /// Returns the handle that serves a device which sent `host`. A pinned handle accepts any host of the cluster.
     pub(super) fn serving(&self, host: &str) -> Result<Edge, Refusal> {
         if !self.is_pinned {
             return self.named(host);
@@ -148,7 +149,7 @@ impl Edge {
     }
 }
 
-/// Whether a name stands for a machine, which clients of every hub may dial.
+/// Returns whether `name` is `localhost` or an IP address, which clients of any hub may dial.
 pub(super) fn is_node_address(name: &HubName) -> bool {
     name.as_str() == "localhost" || name.as_str().parse::<IpAddr>().is_ok()
 }

@@ -1,19 +1,19 @@
-//! The few facts of a ClientHello (RFC 5246 §7.4.1.2, RFC 8446 §4.1.2) that the TLS library does not tell.
+//! Parses the ClientHello fields (RFC 5246 §7.4.1.2, RFC 8446 §4.1.2) that the TLS library does not expose.
 
 use std::ops::BitOr;
 
-/// The capabilities in a ClientHello. Where the bytes end too soon, it is taken to be able to.
+/// The capabilities in a ClientHello. Those missing from truncated input are assumed to be supported.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
 pub(crate) struct Hello {
-    /// By the cipher suites that this hub has, too.
+    /// Certificate types usable with the cipher suites that client and hub share.
     pub(super) suites: Certificates,
-    /// By the signatures that it verifies.
+    /// Certificate types usable with the client's signature algorithms.
     pub(super) signatures: Certificates,
-    /// The most bytes of plaintext that it wants in a record (RFC 6066 §4).
+    /// The requested maximum plaintext size of a record, in bytes (RFC 6066 §4).
     pub(crate) max_fragment_length: Option<u16>,
 }
 
-/// Kinds of certificates that a client can read.
+/// Certificate types that a client supports.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) struct Certificates {
     pub(crate) rsa: bool,
@@ -43,10 +43,10 @@ const MAX_FRAGMENT_LENGTH: u16 = 1;
 const SIGNATURE_ALGORITHMS: u16 = 13;
 
 impl Hello {
-    /// Reads what is there of a record with a ClientHello.
+    /// Parses a possibly truncated ClientHello record.
     pub(super) fn read(record: &[u8]) -> Hello {
         let mut hello = Hello::default();
-        // Without a value: the bytes have ended.
+        // `None` only means that the input ended.
         let _ = hello.fill(Bytes(record));
         hello
     }
@@ -60,7 +60,7 @@ impl Hello {
     }
 
     fn fill(&mut self, mut bytes: Bytes<'_>) -> Option<()> {
-        // The heads of record and message, the version and the random number.
+        // Skip the record and handshake headers, the version and the random.
         bytes.take(5 + 4 + 2 + 32)?;
         let session = bytes.one()?;
         bytes.take(session.into())?;
@@ -205,7 +205,7 @@ mod tests {
     }
 
     #[test]
-    fn missing_bytes_are_not_held_against_a_client() {
+    fn truncated_capabilities_are_assumed_to_be_supported() {
         let whole = hello(&[0xc02b, 0xc02f], &[0x0401]);
         assert_eq!(Hello::read(&whole[..20]), Hello::default());
         assert_eq!(Hello::read(&whole[..whole.len() - 1]).certificates(), BOTH);

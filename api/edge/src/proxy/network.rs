@@ -6,16 +6,16 @@ use std::str::FromStr;
 
 use serde::{Deserialize, Serialize};
 
-/// An IP address, or all that begin with the same bits: `10.0.0.5`, `10.0.0.0/8`, `fd00::/8`.
+/// An IP address or CIDR range: `10.0.0.5`, `10.0.0.0/8`, `fd00::/8`.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(try_from = "String", into = "String")]
 pub struct Network {
     address: IpAddr,
-    /// Bits that count.
+    /// The prefix length in bits.
     prefix: u8,
 }
 
-/// Why a text is no network.
+/// The error for a string that is not a valid network.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 #[error("`{0}` is neither an IP address nor a network such as 10.0.0.0/8")]
 pub struct InvalidNetwork(String);
@@ -23,7 +23,7 @@ pub struct InvalidNetwork(String);
 // === impl Network ===
 
 impl Network {
-    /// Whether the address lies in the network. An IPv4 client of an IPv6 socket counts as one of IPv4.
+    /// Returns whether the network contains `address`. IPv4-mapped addresses are treated as IPv4.
     pub fn contains(&self, address: IpAddr) -> bool {
         let address = address.to_canonical();
         address.is_ipv4() == self.address.is_ipv4()
@@ -66,7 +66,7 @@ impl FromStr for Network {
         if prefix > width(address) {
             return Err(invalid());
         }
-        // A network of mapped addresses is one of IPv4, as its clients are.
+        // Normalize IPv4-mapped networks to IPv4, as `contains` does for addresses.
         match address {
             IpAddr::V6(mapped) if prefix >= 96 => Ok(match mapped.to_ipv4_mapped() {
                 Some(address) => Network {
@@ -109,7 +109,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_network_holds_the_addresses_that_begin_as_it_does() {
+    fn a_network_contains_the_addresses_with_its_prefix() {
         for (network, inside, outside) in [
             ("10.0.0.0/8", "10.255.0.1", "11.0.0.1"),
             ("10.1.2.3/8", "10.9.9.9", "::1"),

@@ -1,4 +1,4 @@
-//! The first bytes of a connection, looked at before TLS begins.
+//! Inspects the first bytes of a connection before the TLS handshake.
 
 use std::future::poll_fn;
 use std::io::{self, ErrorKind};
@@ -13,10 +13,10 @@ use super::ProxyConfig;
 use crate::opening::Opening;
 use crate::proxy_header::{Header, InvalidHeader};
 
-/// Bytes that are looked at together; the hello of a client with old libraries takes 300.
+/// The number of bytes peeked at once. An old library's ClientHello takes 300.
 const WINDOW: usize = 1024;
 
-/// A connection that has begun.
+/// A new connection whose first bytes have arrived.
 #[derive(Debug, Clone, Copy)]
 pub struct Arrival {
     /// The client's address, also behind a load balancer.
@@ -27,10 +27,10 @@ pub struct Arrival {
 /// Why a connection ends before its TLS handshake.
 #[derive(Debug, thiserror::Error)]
 pub enum ArrivalError {
-    /// It was closed before it said anything, as port scanners and health checks do.
+    /// The peer closed the connection without sending data, as port scanners and health checks do.
     #[error("it was closed before it began: {0}")]
     Gone(#[from] io::Error),
-    /// A proxy of the configuration does not send what it should.
+    /// A configured proxy did not send a valid header.
     #[error(
         "{0}, although `proxy.from` names its address: let the load balancer send one \
          (`send-proxy-v2` of HAProxy), or take the address out"
@@ -41,7 +41,7 @@ pub enum ArrivalError {
 // === impl Arrival ===
 
 impl Arrival {
-    /// The most bytes of plaintext that the client wants in a TLS record, if it has named a limit.
+    /// Returns the maximum plaintext size of a TLS record in bytes, if the client requested one.
     pub fn max_fragment_length(&self) -> Option<usize> {
         match self.opening {
             Opening::Tls(hello) => hello.max_fragment_length.map(usize::from),
@@ -53,10 +53,9 @@ impl Arrival {
 // === impl ProxyConfig ===
 
 impl ProxyConfig {
-    /// Waits for the first bytes of a connection from `peer`, and takes the header off them where there has to be
-    /// one. The bytes of TLS stay in the socket.
+    /// Waits for the first bytes from `peer`, and consumes the PROXY header if one is required. TLS bytes stay unread.
     ///
-    /// Takes as long as the client does: to be called within the time for the handshake.
+    /// Has no timeout of its own, so call it within the handshake timeout.
     ///
     /// # Errors
     /// [`ArrivalError`]
@@ -73,8 +72,7 @@ impl ProxyConfig {
         Ok(Arrival { client, opening })
     }
 
-    /// The same for bytes that were read already: tells how many of them are the header's. None while more
-    /// are needed.
+    /// Like [`ProxyConfig::receive`], for buffered bytes. Also returns the header's length; `None` if more are needed.
     ///
     /// # Errors
     /// [`InvalidHeader`]
@@ -100,7 +98,7 @@ impl ProxyConfig {
     }
 }
 
-/// Reads a header and not a byte more; gives the client that it names.
+/// Consumes exactly one header and returns its client address.
 async fn take_header(socket: &mut TcpStream) -> Result<Option<SocketAddr>, ArrivalError> {
     let mut header = Vec::new();
     loop {
@@ -120,7 +118,7 @@ async fn take_header(socket: &mut TcpStream) -> Result<Option<SocketAddr>, Arriv
     }
 }
 
-/// Shows `look` the bytes that have come, at least one, and leaves them in the socket.
+/// Waits for at least one byte and passes the available bytes to `look`, without consuming them.
 async fn peek<T>(socket: &TcpStream, mut look: impl FnMut(&[u8]) -> T) -> io::Result<T> {
     poll_fn(|cx| {
         let mut space = [MaybeUninit::uninit(); WINDOW];
@@ -141,8 +139,7 @@ mod tests {
 
     use super::*;
 
-    /// What is made of a connection whose client sends these pieces one after the other, and what is left of
-    /// them.
+    /// Sends `pieces` in order, and returns the result of `receive` and the unread bytes.
     async fn arrive(from: &str, pieces: &[&[u8]]) -> (Result<Arrival, ArrivalError>, Vec<u8>) {
         let config = ProxyConfig {
             from: vec![from.parse().unwrap()],
@@ -187,7 +184,7 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn nobody_else_chooses_an_address() {
+    async fn a_header_from_an_untrusted_peer_is_not_honoured() {
         let (arrival, rest) = arrive("10.0.0.0/8", &[LINE]).await;
         let arrival = arrival.unwrap();
         assert_eq!(arrival.client.ip().to_string(), "127.0.0.1");
@@ -208,7 +205,7 @@ mod tests {
     }
 
     #[test]
-    fn bytes_that_were_read_are_looked_at_likewise() {
+    fn buffered_bytes_are_parsed_like_socket_input() {
         let config = ProxyConfig {
             from: vec!["10.0.0.5".parse().unwrap()],
         };

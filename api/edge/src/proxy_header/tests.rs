@@ -8,7 +8,7 @@ fn version_2(command: u8, family: u8, block: &[u8]) -> Vec<u8> {
     [BINARY, &fixed, block].concat()
 }
 
-/// The client, when the header takes all of the bytes and is incomplete without the last.
+/// Parses a header and returns its client. Asserts that it spans all of `bytes` and that each prefix is incomplete.
 fn client(bytes: &[u8]) -> Result<Option<SocketAddr>, InvalidHeader> {
     for end in 0..bytes.len() {
         assert_eq!(Header::read(&bytes[..end]), Ok(None), "{end}");
@@ -62,7 +62,7 @@ fn other_lines_are_refused() {
 }
 
 #[test]
-fn the_binary_form_names_the_client_whatever_stands_behind_the_addresses() {
+fn a_binary_header_yields_the_client_and_ignores_tlvs() {
     let v4 = [192, 0, 2, 7, 10, 0, 0, 1, 0xc3, 0x50, 0x22, 0xb3];
     let told = Some("192.0.2.7:50000".parse().unwrap());
     assert_eq!(client(&version_2(0x21, 0x11, &v4)), Ok(told));
@@ -76,7 +76,7 @@ fn the_binary_form_names_the_client_whatever_stands_behind_the_addresses() {
 }
 
 #[test]
-fn a_proxy_may_come_for_itself_or_not_know_for_whom() {
+fn local_and_non_tcp_headers_have_no_client() {
     let v4 = [192, 0, 2, 7, 10, 0, 0, 1, 0xc3, 0x50, 0x22, 0xb3];
     for bytes in [
         version_2(0x20, 0x00, &[]),
@@ -90,7 +90,7 @@ fn a_proxy_may_come_for_itself_or_not_know_for_whom() {
 }
 
 #[test]
-fn binary_values_that_nobody_knows_are_refused() {
+fn malformed_binary_headers_are_refused() {
     for (command, family, length) in [
         (0x11, 0x11, 12),
         (0x22, 0x11, 12),
@@ -107,7 +107,7 @@ fn binary_values_that_nobody_knows_are_refused() {
 }
 
 #[test]
-fn anything_else_is_no_header() {
+fn input_without_a_signature_is_not_a_header() {
     for other in [
         "\u{16}\u{3}\u{1}",
         "GET / HTTP/1.1",

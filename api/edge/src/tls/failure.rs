@@ -1,4 +1,4 @@
-//! Why a TLS handshake came to nothing, in words that lead to the cause.
+//! Explains failed TLS handshakes for the log.
 
 use std::io::{self, ErrorKind};
 
@@ -7,17 +7,17 @@ use rustls::{AlertDescription, Error, PeerIncompatible};
 use crate::opening::{Certificates, Opening};
 use crate::proxy::Arrival;
 
-/// How to get a certificate that a client without ECDSA can read.
+/// Advice for clients that do not support ECDSA.
 const MAKE_RSA: &str =
     "`roost pki issue server --rsa` makes one, which goes under `[[tls.additional]]`";
 
-/// An alert of TLS that ends a handshake (RFC 5246 §7.2), without what it says.
+/// A fatal TLS alert record (RFC 5246 §7.2), without its description byte.
 const FATAL: [u8; 6] = [21, 3, 3, 0, 2, 2];
 const HANDSHAKE_FAILURE: u8 = 40;
 const DECODE_ERROR: u8 = 50;
 
 impl Arrival {
-    /// The alert for a client of which its first bytes say that no handshake can come about.
+    /// Returns the alert to send if the client's first bytes show that a handshake cannot succeed.
     pub fn alert(&self) -> Option<[u8; 7]> {
         let description = match self.opening {
             Opening::Tls(hello) if hello.certificates().is_none() => HANDSHAKE_FAILURE,
@@ -32,7 +32,7 @@ impl Arrival {
     /// The reason why this connection's handshake failed, for the log.
     pub fn failure(&self, error: &io::Error) -> String {
         let inner = error.get_ref().and_then(|inner| inner.downcast_ref());
-        let told = match (self.opening, inner) {
+        let explanation = match (self.opening, inner) {
             (Opening::Tls(hello), Some(Error::PeerIncompatible(reason))) => {
                 incompatible(reason, hello.certificates())
             }
@@ -40,7 +40,7 @@ impl Arrival {
             (Opening::Tls(_), _) => None,
             (opening, _) => Some(without_tls(opening)),
         };
-        told.unwrap_or_else(|| match error.kind() {
+        explanation.unwrap_or_else(|| match error.kind() {
             ErrorKind::TimedOut => "the client took too long".to_owned(),
             _ => error.to_string(),
         })
@@ -103,7 +103,7 @@ fn incompatible(reason: &PeerIncompatible, reads: Certificates) -> Option<String
 
 /// Describes why the client refused this node's certificate.
 fn refused(alert: AlertDescription) -> Option<String> {
-    let told = match alert {
+    let explanation = match alert {
         AlertDescription::UnknownCA => {
             "the client does not trust the CA that signed this node's certificate (alert unknown_ca); give \
              it the CA's certificate"
@@ -136,7 +136,7 @@ fn refused(alert: AlertDescription) -> Option<String> {
         }
         _ => return None,
     };
-    Some(told.to_owned())
+    Some(explanation.to_owned())
 }
 
 #[cfg(test)]

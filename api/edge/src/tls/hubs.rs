@@ -1,8 +1,8 @@
 //! The hubs' own server certificates, chosen by SNI.
 //!
-//! A certificate is presented only for hosts of its own hub, whatever else it names. An alias for which the node's
-//! certificate is valid keeps that one: clients of other hubs may dial it. Once there are several hubs, the same holds
-//! for the first hub's name, which the operator dials.
+//! A certificate is presented only for hosts of its own hub, whatever else it names. An alias that the node's
+//! certificate covers keeps that certificate, because other hubs' clients may dial it. With several hubs, the same
+//! applies to the first hub's name, which the operator dials.
 
 use std::collections::{BTreeMap, HashMap};
 use std::sync::Arc;
@@ -14,7 +14,7 @@ use roost_model::{HubConfiguration, HubName, Timestamp, UnitId};
 use super::identity::{Identity, in_order};
 use super::key::{InvalidKey, private_key_from, signing};
 
-/// Bytes of chain and key together, as PEM. Every node holds them in the meta state.
+/// The size limit for the PEM chain and key together. Every node holds them in the meta state.
 const MAX_PEM_BYTES: usize = 32 * 1024;
 
 /// The public facts about a hub's certificate.
@@ -26,7 +26,7 @@ pub struct CertificateSummary {
     pub not_after: Timestamp,
 }
 
-/// Why a certificate cannot be a hub's.
+/// Why a certificate cannot be used for a hub.
 #[derive(Debug, thiserror::Error)]
 pub(crate) enum InvalidHubCertificate {
     #[error("certificate and key have {0} bytes; at most {MAX_PEM_BYTES} are allowed")]
@@ -161,7 +161,7 @@ impl HubIdentities {
         table
     }
 
-    /// The identity for a server name in lower case; none if the node's is to be presented.
+    /// Returns the hub's identity for a lower-case server name, or `None` if the node's own should be presented.
     pub(super) fn for_host(&self, name: &str, node: &[Identity]) -> Option<&Identity> {
         let host = self.by_host.get(name)?;
         let is_shared = || name == "localhost" || node.iter().any(|own| own.is_valid_for(name));

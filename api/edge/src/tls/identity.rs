@@ -1,4 +1,4 @@
-//! A certificate with its key, from files as people have them.
+//! Loads a certificate chain and its key from files in any common format.
 
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
@@ -18,10 +18,10 @@ use super::key::{InvalidKey, private_key_from, signing};
 /// Why the certificates cannot be used.
 #[derive(Debug, thiserror::Error)]
 pub enum TlsError {
-    /// A file is not there.
+    /// A file cannot be read.
     #[error("cannot read {}: {}", path.display(), cause(error))]
     Read { path: PathBuf, error: PemError },
-    /// Certificate and key do not go together, or the certificate cannot be read.
+    /// The certificate is invalid or does not match the key.
     #[error("cannot use the certificate {}: {reason}", path.display())]
     Use { path: PathBuf, reason: String },
     /// There is no key in the file, or one that cannot be used.
@@ -29,7 +29,7 @@ pub enum TlsError {
     Key { path: PathBuf, reason: InvalidKey },
 }
 
-/// The system's own words.
+/// Formats the error, unwrapping an I/O error to its OS message.
 fn cause(error: &PemError) -> String {
     match error {
         PemError::Io(error) => error.to_string(),
@@ -44,7 +44,7 @@ pub(super) struct Identity {
     pub(super) facts: CertificateFacts,
     /// The DNS names among its subject alternative names, in lower case.
     pub(super) dns_names: Vec<String>,
-    /// Whether it says for which hosts it is.
+    /// Whether the certificate has any subject alternative name.
     has_names: bool,
 }
 
@@ -73,7 +73,7 @@ impl Identity {
         Identity::new(chain, key).map_err(unusable)
     }
 
-    /// From a chain in handshake order and the key of its first certificate. The error says why that is unusable.
+    /// Builds an identity from a chain in handshake order and the leaf's key. The error says why it is unusable.
     pub(super) fn new(chain: Vec<Vec<u8>>, key: Arc<dyn SigningKey>) -> Result<Identity, String> {
         let own = chain.first().map_or(&[][..], Vec::as_slice);
         let facts = CertificateFacts::read(own).map_err(|error| error.to_string())?;
@@ -102,7 +102,7 @@ impl Identity {
         })
     }
 
-    /// Whether it names a host, given in lower case. A wildcard stands for one label (RFC 6125 §6.4.3).
+    /// Returns whether the certificate covers a lower-case host. A wildcard matches one label (RFC 6125 §6.4.3).
     pub(super) fn is_valid_for(&self, host: &str) -> bool {
         let parent = host.split_once('.').map(|(_, parent)| parent);
         self.dns_names
@@ -113,7 +113,7 @@ impl Identity {
             })
     }
 
-    /// The reason for which clients will refuse it, if there is one.
+    /// Returns a warning if clients are likely to reject the certificate.
     pub(super) fn complaint(&self, now: Timestamp) -> Option<String> {
         let renew = "`roost pki issue server` makes a new one";
         if let Err(error) = self.facts.check_validity(now) {
@@ -136,8 +136,7 @@ fn read(path: &Path) -> Result<Vec<u8>, TlsError> {
     })
 }
 
-/// The chain as handshakes have it: the certificate of the key, then that of its issuer, and so on (RFC 5246
-/// §7.4.2). None when no certificate is the key's.
+/// Sorts a chain into handshake order, leaf first (RFC 5246 §7.4.2). `None` if no certificate matches `key`.
 pub(super) fn in_order(mut chain: Vec<Vec<u8>>, key: &dyn SigningKey) -> Option<Vec<Vec<u8>>> {
     let public = key.public_key()?;
     let is_own = |der: &Vec<u8>| {

@@ -1,4 +1,4 @@
-//! Private keys as people have them: PEM or DER, in any of three forms.
+//! Parses private keys: PKCS #1, PKCS #8 or SEC 1, as PEM or DER.
 
 use std::sync::Arc;
 
@@ -9,7 +9,7 @@ use rustls::pki_types::PrivateKeyDer;
 use rustls::pki_types::pem::PemObject as _;
 use rustls::sign::SigningKey;
 
-/// Why bytes are no key that can be used.
+/// Why the input is not a usable private key.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 pub enum InvalidKey {
     #[error(
@@ -38,7 +38,7 @@ pub enum InvalidKey {
     Damaged(String),
 }
 
-/// Names of what no key here may be, as they stand in its DER: with tag and length.
+/// The OIDs of unsupported curves and key types, DER-encoded with tag and length.
 const CURVES: [(&str, &[u8]); 4] = [
     ("P-521", &[6, 5, 0x2b, 0x81, 4, 0, 0x23]),
     ("secp256k1", &[6, 5, 0x2b, 0x81, 4, 0, 0x0a]),
@@ -53,19 +53,19 @@ const KINDS: [(&str, &[u8]); 3] = [
         &[6, 9, 0x2a, 0x86, 0x48, 0x86, 0xf7, 0x0d, 1, 1, 0x0a],
     ),
 ];
-/// PBES2 and the older ways to encrypt a key.
+/// The OID prefixes of PBES2 and older key encryption schemes.
 const ENCRYPTIONS: [&[u8]; 2] = [
     &[0x2a, 0x86, 0x48, 0x86, 0xf7, 0x0d, 1, 5],
     &[0x2a, 0x86, 0x48, 0x86, 0xf7, 0x0d, 1, 12, 1],
 ];
 
-/// The private key in PEM text, or the one that the bytes are.
+/// Parses a private key from PEM or DER.
 ///
 /// # Errors
-/// [`InvalidKey`], which says what there is instead.
+/// [`InvalidKey`], which describes what was found instead.
 pub fn private_key_from(bytes: &[u8]) -> Result<PrivateKeyDer<'static>, InvalidKey> {
     if matches!(bytes, [0x30, ..]) {
-        // Version 3, where keys have 0 or 1.
+        // PKCS #12 has version 3; keys have version 0 or 1.
         if contains(bytes.get(..12).unwrap_or(bytes), &[2, 1, 3, 0x30]) {
             return Err(InvalidKey::KeyStore);
         }
@@ -90,7 +90,7 @@ pub fn private_key_from(bytes: &[u8]) -> Result<PrivateKeyDer<'static>, InvalidK
     })
 }
 
-/// Classifies DER that begins like a key and is none.
+/// Classifies DER that could not be parsed as a key.
 fn not_a_key(der: &[u8]) -> InvalidKey {
     if CertificateFacts::read(der).is_ok() {
         InvalidKey::Certificate
@@ -101,7 +101,7 @@ fn not_a_key(der: &[u8]) -> InvalidKey {
     }
 }
 
-/// The key, ready to sign handshakes.
+/// Converts a private key to a signing key for handshakes.
 pub(super) fn signing(key: &PrivateKeyDer<'static>) -> Result<Arc<dyn SigningKey>, InvalidKey> {
     any_supported_type(key).map_err(|error| {
         let der = key.secret_der();
@@ -109,7 +109,7 @@ pub(super) fn signing(key: &PrivateKeyDer<'static>) -> Result<Arc<dyn SigningKey
             let found = names.iter().find(|(_, bytes)| contains(der, bytes));
             found.map(|(name, _)| *name)
         };
-        // Only this says what is wrong with an RSA key.
+        // Only the RSA parser reports why an RSA key is invalid.
         let rsa = RsaSigningKey::new(key).err();
         let rsa = rsa.map_or_else(String::new, |error| error.to_string());
         if let Some(curve) = named(&CURVES) {

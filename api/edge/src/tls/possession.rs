@@ -1,8 +1,8 @@
-//! Takes any client certificate whose key has signed the handshake.
+//! Accepts any client certificate whose key signed the handshake.
 //!
-//! Which certificate a device must show stands in its record, and that is known where the device
-//! lives, once it has said who it is. A refusal here would be a TLS alert, which no SDK can tell from
-//! a broken network; a refusal there is a CONNACK or a status with a reason.
+//! The expected certificate is in the device's record, which its leader checks once the device has identified itself.
+//! Refusing here would send a TLS alert, which SDKs cannot tell from a network failure; refusing later sends a CONNACK
+//! or a status with a reason.
 
 use std::sync::Arc;
 
@@ -80,7 +80,7 @@ impl ClientCertVerifier for PossessionVerifier {
         certificate: &CertificateDer<'_>,
         signed: &DigitallySignedStruct,
     ) -> Result<HandshakeSignatureValid, Error> {
-        // Forbidden in TLS 1.3 (RFC 8446 §4.2.3), though certificates may be signed so.
+        // PKCS #1 v1.5 is forbidden for TLS 1.3 handshakes (RFC 8446 §4.2.3), though allowed in certificates.
         if matches!(
             signed.scheme,
             SignatureScheme::RSA_PKCS1_SHA256
@@ -99,8 +99,8 @@ impl ClientCertVerifier for PossessionVerifier {
     }
 }
 
-/// The certificate is only read for its public key: devices show certificates of every make, also of
-/// X.509 version 1 and with critical extensions that nobody here knows.
+/// Verifies a handshake signature. Parses only the public key, because devices present all kinds of certificates,
+/// including X.509 version 1 and ones with unknown critical extensions.
 fn verify(
     message: &[u8],
     certificate: &CertificateDer<'_>,

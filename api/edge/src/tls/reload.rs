@@ -1,4 +1,4 @@
-//! The server's certificate, replaced while the listeners serve.
+//! Hot reloading of the server's certificates.
 
 use std::fs;
 use std::path::Path;
@@ -68,10 +68,10 @@ impl ServerTls {
         &self.config
     }
 
-    /// Reads the files again. New handshakes see what they hold now; open connections are left alone.
+    /// Reloads the files. New handshakes use the new certificates; open connections are unaffected.
     ///
     /// # Errors
-    /// [`TlsError`]; what was presented before stays.
+    /// [`TlsError`], in which case the previous certificates stay in use.
     pub fn reload(&self) -> Result<(), TlsError> {
         let read = Presented::read(&self.files);
         let presented = read.inspect_err(|_| metrics::certificate_reload_failed())?;
@@ -81,7 +81,7 @@ impl ServerTls {
         Ok(())
     }
 
-    /// Keeps the hubs' certificates as the meta state has them, until the cluster stops.
+    /// Keeps the hubs' certificates in sync with the meta state until the cluster stops.
     pub(crate) async fn follow_hubs(self, mut meta: watch::Receiver<Arc<MetaState>>) {
         meta.mark_changed();
         while meta.changed().await.is_ok() {
@@ -118,8 +118,8 @@ impl ServerTls {
             .collect()
     }
 
-    /// Whether a file has another time of change than when it was read. A file that is not there counts
-    /// as unchanged: it is about to be replaced.
+    /// Returns whether any file's modification time has changed since it was loaded. A missing file counts as
+    /// unchanged, because it is probably being replaced.
     pub fn has_changed(&self) -> bool {
         let current = self.current.node.load();
         let mut seen = current.seen.iter().zip(modified(&self.files));
@@ -128,8 +128,8 @@ impl ServerTls {
 }
 
 impl ResolvesServerCert for Current {
-    /// The first that the client can read. When it can read none, the handshake fails with the first one, and
-    /// the right alert.
+    /// Picks the first certificate that the client supports. If there is none, falls back to the node's first, so that
+    /// the handshake fails with the right alert.
     fn resolve(&self, hello: ClientHello<'_>) -> Option<Arc<CertifiedKey>> {
         let (presented, hubs) = (self.node.load(), self.hubs.load());
         let identities = &presented.identities;
@@ -148,7 +148,7 @@ impl ResolvesServerCert for Current {
 
 impl Presented {
     fn read(files: &TlsSettings) -> Result<Presented, TlsError> {
-        // Looked at before they are read: a file that changes in between is read once more.
+        // Take the modification times first, so that a concurrent change triggers another reload.
         let seen = modified(files);
         let mut identities = Vec::new();
         for files in files.files() {

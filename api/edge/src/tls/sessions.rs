@@ -1,27 +1,26 @@
-//! Sessions remembered for clients that resume them without tickets (TLS 1.2).
+//! The TLS session cache, for clients that resume without tickets (TLS 1.2).
 
 use std::sync::Arc;
 
 use rustls::server::{ServerSessionMemoryCache, StoresServerSessions};
 
-/// How many are remembered.
-const SESSIONS: usize = 10_000;
-/// Bytes of the longest one. It holds the certificates that the client has shown, and unauthenticated clients may present any.
-const LONGEST: usize = 4096;
+const MAX_SESSIONS: usize = 10_000;
+/// A session includes the client's certificates, whose size an unauthenticated client controls.
+const MAX_SESSION_BYTES: usize = 4096;
 
-/// All but the long ones, whose clients do a full handshake again.
+/// A session cache that skips oversized sessions. Their clients do a full handshake instead.
 #[derive(Debug)]
 pub(super) struct ShortSessions(Arc<ServerSessionMemoryCache>);
 
 impl ShortSessions {
     pub(super) fn new() -> Self {
-        Self(ServerSessionMemoryCache::new(SESSIONS))
+        Self(ServerSessionMemoryCache::new(MAX_SESSIONS))
     }
 }
 
 impl StoresServerSessions for ShortSessions {
     fn put(&self, key: Vec<u8>, value: Vec<u8>) -> bool {
-        value.len() <= LONGEST && self.0.put(key, value)
+        value.len() <= MAX_SESSION_BYTES && self.0.put(key, value)
     }
 
     fn get(&self, key: &[u8]) -> Option<Vec<u8>> {
@@ -44,8 +43,8 @@ mod tests {
     #[test]
     fn a_long_session_is_not_remembered() {
         let sessions = ShortSessions::new();
-        assert!(sessions.put(vec![1], vec![0; LONGEST]));
-        assert!(!sessions.put(vec![2], vec![0; LONGEST + 1]));
+        assert!(sessions.put(vec![1], vec![0; MAX_SESSION_BYTES]));
+        assert!(!sessions.put(vec![2], vec![0; MAX_SESSION_BYTES + 1]));
         assert!(sessions.get(&[1]).is_some() && sessions.get(&[2]).is_none());
     }
 }

@@ -6,10 +6,10 @@ use std::os::unix::fs::PermissionsExt;
 use std::os::unix::net::{UnixListener, UnixStream};
 use std::path::{Path, PathBuf};
 
-/// Why a protocol cannot take WebSockets.
+/// Why the tunnel socket cannot be opened.
 #[derive(Debug, thiserror::Error)]
 pub enum TunnelError {
-    /// The socket cannot be made.
+    /// The socket cannot be created.
     #[error(
         "can't listen on the tunnel socket {}: {source}; its directory must exist and be writable for \
          this user", path.display()
@@ -20,8 +20,8 @@ pub enum TunnelError {
     InUse(PathBuf),
 }
 
-/// Replaces the file of a node that is gone. Only this user may connect: a client of the socket chooses the peer
-/// address that the logs show.
+/// Binds the socket, replacing a stale socket file. Only this user may connect, because the client supplies the peer
+/// address that is logged.
 ///
 /// # Errors
 /// [`TunnelError`] naming the path.
@@ -39,7 +39,7 @@ pub fn bind(path: &Path) -> Result<UnixListener, TunnelError> {
     Ok(listener)
 }
 
-/// Removes a socket, and nothing else that may be in its place.
+/// Removes a socket file. Fails if the path is any other kind of file.
 fn remove_socket(path: &Path) -> io::Result<()> {
     use std::os::unix::fs::FileTypeExt;
     match fs::symlink_metadata(path) {

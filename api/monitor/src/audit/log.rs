@@ -20,7 +20,7 @@ use crate::merge::{CHUNK_ENTRIES, Chunk, Entry};
 
 /// How long a change is kept.
 const RETENTION: Duration = Duration::from_secs(90 * 24 * 3600);
-/// The most changes of one log; the oldest make room.
+/// The capacity of one log. The oldest changes are evicted first.
 const MAX_CHANGES: u64 = 50_000;
 /// Expired changes that one transaction deletes.
 const MAX_DELETIONS: usize = 200;
@@ -41,7 +41,7 @@ pub(crate) struct AuditLog {
     kind: LogKind,
 }
 
-/// The numbers that a log holds.
+/// The range of entry numbers in a log.
 #[derive(Debug, Clone, Copy, Default)]
 pub(crate) struct Head {
     pub(crate) first: u64,
@@ -97,7 +97,7 @@ impl AuditLog {
         Ok(())
     }
 
-    /// Whether the log has this value under this number, which tells if an append without an answer was made.
+    /// Returns whether entry `number` equals `value`. Used to resolve an append with an unknown outcome.
     pub(crate) async fn holds(&self, number: u64, value: &[u8]) -> Result<bool, MonitorError> {
         let stored = self.value(self.key(number)).await?;
         Ok(stored.is_some_and(|(_, stored)| stored == value))
@@ -135,7 +135,7 @@ impl AuditLog {
         }
     }
 
-    /// A transaction that gives the log new bounds, and deletes what falls out of them.
+    /// Builds a transaction that sets the log's bounds and deletes the entries before `first`.
     fn replace_head(&self, head: Head, first: u64, next: u64) -> Transaction {
         let value = [&[VERSION][..], &first.to_be_bytes(), &next.to_be_bytes()].concat();
         let transaction = Transaction::default()
@@ -204,7 +204,7 @@ impl AuditLog {
 /// The stored form of an operation.
 pub(crate) fn encode(operation: &Operation) -> Vec<u8> {
     let mut value = vec![VERSION];
-    // Its fields are strings and numbers, and a Vec takes everything.
+    // Cannot fail: the fields are strings and numbers, and writing to a `Vec` is infallible.
     let _ = serde_json::to_writer(&mut value, operation);
     value
 }

@@ -12,18 +12,18 @@ use super::log::{AuditLog, LogKind, encode};
 use crate::error::MonitorError;
 use crate::metrics;
 
-/// Changes that may wait; further ones are only in the node's log.
+/// Capacity of each queue. Changes that overflow it appear only in the node's log.
 const MAX_WAITING: usize = 4096;
-/// The most changes of one transaction.
+/// The maximum number of changes per transaction.
 const MAX_BATCH: usize = 100;
-/// The pause after a small batch, in which the next one gathers.
+/// Delay after a partial batch, to let the next one fill.
 const BATCH_INTERVAL: Duration = Duration::from_millis(50);
-/// The pause while the partition has no leader.
+/// Backoff while the partition has no leader.
 const RETRY_INTERVAL: Duration = Duration::from_millis(500);
-/// How long a batch is tried.
+/// How long a batch is retried.
 const APPEND_TIMEOUT: Duration = Duration::from_secs(600);
 
-/// Takes changes for the audit logs of one hub.
+/// Queues changes for the audit logs of one hub.
 #[derive(Debug)]
 pub(crate) struct AuditWriter {
     hub: String,
@@ -75,7 +75,7 @@ async fn write(log: AuditLog, hub: String, mut queue: mpsc::Receiver<Operation>)
     }
 }
 
-/// Appends once, whatever other nodes append and leaders do meanwhile.
+/// Appends `values` exactly once, retrying after conflicts and leader changes.
 async fn append(log: &AuditLog, values: &[Vec<u8>]) -> Result<(), MonitorError> {
     let give_up = Instant::now() + APPEND_TIMEOUT;
     let mut tried_at = None;
@@ -92,7 +92,7 @@ async fn append(log: &AuditLog, values: &[Vec<u8>]) -> Result<(), MonitorError> 
     }
 }
 
-/// `tried_at` is the number under which the last attempt would have stored the first value.
+/// Appends `values`, unless the previous attempt, which started at entry `tried_at`, turns out to have succeeded.
 async fn try_append(
     log: &AuditLog,
     values: &[Vec<u8>],

@@ -13,17 +13,17 @@ pub struct FeedFilter {
     /// Devices, each with its modules.
     pub devices: BTreeSet<DeviceId>,
     pub categories: BTreeSet<Category>,
-    /// The lowest level.
+    /// The minimum severity.
     pub level: Option<Severity>,
-    /// Text that a field contains, in any case.
+    /// A case-insensitive substring to find in any field.
     pub text: Option<String>,
 }
 
 impl FeedFilter {
-    /// The filter with the categories that a caller with these permissions may see.
+    /// Restricts the filter to the categories that `permissions` allow.
     ///
     /// # Errors
-    /// 401002 when it asks for another one by name.
+    /// 401002 if the filter explicitly requests a forbidden category.
     pub(super) fn for_caller(mut self, permissions: Permissions) -> Result<Self, MonitorError> {
         let may_see = |category: &Category| permissions.contains(required(*category));
         if let Some(denied) = self.categories.iter().find(|category| !may_see(category)) {
@@ -43,7 +43,7 @@ impl FeedFilter {
         Ok(self)
     }
 
-    /// To be called on the result of [`FeedFilter::for_caller`].
+    /// Returns whether `operation` passes the filter, which must come from [`FeedFilter::for_caller`].
     pub(super) fn matches(&self, operation: &Operation) -> bool {
         let is_device = |wanted: &DeviceId| Some(wanted.as_str()) == operation.device_id.as_deref();
         self.categories.contains(&operation.category)
@@ -56,7 +56,7 @@ impl FeedFilter {
     }
 }
 
-/// The permissions of the routes that show the same facts.
+/// Returns the permissions needed to see a category: those of the API routes that expose the same data.
 fn required(category: Category) -> Permissions {
     let service = Permissions::REGISTRY_READ.union(Permissions::SERVICE_CONNECT);
     match category {

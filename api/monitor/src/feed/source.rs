@@ -11,12 +11,12 @@ use crate::audit::{AuditLog, is_copy_of_durable};
 use crate::error::MonitorError;
 use crate::merge::{Chunk, Entry, Source};
 
-/// A position in a node's feed has the count of its records in these low bits, and its incarnation above them.
+/// A packed feed position has the sequence number in this many low bits, and the node's incarnation above them.
 const SEQUENCE_BITS: u32 = 40;
 const SEQUENCE_MASK: u64 = (1 << SEQUENCE_BITS) - 1;
 /// The most records that a node keeps.
 const NODE_RECORDS: u64 = 10_000;
-/// About the memory of a record.
+/// The estimated memory use of a record.
 const RECORD_BYTES: usize = 512;
 /// How often an audit log is asked for new changes.
 const AUDIT_POLL_INTERVAL: Duration = Duration::from_secs(1);
@@ -71,7 +71,7 @@ impl Source for FeedSource {
     }
 
     fn distance(&self, from: u64, to: u64) -> u64 {
-        // The records of an earlier incarnation are gone, and nobody knows how many they were.
+        // Records of earlier incarnations are gone, and their number is unknown.
         to.saturating_sub(from.max(to & !SEQUENCE_MASK))
     }
 }

@@ -6,15 +6,15 @@ use std::str::FromStr;
 
 use crate::error::MonitorError;
 
-/// Characters of an invalid cursor that an error repeats.
+/// The maximum length of an invalid cursor quoted in an error.
 const MAX_QUOTED_CHARS: usize = 64;
 
-/// Where a reader goes on, written `0:17,1:4`. It is valid at every node.
+/// The position at which a reader resumes, written `0:17,1:4`. It is valid on every node.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Cursor(BTreeMap<String, u64>);
 
 impl Cursor {
-    /// The key of the time up to which entries are left out, for sources that have no position for that time.
+    /// The key of the start-time filter, used for sources that cannot seek by time.
     pub(crate) const TIME_KEY: &'static str = "t";
 
     pub(crate) fn position(&self, key: &str) -> Option<u64> {

@@ -11,17 +11,17 @@ use super::source::{CHUNK_ENTRIES, Chunk, Entry, Source};
 use super::tail::Tail;
 use crate::error::MonitorError;
 
-/// How long a read behind the tail may take.
+/// Timeout for a catch-up read, which fetches entries older than the tail.
 const CATCH_UP_TIMEOUT: Duration = Duration::from_secs(5);
-/// The pause after such a read has failed.
+/// Backoff after a failed catch-up read.
 const RETRY_INTERVAL: Duration = Duration::from_secs(1);
-/// A reader with a rate skips to the tail when it is this many entries behind it.
+/// A rate-limited reader skips to the tail when it is more than this many entries behind.
 const MAX_RATED_LAG: u64 = 2000;
 
 /// Decides which entries a reader gets.
 pub(crate) type Filter<T> = dyn Fn(&Entry<T>) -> bool + Send + Sync;
 
-/// The entries of one source that matched and wait for their turn.
+/// The matching entries of one source that wait to be merged.
 #[derive(Debug)]
 pub(super) struct Input<S: Source> {
     pub(super) key: String,
@@ -30,7 +30,7 @@ pub(super) struct Input<S: Source> {
     pub(super) buffered_bytes: usize,
     /// Everything before this position was compared with the filter, or counted as skipped.
     pub(super) scanned: u64,
-    /// The source is known to reach this far.
+    /// The last known end position of the source.
     end: u64,
     /// Why the source cannot be read at the moment.
     pub(super) error: Option<MonitorError>,
@@ -55,7 +55,7 @@ impl<S: Source> Input<S> {
         }
     }
 
-    /// Where a reader goes on that has got everything that has left the buffer.
+    /// Returns the position at which to resume after the entries popped so far.
     pub(super) fn position(&self) -> u64 {
         self.buffer
             .front()
@@ -73,7 +73,7 @@ impl<S: Source> Input<S> {
         Some(entry)
     }
 
-    /// Scans on: in the tail if it reaches back far enough, else in the source. Returns the number of skipped entries.
+    /// Buffers more entries from the tail, or from the source if the tail has dropped them. Returns the number skipped.
     pub(super) async fn fill(
         &mut self,
         filter: &Filter<S::Item>,
@@ -104,8 +104,8 @@ impl<S: Source> Input<S> {
         skipped
     }
 
-    /// Puts the last `count` matches before the input's position into its empty buffer. It looks back to `floor`, and
-    /// through about `max_bytes`.
+    /// Fills the empty buffer with the last `count` matches before the current position. Scans backwards until it
+    /// reaches `floor` or has read about `max_bytes`.
     pub(super) async fn look_back(
         &mut self,
         count: usize,

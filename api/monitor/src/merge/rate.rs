@@ -1,4 +1,4 @@
-//! The token bucket of a reader that wants no more than so many entries a second.
+//! The token bucket that limits a reader's entries per second.
 
 use std::num::NonZeroU32;
 
@@ -21,12 +21,12 @@ impl Rate {
         }
     }
 
-    /// Lets entries pass that the reader has asked for by number.
+    /// Adds tokens for the initial entries that the reader requested explicitly.
     pub(super) fn grant(&mut self, entries: usize) {
         self.tokens += entries as f64;
     }
 
-    /// Adds the tokens of the time that has passed. Returns how many entries may wait: those of one second.
+    /// Adds tokens for the elapsed time. Returns how many entries may stay buffered: at least one second's worth.
     pub(super) fn refill(&mut self) -> usize {
         let now = Instant::now();
         let earned = (now - self.refilled_at).as_secs_f64() * self.per_second;

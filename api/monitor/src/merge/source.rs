@@ -8,7 +8,7 @@ use roost_model::Timestamp;
 
 use crate::error::MonitorError;
 
-/// The most entries of one read.
+/// The maximum number of entries per read.
 pub(crate) const CHUNK_ENTRIES: usize = 1000;
 
 /// A log whose entries have growing positions.
@@ -18,7 +18,7 @@ pub(crate) trait Source: Debug + Clone + Send + Sync + 'static {
     /// Its key in a cursor.
     fn key(&self) -> String;
 
-    /// Its name for people, such as `node 3`.
+    /// Returns a display name, such as `node 3`.
     fn label(&self) -> String;
 
     /// Reads the entries from a position on, and waits up to `wait` for the first.
@@ -39,7 +39,7 @@ pub(crate) trait Source: Debug + Clone + Send + Sync + 'static {
 pub(crate) struct Entry<T> {
     pub(crate) position: u64,
     pub(crate) time: Timestamp,
-    /// About the memory that it takes.
+    /// The estimated memory use.
     pub(crate) bytes: usize,
     pub(crate) item: T,
 }
@@ -48,11 +48,11 @@ pub(crate) struct Entry<T> {
 #[derive(Debug)]
 pub(crate) struct Chunk<T> {
     pub(crate) entries: Vec<Arc<Entry<T>>>,
-    /// Where to read on.
+    /// The position at which to continue.
     pub(crate) next: u64,
     /// The position of the next entry that the log will get.
     pub(crate) end: u64,
-    /// Entries before these that were asked for and are no longer kept.
+    /// The number of requested entries that are no longer retained.
     pub(crate) missed: u64,
 }
 

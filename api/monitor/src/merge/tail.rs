@@ -15,22 +15,22 @@ use crate::error::MonitorError;
 
 /// How long one read waits for an entry.
 const LONG_POLL: Duration = Duration::from_secs(10);
-/// The pause between reads, so that a busy source is read in few large chunks.
+/// Delay between reads, so that a busy source is read in a few large chunks.
 const READ_INTERVAL: Duration = Duration::from_millis(100);
-/// The pause after a failed read.
+/// Backoff after a failed read.
 const RETRY_INTERVAL: Duration = Duration::from_millis(500);
 /// A chunk of this size was probably cut short, so the next is read at once.
 const LARGE_CHUNK_BYTES: usize = 512 << 10;
 /// A tail that is this many entries behind jumps to the end; readers that want those read them themselves.
 const MAX_TAIL_LAG: u64 = 20_000;
-/// Reads behind the tails that may run at once.
+/// The maximum number of concurrent reads of entries older than the tails.
 const CATCH_UP_READS: usize = 2;
 
 /// The tails of one hub's partitions, or of its feed.
 #[derive(Debug)]
 pub(crate) struct Tails<S: Source> {
     open: Mutex<HashMap<String, Weak<Tail<S>>>>,
-    /// Changes whenever a tail has new entries or another state.
+    /// Notified whenever a tail gets new entries or changes state.
     news: watch::Sender<()>,
     pub(super) catch_up: Semaphore,
     runtime: Handle,
@@ -71,7 +71,7 @@ impl<S: Source> Tails<S> {
         self.news.subscribe()
     }
 
-    /// The tail of a source. A new one begins at `end`, or with the error by which that is not known.
+    /// Returns the shared tail of a source. A new tail starts at `end`, or in the failed state if `end` is an error.
     pub(super) fn open(
         &self,
         source: S,
@@ -176,7 +176,7 @@ impl<T> Ring<T> {
         (self.next, self.error) = (chunk.next, None);
     }
 
-    /// The entries from a position on, which is not before `first`.
+    /// Returns the entries at or after `position`, which must not be before `first`.
     pub(super) fn since(&self, position: u64) -> Vec<Arc<Entry<T>>> {
         let start = self
             .entries

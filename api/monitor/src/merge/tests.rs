@@ -161,7 +161,7 @@ async fn the_last_entries_are_the_newest_of_all_sources_whatever_the_rate() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_source_that_is_down_is_named_holds_up_no_other_and_is_caught_up_with() {
+async fn an_unavailable_source_is_reported_blocks_no_other_and_is_read_later() {
     let (up, down) = (Log::new("a", 10..14), Log::new("b", 0..4));
     down.is_down.store(true, Ordering::Relaxed);
     let mut merge = reader(&tails(), &[&up, &down], Start::Earliest, 0).await;

@@ -1,4 +1,4 @@
-//! One batch of a runner: examines targets, logs their steps, and makes the calls that the log has allowed.
+//! One batch of a runner: examines targets, commits their steps, and makes the calls whose steps were applied.
 
 use std::sync::Arc;
 
@@ -13,17 +13,17 @@ use crate::leader::jobs::call::{Call, CallResult};
 use crate::leader::jobs::rules::{Decision, Moment, Rules, Target, UNREACHABLE_BACKOFF};
 use crate::wire::error::{Refused, damaged};
 
-/// What a look at one identity has found.
+/// The result of examining one identity.
 enum Finding {
-    /// It is no target, or has ended.
+    /// The identity is not a target, or has finished.
     Nothing,
-    /// It has come to match a continuous job.
+    /// The identity newly matches a continuous job.
     Joins,
     Target(Box<(TargetRecord, Option<SessionState>)>, Decision),
 }
 
 impl Runner {
-    /// Gives whether anything was logged.
+    /// Decides and commits the next step of each identity. Returns whether anything was committed.
     pub(super) async fn examine(&mut self, mut identities: Vec<Identity>) -> Result<bool, Refused> {
         identities.retain(|identity| !self.calling.contains(identity));
         if identities.is_empty() {
@@ -66,7 +66,7 @@ impl Runner {
                     action
                 }
                 Decision::Step(action) => {
-                    // A call of an earlier runner may now await a report that has been made already.
+                    // Rescan: a target called by an earlier runner may now wait for a report that it has already sent.
                     self.running.is_wanted |= matches!(record.state, TargetState::Calling { .. });
                     action
                 }
@@ -95,7 +95,7 @@ impl Runner {
         Ok(has_logged)
     }
 
-    /// Logs these results, and those of other calls that have ended. Gives whether there were any.
+    /// Commits `results` and those of other finished calls. Returns whether there were any.
     pub(super) async fn log_results(
         &mut self,
         mut results: Vec<(Identity, TargetRecord, CallResult)>,
@@ -114,7 +114,7 @@ impl Runner {
                     self.look_again(now.saturating_add(UNREACHABLE_BACKOFF));
                 }
                 StepAction::Set { state, .. } if state.has_ended() => {}
-                // The feed's word of it was passed over during the call.
+                // Examine the target again, because its changes were ignored during the call.
                 _ => unfinished.push(identity.clone()),
             }
             self.calling.remove(&identity);
@@ -128,7 +128,7 @@ impl Runner {
         self.examine(unfinished).await.map(|_| has_results)
     }
 
-    /// Gives which steps were taken, and reads the share as they have left it.
+    /// Commits the steps and reloads the share. Returns whether each step was applied.
     async fn log_steps(&mut self, mut steps: Vec<TargetStep>) -> Result<Vec<bool>, Refused> {
         if steps.is_empty() {
             return Ok(Vec::new());
@@ -166,7 +166,7 @@ impl Runner {
             .leadership
             .propose_batch(JobCommand::Step(command))
             .await?;
-        // A directive has overtaken some starts.
+        // A newer directive was applied first and invalidated some starts.
         if taken.contains(&false) {
             (self.pending.is_wanted, self.running.is_wanted) = (true, true);
         }

@@ -28,7 +28,7 @@ pub(super) enum Input {
     Abandon(u64),
     /// The previous action succeeds.
     Done,
-    /// The load succeeds, and finds these further messages held in the tables.
+    /// The load succeeds, and also finds these messages locked in the tables.
     Held(Range<u64>),
     /// The load fails.
     Unreadable,
@@ -86,7 +86,7 @@ impl Story {
         story
     }
 
-    /// `ReadReceiver` is answered in passing and has no row.
+    /// Feeds each input and asserts the resulting action. `ReadReceiver` is handled automatically and has no row.
     #[track_caller]
     pub(super) fn assert_rows<const N: usize>(&mut self, rows: [(Input, &str); N]) {
         for (row, (input, expected)) in rows.into_iter().enumerate() {

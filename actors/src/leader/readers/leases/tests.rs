@@ -1,6 +1,6 @@
 use super::*;
 
-const MOST: usize = 5;
+const MAX_READERS: usize = 5;
 
 struct Story {
     registry: LeaseRegistry,
@@ -41,7 +41,7 @@ fn numbers_of(evicted: &[Evicted]) -> Vec<(u64, u64)> {
 impl Story {
     fn begin() -> Story {
         Story {
-            registry: LeaseRegistry::new(7, MOST),
+            registry: LeaseRegistry::new(7, MAX_READERS),
             now: Instant::now(),
         }
     }
@@ -62,8 +62,8 @@ impl Story {
 }
 
 #[test]
-fn a_level_takes_and_keeps_a_partition_as_event_hubs_says() {
-    // The levels of holder and newcomer, whether it gets in, and whether it evicts.
+fn owner_levels_follow_the_event_hubs_rules() {
+    // The holder's level, the new reader's level, whether it gets a lease, and whether it evicts the holder.
     let table = [
         (None, None, true, false),
         (None, Some(0), true, true),
@@ -88,7 +88,7 @@ fn a_level_takes_and_keeps_a_partition_as_event_hubs_says() {
 }
 
 #[test]
-fn so_many_read_side_by_side_over_all_nodes_and_one_more_does_not() {
+fn the_reader_limit_applies_across_nodes() {
     let mut story = Story::begin();
     for number in 0..5 {
         story.acquire(number % 3 + 1, claim(number, None)).unwrap();
@@ -140,7 +140,7 @@ fn asking_again_for_a_lease_changes_nothing() {
 }
 
 #[test]
-fn a_new_leader_finds_the_owner_in_whatever_order_nodes_name_theirs() {
+fn a_new_leader_finds_the_owner_regardless_of_renewal_order() {
     let older = || granted(1, Some(3), 6, 8);
     let newer = || granted(2, Some(3), 6, 9);
     let mut story = Story::begin();
@@ -158,18 +158,18 @@ fn a_new_leader_finds_the_owner_in_whatever_order_nodes_name_theirs() {
 }
 
 #[test]
-fn the_highest_level_comes_back_over_a_lease_granted_while_it_was_cut_off() {
+fn a_renewed_higher_level_evicts_a_lease_granted_in_its_absence() {
     let mut story = Story::begin();
     story.acquire(2, claim(5, Some(1))).unwrap();
     let (verdicts, others) = story.renew(1, vec![granted(1, Some(9), 3, 1)]);
     assert_eq!((verdicts, others), (vec![None], vec![(2, 5)]));
-    // And a reader without a level does not come back over an owner.
+    // A renewal without a level does not displace an owner.
     let (verdicts, _) = story.renew(3, vec![granted(4, None, 7, 99)]);
     assert_eq!(verdicts, [Some(owned(9, "r1"))]);
 }
 
 #[test]
-fn of_too_many_those_go_that_came_last() {
+fn the_newest_readers_above_the_limit_are_evicted() {
     let mut story = Story::begin();
     let of = |node: u64| (0..3).map(move |at| granted(at, None, 6, node * 10 + at));
     assert!(story.renew(2, of(2).collect()).1.is_empty());
@@ -178,7 +178,7 @@ fn of_too_many_those_go_that_came_last() {
 }
 
 #[test]
-fn a_reader_that_is_asking_is_neither_granted_nor_dropped_by_being_named() {
+fn a_renewal_neither_grants_nor_drops_a_pending_claim() {
     let mut story = Story::begin();
     let (verdicts, _) = story.renew(1, vec![claim(1, None)]);
     assert_eq!((verdicts, story.registry.len()), (vec![None], 0));
@@ -192,7 +192,7 @@ fn a_reader_that_is_asking_is_neither_granted_nor_dropped_by_being_named() {
 }
 
 #[test]
-fn the_readers_of_a_node_that_is_gone_or_silent_keep_nobody_out() {
+fn leases_of_a_lost_or_silent_node_do_not_block_new_readers() {
     let mut story = Story::begin();
     story.acquire(1, claim(1, Some(9))).unwrap();
     story.registry.drop_node(NodeId(1));

@@ -1,4 +1,4 @@
-//! What clients are told whose credential was refused.
+//! Tests of the errors that clients see when their credential is refused.
 
 use roost_model::{CertificateChain, ErrorCode};
 
@@ -6,7 +6,7 @@ use super::super::stranger::uniform_refusal;
 use super::*;
 use crate::wire::error::HubError;
 
-/// What the leader says of an identity that is there, one that is not, and one of another kind.
+/// The leader's errors for a wrong key, an unknown identity and the wrong kind of authentication.
 fn refusals() -> [HubError; 3] {
     [
         HubError::new(
@@ -21,7 +21,7 @@ fn refusals() -> [HubError; 3] {
     ]
 }
 
-/// What is told for each of them.
+/// Returns the client-visible error for each of `refusals()`.
 fn told(credential: &Credential) -> [HubError; 3] {
     let identity = "dev1".parse().unwrap();
     refusals().map(|error| {
@@ -31,7 +31,7 @@ fn told(credential: &Credential) -> [HubError; 3] {
 }
 
 #[test]
-fn a_client_without_a_genuine_credential_hears_the_same_whether_a_device_exists_or_not() {
+fn an_invalid_credential_gets_the_same_error_whether_or_not_the_device_exists() {
     let path = ["devices", "dev1"];
     let by = |name: &str, key: &SymmetricKey| token("hub.local", &path, key, Some(name));
     let credentials = [
@@ -59,7 +59,7 @@ fn a_policy_that_may_connect_any_device_gets_the_real_cause() {
 }
 
 #[test]
-fn only_the_credential_and_the_identity_are_veiled() {
+fn only_credential_and_not_found_errors_are_concealed() {
     let identity = "dev1".parse().unwrap();
     for code in [ErrorCode::ServiceUnavailable, ErrorCode::DeviceDisabled] {
         let error = HubError::new(code, "as it is");

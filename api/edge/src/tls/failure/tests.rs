@@ -1,4 +1,4 @@
-//! Real handshakes in memory, with clients that find a fault in the server or lack what it wants.
+//! In-memory handshakes with clients that reject the server or are incompatible with it.
 
 use std::sync::Arc;
 
@@ -35,7 +35,7 @@ fn named() -> CertificateParams {
     CertificateParams::new(vec!["hub".to_owned()]).unwrap()
 }
 
-/// What the log says of a client that dials `name` and trusts `authority`.
+/// Returns the logged failure reason for a client that dials `name` and trusts `authority`.
 fn failure(
     server: &Server,
     provider: CryptoProvider,
@@ -65,14 +65,14 @@ fn failure(
         let mut bytes = Vec::new();
         accepted.write_tls(&mut bytes).unwrap();
         client.read_tls(&mut bytes.as_slice()).unwrap();
-        // Its alert is what it writes next.
+        // On an error, the client sends its alert in the next round.
         let _ = client.process_new_packets();
         assert!(client.wants_write(), "the handshake succeeds");
     }
 }
 
 #[test]
-fn a_client_that_takes_rsa_certificates_only_is_told_so_with_the_way_out() {
+fn an_rsa_only_client_is_logged_with_the_remedy() {
     let server = server(named());
     let rsa_only = CryptoProvider {
         cipher_suites: vec![cipher_suite::TLS_ECDHE_RSA_WITH_AES_128_GCM_SHA256],
@@ -87,7 +87,7 @@ fn a_client_that_takes_rsa_certificates_only_is_told_so_with_the_way_out() {
 }
 
 #[test]
-fn a_client_that_refuses_the_certificate_is_told_with_its_reason() {
+fn a_rejected_certificate_is_logged_with_the_reason() {
     let good = server(named());
     let stranger = server(named()).certificate;
     let told = failure(&good, default_provider(), &stranger, "hub");

@@ -27,7 +27,7 @@ fn issue() -> Issued {
     Issued { root, own, key }
 }
 
-/// What is read of these two files.
+/// Writes the certificate and key to files and loads them.
 fn load(certificate: &[u8], key: &[u8]) -> Result<Identity, TlsError> {
     let folder = tempfile::tempdir().unwrap();
     let files = CertificateFiles {
@@ -60,7 +60,7 @@ fn files_are_read_however_they_were_saved() {
         let read = load(&certificate, &key).unwrap();
         assert_eq!(read.facts.common_name.as_deref(), Some("hub"));
     }
-    // In whatever order.
+    // The chain may be in any order.
     for pem in [root.pem() + &own.pem(), own.pem() + &root.pem()] {
         let read = load(pem.as_bytes(), key_pem.as_bytes()).unwrap();
         assert_eq!(read.key.cert, [own.der().clone(), root.der().clone()]);

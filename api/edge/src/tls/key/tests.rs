@@ -32,7 +32,7 @@ fn a_key_is_read_in_every_form() {
 }
 
 #[test]
-fn a_key_with_a_passphrase_is_told_from_no_key() {
+fn an_encrypted_key_is_recognized() {
     let newer =
         "-----BEGIN ENCRYPTED PRIVATE KEY-----\nMIHs\n-----END ENCRYPTED PRIVATE KEY-----\n";
     let older = "-----BEGIN EC PRIVATE KEY-----\nProc-Type: 4,ENCRYPTED\nDEK-Info: AES-128-CBC,C2A7\n\nb2JL\n\
@@ -49,7 +49,7 @@ fn a_key_with_a_passphrase_is_told_from_no_key() {
 }
 
 #[test]
-fn other_things_are_named() {
+fn unusable_input_gets_a_specific_error() {
     assert_eq!(reason(P521.as_bytes()), InvalidKey::Curve("P-521"));
     assert_eq!(
         reason(RSA_1024.as_bytes()),

@@ -1,4 +1,4 @@
-//! Real handshakes in memory, with clients that show certificates of every make.
+//! In-memory handshakes with various kinds of client certificate.
 
 use std::sync::Arc;
 
@@ -48,7 +48,7 @@ fn server() -> Server {
 
 type Identity = (Vec<CertificateDer<'static>>, PrivateKeyDer<'static>);
 
-/// Long expired: that is nobody's business here.
+/// Returns an expired certificate, which this verifier must still accept.
 fn expired() -> Identity {
     let key = KeyPair::generate().unwrap();
     let mut params = CertificateParams::default();
@@ -75,7 +75,7 @@ fn client(
     Arc::new(config)
 }
 
-/// Carries bytes between both ends until neither has more to say.
+/// Exchanges bytes between client and server until neither has more to send.
 fn shake_hands(
     server: &Server,
     config: &Arc<ClientConfig>,
@@ -97,7 +97,7 @@ fn shake_hands(
 }
 
 #[test]
-fn a_certificate_is_asked_for_and_not_demanded() {
+fn a_client_certificate_is_optional() {
     let server = server();
     for version in [&TLS12, &TLS13] {
         let config = client(&server, version, None);
@@ -108,7 +108,7 @@ fn a_certificate_is_asked_for_and_not_demanded() {
 }
 
 #[test]
-fn a_certificate_that_nobody_knows_arrives_also_when_the_session_is_resumed() {
+fn an_untrusted_certificate_is_available_in_new_and_resumed_sessions() {
     let server = server();
     for version in [&TLS12, &TLS13] {
         let identity = expired();

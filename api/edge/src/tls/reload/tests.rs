@@ -51,7 +51,7 @@ fn files_that_were_replaced_are_noticed_and_read() {
 }
 
 #[test]
-fn files_that_do_not_go_together_change_nothing() {
+fn a_failed_reload_keeps_the_old_certificate() {
     let folder = tempfile::tempdir().unwrap();
     let files = write(folder.path(), "old");
     let tls = files.load().unwrap();
@@ -69,7 +69,7 @@ fn files_that_do_not_go_together_change_nothing() {
 /// Made with OpenSSL; key and certificate in one file.
 const RSA: &[u8] = include_bytes!("../possession/rsa.pem");
 
-/// Which of the certificates a client is shown that takes these suites.
+/// Returns the index of the certificate presented to a client with these cipher suites.
 fn shown(tls: &ServerTls, cipher_suites: Vec<rustls::SupportedCipherSuite>) -> usize {
     let provider = CryptoProvider {
         cipher_suites,
@@ -88,7 +88,7 @@ fn shown(tls: &ServerTls, cipher_suites: Vec<rustls::SupportedCipherSuite>) -> u
     accepted.process_new_packets().unwrap();
     let mut answer = Vec::new();
     accepted.write_tls(&mut answer).unwrap();
-    // TLS 1.2 shows the certificate in the open.
+    // TLS 1.2 sends the certificate unencrypted.
     let identities = &tls.current.node.load().identities;
     let is_shown = |identity: &Identity| {
         let der = identity.key.cert[0].as_ref();
