@@ -18,3 +18,6 @@ export SSL_CERT_FILE="$roost_data/ca.pem" REQUESTS_CA_BUNDLE="$roost_data/ca.pem
 export NODE_EXTRA_CA_CERTS="$roost_data/ca.pem"
 
 if [ -f examples/venv/bin/activate ]; then . examples/venv/bin/activate; fi
+
+# The guides call the binary as `roost`. This comes last because activating the environment again resets PATH.
+PATH="$(dirname "$(realpath -s "${ROOST_BINARY:-./roost}")"):$PATH"

@@ -40,7 +40,8 @@ cat >"$work/tsconfig.json" <<CONFIG
   "compilerOptions": {
     "strict": true, "allowJs": true, "checkJs": true, "noEmit": true, "skipLibCheck": true,
     "target": "es2022", "module": "preserve", "moduleDetection": "force",
-    "paths": { "*": ["$modules/*", "$browser/*"] }, "typeRoots": ["$modules/@types"], "types": ["node"]
+    "paths": { "ws": ["$modules/@types/ws"], "*": ["$modules/*", "$browser/*"] },
+    "typeRoots": ["$modules/@types"], "types": ["node"]
   },
   "files": [$sources]
 }
