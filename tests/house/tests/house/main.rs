@@ -1,0 +1,319 @@
+//! The house rules that no compiler checks: the direction of imports between crates and between modules, the crate
+//! of each framework, the length of files and functions, the files that comments and docs cite, and the manual.
+
+mod arrows;
+mod circles;
+mod citations;
+mod imports;
+mod member;
+mod pages;
+
+use std::collections::BTreeMap;
+use std::fmt::Write;
+
+use member::Member;
+use roost_house::function::Function;
+use roost_house::source::{self, Source};
+use roost_house::{lexer, tree};
+
+/// Floor of every crate. A crate imports only crates on a floor strictly below its own; crates on
+/// one floor never meet.
+const FLOORS: &[(&str, u8)] = &[
+    ("roost-model", 0),
+    ("roost-house", 0),
+    ("roost-engine", 1),
+    ("roost-admin", 1),
+    ("roost-partition", 2),
+    ("roost-files", 2),
+    ("roost-cluster", 3),
+    ("roost-actors", 4),
+    ("roost-edge", 5),
+    ("roost-streams", 5),
+    ("roost-broker", 6),
+    ("roost-provisioning", 6),
+    ("roost-monitor", 6),
+    ("roost-mqtt", 7),
+    ("roost-amqp", 7),
+    ("roost-http", 7),
+    ("roost-sinks", 8),
+    ("roost-tunnel", 8),
+    ("roost-core", 9),
+    ("roost-cli", 10),
+    ("roost-node", 11),
+    ("roost-chaos", 12),
+    ("roost-tests", 13),
+    ("roost-benches", 13),
+];
+
+/// The tools of the command line and of the consumers; a library of the hub has no use for them.
+const TOOLS: &[&str] = &[
+    "roost-core",
+    "roost-cli",
+    "roost-chaos",
+    "roost-tests",
+    "roost-benches",
+];
+
+/// Frameworks and the only crates that may name them. A trailing `*` covers a family of crates.
+const FRAMEWORKS: &[(&str, &[&str])] = &[
+    ("rocksdb", &["roost-engine"]),
+    ("openraft", &["roost-cluster"]),
+    (
+        "tokio-rustls",
+        &["roost-cluster", "roost-mqtt", "roost-amqp", "roost-sinks"],
+    ),
+    ("ractor*", &["roost-actors"]),
+    ("ntex*", &["roost-mqtt"]),
+    ("actix*", &["roost-http"]),
+    ("utoipa*", &["roost-admin", "roost-http"]),
+    ("clap*", TOOLS),
+    ("figment", &["roost-core"]),
+    (
+        "reqwest",
+        &[
+            "roost-sinks",
+            "roost-tunnel",
+            "roost-cli",
+            "roost-chaos",
+            "roost-tests",
+            "roost-benches",
+        ],
+    ),
+    ("yamux", &["roost-tunnel"]),
+    ("tokio-tungstenite", &["roost-tunnel", "roost-tests"]),
+    ("fe2o3*", &["roost-sinks"]),
+    ("krafka", &["roost-sinks"]),
+    ("object_store", &["roost-sinks"]),
+    ("tokio-postgres*", &["roost-sinks"]),
+];
+
+/// Lines of one source file, inline tests not counted.
+const MAX_FILE_LINES: usize = 500;
+const P95_FILE_LINES: usize = 400;
+const MEDIAN_FILE_LINES: usize = 150;
+/// Lines of one function, from its `fn` to its closing brace.
+const MAX_FUNCTION_LINES: usize = 80;
+
+#[test]
+fn a_crate_imports_only_crates_on_floors_below_its_own() {
+    let floors: BTreeMap<&str, u8> = FLOORS.iter().copied().collect();
+    let mut offences = String::new();
+    for member in Member::all() {
+        let Some(&floor) = floors.get(member.name.as_str()) else {
+            let _ = writeln!(offences, "{} has no floor in this test", member.name);
+            continue;
+        };
+        for dependency in member
+            .dependencies
+            .iter()
+            .filter(|name| name.starts_with("roost-"))
+        {
+            match floors.get(dependency.as_str()) {
+                Some(&below) if below < floor => {}
+                Some(_) => {
+                    let _ = writeln!(offences, "{} must not import {dependency}", member.name);
+                }
+                None => {
+                    let _ = writeln!(offences, "{dependency} has no floor in this test");
+                }
+            }
+        }
+    }
+    assert!(offences.is_empty(), "the layers are broken:\n{offences}");
+}
+
+#[test]
+fn modules_do_not_import_each_other_in_a_circle() {
+    let mut offences = Vec::new();
+    for (folder, imports) in arrows::product_imports() {
+        assert!(!imports.is_empty(), "the scan found no import in {folder}");
+        offences.extend(arrows::circle_offences(&folder, imports));
+    }
+    assert!(
+        offences.is_empty(),
+        "import circles, each with the imports of its first arrow:\n{}",
+        offences.join("\n")
+    );
+}
+
+#[test]
+fn the_arrows_between_the_rooms_of_a_crate_point_one_way() {
+    let imports = arrows::product_imports();
+    for (folder, floors) in arrows::FLOORS {
+        let offences = arrows::room_offences(floors, &imports[*folder]);
+        assert!(offences.is_empty(), "{folder}:\n{}", offences.join("\n"));
+    }
+}
+
+#[test]
+fn the_name_of_a_duration_says_what_it_limits() {
+    const CRATES: [&str; 4] = ["api/edge", "cluster", "node", "storage/engine"];
+    const UNITS: [&str; 3] = ["SECOND", "DAY", "YEAR"];
+    let mut offences = Vec::new();
+    for file in source::Halves::all() {
+        if CRATES.iter().any(|folder| file.path.starts_with(folder)) {
+            let names = file.product.lines().filter_map(|line| {
+                let (name, _) = line.strip_prefix("const ")?.split_once(": Duration =")?;
+                (!name.contains('_') && !UNITS.contains(&name)).then_some(name)
+            });
+            offences.extend(names.map(|name| format!("{}: {name}", file.path.display())));
+        }
+    }
+    assert!(
+        offences.is_empty(),
+        "one-word durations (write QUERY_TIMEOUT, RETRY_DELAY): {offences:#?}"
+    );
+}
+
+#[test]
+fn comments_and_docs_cite_only_files_of_the_project() {
+    let offences = citations::dangling().join("\n");
+    assert!(offences.is_empty(), "cited files are missing:\n{offences}");
+}
+
+#[test]
+fn each_framework_is_named_in_its_own_crate_only() {
+    let mut offences = String::new();
+    for member in Member::all() {
+        for dependency in &member.dependencies {
+            let home = FRAMEWORKS
+                .iter()
+                .find(|(framework, _)| match framework.strip_suffix('*') {
+                    Some(family) => dependency.starts_with(family),
+                    None => dependency == framework,
+                });
+            if let Some((_, homes)) = home
+                && !homes.contains(&member.name.as_str())
+            {
+                let _ = writeln!(
+                    offences,
+                    "{} names {dependency}, which belongs to {}",
+                    member.name,
+                    homes.join(" and ")
+                );
+            }
+        }
+    }
+    assert!(
+        offences.is_empty(),
+        "a framework is in the wrong crate:\n{offences}"
+    );
+}
+
+#[test]
+fn every_crate_takes_its_lints_from_the_workspace() {
+    let offenders: Vec<_> = Member::all()
+        .into_iter()
+        .filter(|member| !member.inherits_lints)
+        .map(|m| m.name)
+        .collect();
+    assert!(
+        offenders.is_empty(),
+        "[lints] workspace = true is missing in {offenders:?}"
+    );
+}
+
+#[test]
+fn folders_say_the_architecture_without_mod_files() {
+    let offenders: Vec<_> = tree::rust_files()
+        .into_iter()
+        .filter(|path| path.file_name().is_some_and(|name| name == "mod.rs"))
+        .collect();
+    assert!(
+        offenders.is_empty(),
+        "foo.rs beside foo/ instead of {offenders:?}"
+    );
+}
+
+#[test]
+fn source_files_stay_short() {
+    let mut sources = Source::all();
+    sources.sort_by_key(|source| std::cmp::Reverse(source.lines));
+    assert!(
+        !sources.is_empty(),
+        "no source file found below {}",
+        tree::root().display()
+    );
+    let at = |percent: usize| sources[sources.len() * (100 - percent) / 100].lines;
+    let (longest, p95, median) = (sources[0].lines, at(95), at(50));
+    println!(
+        "{} files: longest {longest}, p95 {p95}, median {median} lines",
+        sources.len()
+    );
+
+    let worst = sources
+        .iter()
+        .take(10)
+        .fold(String::new(), |mut text, source| {
+            let _ = writeln!(text, "{:>6} {}", source.lines, source.path.display());
+            text
+        });
+    assert!(
+        longest <= MAX_FILE_LINES,
+        "a file exceeds {MAX_FILE_LINES} lines:\n{worst}"
+    );
+    assert!(
+        p95 <= P95_FILE_LINES,
+        "p95 is {p95}, above {P95_FILE_LINES} lines:\n{worst}"
+    );
+    assert!(
+        median <= MEDIAN_FILE_LINES,
+        "median is {median}, above {MEDIAN_FILE_LINES}:\n{worst}"
+    );
+}
+
+#[test]
+fn functions_stay_short() {
+    let mut functions: Vec<Function> = Source::all()
+        .iter()
+        .flat_map(|source| source.functions.clone())
+        .collect();
+    assert!(
+        functions.len() > 100,
+        "the scan found only {} functions",
+        functions.len()
+    );
+    functions.sort_by_key(|function| std::cmp::Reverse(function.lines));
+    let worst = functions
+        .iter()
+        .take_while(|function| function.lines > MAX_FUNCTION_LINES)
+        .fold(String::new(), |mut text, function| {
+            let _ = writeln!(text, "{function}");
+            text
+        });
+    assert!(
+        worst.is_empty(),
+        "functions exceed {MAX_FUNCTION_LINES} lines:\n{worst}"
+    );
+}
+
+#[test]
+fn the_tree_names_no_package_registry() {
+    // Put together here, because this file is part of the tree.
+    let registries: Vec<String> = [
+        ["crates", "io"].as_slice(),
+        &["pypi", "org"],
+        &["files", "pythonhosted", "org"],
+        &["registry", "npmjs", "org"],
+        &["proxy", "golang", "org"],
+        &["deb", "debian", "org"],
+    ]
+    .iter()
+    .map(|labels| labels.join("."))
+    .collect();
+    let mut offences = String::new();
+    for path in tree::text_files() {
+        let Ok(text) = std::fs::read_to_string(tree::root().join(&path)) else {
+            continue;
+        };
+        for (number, line) in text.lines().enumerate() {
+            if let Some(registry) = registries.iter().find(|registry| line.contains(*registry)) {
+                let _ = writeln!(offences, "{}:{}: {registry}", path.display(), number + 1);
+            }
+        }
+    }
+    assert!(
+        offences.is_empty(),
+        "the ordinary clients know their registries:\n{offences}"
+    );
+}
