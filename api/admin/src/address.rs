@@ -13,15 +13,15 @@ pub struct AddressStatus {
     pub address: IpAddr,
     /// The name of its hub.
     pub hub: String,
-    /// The node that is to hold it.
+    /// The node to which it is assigned.
     pub node: u64,
-    /// Whether that node has it.
+    /// Whether that node currently holds it.
     pub held: bool,
-    /// What is wrong; null when nothing is.
+    /// The current problem; null if there is none.
     pub problem: Option<String>,
 }
 
-/// Where a floating IP is to move.
+/// The destination of a floating IP's move.
 #[derive(Debug, Clone, Copy, Serialize, Deserialize, ToSchema)]
 pub struct AddressMove {
     /// One of the hub's nodes; when absent, the one with the fewest addresses.

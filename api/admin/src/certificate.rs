@@ -5,12 +5,12 @@ use std::fmt;
 use serde::{Deserialize, Serialize};
 use utoipa::ToSchema;
 
-/// A CA of devices.
+/// A CA that signs device certificates.
 #[derive(Debug, Clone, Serialize, Deserialize, ToSchema)]
 #[serde(rename_all = "camelCase")]
 pub struct CertificateAuthority {
     pub name: String,
-    /// Whether possession of its key was proven; until then it counts for nothing.
+    /// Whether possession of its key was proven. An unverified CA is not trusted.
     pub is_verified: bool,
     /// The common name that a proof of possession must carry; null when none was asked for.
     pub verification_code: Option<String>,
@@ -27,7 +27,7 @@ pub struct CertificateAuthority {
     pub etag: String,
 }
 
-/// The revocation list of a CA that is in force.
+/// A CA's current revocation list.
 #[derive(Debug, Clone, Serialize, Deserialize, ToSchema)]
 #[serde(rename_all = "camelCase")]
 pub struct RevocationList {

@@ -19,7 +19,7 @@ pub struct ReplicaChecksums {
     pub replicas: BTreeMap<u64, Option<String>>,
 }
 
-/// A node that is to join the cluster.
+/// A node to add to the cluster.
 #[derive(Debug, Clone, Serialize, Deserialize, ToSchema)]
 pub struct JoinNode {
     /// Unique in the cluster, and never used by another node before; at least 1.
@@ -33,7 +33,7 @@ pub struct JoinNode {
 /// The result of an upgrade.
 #[derive(Debug, Clone, Copy, Serialize, Deserialize, ToSchema)]
 pub struct ClusterLevel {
-    /// The level at which the cluster works.
+    /// The cluster's current level.
     pub level: u8,
 }
 

@@ -12,7 +12,7 @@ use utoipa::ToSchema;
 #[serde(rename_all = "camelCase")]
 pub struct File {
     pub name: String,
-    /// Where a policy reads it with the Blob protocol.
+    /// Its URL for reads with the Blob protocol and a policy's credential.
     pub url: String,
     pub size_in_bytes: u64,
     pub etag: String,
@@ -56,7 +56,7 @@ pub struct FilePage {
     pub next: Option<String>,
 }
 
-/// The totals of a hub's files, and whether they are safe.
+/// The totals and the replication state of a hub's files.
 #[derive(Debug, Clone, Default, Serialize, Deserialize, ToSchema)]
 #[serde(rename_all = "camelCase")]
 pub struct FileStatus {
@@ -83,9 +83,9 @@ pub struct FileObjectStoreStatus {
     pub endpoint: String,
     /// The size of the files that are in an object store.
     pub bytes: u64,
-    /// Files that wait for their copy.
+    /// Files that have not been copied yet.
     pub uncopied_files: u64,
-    /// Notifications that wait for a copy.
+    /// Notifications withheld until their file is copied.
     pub withheld_notifications: u64,
     pub is_paused: bool,
     /// Null while copies succeed.

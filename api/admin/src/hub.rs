@@ -17,13 +17,13 @@ pub struct HubStatus {
     pub id: u16,
     /// Its host name.
     pub name: String,
-    /// Further names that clients may write.
+    /// Other host names that clients may use.
     pub aliases: Vec<String>,
     /// The number of its partitions.
     pub partitions: u16,
-    /// Wanted replicas of each partition.
+    /// The target number of replicas per partition.
     pub replication: u8,
-    /// The nodes that should hold some of them.
+    /// The nodes to which its replicas are assigned.
     pub nodes: Vec<u64>,
     /// The number of partitions that have a leader.
     pub led: u16,
@@ -31,7 +31,7 @@ pub struct HubStatus {
     #[serde(default)]
     #[schema(required)]
     pub home: Vec<u64>,
-    /// Its floating IPs, each with the node that is to hold it.
+    /// Its floating IPs, each with its assigned node.
     #[serde(default)]
     #[schema(value_type = BTreeMap<String, u64>, required)]
     pub addresses: BTreeMap<IpAddr, u64>,
@@ -40,27 +40,27 @@ pub struct HubStatus {
 }
 
 impl HubStatus {
-    /// Whether `host` is its name or one of its aliases.
+    /// Returns whether `host` is its name or one of its aliases.
     pub fn answers_to(&self, host: &HubName) -> bool {
         host.matches(&self.name) || self.aliases.iter().any(|alias| host.matches(alias))
     }
 }
 
-/// A hub that is to be created.
+/// A request to create a hub.
 #[derive(Debug, Clone, Serialize, Deserialize, ToSchema)]
 pub struct NewHub {
     /// The host name in its connection strings.
     #[schema(example = "b.example.com")]
     pub name: Option<String>,
-    /// Further names and addresses that clients may write.
+    /// Other host names and addresses that clients may use.
     pub aliases: Option<Vec<String>>,
     /// Fixed for the hub's life; 4 when absent.
     #[schema(minimum = 1, maximum = 128)]
     pub partitions: Option<i64>,
-    /// Replicas of each partition; as the first hub has when absent.
+    /// Replicas per partition; by default the same as in the first hub.
     #[schema(minimum = 1, maximum = 7)]
     pub replication: Option<i64>,
-    /// The nodes on which it is to live; any when absent.
+    /// The nodes that may host it; any node when absent.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub nodes: Option<Vec<u64>>,
 }
@@ -73,7 +73,7 @@ pub struct CreatedHub {
     pub name: String,
     /// The number of its partitions.
     pub partitions: u16,
-    /// By the name of the policy.
+    /// Keyed by policy name.
     pub connection_strings: BTreeMap<String, String>,
 }
 
@@ -85,11 +85,11 @@ impl fmt::Debug for CreatedHub {
     }
 }
 
-/// The highest values that a hub's owner may choose, by the names of the settings.
+/// The highest values that a hub's owner may choose, keyed by setting name.
 #[derive(Debug, Clone, Serialize, Deserialize, ToSchema)]
 pub struct Ceilings(pub BTreeMap<String, Ceiling>);
 
-/// New ceilings by the names of the settings, each a number or a string; null removes one.
+/// New ceilings keyed by setting name, each a number or a string; null removes one.
 #[derive(Debug, Clone, Serialize, Deserialize, ToSchema)]
 #[schema(value_type = BTreeMap<String, serde_json::Value>)]
 pub struct CeilingChanges(pub BTreeMap<String, Option<Ceiling>>);

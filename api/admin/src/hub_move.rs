@@ -3,13 +3,13 @@
 use serde::{Deserialize, Serialize};
 use utoipa::ToSchema;
 
-/// Where a hub is to move.
+/// The destination of a hub's move.
 #[derive(Debug, Clone, Serialize, Deserialize, ToSchema)]
 pub struct HubMove {
     /// Its future nodes; an empty list lets it use all.
     #[schema(required, example = json!([4, 5, 6]))]
     pub to: Option<Vec<u64>>,
-    /// Bytes a second that each new node takes in at most; 50,000,000 when absent.
+    /// The maximum bytes per second that each new node receives; 50,000,000 when absent.
     #[schema(minimum = 65536)]
     pub rate: Option<u64>,
 }
@@ -17,7 +17,7 @@ pub struct HubMove {
 /// A move that has begun, or whose rate has changed.
 #[derive(Debug, Clone, Serialize, Deserialize, ToSchema)]
 pub struct AcceptedMove {
-    /// Bytes a second that each new node takes in at most.
+    /// The maximum bytes per second that each new node receives.
     pub rate: u64,
     /// The hub's future nodes; empty for all.
     pub to: Vec<u64>,
@@ -29,19 +29,19 @@ pub struct AcceptedMove {
 pub struct MoveProgress {
     /// The hub's future nodes; empty for all.
     pub to: Vec<u64>,
-    /// The phase that is under way.
+    /// The current phase.
     pub phase: MovePhase,
-    /// Bytes a second that each new node takes in at most.
+    /// The maximum bytes per second that each new node receives.
     pub rate: u64,
     /// The number of the hub's partitions.
     pub partitions: usize,
-    /// Those that are through this phase.
+    /// The number of partitions that have completed this phase.
     pub partitions_done: usize,
-    /// About how many bytes the new nodes need, together; 0 once they have them.
+    /// The estimated total bytes to copy to the new nodes; 0 once copying is complete.
     pub bytes: u64,
-    /// About how many of them they have.
+    /// The estimated bytes copied so far.
     pub bytes_done: u64,
-    /// What holds the move up, if anything does.
+    /// What is blocking the move, if anything.
     pub waiting_for: Vec<String>,
 }
 

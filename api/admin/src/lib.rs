@@ -7,7 +7,7 @@
 //! ```
 //!
 //! The command line also talks to nodes of earlier and later releases. So a field that a release has added has a
-//! default, and unknown fields of an answer are ignored. The fields of requests are optional even where they are
+//! default, and unknown fields of a response are ignored. The fields of requests are optional even where they are
 //! required, so that the server can name the one that is missing.
 
 mod address;

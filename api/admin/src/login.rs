@@ -1,16 +1,16 @@
-//! The answer of `/devices/{id}/mqtt`.
+//! The response of `/devices/{id}/mqtt`.
 
 use roost_model::plain::Login;
 use serde::{Deserialize, Serialize};
 use utoipa::ToSchema;
 
-/// What lets a device connect with plain MQTT.
+/// A device's login for plain MQTT.
 #[derive(Debug, Clone, Serialize, Deserialize, ToSchema)]
 #[serde(rename_all = "camelCase")]
 pub struct MqttLogin {
     /// Null for a device that cannot connect with plain MQTT.
     pub profile: Option<String>,
-    /// Whether it has one. Passwords are stored as hashes.
+    /// Whether a primary password is set. Passwords are stored as hashes.
     pub primary_password: bool,
     pub secondary_password: bool,
 }

@@ -23,7 +23,7 @@ pub struct Policy {
 }
 
 impl Policy {
-    /// A policy as lists show it.
+    /// Describes a policy without its keys, for listings.
     pub fn without_keys(policy: &SharedAccessPolicy) -> Self {
         Self {
             key_name: policy.name.clone(),
@@ -34,7 +34,7 @@ impl Policy {
         }
     }
 
-    /// A policy with both its keys.
+    /// Describes a policy with both its keys.
     pub fn with_keys(policy: &SharedAccessPolicy) -> Self {
         Self {
             primary_key: Some(policy.primary.to_base64()),
@@ -52,19 +52,19 @@ impl fmt::Debug for Policy {
     }
 }
 
-/// A shared access policy as an operator wants it.
+/// A request to create or update a shared access policy.
 #[derive(Clone, Default, Serialize, Deserialize, ToSchema)]
 #[serde(rename_all = "camelCase")]
 pub struct PolicyUpdate {
-    /// The name in the path, when given.
+    /// If present, must match the name in the path.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub key_name: Option<String>,
-    /// Some of `RegistryRead`, `RegistryWrite`, `ServiceConnect`, `DeviceConnect`, with commas between.
+    /// A comma-separated subset of `RegistryRead`, `RegistryWrite`, `ServiceConnect` and `DeviceConnect`.
     pub rights: Option<String>,
-    /// Base64 of 16 to 64 bytes. Absent: the key that the policy has, or a new one.
+    /// Base64 of 16 to 64 bytes. When absent, the existing key is kept or a new one is generated.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub primary_key: Option<String>,
-    /// Likewise.
+    /// The same rules as for the primary key.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub secondary_key: Option<String>,
 }

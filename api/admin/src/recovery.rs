@@ -29,18 +29,18 @@ pub struct RescuedPartition {
     pub is_complete: bool,
 }
 
-/// What a rescue gives up.
+/// The data loss that a rescue accepts.
 #[derive(Debug, Clone, Serialize, Deserialize, ToSchema)]
 #[serde(rename_all = "camelCase")]
 pub struct HubRescue {
-    /// The nodes whose data is gone for good, exactly as the plan lists them. They are retired.
+    /// The nodes whose data is permanently lost, exactly as the plan lists them. They are retired.
     #[schema(required, example = json!([11, 12]))]
     pub lost: Option<Vec<u64>>,
-    /// The partitions that go on although no complete replica has survived.
+    /// The partitions to resume even though no complete replica has survived.
     pub accept_loss: Option<Vec<u16>>,
 }
 
-/// The answer to a restore.
+/// The response to a restore.
 #[derive(Debug, Clone, Serialize, Deserialize, ToSchema)]
 pub struct RestoredHub {
     /// Its host name.

@@ -1,4 +1,4 @@
-//! The answers of released nodes can be read, and every field of theirs is still written.
+//! Checks that the responses of released nodes still parse, and that all their fields are still written.
 
 use serde::Serialize;
 use serde::de::DeserializeOwned;

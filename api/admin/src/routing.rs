@@ -19,7 +19,7 @@ pub struct Routing {
     pub endpoints: BTreeMap<String, Vec<Endpoint>>,
     #[serde(default)]
     pub routes: Vec<Route>,
-    /// Takes the telemetry that no route matches.
+    /// Receives the telemetry that no route matches.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub fallback_route: Option<Route>,
     #[serde(default)]
@@ -30,13 +30,13 @@ pub struct Routing {
 }
 
 impl Routing {
-    /// The routes, and then the fallback route.
+    /// Returns the routes, followed by the fallback route.
     pub fn all_routes(&self) -> impl Iterator<Item = &Route> {
         self.routes.iter().chain(&self.fallback_route)
     }
 }
 
-/// A destination of routed messages. docs/guides/endpoints.md has the further fields of each kind.
+/// A destination of routed messages. docs/guides/endpoints.md has the additional fields of each kind.
 #[derive(Clone, PartialEq, Serialize, Deserialize, ToSchema)]
 pub struct Endpoint {
     pub name: String,
@@ -61,7 +61,7 @@ pub struct Route {
     /// `DeviceJobLifecycleEvents` or `DigitalTwinChangeEvents`.
     #[serde(default = "device_messages")]
     pub source: String,
-    /// Absent is true; docs/reference/conditions.md has the language.
+    /// Defaults to true. See docs/reference/conditions.md for the language.
     pub condition: Option<String>,
     /// Exactly one.
     pub endpoint_names: Vec<String>,
@@ -74,7 +74,7 @@ pub struct Route {
 }
 
 impl Route {
-    /// An enabled route for all telemetry that has no endpoint yet.
+    /// Creates an enabled route that matches all telemetry and has no endpoint yet.
     pub fn new(name: &str) -> Self {
         Self {
             name: name.to_owned(),
@@ -132,18 +132,18 @@ pub struct RouteTestMessage {
 /// The result of testing routes.
 #[derive(Debug, Clone, Default, Serialize, Deserialize, ToSchema)]
 pub struct RouteTestResult {
-    /// Of `$testnew`: `true`, `false` or `undefined`.
+    /// For `$testnew`: `true`, `false` or `undefined`.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub result: Option<String>,
-    /// Of `$testnew`, for an invalid condition: `compilationErrors`, each with `message`, `severity`, `location`.
+    /// For `$testnew`, for an invalid condition: `compilationErrors`, each with `message`, `severity`, `location`.
     #[serde(skip_serializing_if = "Option::is_none")]
     #[schema(value_type = Option<Object>)]
     pub details: Option<Value>,
-    /// Of `$testall`: the enabled routes that match, each under `properties`; the fallback if there is none.
+    /// For `$testall`: the enabled routes that match, each under `properties`; the fallback if there is none.
     #[serde(skip_serializing_if = "Option::is_none")]
     #[schema(value_type = Option<Vec<Object>>)]
     pub routes: Option<Vec<Value>>,
-    /// Of `$testall`: the result of each enabled route of the source, by its name.
+    /// For `$testall`: the result of each enabled route of the source, by its name.
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     pub results: BTreeMap<String, String>,
     /// The event that was tested.

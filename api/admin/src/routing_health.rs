@@ -21,9 +21,9 @@ pub struct EndpointHealth {
     pub last_known_error_time: Option<String>,
     pub last_successful_send_attempt_time: Option<String>,
     pub last_send_attempt_time: Option<String>,
-    /// The cause in words.
+    /// A description of the last error.
     pub last_known_error_reason: Option<String>,
-    /// The list of the routing document that has it, such as `kafka`.
+    /// The endpoint's kind in the routing document, such as `kafka`.
     pub kind: String,
     pub is_paused: bool,
     /// Empty if no enabled route leads to the endpoint.
@@ -61,7 +61,7 @@ impl HealthStatus {
 #[serde(rename_all = "camelCase")]
 pub struct EndpointPartition {
     pub partition: usize,
-    /// The first event that the endpoint has not come to.
+    /// The first event that the endpoint has not processed.
     pub next_sequence_number: u64,
     /// The events from there on, whether routes select them or not.
     pub backlog: u64,
@@ -79,7 +79,7 @@ pub struct EndpointPartition {
     pub dead_letters: Vec<EndpointDeadLetter>,
 }
 
-/// An event that an endpoint has not taken.
+/// An event that could not be delivered to an endpoint.
 #[derive(Debug, Clone, Serialize, Deserialize, ToSchema)]
 #[schema(as = SetAsideMessage)]
 pub struct EndpointDeadLetter {

@@ -1,4 +1,4 @@
-//! The answer of `GET /admin/cluster`.
+//! The response of `GET /admin/cluster`.
 
 use std::collections::BTreeMap;
 
@@ -38,11 +38,11 @@ pub struct ClusterStatus {
     #[serde(default)]
     #[schema(required)]
     pub clock: TimeSource,
-    /// The level at which the cluster works.
+    /// The cluster's current level.
     #[serde(default)]
     #[schema(required)]
     pub level: u8,
-    /// The highest level that the answering node's release knows.
+    /// The highest level that the responding node's release supports.
     #[serde(default)]
     #[schema(required)]
     pub newest_level: u8,
@@ -52,7 +52,7 @@ pub struct ClusterStatus {
     /// Empty when every node is up and every partition of every hub has all its replicas. Release 0.1 lists none.
     #[schema(value_type = Vec<String>, required)]
     pub problems: Option<Vec<String>>,
-    /// Warnings that are no failure yet.
+    /// Warnings that are not yet failures.
     #[serde(default)]
     #[schema(required)]
     pub notes: Vec<String>,
@@ -87,9 +87,9 @@ pub struct NodeStatus {
     pub leads: usize,
     /// The number of partitions of which it should hold a replica.
     pub replicas: usize,
-    /// By how much its wall clock is ahead of the cluster's time; null unless it was just heard.
+    /// How far its wall clock is ahead of the cluster's time; null without a recent reading.
     pub clock_offset_seconds: Option<f64>,
-    /// The highest level that its release knows; null when it cannot be reached.
+    /// The highest level that its release supports; null when it cannot be reached.
     pub newest_level: Option<u8>,
     /// Why it must not be stopped at the moment; null when it may be.
     pub needed: Option<String>,
@@ -99,7 +99,7 @@ pub struct NodeStatus {
     pub free_bytes: Option<u64>,
     /// Its rack or site; null when it names none.
     pub zone: Option<String>,
-    /// Whether it was down for the delay of self-healing, and has not been back for as long.
+    /// Whether it was down for the self-healing delay, and has not yet been back for that long.
     #[serde(default)]
     #[schema(required)]
     pub evacuated: bool,
@@ -137,7 +137,7 @@ pub struct PartitionStatus {
 }
 
 impl PartitionStatus {
-    /// The node that lacks the most log entries, and their number. Only the leader knows.
+    /// Returns the replica that is furthest behind and the number of entries it lacks. Only the leader has this data.
     pub fn furthest_behind(&self) -> Option<(u64, u64)> {
         let last = self.last_log_index?;
         let known = self.replicated.as_ref()?.iter();

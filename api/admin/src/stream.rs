@@ -1,4 +1,4 @@
-//! The answer of `GET /admin/streams`.
+//! The response of `GET /admin/streams`.
 
 use roost_model::device_stream::StreamSummary;
 use serde::{Deserialize, Serialize};

@@ -21,32 +21,32 @@ pub(crate) use status::{healing_document, move_phase};
 /// This crate passes the documents on as they are. Each method names the type of `roost_admin` that describes its
 /// document.
 pub trait Admin: Send + Sync {
-    /// The same administration with `status`, `compare` and `backup` about another hub than the first.
+    /// Returns an `Admin` whose `status`, `compare` and `backup` apply to the given hub instead of the first.
     fn for_hub(&self, _hub: Hub) -> Option<Arc<dyn Admin>> {
         None
     }
 
-    /// The cluster as this node sees it: a [`roost_admin::ClusterStatus`].
+    /// Returns this node's view of the cluster as a [`roost_admin::ClusterStatus`].
     fn status(&self) -> BoxFuture<'_, Result<Value, AdminError>>;
 
-    /// Checksums of all replicas of a partition, as of the same entry of its log. Each replica reads all its
-    /// rows for it, which takes a while. The document is a [`roost_admin::ReplicaChecksums`].
+    /// Computes the checksums of all replicas of a partition at the same log entry. This is slow, because each replica
+    /// reads all its rows. Returns a [`roost_admin::ReplicaChecksums`].
     fn compare(&self, partition: PartitionId) -> BoxFuture<'_, Result<Value, AdminError>>;
 
-    /// Takes a node into the cluster that answers at the address; ready when the roster with it is durable on a
-    /// majority. The document is that of [`Admin::status`].
+    /// Adds the node at `address` to the cluster. Completes when the new membership is durable on a majority, and
+    /// returns the document of [`Admin::status`].
     fn join(&self, id: NodeId, address: String) -> BoxFuture<'_, Result<Value, AdminError>>;
 
-    /// Takes a node out of the cluster; ready when the roster without it is durable on a majority.
+    /// Removes a node from the cluster. Completes when the new membership is durable on a majority.
     fn remove(&self, id: NodeId) -> BoxFuture<'_, Result<(), AdminError>>;
 
-    /// Finishes an upgrade once every node runs the new release; none can go back to the one before then. The
-    /// document is a [`roost_admin::ClusterLevel`].
+    /// Finishes an upgrade once every node runs the new release; after that, no node can roll back. Returns a
+    /// [`roost_admin::ClusterLevel`].
     fn upgrade(&self) -> BoxFuture<'_, Result<Value, AdminError>> {
         Box::pin(async { Err(AdminError::Conflict("this node has no upgrades".to_owned())) })
     }
 
-    /// The pieces of a part of a backup. The last one is empty, unless the reading breaks off.
+    /// Streams one part of a backup in chunks. A final empty chunk marks the part as complete.
     fn backup(
         &self,
         _part: BackupPart,
@@ -64,14 +64,14 @@ pub trait Admin: Send + Sync {
     }
 }
 
-/// How a restored hub is to differ from its backup.
+/// Options for restoring a hub from a backup.
 #[derive(Debug, Clone, Default)]
 pub struct RestoreOptions {
     /// Another name. The hub then has no aliases.
     pub name: Option<HubName>,
-    /// The nodes on which it is to live; any if there are none.
+    /// The nodes that may host it; any node if empty.
     pub nodes: BTreeSet<NodeId>,
-    /// Whether it lives on the nodes that the backup names.
+    /// Whether to place it on the nodes recorded in the backup.
     pub homes: bool,
     /// Whether it gets the floating IPs that the backup names.
     pub addresses: bool,
@@ -82,16 +82,16 @@ pub struct RestoreOptions {
 /// Why a change of the cluster was not made.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 pub enum AdminError {
-    /// The request makes no sense (400).
+    /// The request is invalid (400).
     #[error("{0}")]
     Invalid(String),
     /// There is no such node (404).
     #[error("{0}")]
     UnknownNode(String),
-    /// The cluster's present state forbids it, for instance another change is under way (409).
+    /// The cluster's present state forbids it, for instance another change is in progress (409).
     #[error("{0}")]
     Conflict(String),
-    /// No majority answers at the moment; worth another try (503).
+    /// No majority is reachable; the request can be retried (503).
     #[error("{0}")]
     Unavailable(String),
 }

@@ -1,11 +1,11 @@
 //! The audit log: a line for every request that changes a hub or the cluster.
 //!
 //! ```text
-//!  dispatch ─ begin_action ─► guard: by whom ─► handler: what the path does not say ─► a line
+//!  dispatch ─ begin_action ─► guard adds the caller ─► handler adds details ─► log line
 //! ```
 //!
-//! All lines have the target `audit`. Daily traffic (telemetry, messages, twins, methods, checkpoints) writes none.
-//! Neither do reads, except those of a policy's keys, and backups and exports, which contain every device's.
+//! All lines have the target `audit`. Routine traffic (telemetry, messages, twins, methods, checkpoints) is not
+//! audited. Reads are audited only if they expose keys: those of a policy, backups and exports.
 
 use std::sync::atomic::{AtomicBool, Ordering};
 
@@ -19,19 +19,19 @@ use crate::headers::peer;
 use crate::respond::Answer;
 use crate::state::Shared;
 
-/// Characters of a name in a line.
-const LONGEST: usize = 256;
-/// Characters of the details in a line.
-const LONGEST_DETAILS: usize = 4096;
+/// Longer names are truncated in the log.
+const MAX_NAME_CHARS: usize = 256;
+/// Longer details are truncated in the log.
+const MAX_DETAILS_CHARS: usize = 4096;
 
-/// One for the process, as its log is.
+/// Global, because the process has a single log.
 static LOG_IS_FULL: AtomicBool = AtomicBool::new(false);
 
-/// A change that is asked for, as its line will tell it. It travels with the request.
+/// The audit record of a requested change, stored in the request's extensions.
 #[derive(Debug, Clone)]
 pub(crate) struct Record {
     action: &'static str,
-    /// Of the identity, policy, authority, group or node.
+    /// The name of the affected identity, policy, CA, group or node.
     name: String,
     /// New values, granted permissions and the like; never a secret.
     details: Option<String>,
@@ -42,7 +42,7 @@ pub(crate) struct Record {
     peer: String,
     counts: Option<Counts>,
     is_operators: bool,
-    /// Known once the record has left its request.
+    /// Set by [`Record::take`].
     feed: Option<Feed>,
 }
 
@@ -50,7 +50,7 @@ pub(crate) struct Record {
 #[derive(Debug, Clone)]
 struct Feed {
     monitor: Monitor,
-    /// Of the changed hub; of the first one for a change of the cluster.
+    /// The edge of the changed hub, or of the first hub for a cluster-wide change.
     edge: Edge,
     of_cluster: bool,
 }
@@ -59,14 +59,14 @@ struct Feed {
 #[derive(Debug)]
 pub(crate) struct Accepted(pub(crate) String);
 
-/// How the parts of a change came out that has many.
+/// The outcome counts of a bulk change.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 struct Counts {
     succeeded: u64,
     failed: u64,
 }
 
-/// Writes the line at the end, also when the client goes away before it has its answer.
+/// A guard that writes the audit line, even if the client disconnects before the response.
 pub(crate) struct Pending(HttpRequest);
 
 /// Why a change was not made.
@@ -77,8 +77,7 @@ struct Refused {
     reason: Option<String>,
 }
 
-/// Refuses or admits again the requests that write an audit line. The process calls it when its log has no room for
-/// more of them.
+/// Sets whether the audit log is full. While it is, audited requests are refused.
 pub fn set_audit_log_full(is_full: bool) {
     LOG_IS_FULL.store(is_full, Ordering::Relaxed);
 }
@@ -95,7 +94,7 @@ pub(crate) fn check_room() -> Result<(), ApiError> {
 // === impl Record ===
 
 impl Record {
-    /// Notes what a request is about to change.
+    /// Attaches an audit record for `action` to the request.
     pub(crate) fn begin_action(request: &HttpRequest, action: &'static str, name: &str) -> Pending {
         let record = Record {
             action,
@@ -112,7 +111,7 @@ impl Record {
         Pending(request.clone())
     }
 
-    /// Notes whose credential was accepted: a policy's, or that of the device in the path.
+    /// Records the authenticated caller: a policy, or the device in the path.
     pub(crate) fn set_caller(request: &HttpRequest, principal: Option<&Principal>, device: &str) {
         let by = match principal {
             Some(principal) => format!("policy {}", principal.policy),
@@ -122,28 +121,27 @@ impl Record {
         request.extensions_mut().insert(Accepted(by));
     }
 
-    /// Notes that the route is the operator's: unless a hub is named, the change is one of the cluster.
+    /// Marks an operator route, whose change is cluster-wide unless a hub is named.
     pub(crate) fn set_operators(request: &HttpRequest) {
         update_record(request, |record| record.is_operators = true);
     }
 
-    /// Notes the hub that is changed.
     pub(crate) fn set_hub(request: &HttpRequest, hub: &str) {
         update_record(request, |record| record.hub = Some(hub.to_owned()));
     }
 
-    /// Notes what the path does not say.
+    /// Records the name of the affected object, for routes whose path does not contain it.
     pub(crate) fn set_subject(request: &HttpRequest, name: &str) {
         update_record(request, |record| record.name = shortened(name));
     }
 
-    /// Notes the new values. They must contain no secret.
+    /// Records the new values. They must contain no secret.
     pub(crate) fn set_details(request: &HttpRequest, details: &str) {
-        let details = details.chars().take(LONGEST_DETAILS).collect();
+        let details = details.chars().take(MAX_DETAILS_CHARS).collect();
         update_record(request, |record| record.details = Some(details));
     }
 
-    /// Notes how many parts of the change were made.
+    /// Records how many items of a bulk change succeeded and failed.
     pub(crate) fn set_counts(request: &HttpRequest, succeeded: usize, failed: usize) {
         let (succeeded, failed) = (succeeded as u64, failed as u64);
         update_record(request, |record| {
@@ -158,7 +156,7 @@ impl Record {
         Some(record)
     }
 
-    /// None for a stranger's request that names no hub.
+    /// Returns the feed for this record, or `None` for an unauthenticated request that names no hub.
     fn feed(&self, request: &HttpRequest) -> Option<Feed> {
         let shared = request.app_data::<web::Data<Shared>>()?;
         let node = &shared.state.edge;
@@ -172,7 +170,7 @@ impl Record {
         })
     }
 
-    /// The line for a change that goes on after its answer has begun. `broken`: why it did not come to its end.
+    /// Writes the line for a change with a streamed response. `broken` is the reason if the change was aborted.
     pub(crate) fn end(mut self, succeeded: u64, failed: u64, broken: Option<&str>) {
         self.counts = Some(Counts { succeeded, failed });
         self.write(
@@ -255,7 +253,7 @@ impl Pending {
 impl Drop for Pending {
     fn drop(&mut self) {
         if let Some(record) = Record::take(&self.0) {
-            let reason = "the client went away before it was answered";
+            let reason = "the client disconnected before the response";
             record.write("unknown", None, Some(reason));
         }
     }
@@ -297,7 +295,7 @@ fn update_record(request: &HttpRequest, note: impl FnOnce(&mut Record)) {
 }
 
 fn shortened(name: &str) -> String {
-    name.chars().take(LONGEST).collect()
+    name.chars().take(MAX_NAME_CHARS).collect()
 }
 
 #[cfg(test)]

@@ -14,7 +14,7 @@ use crate::error::ApiError;
 pub(crate) struct BodyLimits {
     /// Bytes.
     pub(crate) size: usize,
-    /// From the head of the request to the end of its body.
+    /// The time allowed between the request head and the end of the body.
     pub(crate) time: Duration,
 }
 
@@ -46,7 +46,7 @@ pub(crate) async fn read(
     }
 }
 
-/// Reads a body that is to be a JSON document. A request without `Content-Type` is taken at its word.
+/// Reads a JSON body. A request without `Content-Type` is assumed to be JSON.
 ///
 /// Errors: as [`read`]; unsupported media type, ArgumentNull for no body.
 pub(crate) async fn read_json(
@@ -81,7 +81,7 @@ const COMPRESSED: [&str; 8] = [
     "dcb",
 ];
 
-/// Errors: unsupported media type for a compressed body. Clients that mean the text's own encoding write `utf-8`.
+/// Rejects a compressed body with 415. Other values pass, because some clients send a charset such as `utf-8`.
 pub(crate) fn refuse_compressed(request: &HttpRequest) -> Result<(), ApiError> {
     let Some(encoding) = request.headers().get(header::CONTENT_ENCODING) else {
         return Ok(());
@@ -90,7 +90,7 @@ pub(crate) fn refuse_compressed(request: &HttpRequest) -> Result<(), ApiError> {
     let mut codings = encoding.split(',').map(str::trim);
     match codings.find(|coding| COMPRESSED.contains(coding)) {
         Some(coding) => Err(unsupported(format!(
-            "a body with Content-Encoding {coding} is not taken: send it as it is"
+            "a body with Content-Encoding {coding} is not supported: send it uncompressed"
         ))),
         None => Ok(()),
     }
@@ -160,7 +160,7 @@ mod tests {
     }
 
     #[actix_web::test]
-    async fn a_body_that_does_not_come_is_given_up() {
+    async fn a_stalled_body_times_out() {
         let request = TestRequest::put().to_http_request();
         let never = futures::stream::pending::<Result<Bytes, actix_web::error::PayloadError>>();
         let mut payload: dev::Payload = dev::Payload::Stream {

@@ -22,18 +22,18 @@ use crate::query::Query;
 use crate::state::{HttpState, Shared};
 use crate::{body, certificate, headers, json, offload};
 
-/// How often a request that waits looks whether its caller may still have what comes.
+/// How often a waiting request checks that its caller is still authorized.
 const REVALIDATION_INTERVAL: Duration = Duration::from_secs(5);
 
-/// One request on its way through its handler.
+/// The context of one request, passed to its handler.
 pub(crate) struct Call {
     pub(crate) request: HttpRequest,
     pub(crate) params: Params,
-    /// With the parameters that the route knows, and no others.
+    /// Contains only the parameters that the route declares.
     pub(crate) query: Query,
-    /// The authenticated caller; none where the credential is checked further in.
+    /// The authenticated caller; `None` on routes that check the credential later.
     pub(crate) principal: Option<Principal>,
-    /// The treatment of unknown fields in the body: refusal, unless the route says otherwise.
+    /// How to treat unknown fields in the body. They are rejected unless the route overrides this.
     pub(crate) unknown_fields: UnknownFields,
     /// Pinned to the request's hub; the first hub on routes about the cluster.
     edge: Edge,
@@ -46,20 +46,20 @@ pub(crate) struct Call {
 pub(crate) struct Caller {
     edge: Edge,
     principal: Option<Principal>,
-    /// `roost monitor-events` of release 0.1 signs a new token after a plain end of a stream, and takes a 401 within it
-    /// for final.
+    /// Whether to end a stream without an error when the token expires. `roost monitor-events` of release 0.1 renews
+    /// its token after a normal end, but treats a 401 in the stream as fatal.
     pub(crate) wants_plain_end: bool,
 }
 
 impl Caller {
-    /// The value of the log field `hub`.
+    /// Returns the value of the log field `hub`.
     pub(crate) fn hub_label(&self) -> &str {
         self.edge.hub_label()
     }
 
-    /// Whether the caller may still have it.
+    /// Checks that the caller is still authorized.
     ///
-    /// Errors: as when the request came, if its policy has lost the key or the right since then.
+    /// Errors: the same as for a new request, if the policy has since lost the key or the permission.
     pub(crate) fn revalidate(&self) -> Result<(), Refusal> {
         match &self.principal {
             Some(principal) => self.edge.revalidate(principal),
@@ -67,9 +67,9 @@ impl Caller {
         }
     }
 
-    /// Waits for something that is new to the caller, for as long as its token is valid.
+    /// Awaits `work` for as long as the caller's token is valid.
     ///
-    /// Errors: IotHubUnauthorized when the token runs out first, or the policy has lost the key or the right.
+    /// Errors: IotHubUnauthorized when the token expires first, or the policy has lost the key or the right.
     pub(crate) async fn within_token<T>(
         &self,
         work: impl Future<Output = T>,
@@ -79,7 +79,7 @@ impl Caller {
         };
         let mut work = std::pin::pin!(work);
         loop {
-            // In steps, as the clock may be set meanwhile.
+            // Wait in short steps, because the clock may be adjusted in the meantime.
             let left = self.edge.token_left(principal).min(REVALIDATION_INTERVAL);
             let done = tokio::select! {
                 biased;
@@ -93,7 +93,7 @@ impl Caller {
         }
     }
 
-    /// Whether the caller may see and change twins, as `/twins` asks for it.
+    /// Returns whether the caller has the permission that `/twins` requires.
     pub(crate) fn has_twins(&self) -> bool {
         let principal = self.principal.as_ref();
         principal.is_some_and(|one| one.permissions.contains(Permissions::SERVICE_CONNECT))
@@ -150,7 +150,7 @@ impl Call {
         self.edge.client()
     }
 
-    /// The node's administration, with the request's hub as its subject.
+    /// Returns the admin interface, scoped to the request's hub.
     pub(crate) fn admin(&self) -> Result<Arc<dyn Admin>, ApiError> {
         let (state, hub) = (self.state(), self.edge.unit());
         if hub.id() == state.hub.unit().id() {
@@ -178,7 +178,7 @@ impl Call {
         self.edge = edge;
     }
 
-    /// Runs work on the cluster's runtime, to its end even if the client goes away.
+    /// Runs `work` to completion on the cluster's runtime, even if the client disconnects.
     pub(crate) async fn on_cluster<F>(
         &self,
         work: impl FnOnce(Cluster) -> F,
@@ -191,8 +191,8 @@ impl Call {
         done.map_err(|_| ApiError::new(ErrorCode::ServiceUnavailable, "the node is stopping"))
     }
 
-    /// The hub's name as a device wrote it. Only one hub can have a node's address as an alias, so with several hubs
-    /// `Host` does not count where a token has selected the hub.
+    /// Returns the hub name that the device used. With several hubs, a token overrides `Host`, because only one hub can
+    /// have a node's address as an alias.
     pub(crate) fn device_host(&self, credential: &Credential) -> String {
         match credential {
             Credential::Sas(_) if self.edge.has_several_hubs() => self.edge.hub().to_string(),
@@ -200,8 +200,7 @@ impl Call {
         }
     }
 
-    /// Authenticates a device by the request's credential. Gives the hub's name as the device wrote it, and the
-    /// credential.
+    /// Authenticates a device. Returns the hub name that it used and its credential.
     pub(crate) async fn admit(
         &self,
         identity: &Identity,
@@ -223,12 +222,12 @@ impl Call {
         self.request.headers()
     }
 
-    /// The parameter `{id}` of the path as a device.
+    /// Parses the path parameter `{id}`.
     pub(crate) fn device_id(&self) -> Result<DeviceId, ApiError> {
         DeviceId::parse(self.params.get("id")).map_err(|error| ApiError::invalid(error.to_string()))
     }
 
-    /// The parameters `{id}` and `{mid}` of the path as a module of a device.
+    /// Parses the path parameters `{id}` and `{mid}`.
     pub(crate) fn module_id(&self) -> Result<(DeviceId, ModuleId), ApiError> {
         let module = ModuleId::parse(self.params.get("mid"))
             .map_err(|error| ApiError::invalid(error.to_string()))?;
@@ -244,25 +243,25 @@ impl Call {
             .map(|(device, module)| Identity::module(device, module))
     }
 
-    /// The parameter `{p}` of the path; 404 when the hub has no such partition.
+    /// Parses the path parameter `{p}`; 404 if the hub has no such partition.
     pub(crate) fn partition(&self) -> Result<PartitionId, ApiError> {
         partition(self.params.get("p"), self.hub().partition_count())
     }
 
-    /// Reads the whole body, once.
+    /// Reads the whole body. A body can be read only once, by any of these methods.
     pub(crate) async fn body(&mut self) -> Result<Bytes, ApiError> {
         let payload = self.take_payload()?;
         body::read(&self.request, payload, self.shared.body).await
     }
 
-    /// Reads the body as a JSON document whose values the hub keeps, once.
+    /// Parses the body as a JSON document whose values the hub will store.
     pub(crate) async fn json<T: DeserializeOwned + Send + 'static>(
         &mut self,
     ) -> Result<T, ApiError> {
         self.json_as(Ok).await
     }
 
-    /// The same for a document that means something else, which takes its time as well.
+    /// Parses the JSON body and converts it with `read`. Both steps are offloaded for a large body.
     pub(crate) async fn json_as<T: DeserializeOwned, U: Send + 'static>(
         &mut self,
         read: impl FnOnce(T) -> Result<U, ApiError> + Send + 'static,
@@ -273,7 +272,7 @@ impl Call {
         offload::run(size, document).await
     }
 
-    /// Reads the body as a JSON document with parts that are passed on as they were written, once.
+    /// Parses a JSON body that has parts to be forwarded verbatim.
     pub(crate) async fn json_to_pass_on<T: DeserializeOwned + Send + 'static>(
         &mut self,
     ) -> Result<T, ApiError> {
@@ -283,13 +282,13 @@ impl Call {
         offload::run(size, document).await
     }
 
-    /// Reads the bytes of a body that is to be JSON, once.
+    /// Reads a JSON body without parsing it.
     pub(crate) async fn json_body(&mut self) -> Result<Bytes, ApiError> {
         let payload = self.take_payload()?;
         body::read_json(&self.request, payload, self.shared.body).await
     }
 
-    /// The bytes that follow the head, for a handler that reads them itself.
+    /// Takes the body stream, for a handler that reads it itself.
     pub(crate) fn take_payload(&mut self) -> Result<web::Payload, ApiError> {
         let again = || ApiError::internal("the body of a request was read twice");
         self.payload.take().ok_or_else(again)

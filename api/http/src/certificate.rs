@@ -1,4 +1,4 @@
-//! The certificate that the client of a connection showed.
+//! Client certificates of HTTPS connections.
 
 use std::any::Any;
 
@@ -13,10 +13,10 @@ use crate::error::ApiError;
 use crate::headers::peer;
 use crate::transport::TlsConnection;
 
-/// Kept with the connection.
+/// The client's certificate chain, stored in the connection data.
 struct ClientChain(Result<CertificateChain, InvalidChain>);
 
-/// Called once for each connection, after its TLS handshake: keeps what its requests need of it.
+/// Stores the connection data that requests need. Called once, after the TLS handshake.
 pub(crate) fn store_connection_data(connection: &dyn Any, data: &mut Extensions) {
     let Some(connection) = connection.downcast_ref::<TlsConnection>() else {
         return;
@@ -28,7 +28,7 @@ pub(crate) fn store_connection_data(connection: &dyn Any, data: &mut Extensions)
     }
 }
 
-/// The connection's client certificates; none if there are none, or more than the limit.
+/// Returns the connection's client certificates; `None` if there are none, or more than the limit.
 pub(crate) fn client_chain(request: &HttpRequest) -> Option<&CertificateChain> {
     request.conn_data::<ClientChain>()?.0.as_ref().ok()
 }
@@ -43,14 +43,14 @@ pub(crate) fn record_refusal(
     edge.record_failed_authentication(identity, Protocol::Https, &peer(request), refusal);
 }
 
-/// A device's credential: the request's token, else the certificate of its connection.
+/// Returns a device's credential: the request's token, or else the connection's certificate.
 ///
-/// Errors: 401003 for certificates that nobody would read.
+/// Errors: 401003 for an unusable certificate chain.
 pub(crate) fn credential(request: &HttpRequest) -> Result<Credential, ApiError> {
-    // Some SDKs send an empty one with a certificate.
+    // Some SDKs send an empty `Authorization` header along with a certificate.
     let value = request.headers().get(header::AUTHORIZATION);
     if let Some(value) = value.filter(|value| !value.as_bytes().trim_ascii().is_empty()) {
-        // One that is not ASCII is passed on as a token that nobody could have signed.
+        // A non-ASCII header becomes an empty token, which fails authentication.
         let token = value.to_str().unwrap_or_default();
         return Ok(Credential::Sas(token.to_owned()));
     }

@@ -6,13 +6,13 @@ use std::time::Duration;
 use roost_edge::ProxyConfig;
 use serde::{Deserialize, Serialize};
 
-/// How the HTTPS side listens and what it allows one client to use up.
+/// The addresses and resource limits of the HTTPS listener.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(default, deny_unknown_fields)]
 pub struct HttpConfig {
     /// Addresses of the HTTPS listener. The SDKs have port 443 built in.
     pub listen: Vec<SocketAddr>,
-    /// Load balancers in front of the listener; the node has them for all of its listeners.
+    /// Load balancers in front of the listener. All listeners of a node share this setting.
     #[serde(skip)]
     pub proxies: ProxyConfig,
     /// Address of the plain listener with `/metrics`, `/healthz` and `/readyz`; none by default.
@@ -21,7 +21,7 @@ pub struct HttpConfig {
     pub workers: usize,
     /// Open connections per worker; more of them wait in the accept queue.
     pub max_connections: usize,
-    /// TLS handshakes under way per worker; more connections wait in the accept queue.
+    /// TLS handshakes in progress per worker; more connections wait in the accept queue.
     pub max_handshakes: usize,
     /// Largest request body in bytes. A full batch of events in base64 needs 4/3 of 256 KiB.
     pub body_limit: usize,
@@ -34,8 +34,7 @@ pub struct HttpConfig {
     /// How long a TLS handshake may take.
     #[serde(with = "humantime_serde")]
     pub handshake_timeout: Duration,
-    /// How long requests under way may go on after shutdown begins. WebSockets have as much
-    /// longer as the sessions' `drain`.
+    /// How long in-flight requests may continue after shutdown begins. WebSockets also get the sessions' `drain`.
     #[serde(with = "humantime_serde")]
     pub drain: Duration,
 }

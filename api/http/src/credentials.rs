@@ -11,11 +11,10 @@ use rustls::crypto::ring::default_provider;
 use crate::dto::{AuthenticationRequest, Wanted};
 use crate::error::ApiError;
 
-/// The credentials for an identity that exists; `None` leaves them as they are.
+/// Returns the new credentials of an existing identity, or `None` to keep the current ones.
 ///
-/// Errors: ArgumentNull when the identity is to change to shared access signatures and the request
-/// names no keys for it: keys that nobody asked for would lock the device out silently. One that had no credentials
-/// locks nobody out: it gets keys.
+/// Errors: ArgumentNull for a switch to shared access signatures without keys, because generated keys would silently
+/// lock the device out. Keys are generated only for an identity that had no credentials.
 pub(crate) async fn for_update(
     hub: &HubClient,
     identity: &Identity,
@@ -41,11 +40,11 @@ fn new_key() -> Result<SymmetricKey, ApiError> {
     let mut bytes = vec![0; GENERATED_KEY_BYTES];
     let random = default_provider().secure_random;
     let drawn = random.fill(&mut bytes);
-    drawn.map_err(|_| ApiError::internal("the system has no randomness to give"))?;
+    drawn.map_err(|_| ApiError::internal("the system's random number generator failed"))?;
     SymmetricKey::from_bytes(bytes).map_err(ApiError::internal)
 }
 
-/// The policies of a new hub, with random keys.
+/// Returns the policies of a new hub, with random keys.
 pub(crate) fn new_policies() -> Result<Vec<SharedAccessPolicy>, ApiError> {
     let placeholder = new_key()?;
     let mut policies = default_policies(|| placeholder.clone());

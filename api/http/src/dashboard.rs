@@ -6,8 +6,8 @@
 //!                 └─ /ui/api/…          offered route? ─ cookie to token ─ dispatch ─ keys removed
 //! ```
 //!
-//! It has a port of its own because the port of devices asks every client for a certificate, and browsers pass that
-//! question on to their users. Cookies count on this listener only.
+//! It has its own port because the device port requests a client certificate, which makes browsers prompt the user.
+//! Only this listener accepts cookies.
 
 mod api;
 mod assets;
@@ -38,7 +38,7 @@ use crate::server::{Launch, launch};
 use crate::state::Shared;
 use crate::{HttpConfig, HttpState, ServerHandle, StartError};
 
-/// Open connections of the listener; further ones wait to be accepted. A browser opens up to six.
+/// Open connections of the listener; additional ones wait to be accepted. A browser opens up to six.
 const MAX_CONNECTIONS: usize = 256;
 
 /// The state of the listener.

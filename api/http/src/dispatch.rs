@@ -19,7 +19,7 @@ use crate::state::Shared;
 use crate::transport::connection;
 use crate::{certificate, files, headers, respond};
 
-/// Every request comes here: find its route, check the caller, run the handler.
+/// Handles every request: finds its route, authorizes the caller and runs the handler.
 pub(crate) async fn dispatch(request: HttpRequest, payload: web::Payload) -> Answer {
     let found = router::find(&method(&request), path(&request))?;
     let route = found.route;
@@ -51,7 +51,7 @@ pub(crate) fn begin_audit(request: &HttpRequest, found: &Match) -> Option<Pendin
     Some(pending)
 }
 
-/// The error in the form that the route's clients read.
+/// Converts an error to the format that the route's clients expect.
 fn in_form_of(route: &Route, error: ApiError) -> ApiError {
     match route.access {
         Access::File => error.for_blob_client(None),
@@ -104,7 +104,7 @@ async fn serve(request: HttpRequest, payload: web::Payload, found: Match) -> Ans
     answer
 }
 
-/// The edge of the hub that the request means. It is kept with the request, for the log.
+/// Returns the edge of the hub that the request addresses, and stores it in the request for logging.
 fn select_hub(request: &HttpRequest, access: Access, node: &Edge) -> Result<Edge, ApiError> {
     if matches!(
         access,
@@ -114,7 +114,7 @@ fn select_hub(request: &HttpRequest, access: Access, node: &Edge) -> Result<Edge
     }
     let host = headers::host(request);
     let edge = match node.for_request(&host, authorization(request)) {
-        // The dialed hub refuses the device, and so counts the refusal and keeps its cause.
+        // Let the hub named by `Host` refuse the device, so that it counts the refusal and records the cause.
         Err(refusal)
             if access == Access::Device && refusal.code() == ErrorCode::IotHubUnauthorized =>
         {
@@ -131,7 +131,7 @@ fn select_hub(request: &HttpRequest, access: Access, node: &Edge) -> Result<Edge
     Ok(edge)
 }
 
-/// Whether the request's credential is the token of an upload.
+/// Returns whether the request's credential is the token of an upload.
 fn has_upload_token(request: &HttpRequest, access: Access) -> bool {
     let has_token = |query: Query| !matches!(query.get("sig"), Ok(None));
     access == Access::File && Query::parse(request.query_string()).is_ok_and(has_token)
@@ -141,7 +141,7 @@ fn authorization(request: &HttpRequest) -> Option<&str> {
     request.headers().get(header::AUTHORIZATION)?.to_str().ok()
 }
 
-/// The device or module in the path of a device's route.
+/// Returns the device or module in the path of a device's route.
 fn identity(params: &Params) -> Option<Identity> {
     let device = DeviceId::parse(params.get("id")).ok()?;
     Some(match params.get("mid") {
@@ -150,7 +150,7 @@ fn identity(params: &Params) -> Option<Identity> {
     })
 }
 
-/// The effective method: the HTTP class of Java knows no PATCH, so its SDK sends a POST with an override header.
+/// Returns the effective method. Java's HTTP client lacks PATCH, so that SDK sends a POST with an override header.
 fn method(request: &HttpRequest) -> Method {
     let meant = request.headers().get("x-http-method-override");
     let is_patch = meant.is_some_and(|meant| meant.as_bytes().eq_ignore_ascii_case(b"PATCH"));
@@ -160,8 +160,8 @@ fn method(request: &HttpRequest) -> Method {
     }
 }
 
-/// The effective path. The provisioning SDKs of C# and Java, and plain MQTT clients, open their WebSocket at `/` or
-/// `/mqtt`.
+/// Returns the effective path. The provisioning SDKs of C# and Java, and plain MQTT clients, open their WebSocket at
+/// `/` or `/mqtt`.
 fn path(request: &HttpRequest) -> &str {
     let upgrade = request.headers().get(header::UPGRADE);
     let is_web_socket = upgrade.is_some_and(|to| to.as_bytes().eq_ignore_ascii_case(b"websocket"));
@@ -171,8 +171,8 @@ fn path(request: &HttpRequest) -> &str {
     }
 }
 
-/// The query. IoT Hub ignores parameters that it does not know, and clients of its routes rely on that; Roost's own
-/// routes refuse them, as a misspelt one would change what is asked for.
+/// Parses the query. IoT Hub ignores unknown parameters, and clients of its routes rely on that. Roost's own routes
+/// reject them, because a misspelt one would change the meaning of the request.
 fn query(request: &HttpRequest, route: &Route) -> Result<Query, ApiError> {
     if route.access == Access::Tunnel {
         // The query that SDKs send here is meant for proxies.
@@ -185,8 +185,8 @@ fn query(request: &HttpRequest, route: &Route) -> Result<Query, ApiError> {
     Ok(query)
 }
 
-/// Asks the edge whether the caller's policy has what the table demands for the route; for a device that manages
-/// its modules, asks the hub whether the credential is the device's own.
+/// Checks that the caller's policy has the permissions that the route requires. A device that manages its own modules
+/// is authenticated by its device credential instead.
 async fn guard(
     request: &HttpRequest,
     found: &Match,
@@ -210,7 +210,7 @@ async fn guard(
     }))
 }
 
-/// Whether a credential is a device's own: a certificate, or a token that names no policy.
+/// Returns whether a credential is a device's own: a certificate, or a token that names no policy.
 fn is_of_a_device(request: &HttpRequest, authorization: Option<&str>) -> bool {
     match authorization.filter(|token| !token.trim().is_empty()) {
         Some(token) => SasToken::parse(token).is_ok_and(|token| token.policy().is_none()),
@@ -233,7 +233,7 @@ async fn owns_modules(request: &HttpRequest, found: &Match, edge: &Edge) -> Resu
     })
 }
 
-/// Checks the token of a gateway's `$edgeHub`. A policy's token does not count: DeviceConnect gives no right to keys.
+/// Checks the token of a gateway's `$edgeHub`. A policy's token is not accepted: DeviceConnect gives no right to keys.
 async fn is_gateway(request: &HttpRequest, found: &Match, edge: &Edge) -> Result<(), ApiError> {
     let refused = || {
         ApiError::new(

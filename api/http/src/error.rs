@@ -1,4 +1,4 @@
-//! The one place that decides how a refusal looks on the wire.
+//! The wire format of all error responses.
 //!
 //! Five clients read the body with five parsers, so its form is fixed: `Message` starts with
 //! `ErrorCode:<Name>;` and has a text without semicolons behind it (Node and C# split there),
@@ -32,16 +32,16 @@ pub(crate) const ERROR_CODE_HEADER: HeaderName = HeaderName::from_static("iothub
 pub(crate) const REQUEST_ID_HEADER: HeaderName = HeaderName::from_static("x-ms-request-id");
 pub(crate) const JSON: &str = "application/json; charset=utf-8";
 
-/// Characters of a text for the client. Some repeat what they refuse.
-const LONGEST: usize = 1_000;
+/// Longer messages are truncated, because some quote the rejected input.
+const MAX_MESSAGE_CHARS: usize = 1_000;
 
 /// A refused request: what the client is told, and what the log says about it.
 #[derive(Debug)]
 pub(crate) struct ApiError {
     code: Code,
-    /// For the client.
+    /// The message for the client.
     text: String,
-    /// For the log, when it says more than the client may know.
+    /// The reason for the log, if it has details that the client must not see.
     reason: Option<Box<str>>,
     tracking: Tracking,
     allowed_methods: Option<Box<str>>,
@@ -53,7 +53,7 @@ pub(crate) struct ApiError {
 impl ApiError {
     pub(crate) fn new(code: impl Into<Code>, text: impl Into<String>) -> Self {
         let mut text = text.into();
-        if let Some((end, _)) = text.char_indices().nth(LONGEST) {
+        if let Some((end, _)) = text.char_indices().nth(MAX_MESSAGE_CHARS) {
             text.truncate(end);
             text.push('…');
         }
@@ -74,14 +74,14 @@ impl ApiError {
         self
     }
 
-    /// Tells the client when to try again. Without this, 429 and 503 say one second.
+    /// Sets `Retry-After`, which defaults to one second for 429 and 503.
     pub(crate) fn retry_after(mut self, wait: Duration) -> Self {
         let seconds = wait.as_millis().div_ceil(1_000).max(1);
         self.retry_after = Some(u32::try_from(seconds).unwrap_or(u32::MAX));
         self
     }
 
-    /// A response with the status, and `Retry-After` where waiting helps.
+    /// Starts a response with the status, and with `Retry-After` for 429 and 503.
     fn response(&self) -> HttpResponseBuilder {
         let status = self.code.status();
         let mut response = HttpResponse::build(status);
@@ -94,30 +94,30 @@ impl ApiError {
         response
     }
 
-    /// A value that is not allowed.
+    /// Reports an invalid value.
     pub(crate) fn invalid(text: impl Into<String>) -> Self {
         ApiError::new(ErrorCode::ArgumentInvalid, text)
     }
 
-    /// A value that is none of those that there are.
+    /// Reports a value that is not one of `known`.
     pub(crate) fn unknown_value(member: &str, value: &str, known: &[&str]) -> Self {
         let value: String = value.chars().take(64).collect();
         let known = known.join(", ");
         ApiError::invalid(format!("{member} `{value}` is none of {known}"))
     }
 
-    /// A value that is needed and not there.
+    /// Reports a missing required value.
     pub(crate) fn missing(text: impl Into<String>) -> Self {
         ApiError::new(ErrorCode::ArgumentNull, text)
     }
 
-    /// A body that is not the document it should be.
+    /// Reports a body that cannot be parsed.
     pub(crate) fn malformed(text: impl Into<String>) -> Self {
         ApiError::new(ErrorCode::DeserializationError, text)
     }
 
-    /// As [`ApiError::malformed`], for `what` that is not the JSON it should be. Texts in it are not repeated:
-    /// this one goes to the log, and they may be keys.
+    /// Reports that `what` failed to deserialize. String values are removed from the message, because it is logged and
+    /// they may be keys.
     pub(crate) fn unreadable(what: &str, error: &serde_json::Error) -> Self {
         let error = error.to_string();
         let quoted = error.find("string \"").zip(error.rfind("\", expected"));
@@ -145,7 +145,7 @@ impl ApiError {
         error
     }
 
-    /// Something that must not happen did; the client learns only the tracking id.
+    /// Reports an internal error. The client sees only the tracking id, and `reason` is logged.
     pub(crate) fn internal(reason: impl fmt::Display) -> Self {
         ApiError::new(ErrorCode::ServerError, "the request failed inside the hub").because(reason)
     }
@@ -154,7 +154,7 @@ impl ApiError {
         self.code
     }
 
-    /// For the client.
+    /// Returns the message for the client.
     pub(crate) fn text(&self) -> &str {
         &self.text
     }

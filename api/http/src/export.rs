@@ -1,7 +1,7 @@
 //! The registry as a stream of `devices.txt` lines.
 //!
-//! The stream is pulled: a few pieces are made ahead of the socket, and no more. When it cannot be
-//! completed the connection is cut, so that no client takes a part for the whole.
+//! Only a few chunks are buffered ahead of the socket. If the export fails, the connection is aborted, so that the
+//! client cannot mistake a partial export for a complete one.
 
 use std::collections::BTreeMap;
 
@@ -17,13 +17,13 @@ use crate::dto::{Contents, ExportLine};
 use crate::error::ApiError;
 use crate::{metrics, offload};
 
-/// Pieces of the answer that wait for the socket.
-const PIECES: usize = 4;
+/// Response chunks buffered ahead of the socket.
+const BUFFERED_CHUNKS: usize = 4;
 
 /// Estimated bytes of a line without a twin.
 const RECORD_BYTES: usize = 512;
 
-/// Starts an export; gives the answer's body.
+/// Starts an export and returns the response body.
 ///
 /// Errors: ServiceUnavailable before the cluster is formed.
 pub(crate) fn start(
@@ -32,7 +32,7 @@ pub(crate) fn start(
     contents: Contents,
 ) -> Result<impl Stream<Item = Result<Bytes, actix_web::Error>> + use<>, ApiError> {
     let exporter = hub.exporter()?;
-    let (send, pieces) = mpsc::channel(PIECES);
+    let (send, pieces) = mpsc::channel(BUFFERED_CHUNKS);
     hub.spawn(run(hub.clone(), exporter, caller, contents, send));
     Ok(stream::unfold(pieces, |mut pieces| async move {
         let piece = pieces.recv().await?;
@@ -60,7 +60,7 @@ async fn run(
             let hub = caller.hub_label();
             tracing::warn!(hub, tracking = error.tracking().id(), reason = %error, "an export ended early");
         }
-        // The client may have gone.
+        // Sending fails if the client has disconnected.
         if pieces.send(piece).await.is_err() || over {
             return;
         }
@@ -90,7 +90,7 @@ pub(crate) async fn next(
     offload::run(size, lines).await.map(Some)
 }
 
-/// The lines of `devices.txt` for these identities, with keys and twins.
+/// Returns the lines of `devices.txt` for these identities, with keys and twins.
 ///
 /// # Errors
 /// A twin cannot be written as JSON.
@@ -98,7 +98,7 @@ pub fn export_lines(identities: Vec<ExportedIdentity>) -> Result<Vec<u8>, serde_
     export_lines_with_logins(identities, BTreeMap::new())
 }
 
-/// As [`export_lines`], with the devices' logins for plain MQTT.
+/// Like [`export_lines`], with the devices' logins for plain MQTT.
 ///
 /// # Errors
 /// A twin cannot be written as JSON.

@@ -26,7 +26,7 @@ pub(crate) struct Running {
 }
 
 impl Running {
-    /// None for an audited route, and for a device's.
+    /// Starts timing a request. Returns `None` for audited routes and device routes.
     pub(crate) fn begin(request: &HttpRequest, found: &Match) -> Option<Running> {
         let route = found.route;
         let parameter = |name| Some(found.params.get(name).to_owned()).filter(|id| !id.is_empty());
@@ -41,7 +41,7 @@ impl Running {
         })
     }
 
-    /// Records it, if its hub is known.
+    /// Records the request in the feed, if its hub is known.
     pub(crate) fn answered(self, answer: &Answer) {
         let peer = peer(&self.request);
         let extensions = self.request.extensions();

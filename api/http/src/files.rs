@@ -18,12 +18,12 @@ use roost_model::file::{FileName, FileRefusal, StoredFile};
 use crate::call::Call;
 use crate::error::FileFailure;
 
-/// The parameter `{path}` as a file's name.
+/// Returns the parameter `{path}` as a file's name.
 pub(crate) fn name(call: &Call) -> Result<FileName, FileFailure> {
     Ok(FileName::parse(call.params.get("path"))?)
 }
 
-/// The file that the path names.
+/// Returns the file that the path names.
 pub(crate) async fn find(call: &Call) -> Result<StoredFile, FileFailure> {
     let file = call.hub().file(&name(call)?).await?;
     Ok(file.ok_or(FileRefusal::NotFound)?)

@@ -5,7 +5,7 @@ use roost_model::limits::{DEFAULT_CONSUMER_GROUP, MAX_CONSUMER_GROUP_CHARS};
 
 use crate::error::{ApiError, Code};
 
-/// The name of a consumer group as it was created; names are compared without regard to case.
+/// Returns the name of a consumer group as it was created; names are compared case-insensitively.
 ///
 /// Errors: 404 when there is no such group.
 pub(crate) fn existing(hub: &HubClient, name: &str) -> Result<String, ApiError> {
@@ -24,8 +24,8 @@ pub(crate) fn existing(hub: &HubClient, name: &str) -> Result<String, ApiError> 
         })
 }
 
-/// Checks the name of a group to be made: 1 to 50 of letters, digits, dot, dash and underscore, the
-/// first and last a letter or digit.
+/// Checks the name of a new group: 1 to 50 of letters, digits, dot, dash and underscore, the first and last a letter or
+/// digit.
 pub(crate) fn check_name(name: &str) -> Result<(), ApiError> {
     let bytes = name.as_bytes();
     let at_ends = [bytes.first(), bytes.last()];

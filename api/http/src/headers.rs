@@ -6,10 +6,10 @@ use roost_model::{DeviceId, ETag, Precondition, SequenceNumber};
 
 use crate::error::ApiError;
 
-/// Pages through a list: in an answer while there may be more, in the request for the next page.
+/// The pagination token. A response has it if there may be more, and the client sends it back for the next page.
 pub(crate) const CONTINUATION_HEADER: HeaderName = HeaderName::from_static("x-ms-continuation");
 
-/// `None` without an `If-Match` header. One that cannot be read can match nothing.
+/// Parses `If-Match`, if present. An unreadable value matches nothing.
 pub(crate) fn if_match(headers: &HeaderMap) -> Option<Precondition> {
     let header = headers.get(header::IF_MATCH)?;
     Some(match header.to_str() {
@@ -18,7 +18,7 @@ pub(crate) fn if_match(headers: &HeaderMap) -> Option<Precondition> {
     })
 }
 
-/// Whether an `If-None-Match` header names this version, or any.
+/// Returns whether an `If-None-Match` header names this version, or any.
 pub(crate) fn if_none_match(headers: &HeaderMap, etag: ETag) -> bool {
     headers
         .get_all(header::IF_NONE_MATCH)
@@ -31,21 +31,21 @@ pub(crate) fn if_none_match(headers: &HeaderMap, etag: ETag) -> bool {
         })
 }
 
-/// Behind which device a list goes on.
+/// Returns the device after which a listing continues.
 ///
-/// Errors: ArgumentInvalid for what no answer can have given.
+/// Errors: ArgumentInvalid for a malformed token.
 pub(crate) fn continuation(headers: &HeaderMap) -> Result<Option<DeviceId>, ApiError> {
     let Some(header) = headers.get(CONTINUATION_HEADER) else {
         return Ok(None);
     };
     let device = header.to_str().ok().and_then(|text| text.parse().ok());
-    let invalid = || ApiError::invalid("x-ms-continuation is none that this hub gives");
+    let invalid = || ApiError::invalid("x-ms-continuation is not a token from this hub");
     device.map(Some).ok_or_else(invalid)
 }
 
-/// Where a stream of server-sent events is to go on: after this event.
+/// Returns the event after which a server-sent event stream resumes.
 ///
-/// Errors: ArgumentInvalid when it is no sequence number.
+/// Errors: ArgumentInvalid if it is not a sequence number.
 pub(crate) fn last_event_id(headers: &HeaderMap) -> Result<Option<SequenceNumber>, ApiError> {
     let Some(header) = headers.get("last-event-id") else {
         return Ok(None);
@@ -60,7 +60,7 @@ pub(crate) fn last_event_id(headers: &HeaderMap) -> Result<Option<SequenceNumber
         .ok_or_else(invalid)
 }
 
-/// Whether the client asks for server-sent events.
+/// Returns whether the client asks for server-sent events.
 pub(crate) fn wants_event_stream(headers: &HeaderMap) -> bool {
     headers
         .get_all(header::ACCEPT)
@@ -70,13 +70,13 @@ pub(crate) fn wants_event_stream(headers: &HeaderMap) -> bool {
         .any(|range| range.trim().eq_ignore_ascii_case("text/event-stream"))
 }
 
-/// The host that the client asked for, as it wrote it.
+/// Returns the host that the client asked for, as it wrote it.
 pub(crate) fn host(request: &HttpRequest) -> String {
     let header = request
         .headers()
         .get(header::HOST)
         .and_then(|host| host.to_str().ok());
-    // HTTP/2 has it in the target instead.
+    // HTTP/2 carries the host in the URI instead.
     let authority = || {
         request
             .uri()
@@ -86,7 +86,7 @@ pub(crate) fn host(request: &HttpRequest) -> String {
     header.or_else(authority).unwrap_or_default().to_owned()
 }
 
-/// The address at the other end of the connection; what a header claims is not asked.
+/// Returns the connection's peer address. Forwarding headers are ignored.
 pub(crate) fn peer(request: &HttpRequest) -> String {
     request
         .peer_addr()
@@ -144,7 +144,7 @@ mod tests {
     }
 
     #[test]
-    fn a_version_that_the_client_has_is_told_by_its_tag() {
+    fn if_none_match_compares_etags() {
         let names = |value: &str| {
             let headers = one(header::IF_NONE_MATCH, value.as_bytes());
             if_none_match(&headers, ETag(1))
@@ -164,7 +164,7 @@ mod tests {
     }
 
     #[test]
-    fn a_list_goes_on_behind_a_device() {
+    fn a_continuation_token_is_a_device_id() {
         assert_eq!(continuation(&HeaderMap::new()).unwrap(), None);
         let headers = one(CONTINUATION_HEADER, b"dev1");
         let device = continuation(&headers).unwrap().unwrap();
@@ -196,7 +196,7 @@ mod tests {
     }
 
     #[test]
-    fn the_host_is_the_clients_own_words() {
+    fn the_host_is_returned_as_sent() {
         let request = TestRequest::get().insert_header(("host", "Hub.Local:443"));
         let request = request.insert_header(("x-forwarded-host", "evil"));
         assert_eq!(host(&request.to_http_request()), "Hub.Local:443");

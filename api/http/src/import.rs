@@ -1,12 +1,12 @@
-//! A stream of `devices.txt` lines in, a stream of report lines out.
+//! Streaming import: reads `devices.txt` lines and responds with report lines.
 //!
 //! ```text
 //!  request body ─ feed (the server's thread) ─► chunks ─► work (the hub's threads) ─► Importer
 //!  answer       ◄─────────── reports, bounded ◄───────────┘ progress, errors, result
 //! ```
 //!
-//! The answer begins while the request is still being sent. A client that reads only after it has sent
-//! everything loses nothing but errors beyond the first thousands, which are counted instead.
+//! The response starts while the request is still being sent. If a client reads only after sending everything, errors
+//! beyond the first few thousand are counted instead of listed.
 
 mod feed;
 mod lines;
@@ -32,10 +32,10 @@ use report::Reports;
 use work::Order;
 pub(crate) use work::operation;
 
-/// Parts of the request body that wait to be worked on.
-const CHUNKS: usize = 16;
+/// Request body chunks buffered ahead of the import task.
+const BUFFERED_CHUNKS: usize = 16;
 
-/// Starts an import; gives the answer's body.
+/// Starts an import and returns the response body.
 ///
 /// Errors: ServiceUnavailable before the cluster is formed.
 pub(crate) fn start(
@@ -45,9 +45,9 @@ pub(crate) fn start(
     shutdown: CancellationToken,
 ) -> Result<impl Stream<Item = Result<Bytes, Infallible>> + use<>, ApiError> {
     let hub = call.hub();
-    let (reports, told) = Reports::new();
+    let (reports, receiver) = Reports::new();
     let importer = hub.importer(reports.on_failure())?;
-    let (send, chunks) = mpsc::channel(CHUNKS);
+    let (send, chunks) = mpsc::channel(BUFFERED_CHUNKS);
     actix_web::rt::spawn(feed::run(payload, send, shutdown));
     let order = Order {
         caller: call.caller(),
@@ -55,8 +55,8 @@ pub(crate) fn start(
         first_line,
     };
     hub.spawn(work::run(chunks, importer, reports, hub.clone(), order));
-    Ok(stream::unfold(told, |mut told| async move {
-        let line = told.recv().await?;
-        Some((Ok(line), told))
+    Ok(stream::unfold(receiver, |mut receiver| async move {
+        let line = receiver.recv().await?;
+        Some((Ok(line), receiver))
     }))
 }

@@ -1,4 +1,4 @@
-//! JSON documents that people and their programs write.
+//! Parses JSON request bodies and validates their field names.
 //!
 //! ```text
 //!  bytes ─ text ─► a known field, in any letter case ─► read; refused if it is there twice, or holds a whole
@@ -31,12 +31,12 @@ pub(crate) enum UnknownFields {
     Ignore,
 }
 
-/// The text of a body. Most are UTF-8 as they are; files that Windows programs save are not.
+/// Decodes a body. Most are plain UTF-8, but files saved on Windows may have a byte order mark or be UTF-16.
 ///
-/// Errors: DeserializationError for what is no text.
+/// Errors: DeserializationError if the body is not text.
 pub(crate) fn text(body: &[u8]) -> Result<Cow<'_, str>, ApiError> {
     match std::str::from_utf8(body) {
-        // Between the characters of UTF-16 stand zeros.
+        // Zero bytes indicate UTF-16.
         Ok(text) if !text.starts_with('\u{feff}') && !text.contains('\0') => Ok(text.into()),
         _ => match text::decode(body) {
             Ok(text) => Ok(text.into()),
@@ -51,10 +51,10 @@ pub(crate) fn read<'de, T: Deserialize<'de>>(what: &str, text: &'de str) -> Resu
 }
 
 impl UnknownFields {
-    /// Reads `what`, whose values the hub keeps.
+    /// Parses a document whose values the hub will store. `what` names it in errors.
     ///
-    /// Errors: DeserializationError when it is not the JSON that it should be; ArgumentInvalid, with the name, for a
-    /// field that is refused or is there twice, and for a whole number that cannot be kept.
+    /// Errors: DeserializationError if it does not match the type; ArgumentInvalid for a rejected or duplicate field,
+    /// which is named, and for an integer that cannot be stored exactly.
     pub(crate) fn read<'de, T: Deserialize<'de>>(
         self,
         what: &str,
@@ -66,14 +66,14 @@ impl UnknownFields {
         let Err(inexact) = check(text.as_bytes()) else {
             return self.read_to_pass_on(what, text);
         };
-        // The number may stand in an ignored field, of which nothing is kept.
+        // The inexact number may be in an ignored field, which is not stored.
         let findings = Findings::new(self);
         let document = parse(what, text, &findings).map_err(|_| inexact)?;
         check(&findings.without_ignored_values(text))?;
         Ok(document)
     }
 
-    /// As [`UnknownFields::read`], for documents with parts that are passed on as they were written.
+    /// Like [`UnknownFields::read`], for documents with parts that are forwarded verbatim.
     ///
     /// Errors: the same, but none for numbers.
     pub(crate) fn read_to_pass_on<'de, T: Deserialize<'de>>(

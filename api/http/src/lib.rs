@@ -7,7 +7,7 @@
 //!           log       with their permissions
 //! ```
 //!
-//! Every refusal is an `ApiError`, and takes its form in `error`, nowhere else.
+//! Every refusal is an `ApiError`, and only the `error` module formats it.
 
 mod admin;
 mod audit;

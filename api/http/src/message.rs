@@ -14,7 +14,7 @@ pub(crate) use single::parse_single;
 use crate::error::ApiError;
 use roost_model::ErrorCode;
 
-/// Errors: MessageTooLarge when the message is larger than a message may be.
+/// Errors: MessageTooLarge if the message exceeds the hub's size limit.
 fn check_size(event: &Event, limits: &Limits) -> Result<(), ApiError> {
     let limit = limits.max_message_bytes;
     if event.size() > limit {

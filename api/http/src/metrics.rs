@@ -13,7 +13,7 @@ const IMPORTED: &str = "roost_http_imported_lines_total";
 const EXPORTED: &str = "roost_http_exported_lines_total";
 const STREAMS: &str = "roost_http_event_streams";
 
-/// Names, units and meanings for the exporter.
+/// Registers the units and descriptions of the metrics.
 pub fn describe() {
     describe_counter!(
         REQUESTS,
@@ -54,12 +54,12 @@ pub(crate) fn answered(route: &'static str, method: &'static str, status: u16, t
     histogram!(LATENCY, "route" => route).record(took.as_secs_f64());
 }
 
-/// A connection has not come to a request.
+/// Counts a connection that ended before its first request.
 pub(crate) fn refused(reason: &'static str) {
     counter!(REFUSALS, "reason" => reason).increment(1);
 }
 
-/// An import has ended.
+/// Counts the lines of a finished import.
 pub(crate) fn imported(succeeded: u64, failed: u64) {
     counter!(IMPORTED, "outcome" => "succeeded").increment(succeeded);
     counter!(IMPORTED, "outcome" => "failed").increment(failed);
@@ -77,7 +77,7 @@ pub(crate) fn stream_opened() -> Open {
     Open::new(gauge!(STREAMS))
 }
 
-/// Counts something as open until it is dropped.
+/// A guard that keeps a gauge incremented until it is dropped.
 pub(crate) struct Open(Gauge);
 
 impl Open {

@@ -17,7 +17,7 @@ use crate::transport::connection;
 /// Characters of a path in the log: enough for two ids with every character encoded.
 const LOGGED_PATH: usize = 1_000;
 
-/// Marks an answer whose error status is its content, not a refusal.
+/// Marks a response with an error status that must not be logged or rewritten as a refusal.
 #[derive(Debug, Clone, Copy)]
 pub(crate) struct Expected;
 
@@ -31,8 +31,8 @@ impl RouteLabel {
     }
 }
 
-/// Around every request: counts it, logs a refusal, and gives a refusal that the framework itself
-/// made (and that no client could read) the form of all others.
+/// Counts every request and logs refusals. Rewrites the framework's own errors, which clients cannot parse, into the
+/// standard format.
 pub(crate) async fn observe<B: MessageBody + 'static>(
     request: ServiceRequest,
     next: Next<B>,
@@ -98,7 +98,7 @@ fn label(request: &HttpRequest) -> &'static str {
         .map_or("unknown", |label| label.0)
 }
 
-/// A client can invent methods; the label's values must stay few.
+/// Maps a method to a fixed set of labels, because clients can send arbitrary methods.
 fn method(method: &Method) -> &'static str {
     match *method {
         Method::GET => "GET",

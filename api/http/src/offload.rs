@@ -1,4 +1,4 @@
-//! Work whose length a client chooses, kept off the thread that serves the requests of all others.
+//! Moves work whose size a client controls off the thread that serves all requests.
 
 use tokio::runtime::Handle;
 
@@ -7,9 +7,7 @@ use crate::error::ApiError;
 /// Work on up to this many bytes takes some tenths of a millisecond at most, which is not worth another thread.
 const SMALL: usize = 16 * 1024;
 
-/// Runs work of about this size: in place if it is small, else on a blocking thread.
-///
-/// Errors: those of the work.
+/// Runs `work` on about `bytes` of input: inline if that is small, and otherwise on a blocking thread.
 pub(crate) async fn run<T: Send + 'static>(
     bytes: usize,
     work: impl FnOnce() -> Result<T, ApiError> + Send + 'static,
@@ -20,7 +18,7 @@ pub(crate) async fn run<T: Send + 'static>(
     always(work).await
 }
 
-/// As [`run`], for work whose length is not known before.
+/// Runs `work` on a blocking thread, for input of unknown size.
 pub(crate) async fn always<T: Send + 'static>(
     work: impl FnOnce() -> Result<T, ApiError> + Send + 'static,
 ) -> Result<T, ApiError> {
@@ -28,7 +26,7 @@ pub(crate) async fn always<T: Send + 'static>(
     done.map_err(ApiError::internal)?
 }
 
-/// As [`run`], for work that waits for others, too.
+/// Like [`run`], for a future.
 pub(crate) async fn wait<T: Send + 'static>(
     bytes: usize,
     work: impl Future<Output = Result<T, ApiError>> + Send + 'static,

@@ -5,7 +5,7 @@
 pub(crate) struct Params(pub(crate) Vec<(&'static str, String)>);
 
 impl Params {
-    /// The empty text when the template has no such parameter, which no parser of an id accepts.
+    /// Returns a parameter's value. If the template lacks it, returns an empty string, which is never a valid id.
     pub(crate) fn get(&self, name: &str) -> &str {
         let found = self.0.iter().find(|(given, _)| *given == name);
         found.map_or("", |(_, value)| value.as_str())

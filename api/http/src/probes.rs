@@ -18,12 +18,12 @@ use crate::respond::{self, Answer};
 use crate::server::{Launch, ServerHandle, StartError, launch};
 use crate::{HttpConfig, observe};
 
-/// Connections of the listener by default.
+/// The default connection limit.
 const MAX_CONNECTIONS: usize = 256;
-/// The keep-alive with fewer connections than that: idle ones must not lock out a health check.
+/// The keep-alive under a lower connection limit, so that idle connections cannot lock out a health check.
 const SHORT_KEEP_ALIVE: Duration = Duration::from_secs(2);
 
-/// The sources of the probes' answers.
+/// The sources of the probes' responses.
 #[derive(Clone)]
 pub struct Probes {
     /// Renders the metrics in the text format of Prometheus.
@@ -56,7 +56,7 @@ pub fn serve_probes(
     serve_probes_within(address, probes, MAX_CONNECTIONS, shutdown)
 }
 
-/// As [`serve_probes`], with at most `max_connections` open at a time; further ones wait to be accepted.
+/// Like [`serve_probes`], with at most `max_connections` open at a time; additional ones wait to be accepted.
 ///
 /// Errors: [`StartError`], before anything is served.
 pub fn serve_probes_within(
@@ -65,10 +65,10 @@ pub fn serve_probes_within(
     max_connections: usize,
     shutdown: CancellationToken,
 ) -> Result<ServerHandle, StartError> {
-    let usual = HttpConfig::default();
+    let defaults = HttpConfig::default();
     let keep_alive = match max_connections < MAX_CONNECTIONS {
         true => SHORT_KEEP_ALIVE,
-        false => usual.keep_alive,
+        false => defaults.keep_alive,
     };
     let settings = Launch {
         name: "probes",
@@ -78,7 +78,7 @@ pub fn serve_probes_within(
             workers: 1,
             max_connections,
             keep_alive,
-            ..usual
+            ..defaults
         },
         files: FileBudget::default(),
         shutdown,

@@ -5,8 +5,8 @@ use roost_model::nearest::{Reach, nearest};
 
 use crate::error::ApiError;
 
-/// The decoded query of a request. Names are compared without regard to case, as the service does;
-/// a plus sign stays a plus sign, because time zones need it, except in `text`.
+/// The decoded query of a request. Names are compared case-insensitively, as the service does; a plus sign stays a plus
+/// sign, because time zones need it, except in `text`.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub(crate) struct Query(Vec<(String, String)>);
 
@@ -28,7 +28,7 @@ impl Query {
             .map(Query)
     }
 
-    /// The value of a parameter that may be given once. Errors: ArgumentInvalid when given twice.
+    /// Returns the value of a parameter that may be given once. Errors: ArgumentInvalid when given twice.
     pub(crate) fn get(&self, name: &str) -> Result<Option<&str>, ApiError> {
         let mut values = self
             .0
@@ -43,7 +43,7 @@ impl Query {
         }
     }
 
-    /// The values of a parameter that may be repeated.
+    /// Returns the values of a parameter that may be repeated.
     pub(crate) fn all<'a>(&'a self, name: &'a str) -> impl Iterator<Item = &'a str> {
         let given = self
             .0
@@ -52,7 +52,7 @@ impl Query {
         given.map(|(_, value)| value.as_str())
     }
 
-    /// Refuses parameters other than `known` and `api-version`, whose value is never looked at.
+    /// Refuses parameters other than `known` and `api-version`, whose value is ignored.
     pub(crate) fn only(&self, known: &[&str]) -> Result<(), ApiError> {
         let is_known = |name: &str| {
             name.eq_ignore_ascii_case("api-version")
@@ -70,7 +70,7 @@ impl Query {
         }
     }
 
-    /// `true` or `false` in any case, `false` when the parameter is absent.
+    /// Parses `true` or `false`, case-insensitively. An absent parameter is `false`.
     pub(crate) fn flag(&self, name: &str) -> Result<bool, ApiError> {
         match self.get(name)? {
             None => Ok(false),

@@ -1,4 +1,4 @@
-//! A reader's position in a partition, and the pages from there.
+//! Parses a reader's position in a partition, and reads pages of events.
 
 use std::fmt::Write as _;
 use std::time::{Duration, Instant};
@@ -15,8 +15,8 @@ use crate::query::Query;
 const DEFAULT_MAX: u64 = 100;
 const MAX_EVENTS: u64 = 1000;
 const MAX_WAIT_SECONDS: u64 = 60;
-/// Between an early answer without events and the next question.
-const PAUSE: Duration = Duration::from_millis(50);
+/// The delay before reading again after an early, empty response.
+const RETRY_DELAY: Duration = Duration::from_millis(50);
 /// The characters that are escaped in a query: all but the unreserved ones.
 const UNRESERVED: &AsciiSet = &NON_ALPHANUMERIC
     .remove(b'-')
@@ -25,7 +25,7 @@ const UNRESERVED: &AsciiSet = &NON_ALPHANUMERIC
     .remove(b'~')
     .remove(b'$');
 
-/// The words for where to begin.
+/// The values of the `from` parameter.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Deserialize)]
 #[cfg_attr(test, derive(utoipa::ToSchema))]
 #[serde(rename_all = "camelCase")]
@@ -38,17 +38,17 @@ pub(crate) enum Start {
     Checkpoint,
 }
 
-/// The query of a request for events, checked.
+/// The validated query of a request for events.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(crate) struct Reading {
     pub(crate) position: Position,
-    /// As the client wrote it.
+    /// The consumer group, as the client spelled it.
     pub(crate) group: String,
     pub(crate) max: usize,
     pub(crate) wait: Duration,
 }
 
-/// Where to begin, as far as the request tells.
+/// The requested start position.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) enum Position {
     Earliest,
@@ -76,7 +76,7 @@ impl Reading {
         })
     }
 
-    /// Path and query that read on from `next` in the same manner.
+    /// Returns the path and query that continue from `next` with the same options.
     pub(crate) fn next_page(&self, partition: PartitionId, next: SequenceNumber) -> String {
         let mut link = format!(
             "/messages/events/partitions/{}?from=sequence",
@@ -90,7 +90,7 @@ impl Reading {
     }
 }
 
-/// Where to read, after a look at the group's checkpoint when it matters.
+/// Resolves the start position, reading the group's checkpoint if needed.
 pub(crate) async fn resolve(
     hub: &HubClient,
     partition: PartitionId,
@@ -109,19 +109,18 @@ pub(crate) async fn resolve(
     })
 }
 
-/// How far a page must reach.
+/// How current a page must be.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) enum Extent {
-    /// All that was acknowledged before it was asked for.
+    /// Includes every event that was acknowledged before the request.
     Acknowledged,
-    /// The events that a replica has at the moment: enough to read on in a stream.
+    /// Includes what one replica has now, which is enough to continue a stream.
     Here,
 }
 
 /// Reads a page; waits up to `wait` for the first event when there is none.
 ///
-/// A replica may answer before there is something, for instance when it stops; then another one is
-/// asked, but not in a tight loop.
+/// A replica may respond early without events, for example when it stops. The read is then retried after a delay.
 pub(crate) async fn read(
     hub: &HubClient,
     partition: PartitionId,
@@ -135,8 +134,8 @@ pub(crate) async fn read(
         Extent::Acknowledged => hub.read_events(partition, from, max, wait).await?,
         Extent::Here => hub.follow_events(partition, from, max, wait).await?,
     };
-    while page.events.is_empty() && deadline > Instant::now() + PAUSE {
-        tokio::time::sleep(PAUSE).await;
+    while page.events.is_empty() && deadline > Instant::now() + RETRY_DELAY {
+        tokio::time::sleep(RETRY_DELAY).await;
         let left = deadline.saturating_duration_since(Instant::now());
         let from = ReadFrom::Sequence(page.next);
         page = hub.follow_events(partition, from, max, left).await?;
@@ -144,7 +143,7 @@ pub(crate) async fn read(
     Ok(page)
 }
 
-/// Bytes of events as they are stored.
+/// Returns the stored size of the events in bytes.
 pub(crate) fn size(events: &[StoredEvent]) -> usize {
     events.iter().map(|event| event.record.raw().len()).sum()
 }
@@ -183,7 +182,7 @@ fn position(start: Start, value: Option<&str>) -> Result<Position, ApiError> {
     }
 }
 
-/// An offset is a sequence number as text, or one of the words that Event Hubs has for the ends.
+/// Parses an offset: a sequence number, or the Event Hubs markers `-1` and `@latest`.
 fn offset(text: &str) -> Result<Position, ApiError> {
     match text {
         "-1" => Ok(Position::Earliest),

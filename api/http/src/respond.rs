@@ -20,7 +20,7 @@ pub(crate) fn document(document: &impl Serialize) -> Answer {
     with_status(StatusCode::OK, document)
 }
 
-/// 200 with a document that `make` gives, of about `bytes`: long ones are made on a blocking thread.
+/// 200 with the document that `make` builds. If `bytes`, its estimated size, is large, uses a blocking thread.
 pub(crate) async fn long_document<T: Serialize>(
     bytes: usize,
     make: impl FnOnce() -> Result<T, ApiError> + Send + 'static,
@@ -29,19 +29,19 @@ pub(crate) async fn long_document<T: Serialize>(
     Ok(json(offload::run(bytes, text).await?))
 }
 
-/// 200 with a document as it was written.
+/// 200 with JSON that is already serialized.
 pub(crate) fn json(body: Vec<u8>) -> HttpResponse {
     HttpResponse::Ok()
         .insert_header((header::CONTENT_TYPE, JSON))
         .body(body)
 }
 
-/// A document with its entity tag, in quotes, as header.
+/// Responds with a document and a quoted `ETag` header.
 pub(crate) fn tagged(status: StatusCode, etag: &str, document: &impl Serialize) -> Answer {
     with_tag(with_status(status, document)?, etag)
 }
 
-/// An answer with an entity tag, in quotes, as header.
+/// Adds a quoted `ETag` header.
 pub(crate) fn with_tag(mut response: HttpResponse, etag: &str) -> Answer {
     let value =
         header::HeaderValue::from_str(&format!("\"{etag}\"")).map_err(ApiError::internal)?;
@@ -56,7 +56,7 @@ pub(crate) fn with_status(status: StatusCode, document: &impl Serialize) -> Answ
         .body(body))
 }
 
-/// A refusal whose body says more than an error does.
+/// Builds an error response with a custom body.
 pub(crate) fn refusal(status: StatusCode, error: &ApiError, document: &impl Serialize) -> Answer {
     let mut response = with_status(status, document)?;
     let headers = response.headers_mut();
@@ -68,7 +68,7 @@ pub(crate) fn refusal(status: StatusCode, error: &ApiError, document: &impl Seri
     Ok(response)
 }
 
-/// 304: the client has this very version.
+/// 304: the client already has this version.
 pub(crate) fn not_modified(etag: &str) -> Answer {
     let tag = (header::ETAG, format!("\"{etag}\""));
     Ok(HttpResponse::NotModified().insert_header(tag).finish())
@@ -79,7 +79,7 @@ pub(crate) fn nothing() -> Answer {
     Ok(HttpResponse::NoContent().finish())
 }
 
-/// 503 for a device at a node that has no open file left for it; ends the connection. The node logs the sum of these.
+/// 503 for a device when the node has no file descriptors left. Closes the connection. Only the total is logged.
 pub(crate) fn node_is_full() -> Answer {
     let text = "this node has as many connections as its limit of open files allows, try again later or at another node";
     let mut response = ApiError::new(ErrorCode::ServiceUnavailable, text).error_response();

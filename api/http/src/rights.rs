@@ -26,7 +26,7 @@ fn changes_twin(operation: &BulkOperation) -> bool {
     match operation {
         BulkOperation::UpdateTwin { .. } => true,
         BulkOperation::Delete { .. } => false,
-        // SDKs send the empty sections of a twin along that nobody has filled.
+        // SDKs send empty twin sections even if the user has set none.
         BulkOperation::Put { mode, twin, .. } => twin
             .as_ref()
             .is_some_and(|twin| *mode != PutMode::Create || !is_blank(&twin.update)),

@@ -54,7 +54,7 @@ mod web_socket;
 
 pub(crate) use self::row::{Access, Route};
 
-/// The rows of all tables.
+/// Returns the rows of all tables.
 pub(crate) fn all() -> impl Iterator<Item = &'static Route> {
     let tables = [
         table::service::ROUTES,

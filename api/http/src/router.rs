@@ -1,9 +1,8 @@
-//! From method and path to a route.
+//! Matches a method and a path to a route.
 //!
-//! Paths are matched segment by segment: literals without regard to case, as clients disagree
-//! about it, and parameters as they are, because ids are case-sensitive. A segment is decoded
-//! after the path is split, so an encoded slash stays inside its id, where it is refused as one.
-//! A trailing slash means nothing (the Node SDK sends one).
+//! Paths are matched segment by segment. Literals are case-insensitive, because clients spell them differently;
+//! parameters keep their case, because ids are case-sensitive. Segments are decoded after splitting, so an encoded
+//! slash stays inside its id and makes it invalid. A trailing slash, which the Node SDK sends, is ignored.
 
 use std::borrow::Cow;
 
@@ -17,7 +16,7 @@ use crate::route::{self, Route};
 /// The parameter that takes all remaining segments, with their slashes.
 const REST: &str = "path";
 
-/// The parameter for an id scope. A scope begins with a digit, which no word of another route does.
+/// The parameter for an id scope. A scope begins with a digit, unlike any literal segment.
 const SCOPE: &str = "scope";
 
 /// A route and the values of the parameters in its path.
@@ -27,7 +26,7 @@ pub(crate) struct Match {
     pub(crate) params: Params,
 }
 
-/// Finds the route; 404 for a path nobody serves, 405 with the allowed methods for a wrong method.
+/// Finds the route; 404 for an unknown path, 405 with the allowed methods for a wrong method.
 pub(crate) fn find(method: &Method, path: &str) -> Result<Match, ApiError> {
     let segments = split(path)?;
     let mut allowed = Vec::new();
@@ -85,10 +84,10 @@ fn parameter(segment: &'static str) -> Option<&'static str> {
     segment.strip_prefix('{')?.strip_suffix('}')
 }
 
-/// The path as segments with parameters filled in: what a token's resource must cover.
+/// Returns the path as segments with parameters filled in: what a token's resource must cover.
 ///
-/// Behind `devices` a token names a device. A route that has a word of its own there, such as `/devices/query`, is
-/// about all of them, and its word may be the id of one: a token for that device must not cover it.
+/// In a token, the segment after `devices` is a device id. A route with a literal there, such as `/devices/query`,
+/// concerns all devices, so a token for a device named `query` must not cover it.
 pub(crate) fn resource<'a>(template: &'static str, params: &'a Params) -> Vec<&'a str> {
     let mut segments = template.split('/').skip(1);
     let is_of_devices = segments.next() == Some("devices");

@@ -1,4 +1,4 @@
-//! Starting the listeners, each on threads of its own with the runtime that actix-web wants.
+//! Starts the listeners, each on its own threads with the runtime that actix-web requires.
 
 mod front;
 mod launch;
@@ -33,7 +33,7 @@ pub enum StartError {
     /// The configuration names no address.
     #[error("`listen` names no address")]
     NoAddress,
-    /// Nobody could be served with this.
+    /// A setting that must be positive is zero.
     #[error("https {0}")]
     Zero(#[from] ZeroSetting),
     /// The thread of the listener could not be started.
@@ -52,7 +52,7 @@ pub fn serve(
     state: HttpState,
     shutdown: CancellationToken,
 ) -> Result<ServerHandle, StartError> {
-    // WebSockets stay until their protocols end them
+    // WebSockets stay open until their protocols have drained them.
     let drain = config.drain + state.edge.longest_drain_delay();
     let proxies = state.edge.proxies().clone();
     let files = state.edge.files().clone();

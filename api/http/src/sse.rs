@@ -1,8 +1,8 @@
 //! Events as a stream of server-sent events.
 //!
-//! The stream is pulled: the next page is read when the socket has taken the last one, so a slow
-//! reader holds at most one page. When no replica answers, it is waited for and the reader keeps its
-//! connection; the stream ends when the node shuts down, when the data cannot be read, and with the caller's token.
+//! The next page is read only after the previous one is written, so a slow reader holds at most one page. While no
+//! replica responds, the stream stays open and retries. It ends at shutdown, on unreadable data, or when the caller's
+//! token is no longer valid.
 
 use std::convert::Infallible;
 use std::fmt::Write as _;
@@ -21,10 +21,10 @@ use crate::{metrics, offload, reading};
 
 /// The idle time after which a comment is sent: proxies drop silent connections.
 const KEEP_ALIVE: Duration = Duration::from_secs(15);
-/// Between attempts while the partition has no leader.
-const RETRY: Duration = Duration::from_secs(1);
+/// The delay between attempts while the partition has no leader.
+const RETRY_DELAY: Duration = Duration::from_secs(1);
 
-/// Reads on in one partition until told to stop.
+/// Follows one partition until shutdown.
 pub(crate) struct EventSource {
     hub: HubClient,
     /// The reader, whose stream ends with its token.
@@ -34,7 +34,7 @@ pub(crate) struct EventSource {
     max: usize,
     shutdown: CancellationToken,
     state: State,
-    /// For its consumer group's lag.
+    /// Reports the reader's position for its consumer group's lag.
     progress: ReaderProgress,
     _open: metrics::Open,
 }
@@ -77,12 +77,12 @@ impl EventSource {
         })
     }
 
-    /// The next piece of the stream, `None` at its end.
+    /// Returns the next piece of the stream, `None` at its end.
     async fn next(&mut self) -> Option<String> {
         match self.state {
             State::Starting => {
                 self.state = State::Reading;
-                Some(format!("retry: {}\n\n", RETRY.as_millis()))
+                Some(format!("retry: {}\n\n", RETRY_DELAY.as_millis()))
             }
             State::Reading => {
                 let shutdown = self.shutdown.clone();
@@ -107,7 +107,7 @@ impl EventSource {
                 self.state = State::Ended;
                 comment("the token has run out")
             }
-            // Its credential was accepted once: it may know why that is over.
+            // The caller was authenticated earlier, so it may learn why its credential is no longer valid.
             Err(refusal) => self.end(&ApiError::new(refusal.code(), refusal.to_string())),
         }
     }
@@ -137,13 +137,13 @@ impl EventSource {
 
     async fn failed(&mut self, error: HubError) -> String {
         if error.is_transient() {
-            tokio::time::sleep(RETRY).await;
+            tokio::time::sleep(RETRY_DELAY).await;
             return comment("the partition does not answer at the moment");
         }
         self.end(&ApiError::from(error))
     }
 
-    /// The last piece: a client that looks for it learns why the stream ends.
+    /// Ends the stream, and returns a final `error` event with the reason.
     fn end(&mut self, error: &ApiError) -> String {
         self.state = State::Ended;
         let (partition, tracking) = (self.partition.get(), error.tracking().id());
@@ -161,7 +161,7 @@ fn comment(text: &str) -> String {
     format!(": {text}\n\n")
 }
 
-/// JSON has no line breaks outside strings and escapes them inside, so one `data` line does.
+/// JSON has no line breaks outside strings and escapes them inside, so one `data` line is enough.
 fn write_event(text: &mut String, event: &EventDocument) {
     let data = serde_json::to_string(event).unwrap_or_default();
     // Writing to a String can't fail.

@@ -18,7 +18,7 @@ pub struct HttpState {
     pub edge: Edge,
     /// The hub that `admin` is about. Requests get the client of their own hub from `edge`.
     pub hub: HubClient,
-    /// The cluster's roster.
+    /// Cluster administration.
     pub admin: Arc<dyn Admin>,
     /// Where WebSocket connections go.
     pub tunnels: WebSocketTunnels,

@@ -1,4 +1,4 @@
-//! A plain listener with some routes, and a client that sees the very bytes.
+//! Test helpers: a plain HTTP listener, and a client that works with raw bytes.
 
 use std::net::SocketAddr;
 

@@ -23,10 +23,10 @@ const POLL_INTERVAL: Duration = Duration::from_millis(500);
 const DEVICES_BLOB: &str = "devices.txt";
 /// How often a store or a partition may fail before the job does.
 const ATTEMPTS: u32 = 3;
-/// Errors of an import, and as many warnings. They are part of every checkpoint.
+/// The limit on listed errors, and separately on warnings, because every checkpoint stores them.
 const MAX_LISTED: usize = 1000;
 
-/// Why a job has not come to its end.
+/// Why a job stopped before completing.
 #[derive(Debug, thiserror::Error)]
 enum Stop {
     /// It was cancelled, or another coordinator runs it.
@@ -121,7 +121,7 @@ async fn save(hub: &HubClient, job: &mut TransferJob) -> Result<(), Stop> {
     (stored == *job).then_some(()).ok_or(Stop::Fenced)
 }
 
-/// An interrupted export begins anew. Its file appears only when it is whole.
+/// Exports the registry. An interrupted export starts over, and its file appears only when complete.
 async fn export_registry(hub: &HubClient, job: &TransferJob) -> Result<(), Stop> {
     let contents = Contents {
         keys: !job.spec.exclude_keys,

@@ -1,4 +1,4 @@
-//! A connection below its requests: its client, its TLS stream, and the letter case of header names.
+//! Connection-level concerns: the client address, the TLS stream and the case of header names.
 
 pub(crate) mod connection;
 mod spelling;

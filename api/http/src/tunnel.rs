@@ -32,13 +32,13 @@ use crate::respond::{self, Answer};
 
 /// Bytes of the largest frame, unless messages may be larger. SDKs put one MQTT packet into one frame.
 const MAX_FRAME: usize = 512 * 1024;
-/// Bytes of such a packet beside the message: its topic, and what stands before that.
-const AROUND_MESSAGE: usize = 65_535 + 16;
+/// The maximum size of such a packet's topic and headers.
+const MAX_PACKET_OVERHEAD: usize = 65_535 + 16;
 
 /// Answers the handshake and leaves the connection to a task of its own.
 ///
-/// Errors: 400 for a request that is no WebSocket handshake or offers no sub-protocol that the node
-/// speaks, 503 when the protocol's listener does not take the connection or the node has no files for it.
+/// Errors: 400 if the request is not a WebSocket handshake or offers no supported subprotocol; 503 if the protocol's
+/// listener refuses the connection or the node is out of file descriptors.
 pub(crate) async fn open(
     request: &HttpRequest,
     payload: web::Payload,
@@ -52,7 +52,7 @@ pub(crate) async fn open(
         let text = format!("Sec-WebSocket-Protocol must offer one of: {known}");
         return Err(ApiError::invalid(text));
     };
-    // Each end of the local stream is a file. The protocol's listener gets the permit for its end itself.
+    // Each end of the local stream needs a file descriptor. The protocol's listener acquires its own permit.
     let files = files
         .acquire("https")
         .and_then(|own| files.acquire("https").map(|_| own));
@@ -64,7 +64,7 @@ pub(crate) async fn open(
         actix_ws::handle_with_protocols(request, payload, &[&protocol]).map_err(not_a_handshake)?;
     let unavailable = |error: std::io::Error| {
         let reason = format!(
-            "the listener at {} took no connection: {error}",
+            "the listener at {} refused the connection: {error}",
             socket.display()
         );
         ApiError::new(
@@ -77,7 +77,7 @@ pub(crate) async fn open(
     // The device's address and certificates.
     let preface = preface(peer(request), certificate::client_chain(request));
     local.write_all(&preface).await.map_err(unavailable)?;
-    let messages = messages.max_frame_size(MAX_FRAME.max(longest_message + AROUND_MESSAGE));
+    let messages = messages.max_frame_size(MAX_FRAME.max(longest_message + MAX_PACKET_OVERHEAD));
     let open = metrics::tunnel_opened();
     actix_web::rt::spawn(async move {
         bridge::carry(session, messages, local, shutdown).await;
@@ -86,8 +86,8 @@ pub(crate) async fn open(
     Ok(response)
 }
 
-/// The body until it ends or breaks off. With the error the framework would drop what it had not decoded by then,
-/// and a client that closes its connection without a word has often just said something.
+/// Turns a body error into a normal end. On an error the framework would drop undecoded frames, and a client that
+/// disconnects abruptly has often just sent some.
 async fn without_error(
     request: &HttpRequest,
     payload: web::Payload,
@@ -98,7 +98,7 @@ async fn without_error(
         .map_err(not_a_handshake)
 }
 
-/// The framework answers a bad handshake in its own form; the status is kept where it is ours.
+/// Converts the framework's handshake error to the standard format: 405 is kept, and anything else is 400.
 fn not_a_handshake(error: actix_web::Error) -> ApiError {
     let text = "this path takes WebSocket handshakes (RFC 6455, version 13)";
     let status = error.as_response_error().status_code();

@@ -57,8 +57,8 @@ Start here:
   roost monitor-events                   what devices send, live
   roost simulate --devices 20            twenty devices that send
   roost dashboard                        a link to the hub in the browser
-  roost method invoke thermostat-1 reboot        call it and print its answer
-  roost twin update thermostat-1 --desired '{\"interval\":10}'   tell it what it should be
+  roost method invoke thermostat-1 reboot        call it and print its response
+  roost twin update thermostat-1 --desired '{\"interval\":10}'   set a desired property
 
 On machines of your own:
   roost pki init --pki ./pki --hub hub.example.com
@@ -121,7 +121,7 @@ enum Command {
 }
 
 impl Cli {
-    /// Reads the command line. Ends the process when it cannot be understood, or help was asked for.
+    /// Parses the command line. Exits on a usage error, or after printing help.
     pub(crate) fn from_arguments() -> Self {
         Self::try_parse().unwrap_or_else(|error| without_secrets(error).exit())
     }
@@ -182,13 +182,12 @@ fn block_on(command: impl Future<Output = anyhow::Result<()>>) -> anyhow::Result
         .build()
         .context("cannot start the runtime")?;
     let result = runtime.block_on(command);
-    // A read of the terminal or a lookup of a name must not keep the process alive.
+    // A pending terminal read or DNS lookup must not keep the process alive.
     runtime.shutdown_background();
     result
 }
 
-/// An error without the keys of connection strings: arguments that are not understood are repeated in it, and end up in
-/// logs.
+/// Redacts connection string keys from a usage error, which quotes invalid arguments and may end up in logs.
 fn without_secrets(mut error: clap::Error) -> clap::Error {
     const KEY: &str = "SharedAccessKey=";
     let hidden: Vec<_> = error
@@ -207,7 +206,7 @@ fn without_secrets(mut error: clap::Error) -> clap::Error {
     error
 }
 
-/// A duration as people write it: `90s`, `1h 30min`, `1day`.
+/// Parses a duration such as `90s`, `1h 30min` or `1day`.
 fn duration(text: &str) -> Result<Duration, InvalidDuration> {
     roost_model::duration::parse(text)
 }

@@ -45,7 +45,7 @@ pub(crate) use dashboard::{LINK_LIFETIME, sign_in_link};
 pub(crate) use error::DevError;
 pub(crate) use manifest::Manifest;
 
-/// How long the certificates are valid; they are made anew at every start.
+/// How long the certificates are valid; they are reissued at every start.
 const CERTIFICATE_LIFETIME: Duration = Duration::from_secs(2 * 365 * 24 * 60 * 60);
 
 /// The default folder of `roost dev`, in which the other commands look for a cluster.
@@ -63,9 +63,9 @@ pub(crate) struct Options {
     pub(crate) hostname: Option<HubName>,
     /// The primary key of every policy.
     pub(crate) key: Option<SymmetricKey>,
-    /// A further address at which the first node takes clients. Later runs do not remember it.
+    /// An extra client address for the first node. It is not saved for later runs.
     pub(crate) listen: Option<Ipv4Addr>,
-    /// Whether the nodes also take MQTT without TLS. Later runs do not remember it.
+    /// Whether the nodes also accept MQTT without TLS. It is not saved for later runs.
     pub(crate) plaintext: bool,
     pub(crate) until_stdin_closes: bool,
 }
@@ -111,7 +111,7 @@ pub(crate) async fn run(
             supervisor.stop_all(&mut signals).await;
             return match error {
                 DevError::Interrupted => Ok(()),
-                // These errors name a log in the folder.
+                // Keep the folder, because these errors refer to a log in it.
                 DevError::Ended { .. } | DevError::NotReady { .. } => Err(error),
                 error => {
                     rollback.undo();

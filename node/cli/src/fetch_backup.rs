@@ -1,7 +1,7 @@
-//! Asks a running hub for one part after the other.
+//! Fetches a backup from a running hub, part by part.
 //!
-//! After a broken connection events go on where they stopped, and so do files, each from its beginning. The rows of a partition begin anew, since they must be
-//! of one moment.
+//! After a broken connection, events resume where they stopped, and files resume at the start of the current file. A
+//! partition's rows start over, because they must come from one snapshot.
 
 use std::time::Duration;
 
@@ -20,16 +20,16 @@ use tokio::time::{Instant, sleep, sleep_until, timeout};
 
 use crate::service::{ServiceClient, ServiceError};
 
-/// A connection that is silent for so long is dead.
+/// A connection that is silent for this long is dead.
 const IDLE_TIMEOUT: Duration = Duration::from_secs(20);
-/// How long attempts may fail without bringing the backup further.
+/// How long to retry without progress.
 const RETRY_TIMEOUT: Duration = Duration::from_secs(60);
 const RETRY_DELAY: Duration = Duration::from_secs(1);
 /// The burst with which a rate-limited backup may catch up after a delay.
 const MAX_BURST: Duration = Duration::from_millis(50);
-/// Their ids stand in the request's URL.
+/// Limited because the file ids are in the request URL.
 const FILES_PER_REQUEST: usize = 64;
-/// Nodes free no file's bytes for this long after each renewal.
+/// After each renewal, nodes keep the data of deleted files for this long.
 const HOLD_DURATION: Duration = Duration::from_secs(90);
 const HOLD_RENEWAL_INTERVAL: Duration = Duration::from_secs(15);
 const NO_PARTITION: PartitionId = PartitionId(0);
@@ -39,7 +39,7 @@ const NO_PARTITION: PartitionId = PartitionId(0);
 pub(crate) struct Options {
     pub(crate) events: bool,
     pub(crate) files: bool,
-    /// Bytes a second, at most.
+    /// The maximum bytes per second.
     pub(crate) rate: Option<ByteSize>,
 }
 
@@ -58,13 +58,13 @@ struct Fetch<'a> {
 
 /// A part has ended before its last piece.
 #[derive(Debug, thiserror::Error)]
-#[error("the hub's answer broke off; its log may say why")]
-struct BrokenOff;
+#[error("the hub's response was truncated; its log may say why")]
+struct Truncated;
 
-/// Writes a whole backup; gives what it holds, and about its size in bytes.
+/// Writes a complete backup. Returns its summary and its approximate size in bytes.
 ///
 /// # Errors
-/// The hub refuses or stays away, or the output fails.
+/// The hub refuses or remains unreachable, or the output fails.
 pub(crate) async fn fetch(
     client: &ServiceClient,
     output: &Output,
@@ -180,20 +180,21 @@ impl Fetch<'_> {
             let Err(error) = self.attempt(kind, id).await else {
                 return Ok(());
             };
-            let may_pass = match error.downcast_ref::<ServiceError>() {
-                // A hub that was never reached is more likely misspelt than away.
+            let is_transient = match error.downcast_ref::<ServiceError>() {
+                // If the hub was never reached, its name is more likely wrong than the hub down, so do not retry.
                 Some(ServiceError::Unreachable { .. }) => self.bytes > 0,
                 Some(error) => error.is_transient(),
-                None => error.is::<BrokenOff>(),
+                None => error.is::<Truncated>(),
             };
             let has_read = self.bytes > before;
             if has_read && matches!(kind, Kind::Events | Kind::Files) {
                 failing_since = None;
             }
-            if may_pass && failing_since.is_none() {
+            if is_transient && failing_since.is_none() {
                 self.bar.note(&format!("{error}; retrying for a minute"));
             }
-            if !may_pass || failing_since.get_or_insert_with(Instant::now).elapsed() > RETRY_TIMEOUT
+            if !is_transient
+                || failing_since.get_or_insert_with(Instant::now).elapsed() > RETRY_TIMEOUT
             {
                 return Err(error);
             }
@@ -207,7 +208,7 @@ impl Fetch<'_> {
     async fn attempt(&mut self, kind: Kind, id: PartitionId) -> anyhow::Result<()> {
         let mut response = timeout(IDLE_TIMEOUT, self.request(kind, id))
             .await
-            .map_err(|_| BrokenOff)??;
+            .map_err(|_| Truncated)??;
         let mut rest = Bytes::new();
         loop {
             let length = read_exact(&mut response, &mut rest, size_of::<u32>())
@@ -219,7 +220,7 @@ impl Fetch<'_> {
                     let piece = read_exact(&mut response, &mut rest, length).await?;
                     self.store(kind, id, piece).await?;
                 }
-                _ => bail!("the answer is not part of a backup; is this the hub's HTTPS port?"),
+                _ => bail!("the response is not part of a backup; is this the hub's HTTPS port?"),
             }
         }
     }
@@ -289,17 +290,17 @@ impl Fetch<'_> {
     }
 }
 
-/// The next `length` bytes of a body; `rest` keeps what has come beyond them.
+/// Reads exactly `length` bytes of the body, and keeps any excess in `rest`.
 async fn read_exact(
     response: &mut Response,
     rest: &mut Bytes,
     length: usize,
-) -> Result<Bytes, BrokenOff> {
+) -> Result<Bytes, Truncated> {
     let mut bytes = BytesMut::with_capacity(length);
     while bytes.len() < length {
         if rest.is_empty() {
             let Ok(Ok(Some(chunk))) = timeout(IDLE_TIMEOUT, response.chunk()).await else {
-                return Err(BrokenOff);
+                return Err(Truncated);
             };
             *rest = chunk;
         }

@@ -24,7 +24,7 @@ pub(crate) use issued::{IssuedFiles, ServerName};
 pub(crate) use key::KeyKind;
 pub(crate) use revoked::Revoked;
 
-/// The name that a node's certificate carries and that its peers expect.
+/// Returns the name that a node's certificate carries and that its peers expect.
 pub(crate) fn node_name(id: u64) -> String {
     format!("node-{id}.roost.internal")
 }

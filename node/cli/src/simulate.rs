@@ -1,4 +1,4 @@
-//! `roost simulate`: many devices that send telemetry as real ones do, and what that was like.
+//! `roost simulate`: simulates devices that send telemetry, and measures throughput and latency.
 //!
 //! ```text
 //! registry (create or look up) ─► one task per device: connect ─► send at its rate ─► acknowledged
@@ -31,11 +31,10 @@ use stats::Stats;
 
 pub(crate) use stats::Summary;
 
-/// How long the last acknowledgements are waited for, over however many connections.
+/// How long to wait for the last acknowledgements, including any reconnects.
 const DRAIN_TIMEOUT: Duration = Duration::from_secs(10);
 
-/// Devices that may be connecting at the same moment.
-const CONNECTING_AT_ONCE: usize = 64;
+const MAX_CONCURRENT_CONNECTS: usize = 64;
 
 /// The parameters of a simulation.
 #[derive(Debug, Clone)]
@@ -43,7 +42,7 @@ pub(crate) struct Plan {
     pub(crate) devices: u32,
     /// Devices are called `{prefix}0001`, …
     pub(crate) prefix: String,
-    /// Messages per second and device; none: as fast as they are acknowledged.
+    /// Messages per second for each device, or `None` to send as fast as they are acknowledged.
     pub(crate) rate: Option<f64>,
     /// Bytes of a message's body.
     pub(crate) size: usize,
@@ -101,7 +100,7 @@ struct Place {
 struct Shared {
     plan: Plan,
     host: HubName,
-    /// Where devices connect: each begins at another one, and goes on to the next when it is not let in.
+    /// The listeners. Devices are spread over them, and move to the next one when a connection attempt fails.
     places: Vec<Place>,
     tls: Arc<rustls::ClientConfig>,
     stats: Stats,
@@ -126,7 +125,7 @@ pub(crate) async fn run(target: &Target, plan: Plan) -> Result<Summary, Simulati
         tls,
         host: target.connection_string.host.clone(),
         stats: Stats::default(),
-        connecting: Semaphore::new(CONNECTING_AT_ONCE),
+        connecting: Semaphore::new(MAX_CONCURRENT_CONNECTS),
         stop: CancellationToken::new(),
         plan,
     });
@@ -184,7 +183,7 @@ async fn all_ended(
     Ok(())
 }
 
-/// The hub's hosts, whose ports are those of HTTPS.
+/// Returns the MQTT listeners: the hub's hosts, with `port` instead of their HTTPS ports.
 fn places(target: &Target, port: u16) -> Result<Vec<Place>, SimulationError> {
     let places = target.hosts.iter().map(|host| {
         let host = host.split(':').next().unwrap_or(host);

@@ -1,4 +1,4 @@
-//! The registry to and from files.
+//! Imports and exports the registry.
 //!
 //! ```text
 //!  file, pipe ─► Source (a thread) ─► Feed ─► request: one document a line ─► hub

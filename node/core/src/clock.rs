@@ -6,7 +6,7 @@ use std::time::Duration;
 use roost_cluster::{Clock, SystemClock};
 use roost_model::Timestamp;
 
-/// The moment `later` from now.
+/// Returns the current time plus `later`.
 pub fn after(later: Duration) -> Timestamp {
     Timestamp(
         SystemClock
@@ -16,7 +16,7 @@ pub fn after(later: Duration) -> Timestamp {
     )
 }
 
-/// `2026-03-01T08:15:00Z`
+/// Formats a time without fractions of a second: `2026-03-01T08:15:00Z`.
 pub fn to_the_second(at: Timestamp) -> String {
     let exact = at.to_iso();
     format!("{}Z", exact.split(['.', 'Z']).next().unwrap_or_default())

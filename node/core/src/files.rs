@@ -1,8 +1,8 @@
 //! Files that commands read and write.
 //!
-//! `-` is standard input or output. Text is read in whatever encoding it was saved. A written file is either
-//! wholly there or not at all, and secrets can be read by their owner only; links are followed, and what is no
-//! file, such as a pipe or `/dev/stdout`, is written to as it is.
+//! `-` is standard input or output. The encoding of text is detected. Files are written atomically, and secrets are
+//! readable only by their owner. Symlinks are followed, and pipes or devices such as `/dev/stdout` are written
+//! directly.
 
 mod part;
 mod secret;
@@ -21,7 +21,7 @@ use rustix::io::Errno;
 pub use part::PartFile;
 pub use secret::secret;
 
-/// Links that lead to links, at most.
+/// The longest chain of symlinks that is followed.
 const MAX_LINKS: usize = 40;
 /// How long the reader of a named pipe may take to open it.
 const PIPE_READER_TIMEOUT: Duration = Duration::from_secs(10);
@@ -48,9 +48,9 @@ pub struct FileError {
 /// The destination of a write to a path.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum Target {
-    /// A file that is there or is to be made. Behind links it is the last one's end.
+    /// An existing or new regular file, with symlinks resolved.
     File(PathBuf),
-    /// Standard output, a pipe, a terminal: what is written cannot be taken back.
+    /// Standard output, a pipe or a terminal, where writes cannot be undone.
     Stream,
 }
 
@@ -64,7 +64,7 @@ impl FileError {
     }
 }
 
-/// Whether a path means standard input or output.
+/// Returns whether a path means standard input or output.
 pub fn is_standard(path: &Path) -> bool {
     path.as_os_str() == "-"
 }
@@ -96,14 +96,14 @@ pub fn write(path: &Path, content: &str, access: Access) -> Result<(), FileError
     replace().map_err(cannot)
 }
 
-/// The path with a suffix after its name.
+/// Returns the path with a suffix after its name.
 pub fn beside(path: &Path, suffix: &str) -> PathBuf {
     let mut beside = path.as_os_str().to_owned();
     beside.push(suffix);
     beside.into()
 }
 
-/// An empty file in place of whatever has the name.
+/// Creates an empty file, replacing any existing one.
 pub fn create(path: &Path, access: Access) -> io::Result<File> {
     // A leftover of an interrupted write could have another mode.
     if let Err(error) = fs::remove_file(path)
@@ -119,10 +119,10 @@ pub fn create(path: &Path, access: Access) -> io::Result<File> {
     options.write(true).create_new(true).mode(mode).open(path)
 }
 
-/// Follows links to where a path leads.
+/// Resolves symlinks to find the destination of a write.
 ///
 /// # Errors
-/// It is a folder, or links lead in a circle.
+/// The path is a folder, or its symlinks form a loop.
 pub fn target(path: &Path) -> io::Result<Target> {
     if is_standard(path) {
         return Ok(Target::Stream);
@@ -163,7 +163,7 @@ pub fn open_stream(path: &Path) -> io::Result<Box<dyn Write + Send>> {
     Ok(Box::new(file))
 }
 
-/// Waits for a reader, but not for ever.
+/// Opens a named pipe, waiting up to [`PIPE_READER_TIMEOUT`] for a reader.
 fn open_pipe(path: &Path) -> io::Result<File> {
     let deadline = Instant::now() + PIPE_READER_TIMEOUT;
     let mut options = OpenOptions::new();
@@ -193,14 +193,13 @@ fn folder_of(path: &Path) -> &Path {
     }
 }
 
-/// Gives a synced file another name, which a power cut does not take back: names are on disk once their folder is
-/// synced (fsync(2)).
+/// Renames a synced file, then syncs its folder so that the rename survives a power cut (fsync(2)).
 pub(crate) fn rename_durably(from: &Path, to: &Path) -> io::Result<()> {
     fs::rename(from, to)?;
     File::open(folder_of(to))?.sync_all()
 }
 
-/// Opens a file, a pipe or standard input, the last one only once.
+/// Opens a file, a pipe or standard input. Standard input can be opened only once.
 pub fn open(path: &Path) -> Result<Box<dyn Read + Send>, FileError> {
     static STANDARD_INPUT_TAKEN: AtomicBool = AtomicBool::new(false);
     if is_standard(path) {
@@ -219,7 +218,7 @@ pub fn open(path: &Path) -> Result<Box<dyn Read + Send>, FileError> {
     }
 }
 
-/// The bytes of a file.
+/// Reads a whole file.
 pub fn read_bytes(path: &Path) -> Result<Vec<u8>, FileError> {
     let mut bytes = Vec::new();
     open(path)?
@@ -228,12 +227,12 @@ pub fn read_bytes(path: &Path) -> Result<Vec<u8>, FileError> {
     Ok(bytes)
 }
 
-/// The text of a file.
+/// Reads a whole file as text, detecting its encoding.
 pub fn read(path: &Path) -> Result<String, FileError> {
     text::decode(&read_bytes(path)?).map_err(|error| FileError::new("read", path, error))
 }
 
-/// Makes a folder and those above it.
+/// Creates a folder and its parents.
 pub fn create_folder(path: &Path) -> Result<(), FileError> {
     fs::create_dir_all(path).map_err(|error| FileError::new("create", path, error))
 }

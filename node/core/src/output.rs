@@ -1,7 +1,7 @@
 //! The output of commands: colours only where they help, and plain tables.
 //!
-//! Text that did not come from this program goes through [`one_line`], [`lines`], [`json`] or [`pretty_json`] on its way.
-//! [`Paint`] and [`Table`] see to that by themselves.
+//! Text from outside this program must be escaped with [`one_line`], [`lines`], [`json`] or [`pretty_json`]. [`Paint`]
+//! and [`Table`] do that automatically.
 
 use std::fmt::{self, Display};
 use std::io::{self, IsTerminal, Write};
@@ -16,13 +16,13 @@ pub use bar::Bar;
 pub use escape::{JsonLines, json, lines, one_line, pretty_json, value_text};
 pub use table::Table;
 
-/// `print!` for a command's answer; see [`write`].
+/// `print!` for a command's output; see [`write`].
 #[macro_export]
 macro_rules! tell {
     ($($text:tt)*) => { $crate::output::write(format_args!($($text)*)) };
 }
 
-/// `println!` for a command's answer; see [`write`].
+/// `println!` for a command's output; see [`write`].
 #[macro_export]
 macro_rules! say {
     () => { $crate::output::write(format_args!("\n")) };
@@ -42,8 +42,8 @@ macro_rules! note {
 
 pub use {note, say, tell};
 
-/// Writes to standard output. Ends the process when that is no longer possible: quietly when the
-/// reader of a pipe has had enough, as `head` does, with an error otherwise (a full disk).
+/// Writes to standard output, or exits the process: silently if the pipe's reader has closed it, as `head` does, and
+/// with an error otherwise (a full disk).
 pub fn write(text: fmt::Arguments<'_>) {
     let mut out = io::stdout().lock();
     match out.write_fmt(text).and_then(|()| out.flush()) {
@@ -56,26 +56,26 @@ pub fn write(text: fmt::Arguments<'_>) {
     }
 }
 
-/// The last line of a command that has failed.
+/// Prints the error of a failed command to standard error.
 pub fn print_error(error: &anyhow::Error) {
     eprintln!("{}: {}", Paint::stderr().bad("error"), reasons(error));
 }
 
-/// An error and what it came from, each reason once: many errors repeat their sources in their own words. Some quote
-/// the hub, or a node's log.
+/// Formats an error chain, skipping causes that an outer message already includes. The result is escaped, because some
+/// errors quote the hub or a node's log.
 pub fn reasons(error: &anyhow::Error) -> String {
-    let mut told = String::new();
+    let mut message = String::new();
     for cause in error.chain().map(ToString::to_string) {
-        if told.is_empty() {
-            told = cause;
-        } else if !told.contains(&cause) {
-            told = format!("{told}: {cause}");
+        if message.is_empty() {
+            message = cause;
+        } else if !message.contains(&cause) {
+            message = format!("{message}: {cause}");
         }
     }
-    lines(&told).into_owned()
+    lines(&message).into_owned()
 }
 
-/// Whether the user wants colours at all (<https://no-color.org>).
+/// Returns whether the user wants colours at all (<https://no-color.org>).
 pub(crate) fn colours_wanted() -> bool {
     std::env::var_os("NO_COLOR").is_none_or(|value| value.is_empty())
 }
@@ -86,7 +86,7 @@ pub struct Paint {
     enabled: bool,
 }
 
-/// A text in a colour, or plain.
+/// Text with an optional colour.
 #[derive(Debug)]
 pub(crate) struct Painted<T> {
     text: T,
@@ -94,14 +94,14 @@ pub(crate) struct Painted<T> {
 }
 
 impl Paint {
-    /// The colours of standard output.
+    /// Returns the colours of standard output.
     pub fn stdout() -> Self {
         Self {
             enabled: colours_wanted() && io::stdout().is_terminal(),
         }
     }
 
-    /// The colours of standard error.
+    /// Returns the colours of standard error.
     pub fn stderr() -> Self {
         Self {
             enabled: colours_wanted() && io::stderr().is_terminal(),
@@ -159,15 +159,15 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_reason_that_stands_in_another_one_is_not_repeated() {
+    fn a_cause_included_in_another_is_not_repeated() {
         let error = anyhow!("no such file").context("cannot read a: no such file");
         let error = error.context("the import failed");
-        let told = "the import failed: cannot read a: no such file";
-        assert_eq!(reasons(&error), told);
+        let message = "the import failed: cannot read a: no such file";
+        assert_eq!(reasons(&error), message);
     }
 
     #[test]
-    fn what_is_quoted_in_an_error_or_painted_cannot_steer_the_terminal() {
+    fn errors_and_painted_text_are_escaped() {
         let error = anyhow!("first\nthen \u{9b}2J").context("no");
         assert_eq!(reasons(&error), "no: first\nthen \\u{9b}2J");
         let paint = Paint { enabled: true };

@@ -59,12 +59,12 @@ impl std::fmt::Debug for PolicyEntry {
 pub struct Policies(Vec<SharedAccessPolicy>);
 
 impl Policies {
-    /// The usual policies with fresh keys.
+    /// Creates the default policies with random keys.
     pub fn generate() -> Self {
         Self(default_policies(random_key))
     }
 
-    /// The usual policies, all with this primary key.
+    /// Creates the default policies, all with this primary key.
     pub fn with_primary_key(key: &SymmetricKey) -> Self {
         let mut policies = Self::generate();
         for policy in &mut policies.0 {
@@ -116,7 +116,7 @@ impl Policies {
         )?)
     }
 
-    /// The policies of the file, or fresh ones, saved there, when it does not exist.
+    /// Loads the policy file, or generates and saves one if it does not exist.
     ///
     /// # Errors
     /// As for [`Policies::load`] and [`Policies::save`].
@@ -134,7 +134,7 @@ impl Policies {
         Self(Vec::new())
     }
 
-    /// The policies by name.
+    /// Returns the policies by name.
     pub fn into_map(self) -> BTreeMap<String, SharedAccessPolicy> {
         self.0
             .into_iter()
@@ -142,12 +142,12 @@ impl Policies {
             .collect()
     }
 
-    /// The policy called `name`.
+    /// Returns the policy called `name`.
     pub fn get(&self, name: &str) -> Option<&SharedAccessPolicy> {
         self.0.iter().find(|policy| policy.name == name)
     }
 
-    /// The connection string of the policy called `name` for the hub at `host`.
+    /// Returns the connection string of the policy called `name` for the hub at `host`.
     ///
     /// # Errors
     /// There is no such policy.

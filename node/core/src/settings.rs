@@ -1,4 +1,4 @@
-//! The settings of a hub's configuration, one by one.
+//! A hub's configuration as a flat map of settings.
 
 use std::collections::BTreeMap;
 
@@ -11,7 +11,7 @@ use serde_json::{Value, json};
 /// The value of each setting, under its name: `events`, `limits.max_twin_depth`.
 pub type Settings = BTreeMap<String, Value>;
 
-/// The settings in the JSON form of a configuration.
+/// Flattens the JSON form of a configuration into its settings.
 pub fn each(configuration: &Value) -> Settings {
     let members = configuration.as_object().into_iter().flatten();
     members
@@ -25,12 +25,12 @@ pub fn each(configuration: &Value) -> Settings {
         .collect()
 }
 
-/// The settings of a hub of this name that nobody has configured.
+/// Returns the default settings of a hub with this name.
 pub fn defaults(name: HubName) -> Settings {
     of(&HubConfiguration::new(name))
 }
 
-/// The defaults of the sections that only `roost hub set` changes.
+/// Returns the defaults of the sections that only `roost hub set` changes.
 pub fn section_defaults() -> Settings {
     each(&json!({
         TunnelSettings::NAME: TunnelSettings::default(),
@@ -41,17 +41,20 @@ pub fn section_defaults() -> Settings {
     }))
 }
 
-/// The settings whose value in `file` is neither the default nor the hub's.
+/// Returns the settings whose value in `file` is neither the default nor the hub's.
 pub(crate) fn ignored(file: &HubConfiguration, hub: &HubConfiguration) -> Vec<String> {
-    let (now, usual) = (of(hub), defaults(hub.name.clone()));
-    let said = of(file).into_iter();
-    said.filter(|(name, value)| now.get(name) != Some(value) && usual.get(name) != Some(value))
+    let (now, default_values) = (of(hub), defaults(hub.name.clone()));
+    let in_file = of(file).into_iter();
+    in_file
+        .filter(|(name, value)| {
+            now.get(name) != Some(value) && default_values.get(name) != Some(value)
+        })
         .map(|(name, _)| name)
         .collect()
 }
 
 fn of(configuration: &HubConfiguration) -> Settings {
-    // Numbers, texts and lists of texts have a form in JSON.
+    // Serializing numbers, strings and lists of strings cannot fail.
     each(&serde_json::to_value(configuration).unwrap_or_default())
 }
 
@@ -60,7 +63,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_file_is_told_of_what_it_says_on_purpose_and_not_of_its_defaults() {
+    fn only_non_default_settings_of_the_file_are_reported_as_ignored() {
         let mut hub = HubConfiguration::new(HubName::parse("hub.local").unwrap());
         let mut file = hub.clone();
         hub.limits.max_twin_depth = 12;

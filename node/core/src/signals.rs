@@ -11,9 +11,9 @@ use tokio_util::sync::CancellationToken;
 pub struct Signals {
     interrupt: Signal,
     terminate: Signal,
-    /// None: it means something else here.
+    /// `None` if SIGHUP does not stop this process.
     hang_up: Option<Signal>,
-    /// Cancelled when standard input ends, if that counts.
+    /// Cancelled when standard input closes, after [`Signals::until_stdin_closes`].
     input_ended: CancellationToken,
 }
 
@@ -29,14 +29,13 @@ impl Signals {
         })
     }
 
-    /// SIGHUP asks a node to read its certificate again.
+    /// Stops treating SIGHUP as a stop signal. A node uses it to reload its certificate.
     pub fn without_hang_up(mut self) -> Self {
         self.hang_up = None;
         self
     }
 
-    /// Lets the end of standard input count as well: the process at the other end may be killed,
-    /// and what it started ends with it.
+    /// Also stops when standard input closes, so that this process exits even if its parent is killed.
     pub fn until_stdin_closes(self) -> Self {
         let ended = self.input_ended.clone();
         tokio::spawn(async move {
@@ -48,7 +47,7 @@ impl Signals {
         self
     }
 
-    /// Resolves when one of them arrives; may be dropped and called again.
+    /// Waits for a stop signal. Cancel-safe, and may be called again.
     pub async fn stop(&mut self) {
         let input_ended = tokio::select! {
             _ = self.interrupt.recv() => false,
@@ -57,7 +56,7 @@ impl Signals {
             () = self.input_ended.cancelled() => true,
         };
         if input_ended {
-            // It ends once; the next call waits for something new.
+            // Report the closed input only once, so that the next call waits for a signal.
             self.input_ended = CancellationToken::new();
         }
     }

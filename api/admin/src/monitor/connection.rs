@@ -5,7 +5,7 @@ use utoipa::ToSchema;
 
 use super::history::ConnectionRecord;
 
-/// Whether an identity is connected, exactly: as of the moment of the request, and through any node.
+/// The connection state of an identity. It is current as of the request, whichever node responds.
 #[derive(Debug, Clone, Serialize, Deserialize, ToSchema)]
 #[serde(rename_all = "camelCase")]
 pub struct Connection {
@@ -14,15 +14,15 @@ pub struct Connection {
     pub module_id: Option<String>,
     /// `Connected` or `Disconnected`.
     pub connection_state: String,
-    /// Since when. A connection that takes the place of another is no change.
+    /// When the state last changed. A connection that replaces another does not change it.
     pub connection_state_updated_time: String,
     /// The last connect or message, other than over HTTPS.
     pub last_activity_time: String,
-    /// The connection that there is.
+    /// The current connection.
     pub session: Option<ConnectionSession>,
     /// How the last connection ended.
     pub last_disconnect: Option<ConnectionEnding>,
-    /// The failures of the last day, the latest first. Each node tells what it has seen since it started.
+    /// The failures of the last day, the latest first. Each node reports what it has seen since it started.
     #[serde(default)]
     #[schema(required)]
     pub trouble: Vec<ConnectionTrouble>,
@@ -32,7 +32,7 @@ pub struct Connection {
     pub history: Vec<ConnectionRecord>,
 }
 
-/// A connection that there is.
+/// An open connection.
 #[derive(Debug, Clone, Serialize, Deserialize, ToSchema)]
 #[serde(rename_all = "camelCase")]
 pub struct ConnectionSession {
@@ -41,7 +41,7 @@ pub struct ConnectionSession {
     /// For example `mqtt` or `amqp-ws`.
     pub protocol: Option<String>,
     pub authentication: SessionAuthentication,
-    /// When the credential runs out, if it does.
+    /// When the credential expires, if it does.
     pub expires_time: Option<String>,
 }
 
@@ -58,33 +58,32 @@ pub struct SessionAuthentication {
 /// How a connection ended.
 #[derive(Debug, Clone, Serialize, Deserialize, ToSchema)]
 pub struct ConnectionEnding {
-    /// `clean` (the device said goodbye), `lost`, `expired` (its token), `revoked` (disabled, deleted
-    /// or given other keys), `nodeLost` or `graceExpired` (the node that held it is gone, or did not
-    /// name it in time).
+    /// `clean` (the device disconnected), `lost`, `expired` (its token), `revoked` (disabled, deleted or given other
+    /// keys), `nodeLost` or `graceExpired` (the node that held it is gone, or did not reclaim it in time).
     pub reason: String,
     /// The node that held the socket.
     pub node: u64,
 }
 
-/// Something that goes wrong for a device.
+/// A failure that affects a device, with its repetitions.
 #[derive(Debug, Clone, Serialize, Deserialize, ToSchema)]
 #[serde(rename_all = "camelCase")]
 pub struct ConnectionTrouble {
     /// `connectionRefused`, `messageRefused`, `requestRefused`, or `takenOver`: other clients connect with the
     /// same identity.
     pub kind: String,
-    /// The service's number for the reason.
+    /// The IoT Hub error code.
     pub error_code: u32,
-    /// Why, the last time.
+    /// The reason for the latest occurrence.
     pub reason: String,
-    /// How often since `firstTime`.
+    /// Occurrences since `firstTime`.
     pub count: u32,
-    /// How often in the last minute.
+    /// Occurrences in the last minute.
     pub count_last_minute: u32,
-    /// When it began. After an hour without it, it begins anew.
+    /// The first occurrence. It is reset after an hour without any.
     pub first_time: String,
     pub last_time: String,
-    /// The id of the latest occurrence in the hub's log and in the answer that the device got.
+    /// The id of the latest occurrence in the hub's log and in the response that the device got.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub tracking_id: Option<String>,
 }

@@ -37,12 +37,12 @@ pub struct Operation {
     /// The service's error code, such as 401003.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub code: Option<u32>,
-    /// The id of the error in the node's log and in the client's answer.
+    /// The id of the error in the node's log and in the client's response.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub tracking_id: Option<String>,
-    /// Further facts, such as `by` (the caller), `name` (what was changed), `details` and `result`; never a secret.
+    /// Additional facts, such as `by` (the caller), `name` (what was changed), `details` and `result`; never a secret.
     pub properties: BTreeMap<String, String>,
-    /// Operations of the same category and level before this one that were too many to record.
+    /// The number of preceding operations of the same category and level that rate limiting dropped.
     pub suppressed: u64,
 }
 
@@ -76,15 +76,15 @@ pub struct OperationPage {
     pub position: StreamPosition,
 }
 
-/// Where a merged stream stands: part of every page, and the data of the server-sent event `position`.
+/// The position in a merged stream: part of every page, and the data of the server-sent event `position`.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
 pub struct StreamPosition {
-    /// Pass it as `cursor`, or as `Last-Event-ID`, to read on from here.
+    /// Pass it as `cursor`, or as `Last-Event-ID`, to resume from here.
     pub cursor: String,
-    /// Records that were passed over since the last position, because of `rate` or because they are no longer kept.
-    /// It includes records that were never compared with the filters.
+    /// Records that were skipped since the last position, because of `rate` or because they are no longer kept. It
+    /// includes records that were never compared with the filters.
     pub skipped: u64,
-    /// Whether more can be read at once.
+    /// Whether more records are available immediately.
     pub more: bool,
     /// The sources that do not answer at the moment, such as `node 3`. Their records follow when they answer again.
     pub unavailable: Vec<String>,

@@ -9,7 +9,7 @@ use utoipa::ToSchema;
 #[serde(rename_all = "camelCase")]
 pub struct ConnectionRecord {
     pub connected_time: String,
-    /// Null while it lasts.
+    /// Null while the connection is open.
     pub disconnected_time: Option<String>,
     /// The node that held the socket.
     pub node: u64,
@@ -21,14 +21,14 @@ pub struct ConnectionRecord {
     /// The client id of a plain MQTT device that may have many connections.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub client_id: Option<String>,
-    /// Why it ended: a reason of `lastDisconnect`, or `replaced`. Null while it lasts.
+    /// Why it ended: a reason of `lastDisconnect`, or `replaced`. Null while it is open.
     pub reason: Option<String>,
     /// The connection that took over.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub replaced_by: Option<ConnectionSuccessor>,
 }
 
-/// What a connection was opened with.
+/// The credential that opened a connection.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
 pub struct ConnectionCredential {
     /// `key`, `thumbprint`, `certificateAuthority`, `policy`, `password` or `gateway`.

@@ -59,7 +59,7 @@ pub enum LagBasis {
 }
 
 impl LagBasis {
-    /// The name in JSON and in metrics.
+    /// Returns the name in JSON and in metrics.
     pub const fn name(self) -> &'static str {
         match self {
             LagBasis::Checkpoint => "checkpoint",

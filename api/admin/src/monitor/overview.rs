@@ -5,7 +5,7 @@ use utoipa::ToSchema;
 
 use super::lag::ConsumerGroupLag;
 
-/// The numbers of one hub from all nodes that answer.
+/// Statistics of one hub, collected from all nodes that respond.
 #[derive(Debug, Clone, Serialize, Deserialize, ToSchema)]
 #[serde(rename_all = "camelCase")]
 pub struct Overview {
@@ -15,9 +15,9 @@ pub struct Overview {
     pub answered_by: u64,
     /// Registered devices; null while no replica of some partition answers.
     pub devices: Option<u64>,
-    /// Devices with a connection; null as `devices`.
+    /// Connected devices; null when `devices` is.
     pub connected_devices: Option<u64>,
-    /// Events that were ever stored; null as `devices`. Two readings give a rate.
+    /// The total number of events ever stored; null when `devices` is. Two readings give a rate.
     pub events: Option<u64>,
     /// The highest `fsyncP99Ms` of the nodes.
     pub fsync_p99_ms: Option<f64>,
@@ -27,7 +27,7 @@ pub struct Overview {
     pub consumer_groups: Vec<ConsumerGroupLag>,
     /// The classes of operations that have a limit.
     pub throttles: Vec<ThrottleOverview>,
-    /// The refusals of devices in the last five minutes, the most frequent first, as far as the feed has them.
+    /// The refusals of devices in the last five minutes, the most frequent first, as recorded in the feed.
     pub refusals: Vec<RefusalCount>,
 }
 
@@ -79,11 +79,11 @@ pub struct ReplicaOverview {
 pub struct ThrottleOverview {
     /// The name of its setting, such as `telemetry_per_second`.
     pub class: String,
-    /// Operations a second, over all nodes.
+    /// Operations per second, across all nodes.
     pub limit: u64,
-    /// False while the hub only counts.
+    /// False while the hub counts operations without throttling them.
     pub enforced: bool,
-    /// Operations that were asked for in the last second, over all nodes.
+    /// Operations requested in the last second, across all nodes.
     pub demand: u64,
 }
 
@@ -95,6 +95,6 @@ pub struct RefusalCount {
     /// For example `IotHubUnauthorized`.
     pub name: String,
     pub count: u64,
-    /// Different devices. One that several nodes refused may count more than once.
+    /// Distinct devices. One that several nodes refused may count more than once.
     pub devices: u64,
 }

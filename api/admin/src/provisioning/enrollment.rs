@@ -43,7 +43,7 @@ pub struct Enrollment {
     #[serde(skip_serializing_if = "Option::is_none")]
     #[schema(value_type = Option<serde_json::Value>)]
     pub optional_device_information: Option<Map<String, Value>>,
-    /// The last registration. Only in answers, and not for groups.
+    /// The last registration. Only in responses, and not for groups.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub registration_state: Option<RegistrationState>,
     #[serde(skip_serializing_if = "Option::is_none")]
@@ -100,7 +100,7 @@ pub struct ReprovisionPolicy {
     /// Whether the device may change hubs.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub update_hub_assignment: Option<bool>,
-    /// Whether it takes its twin and modules along.
+    /// Whether its twin and modules are migrated with it.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub migrate_device_data: Option<bool>,
 }
@@ -114,7 +114,7 @@ pub struct EnrollmentQuery {
     pub query: Option<String>,
 }
 
-/// Many changes of enrollments, or of groups.
+/// A bulk operation on enrollments or enrollment groups.
 #[derive(Debug, Clone, Default, PartialEq, Serialize, Deserialize, ToSchema)]
 #[serde(rename_all = "camelCase")]
 pub struct BulkEnrollmentOperation {

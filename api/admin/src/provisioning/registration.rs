@@ -21,7 +21,7 @@ pub struct RegistrationRequest {
     pub csr: Option<Value>,
 }
 
-/// The answer to a request to register, and to a poll.
+/// The response to a request to register, and to a poll.
 #[derive(Debug, Clone, Default, PartialEq, Serialize, Deserialize, ToSchema)]
 #[serde(rename_all = "camelCase")]
 pub struct RegistrationOperation {
@@ -45,7 +45,7 @@ pub struct RegistrationState {
     pub assigned_hub: Option<String>,
     #[serde(skip_serializing_if = "Option::is_none")]
     pub device_id: Option<String>,
-    /// Roost's own, and not shown to devices.
+    /// A Roost extension, not shown to devices.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub enrollment_group_id: Option<String>,
     #[serde(skip_serializing_if = "Option::is_none")]

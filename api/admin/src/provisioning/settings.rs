@@ -8,9 +8,9 @@ use utoipa::ToSchema;
 #[serde(rename_all = "camelCase")]
 pub struct ProvisioningStatus {
     pub id_scope: String,
-    /// The host that devices dial.
+    /// The host to which devices connect.
     pub host_name: String,
-    /// Whether a registration replaces the credential of an identity of other origin.
+    /// Whether a registration replaces the credential of an identity that was created some other way.
     pub overwrite: bool,
     pub linked_hubs: Vec<LinkedHub>,
     /// Another hub that has had the same id scope for longer, and gets its devices.
@@ -47,7 +47,7 @@ pub struct ProvisioningUpdate {
 #[derive(Clone, Default, PartialEq, Serialize, Deserialize, ToSchema)]
 #[serde(rename_all = "camelCase")]
 pub struct NewLink {
-    /// Of a policy of that hub with RegistryWrite and ServiceConnect.
+    /// The connection string of a policy of that hub with RegistryWrite and ServiceConnect.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub connection_string: Option<String>,
 }

@@ -4,7 +4,7 @@ use roost_admin::{
     ClusterStatus, Healing, HubStatus, MovePhase, NodeStatus, PartitionStatus, TimeSource,
 };
 
-/// The document with which [`Admin::status`](super::Admin::status) answers.
+/// Builds the document that [`Admin::status`](super::Admin::status) returns.
 pub fn status_document(status: roost_cluster::ClusterStatus) -> ClusterStatus {
     ClusterStatus {
         name: status.name,

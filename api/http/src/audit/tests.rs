@@ -10,7 +10,7 @@ use crate::route::{self, Access};
 use crate::router;
 
 #[test]
-fn every_route_that_changes_the_hub_has_words_for_it_and_of_reading_ones_only_those_with_keys() {
+fn changes_and_reads_of_keys_are_audited() {
     for route in route::all() {
         let told = route.audited_action(false);
         let is_change = match route.access {
@@ -74,7 +74,7 @@ fn a_record_names_what_the_path_names() {
 }
 
 #[test]
-fn a_change_with_many_parts_is_done_refused_or_both() {
+fn a_bulk_change_is_done_refused_or_partial() {
     let (request, pending) = record(Method::POST, "/devices");
     let result = |succeeded, failed| {
         Record::set_counts(&request, succeeded, failed);
@@ -90,7 +90,7 @@ fn a_change_with_many_parts_is_done_refused_or_both() {
 }
 
 #[test]
-fn refusals_are_told_with_the_id_that_the_client_got() {
+fn refusals_are_logged_with_the_clients_tracking_id() {
     let error = ApiError::missing("nothing");
     let tracking = error.tracking().id();
     let refused = super::Refused::of(&Err(error)).unwrap();

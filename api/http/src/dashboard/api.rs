@@ -19,10 +19,10 @@ use crate::router;
 
 const PREFIX: &str = "/ui/api";
 
-/// The request header with which the page asks for an answer with its keys.
+/// The request header with which the page asks for keys to be included in a response.
 const SHOW_KEYS_HEADER: &str = "roost-show-keys";
 
-/// The treatment of a route's successful answer.
+/// How a route's successful response is post-processed.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 enum Treatment {
     Unchanged,
@@ -30,7 +30,7 @@ enum Treatment {
     Download,
 }
 
-/// Routes whose answers hold no secret, by method and template.
+/// Routes whose responses hold no secret, by method and template.
 const UNCHANGED: &[(&str, &str)] = &[
     ("DELETE", "/devices/{id}"),
     ("GET", "/devices/{id}/connection"),
@@ -82,7 +82,7 @@ const UNCHANGED: &[(&str, &str)] = &[
     ("GET", "/admin/provisioning/registrations"),
 ];
 
-/// Routes whose answers can hold keys.
+/// Routes whose responses can hold keys.
 const WITH_KEYS: &[(&str, &str)] = &[
     ("GET", "/devices"),
     ("GET", "/devices/{id}"),
@@ -99,7 +99,7 @@ const WITH_KEYS: &[(&str, &str)] = &[
     ("POST", "/enrollmentGroups/{id}/attestationmechanism"),
 ];
 
-/// A call that may go on to its route.
+/// An authorized call, ready to be forwarded to its route.
 struct Admitted {
     uri: Uri,
     session: Session,
@@ -127,7 +127,7 @@ pub(super) async fn forward(
     let head = request.head_mut();
     head.uri = admitted.uri;
     head.headers.insert(header::AUTHORIZATION, authorization);
-    // The route was admitted for the method that was sent.
+    // The route was authorized for the actual method, so an override must not change it.
     head.headers.remove("x-http-method-override");
     let mut response = next.call(request).await?;
     if !response.status().is_success() {
@@ -186,7 +186,8 @@ fn admit(dashboard: &Dashboard, request: &HttpRequest) -> Result<Admitted, ApiEr
     })
 }
 
-/// `None` for a route that is not offered: a new route stays closed until someone has looked at its answer.
+/// Returns `None` for a route that the dashboard does not expose. A new route stays closed until its response has been
+/// checked for secrets.
 fn treatment(route: &Route) -> Option<Treatment> {
     match (route.method.as_str(), route.template) {
         ("GET", "/admin/files/{path}") => Some(Treatment::Download),

@@ -27,7 +27,7 @@ pub(super) fn serve(request: &HttpRequest) -> Answer {
     }
     let mut response = HttpResponse::Ok();
     // The page names its files with a hash of their content. During an upgrade a browser may ask this node for the
-    // files of another release, and must not keep the answer.
+    // files of another release, and must not keep the response.
     let quoted = format!("\"{}?{}\"", request.path(), request.query_string());
     if PAGE.contains(&quoted) {
         response.insert_header((header::CACHE_CONTROL, "max-age=31536000, immutable"));

@@ -5,7 +5,7 @@ use actix_web::http::header::{self, HeaderMap, HeaderValue};
 
 use crate::error::{ApiError, Code};
 
-/// The page runs its own script and no other, and that script cannot turn text into markup.
+/// The content security policy: only the page's own script runs, and it cannot turn strings into markup.
 const PAGE_POLICY: &str = "default-src 'none'; script-src 'self'; style-src 'self'; img-src 'self' data:; \
     connect-src 'self'; base-uri 'none'; form-action 'self'; frame-ancestors 'none'; \
     require-trusted-types-for 'script'";
@@ -29,7 +29,7 @@ pub(super) fn check_origin(method: &Method, headers: &HeaderMap) -> Result<(), A
     Err(ApiError::new(Code::FORBIDDEN, text))
 }
 
-/// Adds the headers that the response does not have yet.
+/// Adds the security headers, except those that the response already has.
 pub(super) fn protect(headers: &mut HeaderMap) {
     for (name, value) in [
         (header::CONTENT_SECURITY_POLICY, PAGE_POLICY),

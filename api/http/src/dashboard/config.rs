@@ -35,10 +35,10 @@ struct Unchecked {
 }
 
 impl DashboardConfig {
-    /// The port at which `roost dashboard` expects the listener unless it is told another.
+    /// The port that `roost dashboard` uses by default.
     pub const USUAL_PORT: u16 = 8600;
 
-    /// Whether the node serves no dashboard.
+    /// Returns whether the node serves no dashboard.
     pub fn is_off(&self) -> bool {
         self.listen.is_empty()
     }
@@ -58,9 +58,9 @@ impl TryFrom<Unchecked> for DashboardConfig {
     type Error = String;
 
     fn try_from(given: Unchecked) -> Result<Self, String> {
-        let usual = DashboardConfig::default();
-        let tls = given.tls.unwrap_or(usual.tls);
-        let session = given.session.unwrap_or(usual.session);
+        let defaults = DashboardConfig::default();
+        let tls = given.tls.unwrap_or(defaults.tls);
+        let session = given.session.unwrap_or(defaults.session);
         let exposed = given.listen.iter().find(|one| !one.ip().is_loopback());
         if let (false, Some(address)) = (tls, exposed) {
             return Err(format!(
@@ -90,7 +90,7 @@ mod tests {
     }
 
     #[test]
-    fn it_is_off_by_default_and_what_is_written_is_read_again() {
+    fn the_config_is_off_by_default_and_round_trips() {
         assert!(read("{}").unwrap().is_off());
         let local = read(r#"{"listen":["127.0.0.1:1"],"tls":false,"session":"1h"}"#).unwrap();
         assert_eq!(read(&serde_json::to_string(&local).unwrap()), Ok(local));

@@ -15,7 +15,7 @@ const HOLDERS: [&str; 4] = [
     "/attestation/symmetricKey",
 ];
 
-/// The response without keys; 500 if its body is no JSON.
+/// Removes the keys from a response; 500 if its body is not JSON.
 pub(super) async fn remove_from(response: ServiceResponse) -> ServiceResponse {
     let (request, response) = response.into_parts();
     let (head, body) = response.into_parts();
@@ -50,7 +50,7 @@ mod tests {
     use serde_json::json;
 
     #[test]
-    fn keys_go_and_a_twins_fields_of_the_same_name_stay() {
+    fn keys_are_removed_but_twin_fields_of_the_same_name_are_kept() {
         let keys = json!({"primaryKey": "a", "secondaryKey": "b"});
         let mut documents = json!([
             keys,

@@ -1,4 +1,4 @@
-//! A session: a signed token in a cookie, which any node understands and none remembers.
+//! Stateless sessions: a signed token in a cookie, which any node can verify.
 //!
 //! | token for | signed by | opens |
 //! |---|---|---|
@@ -6,8 +6,8 @@
 //! | `ui/cookie` | the node, with the same key | the dashboard's listener |
 //! | the whole hub | the node, for each request | the route; it never leaves the node |
 //!
-//! The resource must match exactly. So no other token can be traded for a longer one, a cookie cannot renew itself,
-//! and a cookie is worth nothing on the hub's own ports. Replacing the key ends its sessions.
+//! The resource must match exactly, so no other token can be exchanged for a longer-lived one, a cookie cannot renew
+//! itself, and a cookie is invalid on the hub's own ports. Replacing a key ends its sessions.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -32,7 +32,7 @@ const TOKEN_PREFIX: &str = "SharedAccessSignature ";
 pub(super) enum Scope {
     /// Signed with the key of a hub's policy.
     Hub,
-    /// Signed with the cluster key, which opens no hub.
+    /// Signed with the cluster key, which grants no access to hubs.
     Cluster,
 }
 
@@ -60,7 +60,7 @@ impl Scope {
         }
     }
 
-    /// The value of `Set-Cookie`; a lifetime of zero removes the cookie.
+    /// Returns the value of `Set-Cookie`; a lifetime of zero removes the cookie.
     pub(super) fn cookie(self, dashboard: &Dashboard, value: &str, lifetime: Duration) -> String {
         let (name, seconds) = (self.cookie_name(dashboard), lifetime.as_secs());
         let secure = if dashboard.config.tls { "; Secure" } else { "" };
@@ -83,7 +83,7 @@ impl Session {
         Ok(session)
     }
 
-    /// The session in the request's cookie of that scope; `None` without such a cookie.
+    /// Returns the session in the request's cookie of that scope; `None` without such a cookie.
     pub(super) fn of(
         dashboard: &Dashboard,
         request: &HttpRequest,
@@ -157,12 +157,12 @@ impl Session {
         })
     }
 
-    /// The token with which the hub's routes are called.
+    /// Returns the token with which the hub's routes are called.
     pub(super) fn authorization(&self) -> String {
         self.token(&[])
     }
 
-    /// The value of `Set-Cookie`.
+    /// Returns the value of `Set-Cookie`.
     pub(super) fn cookie(&self, dashboard: &Dashboard) -> String {
         let token = self.token(&COOKIE_RESOURCE);
         let value = token.trim_start_matches(TOKEN_PREFIX);
@@ -177,7 +177,7 @@ impl Session {
     }
 }
 
-/// The refusal of a request without a valid cookie.
+/// Returns the refusal of a request without a valid cookie.
 pub(super) fn ended() -> ApiError {
     refusal("the session has ended or belongs to another hub: sign in again")
 }

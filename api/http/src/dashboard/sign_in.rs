@@ -22,7 +22,7 @@ struct SessionDocument {
     hub: Option<HubSession>,
     /// Whether the routes about the cluster are open to it.
     is_operator: bool,
-    /// Milliseconds since 1970. The page signs and dates by this, so the browser's clock may be wrong.
+    /// The node's time in Unix milliseconds. The page uses it for tokens and dates instead of the browser's clock.
     now: u64,
 }
 
@@ -35,7 +35,7 @@ struct HubSession {
     rights: String,
 }
 
-/// Says who is signed in. A cookie that is no longer valid counts as none.
+/// Reports who is signed in. Invalid cookies are ignored.
 pub(super) fn describe(dashboard: &Dashboard, request: &HttpRequest) -> Answer {
     let session = |scope| match Session::of(dashboard, request, scope) {
         Some(Err(error)) if error.code().status().is_server_error() => Err(error),

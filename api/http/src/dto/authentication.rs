@@ -1,9 +1,9 @@
-//! The member `authentication` in answers.
+//! The field `authentication` in responses.
 
 use roost_model::Authentication;
 use serde::Serialize;
 
-/// How an identity proves itself. Members that do not apply are null.
+/// An identity's credentials. Fields that do not apply are null.
 #[derive(Debug, Serialize)]
 #[cfg_attr(test, derive(utoipa::ToSchema))]
 #[cfg_attr(test, schema(as = Authentication))]
@@ -37,7 +37,7 @@ pub(crate) struct ThumbprintDocument {
 }
 
 impl AuthenticationDocument {
-    /// Only the way, with neither keys nor thumbprints.
+    /// Returns only the authentication type, without keys or thumbprints.
     pub(crate) fn without_secrets(authentication: &Authentication) -> Self {
         AuthenticationDocument {
             symmetric_key: SymmetricKeyDocument::default(),

@@ -1,4 +1,4 @@
-//! The member `authentication` in requests.
+//! The field `authentication` in requests.
 
 use roost_model::text::tidy;
 use roost_model::{Authentication, SymmetricKey, SymmetricKeys, Thumbprints};
@@ -6,7 +6,7 @@ use serde::Deserialize;
 
 use crate::error::ApiError;
 
-/// How an identity is to prove itself. Without `type`, the member that has values decides.
+/// The requested credentials of an identity. Without `type`, it is inferred from the fields that have values.
 #[derive(Debug, Default, Deserialize)]
 #[cfg_attr(test, derive(utoipa::ToSchema))]
 #[cfg_attr(test, schema(as = AuthenticationUpdate))]
@@ -52,7 +52,7 @@ pub(crate) enum Wanted {
 }
 
 impl AuthenticationRequest {
-    /// The credentials for a new identity; `None` has the hub make keys.
+    /// Returns the credentials for a new identity, or `None` if the hub should generate keys.
     pub(crate) fn for_new(request: Option<Self>) -> Result<Option<Authentication>, ApiError> {
         match request.map(Self::wanted).transpose()? {
             None | Some(Wanted::SasWithAnyKeys) => Ok(None),
@@ -60,14 +60,14 @@ impl AuthenticationRequest {
         }
     }
 
-    /// Errors: ArgumentNull when one of a pair of keys or every thumbprint is missing,
-    /// ArgumentInvalid for a key, thumbprint or type that is none.
+    /// Errors: ArgumentNull when one of a pair of keys or every thumbprint is missing, ArgumentInvalid for an invalid
+    /// key, thumbprint or type.
     pub(crate) fn wanted(self) -> Result<Wanted, ApiError> {
         let (primary_key, secondary_key) = match [self.symmetric_key, self.repeated_key].map(keys) {
             [keys, (None, None)] | [(None, None), keys] => keys,
             [keys, same] if keys == same => keys,
             _ => {
-                let text = "symmetricKey is there twice, with different keys";
+                let text = "symmetricKey appears twice, with different keys";
                 return Err(ApiError::invalid(text));
             }
         };
@@ -108,7 +108,7 @@ fn keys(request: Option<SymmetricKeyRequest>) -> (Option<String>, Option<String>
     (given(keys.primary_key), given(keys.secondary_key))
 }
 
-/// SDKs write null, an empty string or nothing for what is not there.
+/// Treats an empty string as absent: SDKs send null, an empty string or no field for an unset value.
 fn given(text: Option<String>) -> Option<String> {
     text.filter(|text| !text.is_empty())
 }

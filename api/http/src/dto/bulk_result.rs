@@ -1,11 +1,11 @@
-//! The answer of `POST /devices`.
+//! The response of `POST /devices`.
 
 use serde::Serialize;
 
 use super::ErrorBody;
 use crate::error::ApiError;
 
-/// The result of a bulk call. When something failed, it has the members of an error as well.
+/// The result of a bulk call. If any operation failed, it also has the fields of an error.
 #[derive(Debug, Serialize)]
 #[cfg_attr(test, derive(utoipa::ToSchema))]
 #[cfg_attr(test, schema(as = BulkRegistryOperationResult))]
@@ -31,7 +31,7 @@ pub(crate) struct BulkError {
     pub(crate) module_id: Option<String>,
     /// Name of the error, such as `DeviceAlreadyExists`.
     pub(crate) error_code: &'static str,
-    /// The cause, in words.
+    /// A description of the error.
     pub(crate) error_status: String,
     /// The import mode, as it was given.
     pub(crate) operation: String,

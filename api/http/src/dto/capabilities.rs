@@ -1,4 +1,4 @@
-//! The member `capabilities` of a device.
+//! The field `capabilities` of a device.
 
 use serde::{Deserialize, Serialize};
 
@@ -7,7 +7,7 @@ use serde::{Deserialize, Serialize};
 #[cfg_attr(test, derive(utoipa::ToSchema))]
 #[serde(rename_all = "camelCase")]
 pub(crate) struct Capabilities {
-    /// It runs the Edge runtime and can be the parent of other devices.
+    /// Whether it runs the Edge runtime and can be the parent of other devices.
     #[serde(default)]
     pub(crate) iot_edge: bool,
 }

@@ -1,4 +1,4 @@
-//! A checkpoint in answers.
+//! A checkpoint in responses.
 
 use roost_actors::client::Checkpoint;
 use roost_model::PartitionId;
@@ -12,7 +12,7 @@ use serde::Serialize;
 pub(crate) struct CheckpointDocument {
     consumer_group: String,
     partition: u16,
-    /// The last event that is done with.
+    /// The last processed event.
     sequence_number: u64,
     offset: String,
     updated_time_utc: String,

@@ -2,12 +2,12 @@
 
 use serde::Deserialize;
 
-/// Where a consumer group is to go on.
+/// A consumer group's new checkpoint.
 #[derive(Debug, Deserialize)]
 #[cfg_attr(test, derive(utoipa::ToSchema))]
 #[cfg_attr(test, schema(as = CheckpointUpdate))]
 #[serde(rename_all = "camelCase")]
 pub(crate) struct CheckpointRequest {
-    /// The last event that is done with; a smaller number than before rewinds.
+    /// The last processed event. A lower number than before rewinds the group.
     pub(crate) sequence_number: Option<u64>,
 }

@@ -21,9 +21,9 @@ pub(crate) struct ConfigurationRequest {
     labels: Option<BTreeMap<String, String>>,
     /// An update may leave it out, and cannot change it.
     content: Option<ConfigurationContent>,
-    /// On tags, reported properties or the id; `*` for all, empty for none.
+    /// A condition on tags, reported properties or the id; `*` matches all, and an empty one none.
     target_condition: Option<String>,
-    /// The higher one wins a path, and of equal ones the newer.
+    /// If several configurations set the same path, the highest priority wins, then the newest.
     priority: Option<i32>,
     metrics: Option<ConfigurationMetrics>,
     /// Only in the file of an import job: `delete` deletes it.
@@ -31,7 +31,7 @@ pub(crate) struct ConfigurationRequest {
     pub(crate) import_mode: Option<String>,
 }
 
-/// One of these, with keys such as `properties.desired.interval`.
+/// Exactly one field is set. Its keys are twin paths such as `properties.desired.interval`.
 #[derive(Debug, Default, Deserialize, Serialize)]
 #[cfg_attr(test, derive(utoipa::ToSchema))]
 #[serde(rename_all = "camelCase")]
@@ -42,7 +42,7 @@ pub(crate) struct ConfigurationContent {
     #[serde(skip_serializing_if = "Option::is_none")]
     #[cfg_attr(test, schema(value_type = Option<serde_json::Value>))]
     module_content: Option<Box<RawValue>>,
-    /// An IoT Edge deployment: such keys for each module id.
+    /// An IoT Edge deployment: twin paths for each module id.
     #[serde(skip_serializing_if = "Option::is_none")]
     #[cfg_attr(test, schema(value_type = Option<serde_json::Value>))]
     modules_content: Option<Box<RawValue>>,
@@ -72,13 +72,13 @@ pub(crate) struct ConfigurationDocument {
     /// `targetedCount` and `appliedCount`; Roost's own `refusedCount`, for twins that have no room. A deployment that
     /// is read alone also has `reportedSuccessfulCount` and `reportedFailedCount`, at most ten seconds old.
     pub(crate) system_metrics: ConfigurationMetrics,
-    /// A result is the number of its query's rows, and at most ten seconds old. Lists have none.
+    /// Each result is the row count of its query, at most ten seconds old. Listings omit the results.
     metrics: ConfigurationMetrics,
     pub(crate) etag: String,
 }
 
 impl ConfigurationContent {
-    /// The kind that is filled, with its JSON.
+    /// Returns the kind of content that is set, with its JSON.
     ///
     /// Errors: ArgumentInvalid for more than one.
     pub(crate) fn into_filled(self) -> Result<Option<(ContentKind, String)>, ApiError> {
@@ -126,7 +126,7 @@ impl ConfigurationRequest {
 }
 
 impl ConfigurationDocument {
-    /// `counts` are by instance; `results` are those of its custom metrics.
+    /// Builds the document. `counts` is keyed by configuration instance, and `results` holds the custom metrics.
     pub(crate) fn new(
         view: ConfigurationView,
         counts: &BTreeMap<u64, ConfigurationCounts>,
@@ -205,7 +205,7 @@ impl ConfigurationDocument {
     }
 }
 
-/// The system metrics of a deployment that count what the agents say of the desired properties that they have now.
+/// Returns the queries that count the Edge agents reporting success or failure for their current desired properties.
 fn reported_queries(status: &str) -> [(String, String); 2] {
     [("reportedSuccessfulCount", "="), ("reportedFailedCount", "!=")].map(|(name, comparison)| {
         let query = format!(

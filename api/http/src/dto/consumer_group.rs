@@ -1,4 +1,4 @@
-//! A consumer group in answers.
+//! A consumer group in responses.
 
 use serde::Serialize;
 

@@ -1,4 +1,4 @@
-//! A device in answers.
+//! A device in responses.
 
 use roost_actors::client::IdentityView;
 use serde::Serialize;
@@ -13,7 +13,7 @@ use super::{AuthenticationDocument, Capabilities};
 #[serde(rename_all = "camelCase")]
 pub(crate) struct DeviceDocument {
     device_id: String,
-    /// Differs after a device is deleted and made again.
+    /// Changes when a device is deleted and recreated.
     generation_id: String,
     /// Changes with each update; the header `ETag` has it in quotes.
     pub(crate) etag: String,

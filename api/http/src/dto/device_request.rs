@@ -11,26 +11,26 @@ use serde::Deserialize;
 use super::{AuthenticationRequest, Capabilities};
 use crate::error::ApiError;
 
-/// A device as a back end wants it. Members that only answers have may be sent along.
+/// A request to create or update a device. Read-only fields are accepted and ignored.
 #[derive(Debug, Default, Deserialize)]
 #[cfg_attr(test, derive(utoipa::ToSchema))]
 #[cfg_attr(test, schema(as = DeviceUpdate))]
 #[serde(rename_all = "camelCase")]
 pub(crate) struct DeviceRequest {
-    /// The id in the path, when given.
+    /// If present, must match the id in the path.
     pub(super) device_id: Option<String>,
     /// `enabled` (default) or `disabled`.
     pub(super) status: Option<String>,
     pub(super) status_reason: Option<String>,
     pub(crate) authentication: Option<AuthenticationRequest>,
     pub(super) capabilities: Option<Capabilities>,
-    /// An Edge device's own, or for a leaf device the scope of its parent.
+    /// An Edge device's own scope, or for a leaf device the scope of its parent.
     pub(super) device_scope: Option<String>,
-    /// The scope of an Edge device's parent, at most one; not looked at for a leaf device.
+    /// The scope of an Edge device's parent, at most one; ignored for a leaf device.
     pub(super) parent_scopes: Option<Vec<String>>,
 }
 
-/// The checked members of a [`DeviceRequest`], its credentials apart.
+/// The validated fields of a [`DeviceRequest`], except its credentials.
 #[derive(Debug, PartialEq, Eq)]
 pub(crate) struct DeviceFields {
     pub(crate) status: Status,
@@ -41,8 +41,7 @@ pub(crate) struct DeviceFields {
 }
 
 impl DeviceRequest {
-    /// Errors: ArgumentInvalid for the first member that is not allowed, InvalidDeviceScope for more
-    /// than one parent.
+    /// Errors: ArgumentInvalid for the first field that is not allowed, InvalidDeviceScope for more than one parent.
     pub(crate) fn check(self, id: &DeviceId) -> Result<DeviceFields, ApiError> {
         same_id("deviceId", self.device_id.as_deref(), id.as_str())?;
         let status_reason = self.status_reason.filter(|reason| {
@@ -87,14 +86,14 @@ impl DeviceFields {
     }
 }
 
-/// The owner of a module; SDKs write an empty text for none.
+/// Validates a module's `managedBy`. SDKs send an empty string for none.
 pub(super) fn managed_by(text: Option<String>) -> Result<Option<String>, ApiError> {
     let owner = text.filter(|text| !text.is_empty());
     at_most("managedBy", owner.as_deref(), MAX_MANAGED_BY_CHARS)?;
     Ok(owner)
 }
 
-/// The id in a body must be the one in the path, when there is one.
+/// Checks that the id in the body, if present, matches the path.
 pub(super) fn same_id(name: &str, body: Option<&str>, path: &str) -> Result<(), ApiError> {
     match body {
         Some(body) if body != path => Err(ApiError::invalid(format!(
@@ -160,7 +159,7 @@ mod tests {
     }
 
     #[test]
-    fn status_is_read_without_regard_to_case_and_nothing_else_is_taken() {
+    fn status_is_case_insensitive_and_unknown_values_are_refused() {
         assert_eq!(
             check(r#"{"status":"Disabled"}"#).unwrap().status,
             Status::Disabled
@@ -177,7 +176,7 @@ mod tests {
     }
 
     #[test]
-    fn a_scope_is_as_long_as_it_may_be_and_no_longer() {
+    fn scope_length_is_limited() {
         let scope = |n| "s".repeat(n);
         for (n, fits) in [(MAX_SCOPE_CHARS, true), (MAX_SCOPE_CHARS + 1, false)] {
             let own = format!(r#"{{"deviceScope":"{}"}}"#, scope(n));

@@ -1,4 +1,4 @@
-//! The answer of `POST /devices/{id}/messages/devicebound`.
+//! The response of `POST /devices/{id}/messages/devicebound`.
 
 use roost_actors::client::EnqueuedMessage;
 use serde::Serialize;
@@ -13,7 +13,7 @@ pub(crate) struct EnqueuedDocument {
     sequence_number: u64,
     enqueued_time_utc: String,
     expiry_time_utc: String,
-    /// Messages that wait for the device, this one included.
+    /// The number of messages queued for the device, including this one.
     waiting: u32,
 }
 

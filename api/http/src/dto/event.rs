@@ -44,7 +44,7 @@ impl EventDocument {
             .into_iter()
             .map(|(property, value)| (property.name().to_owned(), Value::String(value)))
             .collect();
-        // The hub's own come last: they replace whatever a device may have called the same.
+        // Add the hub's properties last, so that they overwrite any of the same name from the device.
         stamp(&mut system, stored, &enqueued)?;
         Ok(EventDocument {
             sequence_number: stored.sequence.get(),
@@ -59,7 +59,7 @@ impl EventDocument {
     }
 }
 
-/// The properties that only the hub can set.
+/// Adds the properties that only the hub may set.
 fn stamp(
     system: &mut Map<String, Value>,
     stored: &StoredEvent,

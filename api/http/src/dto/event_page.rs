@@ -1,10 +1,10 @@
-//! The answer of `GET /messages/events/partitions/{p}`.
+//! The response of `GET /messages/events/partitions/{p}`.
 
 use serde::Serialize;
 
 use super::EventDocument;
 
-/// Some events of one partition, and where to read on.
+/// A page of events from one partition, with the position of the next page.
 #[derive(Debug, Serialize)]
 #[cfg_attr(test, derive(utoipa::ToSchema))]
 #[cfg_attr(test, schema(as = EventPage))]
@@ -12,7 +12,7 @@ use super::EventDocument;
 pub(crate) struct EventPageDocument {
     pub(crate) partition: u16,
     pub(crate) events: Vec<EventDocument>,
-    /// The sequence number to read on from, also when there are no events.
+    /// The sequence number at which to continue. Present even if the page is empty.
     pub(crate) next_sequence_number: u64,
     /// Path and query of the request for the next page.
     pub(crate) next: String,

@@ -1,4 +1,4 @@
-//! The answer of `GET /messages/events`.
+//! The response of `GET /messages/events`.
 
 use roost_actors::client::PartitionInfo;
 use roost_model::PartitionId;

@@ -32,7 +32,7 @@ pub(crate) struct ExportLine {
     parent_scopes: Vec<String>,
     #[serde(skip_serializing_if = "Option::is_none")]
     managed_by: Option<String>,
-    /// With the twin only for policies that have ServiceConnect as well.
+    /// The twin is included only for policies that also have ServiceConnect.
     #[serde(rename = "twinETag", skip_serializing_if = "Option::is_none")]
     twin_etag: Option<String>,
     #[cfg_attr(test, schema(value_type = serde_json::Value))]

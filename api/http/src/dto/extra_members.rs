@@ -1,13 +1,13 @@
-//! The treatment of fields that a request's type does not read, where it is not the route's usual one.
+//! Per-type exceptions to a route's handling of unknown fields.
 
 use super::ImportMode;
 
-/// Fields beside those that a type reads.
+/// Rules for the fields that a type does not read.
 #[derive(Debug)]
 pub(crate) struct ExtraMembers {
-    /// Read-only fields of answers, which even Roost's own routes accept: people send back what they got.
+    /// Read-only fields, which even Roost's own routes ignore, because clients send back the documents that they read.
     pub(crate) passed_over: &'static [&'static str],
-    /// Fields that belong further in, with the path to where.
+    /// Fields that belong in a nested object, each with its correct path.
     pub(crate) further_in: &'static [(&'static str, &'static str)],
     /// The fields whose misspelling is refused even on IoT Hub's routes.
     pub(crate) decisive: &'static [DecisiveField],
@@ -22,7 +22,7 @@ pub(crate) struct DecisiveField {
 }
 
 /// The read-only fields of a device or module, from the classes of the SDKs for C#, Java, Node, Python and Go.
-const OF_AN_IDENTITY: &[&str] = &[
+const READ_ONLY_IDENTITY_FIELDS: &[&str] = &[
     "attributes",
     "cloudToDeviceMessageCount",
     "configurations",
@@ -41,8 +41,8 @@ const OF_AN_IDENTITY: &[&str] = &[
     "statusUpdatedTime",
 ];
 
-/// Where the parts of credentials stand in an identity.
-const CREDENTIALS: &[(&str, &str)] = &[
+/// The correct paths of nested fields that users tend to put at the top level.
+const NESTED_FIELD_PATHS: &[(&str, &str)] = &[
     ("symmetricKey", "authentication.symmetricKey"),
     ("primaryKey", "authentication.symmetricKey.primaryKey"),
     ("secondaryKey", "authentication.symmetricKey.secondaryKey"),
@@ -66,12 +66,12 @@ const NOTHING: ExtraMembers = ExtraMembers {
     decisive: &[],
 };
 
-/// The extra fields of the type with this name.
+/// Returns the extra fields of the type with this name.
 pub(crate) fn extra_members(type_name: &str) -> &'static ExtraMembers {
     match type_name {
         "ImportRequest" => &ExtraMembers {
-            passed_over: OF_AN_IDENTITY,
-            further_in: CREDENTIALS,
+            passed_over: READ_ONLY_IDENTITY_FIELDS,
+            further_in: NESTED_FIELD_PATHS,
             // Without it, a line that should delete a device creates one.
             decisive: &[DecisiveField {
                 name: "importMode",

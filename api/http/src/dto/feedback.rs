@@ -12,11 +12,11 @@ use serde::Serialize;
 pub(crate) struct FeedbackDocument {
     /// `iothub-messageid` of the message, if it had one.
     original_message_id: Option<String>,
-    /// The status, in words.
+    /// A description of the status.
     description: &'static str,
     device_generation_id: String,
     device_id: String,
-    /// When the outcome came about.
+    /// When the outcome occurred.
     enqueued_time_utc: String,
     /// `Success`, `Expired`, `DeliveryCountExceeded`, `Rejected` or `Purged`.
     status_code: &'static str,

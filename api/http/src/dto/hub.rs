@@ -9,8 +9,8 @@ use serde_json::Value;
 use utoipa::ToSchema;
 use utoipa::openapi::schema::{Object, ObjectBuilder, Type};
 
-/// The hub's settings, under the names and in the forms of a node's configuration file. An answer has all of it. In a
-/// change, what is not there stays as it is, and `null` stands for the default.
+/// The hub's settings, with the names and formats of a node's configuration file. A response has all of them. In an
+/// update, absent fields are unchanged, and `null` restores the default.
 #[derive(ToSchema)]
 #[schema(as = Hub)]
 #[expect(
@@ -20,7 +20,7 @@ use utoipa::openapi::schema::{Object, ObjectBuilder, Type};
 pub(crate) struct HubSchema {
     /// The host name in connection strings. When it changes, the old one becomes an alias.
     name: Option<String>,
-    /// Further names and addresses that clients may write instead.
+    /// Additional names and addresses that clients may write instead.
     aliases: Option<Vec<String>>,
     /// The notifications that the hub adds to the event stream: `twinChangeEvents`, `deviceLifecycleEvents`,
     /// `deviceConnectionStateEvents`, `deviceJobLifecycleEvents`, `deviceStreamEvents`, `digitalTwinChangeEvents`.
@@ -40,7 +40,7 @@ pub(crate) struct HubSchema {
     mqtt: (),
 }
 
-/// How long events stay readable; what comes first counts.
+/// How long events stay readable. Whichever limit is reached first applies.
 #[derive(ToSchema)]
 #[schema(as = Retention)]
 #[expect(

@@ -1,4 +1,4 @@
-//! The member `importMode` of imports and bulk calls.
+//! The field `importMode` of imports and bulk calls.
 
 use roost_actors::PutMode;
 use roost_model::Precondition;
@@ -34,7 +34,7 @@ impl ImportMode {
         ImportMode::UpdateTwinIfMatchETag,
     ];
 
-    /// In any case: SDKs disagree about it. Errors: ArgumentInvalid.
+    /// Parses a mode case-insensitively, because SDKs differ in their spelling. Errors: ArgumentInvalid.
     pub(crate) fn parse(text: &str) -> Result<Self, ApiError> {
         let text = tidy(text);
         let mut all = ImportMode::ALL.into_iter();
@@ -67,7 +67,7 @@ impl ImportMode {
         )
     }
 
-    /// Whether the identity stays as it is.
+    /// Returns whether the mode changes only the twin.
     pub(crate) fn is_about_the_twin(self) -> bool {
         matches!(
             self,
@@ -75,7 +75,7 @@ impl ImportMode {
         )
     }
 
-    /// The precondition of a mode that names no version.
+    /// Returns the precondition for a mode that takes no ETag.
     pub(crate) fn precondition(self) -> Precondition {
         match self {
             ImportMode::Update | ImportMode::Delete => Precondition::Any,
@@ -83,7 +83,7 @@ impl ImportMode {
         }
     }
 
-    /// None: nothing is put; the identity is to go, or stays as it is.
+    /// Returns how to write the identity, or `None` for a mode that deletes it or changes only its twin.
     pub(crate) fn put(self) -> Option<PutMode> {
         match self {
             ImportMode::Create => Some(PutMode::Create),

@@ -1,4 +1,4 @@
-//! The lines in the answer of `POST /admin/import`.
+//! The lines in the response of `POST /admin/import`.
 
 use actix_web::web::Bytes;
 use roost_actors::client::ImportProgress;
@@ -7,8 +7,7 @@ use serde::Serialize;
 use super::LineName;
 use crate::error::ApiError;
 
-/// A line of an import's answer. `progress` comes now and then, `error` for each line that failed,
-/// `result` once, at the end.
+/// A line of an import's response: `progress` periodically, `error` for each failed line, and one final `result`.
 #[derive(Debug, Serialize)]
 #[cfg_attr(test, derive(utoipa::ToSchema))]
 #[serde(
@@ -30,7 +29,7 @@ pub(crate) enum ImportReport {
         module_id: Option<String>,
         /// Name of the error, such as `DeviceAlreadyExists`.
         error_code: &'static str,
-        /// The cause, in words.
+        /// A description of the error.
         error_status: String,
     },
     Result {
@@ -38,13 +37,13 @@ pub(crate) enum ImportReport {
         line: u64,
         succeeded: u64,
         failed: u64,
-        /// Errors that were not told because the client did not read them in time.
+        /// Errors that were not reported because the client did not read them in time.
         unlisted_errors: u64,
-        /// Devices and modules for which the hub made keys, because their lines had none. They do not know them.
+        /// Devices and modules that got generated keys because their lines had none. They cannot know these keys yet.
         new_keys: u64,
         /// Whether the whole request was read.
         complete: bool,
-        /// Why not.
+        /// Why the import is incomplete.
         reason: Option<String>,
     },
 }
@@ -86,7 +85,7 @@ impl ImportReport {
     }
 
     pub(crate) fn to_line(&self) -> Bytes {
-        // Texts and numbers always serialise.
+        // Serializing strings and numbers cannot fail.
         let mut line = serde_json::to_vec(self).unwrap_or_default();
         line.extend_from_slice(b"\r\n");
         line.into()

@@ -23,37 +23,37 @@ use crate::error::ApiError;
 pub(crate) struct ImportRequest {
     id: Option<String>,
     module_id: Option<String>,
-    /// The version that the modes with `IfMatchETag` ask for.
+    /// The ETag that the `IfMatchETag` modes require.
     #[serde(rename = "eTag")]
     etag: Option<String>,
-    /// `createOrUpdate` when absent, else one of `create`, `update`, `updateIfMatchETag`,
-    /// `createOrUpdate`, `createOrUpdateIfMatchETag`, `delete`, `deleteIfMatchETag`, `updateTwin`,
-    /// `updateTwinIfMatchETag`; in any case.
+    /// `createOrUpdate` when absent, else one of `create`, `update`, `updateIfMatchETag`, `createOrUpdate`,
+    /// `createOrUpdateIfMatchETag`, `delete`, `deleteIfMatchETag`, `updateTwin`, `updateTwinIfMatchETag`;
+    /// case-insensitive.
     import_mode: Option<String>,
-    /// `enabled` (default) or `disabled`. Not looked at for modules.
+    /// `enabled` (default) or `disabled`. Ignored for modules.
     status: Option<String>,
     status_reason: Option<String>,
-    /// Absent, or without keys: an identity that is there keeps its own, a new one gets keys.
+    /// If no keys are given, an existing identity keeps its credentials and a new one gets generated keys.
     authentication: Option<AuthenticationRequest>,
     capabilities: Option<Capabilities>,
     device_scope: Option<String>,
     parent_scopes: Option<Vec<String>>,
     managed_by: Option<String>,
-    /// The version of the twin that the modes with `IfMatchETag` ask for, if it is given.
+    /// The twin's ETag, which the `IfMatchETag` modes check if it is present.
     #[serde(rename = "twinETag")]
     twin_etag: Option<String>,
-    /// The twin's tags: the identity's modes put them in place of those that are there, `updateTwin`
-    /// merges them. Absent or null: they stay as they are.
+    /// The twin's tags. `updateTwin` merges them, and the identity modes replace the existing ones. If absent or null,
+    /// they are unchanged.
     #[cfg_attr(test, schema(value_type = Option<serde_json::Value>))]
     tags: Option<Object>,
-    /// The twin's properties, likewise.
+    /// The twin's properties, handled like `tags`.
     properties: Option<ImportProperties>,
-    /// The device's login for plain MQTT, in imports only. What is absent stays as it is. Roost's own.
+    /// The device's login for plain MQTT, in imports only. Absent fields are unchanged. Roost's own.
     mqtt: Option<LoginLine>,
 }
 
 impl ImportRequest {
-    /// The ids in the line, for error messages.
+    /// Returns the ids in the line, for error messages.
     pub(crate) fn name(&self) -> LineName {
         let mode = self.import_mode.clone();
         LineName {
@@ -63,7 +63,7 @@ impl ImportRequest {
         }
     }
 
-    /// Takes out the MQTT login, which is no part of the operation.
+    /// Removes and parses the MQTT login, which is stored separately from the operation.
     pub(crate) fn take_login(&mut self) -> Result<Option<LoginChange>, ApiError> {
         let Some(login) = self.mqtt.take() else {
             return Ok(None);
@@ -90,8 +90,8 @@ impl ImportRequest {
         }))
     }
 
-    /// Errors: ArgumentNull or ArgumentInvalid for the first member that is missing or not allowed,
-    /// InvalidDeviceScope for more than one parent.
+    /// Errors: ArgumentNull or ArgumentInvalid for the first field that is missing or not allowed, InvalidDeviceScope
+    /// for more than one parent.
     pub(crate) fn operation(mut self, limits: &Limits) -> Result<BulkOperation, ApiError> {
         if self.mqtt.is_some() {
             return Err(ApiError::invalid(

@@ -22,13 +22,13 @@ pub(crate) struct ImportProperties {
     /// With `$metadata` and `$version` as they were exported, or without both.
     #[cfg_attr(test, schema(value_type = Option<serde_json::Value>))]
     desired: Option<Object>,
-    /// Likewise. Not looked at by the modes that change a twin alone.
+    /// The same format as `desired`. Ignored by the modes that change only the twin.
     #[cfg_attr(test, schema(value_type = Option<serde_json::Value>))]
     reported: Option<Object>,
 }
 
 impl ImportTwin {
-    /// The twin that is imported with an identity: the line's sections replace the stored ones. Errors:
+    /// Returns the twin that is imported with an identity: the line's sections replace the stored ones. Errors:
     /// ArgumentInvalid for a key or value that no twin may hold.
     pub(super) fn draft(
         self,
@@ -86,7 +86,7 @@ fn unversioned(object: Object, limits: &Limits) -> Result<SectionChange, TwinVio
     restored(object, false, limits)
 }
 
-/// A section that says when it was changed is put back as it was; another one replaces what is there.
+/// Restores a section exactly if it has metadata, and otherwise treats it as a replacement.
 fn restored(
     object: Object,
     versioned: bool,

@@ -1,4 +1,4 @@
-//! A module in answers.
+//! A module in responses.
 
 use roost_actors::client::IdentityView;
 use serde::Serialize;

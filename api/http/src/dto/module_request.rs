@@ -7,15 +7,15 @@ use super::AuthenticationRequest;
 use super::device_request::{managed_by, same_id};
 use crate::error::ApiError;
 
-/// A module as a back end wants it. Members that only answers have may be sent along.
+/// A request to create or update a module. Read-only fields are accepted and ignored.
 #[derive(Debug, Default, Deserialize)]
 #[cfg_attr(test, derive(utoipa::ToSchema))]
 #[cfg_attr(test, schema(as = ModuleUpdate))]
 #[serde(rename_all = "camelCase")]
 pub(crate) struct ModuleRequest {
-    /// The device in the path, when given.
+    /// If present, must match the device in the path.
     device_id: Option<String>,
-    /// The module in the path, when given.
+    /// If present, must match the module in the path.
     pub(crate) module_id: Option<String>,
     pub(crate) authentication: Option<AuthenticationRequest>,
     /// The module's manager, for example `iotEdge`; at most 128 characters.
@@ -23,7 +23,7 @@ pub(crate) struct ModuleRequest {
 }
 
 impl ModuleRequest {
-    /// Gives the owner. Errors: ArgumentInvalid when an id in the body is not the one in the path, or
+    /// Returns the validated `managedBy`. Errors: ArgumentInvalid when an id in the body is not the one in the path, or
     /// the owner's name is too long.
     pub(crate) fn check(
         self,

@@ -51,13 +51,13 @@ fn count<T: TryFrom<i64> + Into<i64>>(
     member: &str,
     given: Option<i64>,
     default: T,
-    most: T,
+    limit: T,
 ) -> Result<T, ApiError> {
-    let (given, most) = (given.unwrap_or(default.into()), most.into());
+    let (given, limit) = (given.unwrap_or(default.into()), limit.into());
     let count = T::try_from(given)
         .ok()
-        .filter(|_| (1..=most).contains(&given));
-    count.ok_or_else(|| ApiError::invalid(format!("{member} lies between 1 and {most}")))
+        .filter(|_| (1..=limit).contains(&given));
+    count.ok_or_else(|| ApiError::invalid(format!("{member} must be between 1 and {limit}")))
 }
 
 #[cfg(test)]
@@ -76,10 +76,10 @@ mod tests {
             (plain.partitions, plain.replication),
             (DEFAULT_PARTITIONS, 3)
         );
-        let most = unit(&format!(
+        let limit = unit(&format!(
             r#"{{"name":"b","replication":{MAX_REPLICATION}}}"#
         ));
-        assert_eq!(most.unwrap().replication, 7);
+        assert_eq!(limit.unwrap().replication, 7);
         for (text, member) in [
             ("{}", "name"),
             (r#"{"name":"b c"}"#, "name"),

@@ -6,14 +6,14 @@ use roost_model::{Permissions, SymmetricKey};
 
 use crate::error::ApiError;
 
-/// Errors: ArgumentNull without rights, ArgumentInvalid for what is none.
+/// Validates a policy. Errors: ArgumentNull without rights, ArgumentInvalid for an invalid name, right or key.
 pub(crate) fn check_policy(request: PolicyUpdate, name: &str) -> Result<PolicyDraft, ApiError> {
     if request.key_name.is_some_and(|given| given != name) {
         return Err(ApiError::invalid("keyName is not the name in the path"));
     }
     let rights = request
         .rights
-        .ok_or_else(|| ApiError::missing("a policy has rights"))?;
+        .ok_or_else(|| ApiError::missing("rights is required"))?;
     let permissions =
         Permissions::parse(&rights).map_err(|error| ApiError::invalid(error.to_string()))?;
     Ok(PolicyDraft {

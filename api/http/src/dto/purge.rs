@@ -1,4 +1,4 @@
-//! The answer of `DELETE /devices/{id}/commands`.
+//! The response of `DELETE /devices/{id}/commands`.
 
 use roost_model::Identity;
 use serde::Serialize;

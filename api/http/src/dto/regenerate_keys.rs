@@ -15,8 +15,8 @@ use crate::error::ApiError;
 #[cfg_attr(test, schema(as = BulkRegenerateDeviceKey))]
 #[serde(rename_all = "camelCase")]
 pub(crate) struct RegenerateKeysRequest {
-    /// `primaryKey`, `secondaryKey`, `both`, or `swap`: the two change places. Also `primary` and
-    /// `secondary`.
+    /// `primaryKey`, `secondaryKey`, `both`, or `swap` to exchange the two. `primary` and `secondary` are also
+    /// accepted.
     policy_key: Option<String>,
     pub(crate) devices: Option<Vec<RegenerateKeyRequest>>,
 }
@@ -31,7 +31,7 @@ pub(crate) struct RegenerateKeyRequest {
     module_id: Option<String>,
 }
 
-/// The new keys, and what failed. When something failed, it has the members of an error as well.
+/// The new keys and the failures. If anything failed, it also has the fields of an error.
 #[derive(Debug, Serialize)]
 #[cfg_attr(test, derive(utoipa::ToSchema))]
 #[cfg_attr(test, schema(as = BulkRegenerateKeyResult))]
@@ -46,7 +46,7 @@ pub(crate) struct RegenerateKeysResult {
     pub(crate) error: Option<ErrorBody>,
 }
 
-/// An identity's keys as they are now.
+/// An identity's current keys.
 #[derive(Debug, Serialize)]
 #[cfg_attr(test, derive(utoipa::ToSchema))]
 #[cfg_attr(test, schema(as = RegenerateKeyResult))]
@@ -59,7 +59,7 @@ pub(crate) struct RotatedKeys {
     secondary_key: String,
 }
 
-/// An identity whose keys are as they were.
+/// An identity whose keys could not be changed.
 #[derive(Debug, Serialize)]
 #[cfg_attr(test, derive(utoipa::ToSchema))]
 #[cfg_attr(test, schema(as = RegenerateDeviceKeyError))]
@@ -90,7 +90,7 @@ impl RegenerateKeysRequest {
 }
 
 impl RegenerateKeyRequest {
-    /// Errors: ArgumentInvalid for what is no id.
+    /// Errors: ArgumentInvalid for an invalid id.
     pub(crate) fn identity(&self) -> Result<Identity, ApiError> {
         let invalid = |error: roost_model::InvalidId| ApiError::invalid(error.to_string());
         let device = self.id.as_deref().unwrap_or_default();
@@ -120,11 +120,11 @@ impl RegenerateKeysResult {
         }
     }
 
-    /// The error text about the identities whose keys were not changed.
+    /// Returns the error text about the identities whose keys were not changed.
     pub(crate) fn failure(&self) -> String {
         match self.errors.as_slice() {
-            [only] => format!("the keys are as they were: {}", only.error_status),
-            all => format!("the keys of {} identities are as they were", all.len()),
+            [only] => format!("the keys were not changed: {}", only.error_status),
+            all => format!("the keys of {} identities were not changed", all.len()),
         }
     }
 

@@ -1,4 +1,4 @@
-//! The answer of `GET /statistics/devices`.
+//! The response of `GET /statistics/devices`.
 
 use serde::Serialize;
 

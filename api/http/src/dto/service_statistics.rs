@@ -1,4 +1,4 @@
-//! The answer of `GET /statistics/service`.
+//! The response of `GET /statistics/service`.
 
 use serde::Serialize;
 

@@ -1,8 +1,8 @@
-//! The schema of a twin in answers.
+//! The schema of a twin in responses.
 
 use utoipa::ToSchema;
 
-/// A twin, with what the registry knows of its owner. Source: IoT Hub service API 2021-04-12, `Twin`.
+/// A twin, with the registry fields of its identity. Source: IoT Hub service API 2021-04-12, `Twin`.
 #[derive(ToSchema)]
 #[schema(as = Twin, rename_all = "camelCase")]
 #[expect(
@@ -11,13 +11,13 @@ use utoipa::ToSchema;
 )]
 pub(crate) struct TwinDocumentSchema {
     device_id: String,
-    /// Of a module's twin only.
+    /// Present only in a module's twin.
     module_id: Option<String>,
     /// Changes with tags and desired properties; the header `ETag` has it in quotes.
     etag: String,
     /// The entity tag of the identity.
     device_etag: String,
-    /// `enabled` or `disabled`; of a module: its device's.
+    /// `enabled` or `disabled`. A module has the status of its device.
     status: String,
     status_reason: Option<String>,
     status_update_time: String,
@@ -33,7 +33,7 @@ pub(crate) struct TwinDocumentSchema {
     model_id: String,
     /// Counts changes of anything in the twin.
     version: u64,
-    /// The back end's own; devices don't see them.
+    /// Visible only to back ends.
     #[schema(value_type = Object)]
     tags: (),
     properties: TwinPropertiesSchema,

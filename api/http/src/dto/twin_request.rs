@@ -7,12 +7,12 @@ use serde::{Deserialize, Deserializer};
 
 use crate::error::ApiError;
 
-/// A change of a twin. Members that only the hub or the device writes may be sent along, and are ignored.
+/// A twin update. Fields that only the hub or the device may write are ignored.
 #[derive(Debug, Deserialize)]
 #[cfg_attr(test, derive(utoipa::ToSchema))]
 #[cfg_attr(test, schema(as = TwinUpdate))]
 pub(crate) struct TwinRequest {
-    /// Absent: they stay as they are. `null`: none are left.
+    /// Unchanged if absent, and cleared if `null`.
     #[serde(default, deserialize_with = "given")]
     #[cfg_attr(test, schema(value_type = Option<serde_json::Value>))]
     tags: Option<Option<Object>>,
@@ -25,13 +25,13 @@ pub(crate) struct TwinRequest {
 #[cfg_attr(test, derive(utoipa::ToSchema))]
 #[cfg_attr(test, schema(as = TwinUpdateProperties))]
 pub(crate) struct TwinRequestProperties {
-    /// Absent: they stay as they are. `null`: none are left.
+    /// Unchanged if absent, and cleared if `null`.
     #[serde(default, deserialize_with = "given")]
     #[cfg_attr(test, schema(value_type = Option<serde_json::Value>))]
     desired: Option<Option<Object>>,
 }
 
-/// Tells `null` from nothing at all.
+/// Distinguishes an explicit `null` from an absent field.
 fn given<'de, D: Deserializer<'de>>(deserializer: D) -> Result<Option<Option<Object>>, D::Error> {
     Option::deserialize(deserializer).map(Some)
 }
@@ -66,7 +66,7 @@ fn change(
     limits: &Limits,
 ) -> Result<SectionChange, ApiError> {
     let Some(object) = section else {
-        // A replacement tells the device all that is left, which is nothing.
+        // A replacement sends the device the whole section, which is now empty.
         let nothing = || Patch::new(Object::default(), limits).map(SectionChange::Replace);
         return match replace {
             true => nothing().map_err(|error| ApiError::invalid(error.to_string())),

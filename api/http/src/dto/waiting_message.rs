@@ -10,19 +10,19 @@ use serde::Serialize;
 
 use super::Properties;
 
-/// A message that waits for a device, or that the device holds.
+/// A message that is queued for a device or locked by it.
 #[derive(Debug, Serialize)]
 #[cfg_attr(test, derive(utoipa::ToSchema))]
 #[cfg_attr(test, schema(as = WaitingMessage))]
 #[serde(rename_all = "camelCase")]
 pub(crate) struct WaitingMessageDocument {
-    /// Until when a receiver holds it, if one does; the time may be past.
+    /// When the receiver's lock expires, if there is one. The time may be in the past.
     locked_until_utc: Option<String>,
     #[serde(flatten)]
     message: MessageDocument,
 }
 
-/// A message that was given up.
+/// A dead-lettered message.
 #[derive(Debug, Serialize)]
 #[cfg_attr(test, derive(utoipa::ToSchema))]
 #[cfg_attr(test, schema(as = DeadLetter))]
@@ -48,7 +48,7 @@ struct MessageDocument {
     delivery_count: u8,
     /// `none`, `positive`, `negative` or `full`.
     ack: &'static str,
-    /// By the names that events have, such as `message-id`.
+    /// Named as in events, such as `message-id`.
     system_properties: BTreeMap<&'static str, String>,
     #[cfg_attr(test, schema(value_type = BTreeMap<String, Option<String>>))]
     properties: Properties,

@@ -7,7 +7,7 @@ use actix_web::http::header;
 
 use super::{ApiError, Code, REQUEST_ID_HEADER};
 
-/// The version of the protocol that every answer states, whatever the request says.
+/// The version of the protocol that every response states, whatever the request says.
 pub(crate) const BLOB_VERSION: (&str, &str) = ("x-ms-version", "2021-08-06");
 
 macro_rules! blob_codes {
@@ -56,7 +56,7 @@ blob_codes! {
 }
 
 impl ApiError {
-    /// The same refusal for a client of the Blob protocol. It keeps a code of that protocol, and else gets the nearest.
+    /// Converts the error for a Blob client. Keeps an existing Blob code, and otherwise uses `code` or the nearest.
     pub(crate) fn for_blob_client(mut self, code: Option<BlobCode>) -> ApiError {
         let nearest = match self.code.status().as_u16() {
             401 => BlobCode::InvalidAuthenticationInfo,

@@ -11,7 +11,7 @@ pub(crate) struct ErrorBody {
     #[serde(rename = "Message")]
     #[cfg_attr(test, schema(example = "ErrorCode:DeviceNotFound;dev1"))]
     pub(crate) message: String,
-    /// Ties the answer to a line in the log.
+    /// Ties the response to a line in the log.
     #[serde(rename = "ExceptionMessage")]
     pub(crate) exception_message: String,
     /// Six digits; the first three are the HTTP status.

@@ -32,9 +32,9 @@ pub(super) const ENUMERATED: [&str; 23] = [
 
 /// The name, number and status of a refusal.
 ///
-/// Most come from [`ErrorCode`]. The ones here are answers of HTTP itself, with names like its own. The C# SDK looks
-/// names up in an enumeration of its own, which has neither all of those nor any of these: a refusal with another
-/// name is an `InvalidErrorCode` there, and the class of its exception follows the status.
+/// Most come from [`ErrorCode`]. The constants here are generic HTTP errors, named in the same style. The C# SDK's
+/// enumeration lacks these and some of the others: it reports an unknown name as `InvalidErrorCode` and picks the
+/// exception class by status.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) struct Code {
     pub(crate) number: u32,
@@ -61,7 +61,7 @@ impl Code {
         }
     }
 
-    /// The code for an answer that only has a status, from the framework below the routes.
+    /// Returns the code for a bare status produced by the web framework.
     pub(crate) fn of_status(status: StatusCode) -> Self {
         match status.as_u16() {
             403 => Code::FORBIDDEN,
@@ -77,8 +77,8 @@ impl Code {
         }
     }
 
-    /// The name, or the nearest one that the C# SDK's enumeration has. For names inside of documents: there that SDK
-    /// reads no document at all when it does not know one.
+    /// Returns the name, or the nearest one in the C# SDK's enumeration. Use it for names inside documents, because
+    /// that SDK fails to parse a document with an unknown name.
     pub(crate) fn enumerated_name(self) -> &'static str {
         if ENUMERATED.contains(&self.name) {
             return self.name;

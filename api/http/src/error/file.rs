@@ -9,7 +9,7 @@ use roost_model::file::{FileRefusal, InvalidFileName};
 
 use super::{ApiError, BlobCode, Code};
 
-/// A refusal with its code in each protocol. As an [`ApiError`] it has that of IoT Hub.
+/// An error with a code for each protocol. Converting it to [`ApiError`] selects the IoT Hub code.
 #[derive(Debug)]
 pub(crate) struct FileFailure {
     error: Box<ApiError>,
@@ -33,7 +33,7 @@ impl FileFailure {
         }
     }
 
-    /// A failure that a retry may overcome. Its cause names nodes and disks, and so stays in the log.
+    /// Reports a retryable failure. The cause names nodes and disks, so it is only logged.
     fn unavailable(text: &str, cause: impl std::fmt::Display) -> FileFailure {
         ApiError::new(ErrorCode::ServiceUnavailable, text)
             .because(cause)
@@ -85,7 +85,7 @@ impl From<FileRefusal> for FileFailure {
             FileRefusal::AlreadyExists | FileRefusal::OfBackEnd => BlobCode::BlobAlreadyExists,
             FileRefusal::ConditionNotMet => BlobCode::ConditionNotMet,
             FileRefusal::HeadersTooLarge => BlobCode::MetadataTooLarge,
-            // Blob storage is never full. Clients repeat a 5xx for a minute, and report a 413 at once.
+            // Blob storage has no code for being full. Clients retry a 5xx for a minute, but report a 413 immediately.
             FileRefusal::TooLarge(_) | FileRefusal::QuotaExceeded(_) | FileRefusal::NoSpace => {
                 BlobCode::RequestBodyTooLarge
             }
@@ -148,7 +148,7 @@ impl From<FileError> for FileFailure {
             FileError::Read(error) => {
                 FileFailure::unavailable("no reachable node has the file's bytes: try again", error)
             }
-            // The owner's object store has failed, and the owner must learn how.
+            // The object store belongs to the hub's owner, who needs the details of its failure.
             FileError::Hub(error) if error.code() == ErrorCode::GenericBadGateway => {
                 ApiError::new(error.code(), error.to_string()).into()
             }

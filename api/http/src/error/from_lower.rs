@@ -20,7 +20,7 @@ impl From<HubError> for ApiError {
     }
 }
 
-/// The reason of a refused credential stays in the log, as it would help to guess one; only a wrong hub is named.
+/// The reason for rejecting a credential is only logged, as it would help an attacker. Only a wrong hub is reported.
 impl From<Refusal> for ApiError {
     fn from(refusal: Refusal) -> Self {
         let code = Code::from(refusal.code());

@@ -13,7 +13,7 @@ pub(crate) struct ProvisioningErrorBody {
     /// Six digits; the first three are the HTTP status.
     #[cfg_attr(test, schema(example = 401002))]
     error_code: u32,
-    /// Ties the answer to a line in the log.
+    /// Ties the response to a line in the log.
     tracking_id: String,
     message: String,
     timestamp_utc: String,
@@ -31,7 +31,7 @@ impl ProvisioningErrorBody {
 }
 
 impl ApiError {
-    /// The same refusal with the body of the provisioning service.
+    /// Returns the same refusal with the body of the provisioning service.
     pub(crate) fn for_provisioning_client(mut self) -> ApiError {
         self.is_for_provisioning = true;
         self

@@ -81,7 +81,7 @@ fn a_wrong_method_names_the_right_ones() {
 }
 
 #[test]
-fn inside_of_documents_only_names_stand_that_every_sdk_knows() {
+fn documents_use_only_error_names_that_every_sdk_knows() {
     let name = |code: ErrorCode| Code::from(code).enumerated_name();
     assert_eq!(name(ErrorCode::DeviceNotFound), "DeviceNotFound");
     assert_eq!(name(ErrorCode::InvalidDeviceScope), "ArgumentInvalid");

@@ -7,7 +7,7 @@ use uuid::Uuid;
 
 use crate::clock;
 
-/// The id that ties an answer to its line in the log.
+/// The id that ties a response to its line in the log.
 #[derive(Debug, Clone)]
 pub(crate) struct Tracking {
     id: Uuid,
@@ -26,7 +26,7 @@ impl Tracking {
         self.at
     }
 
-    /// The bare id, as in `x-ms-request-id`.
+    /// Returns the bare id, as in `x-ms-request-id`.
     pub(crate) fn id(&self) -> String {
         self.id.to_string()
     }

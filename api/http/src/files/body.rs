@@ -1,4 +1,4 @@
-//! The body of a request that may be of any length, and may take any time while it is not silent.
+//! Streaming request bodies of any length, limited only by an idle timeout.
 
 use std::io;
 use std::time::Duration;
@@ -14,12 +14,12 @@ use tokio::time::timeout;
 use crate::call::{Call, Caller};
 use crate::error::{ApiError, BlobCode, FileFailure};
 
-/// How long a body that is read into memory may be silent. The file store has the same limit for all others.
-const SILENCE_TIMEOUT: Duration = Duration::from_secs(60);
+/// The idle timeout of a body that is read into memory. The file store applies the same limit to streamed bodies.
+const IDLE_TIMEOUT: Duration = Duration::from_secs(60);
 /// The longest refused body that is still read. No SDK sends more in one request.
 const MAX_DISCARDED_BYTES: u64 = 256 << 20;
 const DISCARD_TIMEOUT: Duration = Duration::from_secs(30);
-const DISCARD_SILENCE_TIMEOUT: Duration = Duration::from_secs(2);
+const DISCARD_IDLE_TIMEOUT: Duration = Duration::from_secs(2);
 
 pub(crate) struct LongBody {
     payload: Payload,
@@ -37,7 +37,7 @@ impl LongBody {
         })
     }
 
-    /// The bytes for the file store. They end with an error if the caller's policy loses its right.
+    /// Returns the bytes for the file store. They end with an error if the caller's policy loses its right.
     pub(crate) fn stream(
         &mut self,
         md5: Option<[u8; 16]>,
@@ -56,7 +56,7 @@ impl LongBody {
         }
     }
 
-    /// All the bytes, if they are at most `limit`.
+    /// Reads the whole body, and fails if it exceeds `limit` bytes.
     pub(crate) async fn read(&mut self, limit: u64) -> Result<Vec<u8>, FileFailure> {
         let too_large = || {
             let text = format!(
@@ -70,7 +70,7 @@ impl LongBody {
         }
         let (mut stream, mut all) = (self.stream(None).bytes, Vec::new());
         loop {
-            let next = timeout(SILENCE_TIMEOUT, stream.try_next()).await;
+            let next = timeout(IDLE_TIMEOUT, stream.try_next()).await;
             let next = next.unwrap_or_else(|_| Err(io::ErrorKind::TimedOut.into()));
             match next.map_err(WriteError::Body)? {
                 None => return Ok(all),
@@ -80,8 +80,8 @@ impl LongBody {
         }
     }
 
-    /// Reads what is left of a refused body. Most clients send all of it before they look for an answer, and would
-    /// report a broken connection instead of the refusal.
+    /// Drains the rest of a rejected body. Most clients send all of it before they read the response, and would
+    /// otherwise report a broken connection instead of the error.
     pub(crate) async fn discard(mut self) {
         if self
             .length
@@ -93,7 +93,7 @@ impl LongBody {
         let discard = async {
             while discarded <= MAX_DISCARDED_BYTES
                 && let Ok(Some(Ok(bytes))) =
-                    timeout(DISCARD_SILENCE_TIMEOUT, self.payload.next()).await
+                    timeout(DISCARD_IDLE_TIMEOUT, self.payload.next()).await
             {
                 discarded += bytes.len() as u64;
             }

@@ -8,7 +8,7 @@ use roost_model::file::{FileCondition, FileRefusal, StoredFile};
 
 use crate::headers;
 
-/// What the commit or the deletion must check. `current` is the file as it was a moment ago.
+/// Returns the condition that a commit or deletion must check. `current` is the file as last read.
 pub(crate) fn write_condition(
     headers: &HeaderMap,
     current: Option<&StoredFile>,
@@ -40,7 +40,7 @@ pub(crate) fn write_condition(
     }
 }
 
-/// Whether `If-Match`, or else `If-Unmodified-Since`, holds.
+/// Returns whether `If-Match`, or else `If-Unmodified-Since`, holds.
 pub(super) fn is_expected(headers: &HeaderMap, file: &StoredFile) -> bool {
     match headers::if_match(headers) {
         Some(condition) => condition.allows(Some(file.etag)),
@@ -48,7 +48,7 @@ pub(super) fn is_expected(headers: &HeaderMap, file: &StoredFile) -> bool {
     }
 }
 
-/// Whether `If-None-Match`, or else `If-Modified-Since`, says that the client has this version.
+/// Returns whether `If-None-Match`, or else `If-Modified-Since`, says that the client has this version.
 pub(super) fn is_known(headers: &HeaderMap, file: &StoredFile) -> bool {
     match headers.contains_key(header::IF_NONE_MATCH) {
         true => headers::if_none_match(headers, file.etag),
@@ -56,7 +56,7 @@ pub(super) fn is_known(headers: &HeaderMap, file: &StoredFile) -> bool {
     }
 }
 
-/// Whether a range applies. With an `If-Range` of another version, the client wants the whole file.
+/// Returns whether a range applies. With an `If-Range` of another version, the client wants the whole file.
 pub(super) fn allows_range(headers: &HeaderMap, file: &StoredFile) -> bool {
     let Some(value) = headers.get(header::IF_RANGE) else {
         return true;
@@ -65,7 +65,7 @@ pub(super) fn allows_range(headers: &HeaderMap, file: &StoredFile) -> bool {
     etag == Some(file.etag) || is_modified_since(headers, header::IF_RANGE, file) == Some(false)
 }
 
-/// `None` if the header is absent or no date.
+/// Returns `None` if the header is absent or not a date.
 fn is_modified_since(headers: &HeaderMap, name: HeaderName, file: &StoredFile) -> Option<bool> {
     let date = httpdate::parse_http_date(headers.get(name)?.to_str().ok()?).ok()?;
     Some(file.modified_at.as_secs() > date.duration_since(UNIX_EPOCH).ok()?.as_secs())

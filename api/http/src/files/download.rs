@@ -13,7 +13,7 @@ use super::{conditions, properties, range};
 use crate::call::Call;
 use crate::error::FileFailure;
 
-/// The file or a range of it. If its bytes break off, the connection is cut before the stated length.
+/// Streams the file or a range of it. If reading fails, the connection is closed short of the declared length.
 pub(crate) async fn download(call: &Call, file: &StoredFile) -> Result<HttpResponse, FileFailure> {
     let (headers, size) = (call.headers(), file.content.size);
     if !conditions::is_expected(headers, file) {
@@ -49,7 +49,7 @@ pub(crate) async fn download(call: &Call, file: &StoredFile) -> Result<HttpRespo
     let bytes = bytes.map(move |bytes| {
         let bytes = caller.revalidate().map_err(io::Error::other).and(bytes);
         bytes.inspect_err(|error| {
-            tracing::warn!(hub = caller.hub_label(), file = %name, %error, "a download broke off");
+            tracing::warn!(hub = caller.hub_label(), file = %name, %error, "a download was interrupted");
         })
     });
     Ok(response.body(SizedStream::new(range.end - range.start, bytes)))

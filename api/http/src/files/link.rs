@@ -13,14 +13,15 @@ use crate::params::Params;
 
 const RETRY_AFTER_SECONDS: u16 = 10;
 
-/// The link in a request to `/files/{path}`. A device named `d` reads its uploads with a query, and a link has none.
+/// Extracts the link token from a request to `/files/{path}`. A device named `d` uses the same prefix for its uploads,
+/// but with a signature in the query.
 pub(crate) fn link_token(request: &HttpRequest, params: &Params) -> Option<LinkToken> {
     let is_read = matches!(*request.method(), Method::GET | Method::HEAD);
     let token = params.get("path").strip_prefix("d/")?.parse().ok();
     token.filter(|_| is_read && !request.query_string().contains("sig="))
 }
 
-/// The file or a range of it. A download that has begun outlives the link.
+/// Streams the linked file or a range of it. A download in progress continues after the link expires.
 pub(crate) async fn download_link(
     call: &Call,
     token: LinkToken,

@@ -1,4 +1,4 @@
-//! What a writer's headers say about a file, and how a reader gets that back.
+//! Converts between HTTP headers and the properties of a file.
 
 use actix_web::HttpResponseBuilder;
 use actix_web::http::header::{self, HeaderMap, HeaderName, HeaderValue};
@@ -11,7 +11,7 @@ use crate::error::{BlobCode, FileFailure};
 const METADATA_PREFIX: &str = "x-ms-meta-";
 const FILE_MD5: &str = "x-ms-blob-content-md5";
 
-/// The properties of a file. The plain headers count only if the request's body `is_file`, and not a block list.
+/// Reads a file's properties. The standard content headers apply only if the body `is_file`, not a block list.
 pub(crate) fn properties(headers: &HeaderMap, is_file: bool) -> Result<FileHeaders, FileFailure> {
     let text = |value: &HeaderValue| String::from_utf8_lossy(value.as_bytes()).into_owned();
     let property = |of_blob: &str, plain: HeaderName| {
@@ -35,7 +35,7 @@ pub(crate) fn properties(headers: &HeaderMap, is_file: bool) -> Result<FileHeade
     })
 }
 
-/// The MD5 that the request's body must have. That of the file counts as well if the body `is_file`.
+/// Returns the expected MD5 of the body. If the body `is_file`, falls back to the MD5 declared for the file.
 pub(crate) fn content_md5(
     headers: &HeaderMap,
     is_file: bool,
@@ -63,7 +63,7 @@ fn md5(headers: &HeaderMap, name: &str) -> Result<Option<[u8; 16]>, FileFailure>
     digest.map(Some).ok_or_else(invalid)
 }
 
-/// Adds a file's properties to the answer that carries it, or a range of it.
+/// Adds a file's properties to the response that carries it, or a range of it.
 pub(super) fn describe(
     response: &mut HttpResponseBuilder,
     properties: &FileHeaders,

@@ -4,8 +4,8 @@ use std::ops::Range;
 
 use crate::error::{BlobCode, FileFailure};
 
-/// The part of a file of `size` bytes that a `Range` header means. `None` is the whole file: a server may ignore what
-/// it does not understand, such as several ranges.
+/// Parses a `Range` header for a file of `size` bytes. Returns `None` for the whole file: a server may ignore what it
+/// does not support, such as multiple ranges.
 pub(super) fn parse(header: &str, size: u64) -> Result<Option<Range<u64>>, FileFailure> {
     let bounds = header
         .trim()

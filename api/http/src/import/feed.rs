@@ -1,4 +1,4 @@
-//! From the request's body to the import's work.
+//! Forwards the request body to the import task.
 
 use std::time::Duration;
 
@@ -7,8 +7,7 @@ use futures::StreamExt;
 use tokio::sync::mpsc;
 use tokio_util::sync::CancellationToken;
 
-/// The idle timeout of an import's body.
-const SILENCE: Duration = Duration::from_secs(60);
+const IDLE_TIMEOUT: Duration = Duration::from_secs(60);
 
 /// Why a body ended early.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
@@ -21,7 +20,7 @@ pub(super) enum BodyEnd {
     Stopping,
 }
 
-/// Passes the body on, as fast as it is worked on.
+/// Forwards the body to `chunks`, with back-pressure.
 pub(super) async fn run(
     mut payload: web::Payload,
     chunks: mpsc::Sender<Result<Bytes, BodyEnd>>,
@@ -31,7 +30,7 @@ pub(super) async fn run(
         let next = tokio::select! {
             biased;
             () = shutdown.cancelled() => Some(Err(BodyEnd::Stopping)),
-            next = tokio::time::timeout(SILENCE, payload.next()) => match next {
+            next = tokio::time::timeout(IDLE_TIMEOUT, payload.next()) => match next {
                 Ok(Some(Ok(bytes))) => Some(Ok(bytes)),
                 Ok(Some(Err(_))) => Some(Err(BodyEnd::Broken)),
                 Ok(None) => None,

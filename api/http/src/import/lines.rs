@@ -1,20 +1,20 @@
-//! From chunks of bytes to lines.
+//! Splits a stream of byte chunks into lines.
 
-/// The longest line: a device with a twin at its limits, escaped as JSON may be, and its metadata.
+/// Fits a device with a twin of maximum size, including JSON escapes and metadata.
 pub(super) const MAX_LINE_BYTES: usize = 1 << 20;
 
-/// Cuts bytes into lines, whatever the pieces they come in.
+/// A line splitter that works across chunk boundaries.
 #[derive(Debug, Default)]
 pub(super) struct Lines {
-    /// The begin of a line whose end has not come yet.
+    /// The start of an unterminated line.
     rest: Vec<u8>,
-    /// A line that came in pieces.
+    /// A line reassembled from several chunks.
     whole: Vec<u8>,
-    /// The line at hand is too long: it is passed over.
+    /// Whether the current line is too long and is being discarded.
     skipping: bool,
 }
 
-/// One line, without its end.
+/// One line, without its line feed.
 #[derive(Debug, PartialEq, Eq)]
 pub(super) enum Line<'a> {
     Text(&'a [u8]),
@@ -22,8 +22,7 @@ pub(super) enum Line<'a> {
 }
 
 impl Lines {
-    /// Takes the next line that ends in `bytes` out of them; none when there is no more, and what is
-    /// left was kept for later.
+    /// Consumes and returns the next complete line of `bytes`. If there is none, buffers the rest and returns `None`.
     pub(super) fn next<'l, 'b: 'l>(&'l mut self, bytes: &mut &'b [u8]) -> Option<Line<'l>> {
         let Some(end) = bytes.iter().position(|byte| *byte == b'\n') else {
             self.keep(std::mem::take(bytes));
@@ -45,7 +44,7 @@ impl Lines {
         Some(Line::Text(&self.whole))
     }
 
-    /// The line that no line end follows.
+    /// Returns the final, unterminated line.
     pub(super) fn last(&self) -> Option<Line<'_>> {
         if self.skipping {
             Some(Line::TooLong)
@@ -102,7 +101,7 @@ mod tests {
     }
 
     #[test]
-    fn a_line_that_is_too_long_is_told_and_the_next_one_is_read() {
+    fn an_overlong_line_is_reported_and_the_next_one_is_read() {
         let longest = vec![b'x'; MAX_LINE_BYTES];
         let longest_text = String::from_utf8(longest.clone()).unwrap();
         let found = lines(&[&longest, b"\n{2}\n"]);

@@ -11,13 +11,13 @@ use roost_model::{DeviceId, ErrorCode, Identity};
 use crate::dto::LineName;
 use crate::error::ApiError;
 
-/// Logins that wait for a partition which has not caught up.
+/// The maximum number of logins that wait for a lagging partition.
 const MAX_PENDING: usize = 200_000;
 const CONCURRENCY: usize = 128;
 
 type ByLine = BTreeMap<(u64, DeviceId), LoginChange>;
 
-/// Cheap to clone.
+/// Logins that wait for their identities to be stored. Cheap to clone.
 #[derive(Debug, Clone, Default)]
 pub(crate) struct PendingLogins(Arc<Mutex<ByLine>>);
 

@@ -1,8 +1,8 @@
-//! Counts the identities for which the hub made keys, because their lines had none: their devices do not know them.
+//! Counts the identities that got generated keys because their lines had none. Their devices do not know these keys.
 //!
-//! An identity that is there keeps its keys, and an operation tells only whether it failed. So a question goes before
-//! one that may find its identity there or not: a change to its twin under a condition that never holds. The reason of
-//! the refusal says whether there is such an identity.
+//! An existing identity keeps its keys, but an operation reports only whether it failed. So each create-or-update is
+//! preceded by a probe: a twin update whose precondition never holds. The probe's error shows whether the identity
+//! exists.
 
 use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
@@ -17,9 +17,9 @@ pub(super) struct NewKeys(Arc<Mutex<State>>);
 
 #[derive(Debug, Default)]
 struct State {
-    /// By line, those that are not done.
+    /// The unfinished operations, by line.
     open: BTreeMap<(u64, Identity), Known>,
-    /// Questions that were answered; the hub counts each as a failure.
+    /// Completed probes. The hub counts each as a failure.
     answered: u64,
     /// Identities that got keys.
     made: u64,
@@ -28,7 +28,7 @@ struct State {
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 enum Known {
     Asked,
-    /// It gets keys, unless the operation fails.
+    /// The identity does not exist, so it gets keys unless the operation fails.
     Missing,
 }
 
@@ -37,7 +37,7 @@ impl NewKeys {
         self.0.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
-    /// The question that has to go before an operation, if one has to.
+    /// Returns the probe to send before `operation`, if it needs one.
     pub(super) fn question(&self, line: u64, operation: &BulkOperation) -> Option<BulkOperation> {
         let BulkOperation::Put { draft, mode, .. } = operation else {
             return None;
@@ -57,7 +57,7 @@ impl NewKeys {
         })
     }
 
-    /// Takes in why something that was to be done for an identity failed. Whether it was but a question.
+    /// Records a failure for an identity. Returns whether it was the expected failure of a probe.
     pub(super) fn is_answer(&self, line: u64, identity: &Identity, code: ErrorCode) -> bool {
         let mut state = self.state();
         let key = (line, identity.clone());
@@ -73,7 +73,7 @@ impl NewKeys {
         }
     }
 
-    /// The progress without questions, and how many identities have got keys.
+    /// Returns the progress excluding probes, and the number of identities with generated keys.
     pub(super) fn count(&self, progress: ImportProgress) -> (ImportProgress, u64) {
         let mut state = self.state();
         while let Some(first) = state.open.first_entry()
@@ -112,7 +112,7 @@ mod tests {
     }
 
     #[test]
-    fn identities_that_were_not_there_and_are_made_have_new_keys() {
+    fn only_created_identities_count_as_having_new_keys() {
         let keys = NewKeys::default();
         let is_answer = |line, id: &str, code| keys.is_answer(line, &id.parse().unwrap(), code);
         for (line, id) in [(1, "new"), (2, "there"), (3, "refused")] {

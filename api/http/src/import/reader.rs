@@ -1,8 +1,8 @@
-//! From the bytes of a request to the documents in it.
+//! Extracts JSON documents from the body of an import.
 //!
 //! ```text
 //!  bytes ─ UTF-16 is decoded ─► lines ─┬ the first one is a document ─► so is each, as in `devices.txt`
-//!                                      └ it is none ─► a list, a table, documents over several lines
+//!                                      └ otherwise ─► a list, a table, documents over several lines
 //! ```
 
 use std::borrow::Cow;
@@ -13,10 +13,10 @@ use roost_model::text::{self, Decoder, Documents, Found, InvalidDocument, Invali
 use super::lines::{Line, Lines, MAX_LINE_BYTES};
 use crate::error::ApiError;
 
-/// As many bytes tell whether a text is UTF-16.
+/// The number of leading bytes needed to detect UTF-16.
 const HEAD_BYTES: usize = 4;
 
-/// Finds documents in bytes that come piece by piece.
+/// An incremental parser that finds documents in a stream of chunks.
 #[derive(Debug)]
 pub(crate) struct Reader {
     encoding: Encoding,
@@ -35,7 +35,7 @@ pub(crate) struct Item {
 
 #[derive(Debug)]
 pub(crate) enum Content {
-    /// Or the rest of a document that was told with an earlier line.
+    /// A blank line, or the continuation of a document that was reported with an earlier line.
     Nothing,
     Document(String),
     Wrong(ApiError),
@@ -43,9 +43,9 @@ pub(crate) enum Content {
 
 #[derive(Debug)]
 enum Encoding {
-    /// With what has come so far.
+    /// Not detected yet. Holds the bytes received so far.
     Unknown(Vec<u8>),
-    /// UTF-8, or what is to be told line by line.
+    /// UTF-8. Invalid bytes are reported line by line.
     Plain,
     Wide(Decoder),
 }
@@ -53,18 +53,18 @@ enum Encoding {
 #[derive(Debug)]
 enum Form {
     Unknown,
-    /// A document a line.
+    /// One document per line.
     Lines,
     /// Documents in any form, and the number of the line before their first one.
     Loose(Box<Documents>, u64),
-    /// Nothing can be made of the rest.
+    /// The rest of the input cannot be parsed.
     Lost,
 }
 
 // === impl Reader ===
 
 impl Reader {
-    /// For a text whose first line has this number.
+    /// Creates a reader that numbers lines from `first_line`.
     pub(crate) fn new(first_line: u64) -> Self {
         Reader {
             encoding: Encoding::Unknown(Vec::new()),
@@ -80,7 +80,7 @@ impl Reader {
         self.cut(decoded)
     }
 
-    /// Returns the items behind the last line break.
+    /// Returns the items after the last line break.
     pub(crate) fn end(mut self) -> Vec<Item> {
         let decoded = self.encoding.finish();
         let mut items = self.cut(decoded.map(Cow::Owned));
@@ -165,7 +165,7 @@ impl Encoding {
     }
 }
 
-/// JSON in UTF-8 has no zeros, and in UTF-16 every second byte of its first characters is one.
+/// Detects UTF-16 by its byte order mark or by zero bytes, which JSON in UTF-8 never has.
 fn is_wide(head: &[u8]) -> bool {
     head.starts_with(b"\xff\xfe")
         || head.starts_with(b"\xfe\xff")
@@ -230,7 +230,7 @@ impl Form {
     }
 }
 
-/// The error of a text that should be a document; none if it is one.
+/// Returns the parse error of `text`, or `None` if it is a valid document.
 pub(super) fn fault(text: &str) -> Option<ApiError> {
     text::document(text).err().map(|fault| malformed(&fault))
 }
@@ -239,7 +239,7 @@ fn malformed(fault: &InvalidDocument) -> ApiError {
     ApiError::malformed(format!("column {}: {}", fault.column, fault.cause))
 }
 
-/// The document of a line, which a spreadsheet may have put into quotes.
+/// Returns the document of a line, which a spreadsheet may have put into quotes.
 fn on_a_line(line: &str) -> Content {
     if line.starts_with('{') {
         return Content::Document(line.to_owned());
@@ -250,7 +250,7 @@ fn on_a_line(line: &str) -> Content {
     }
 }
 
-/// Takes out the documents that are whole. Gives why nothing can be made of the rest, if that is so.
+/// Moves the complete documents to `items`. Returns an error if the rest of the input cannot be parsed.
 fn found(documents: &mut Documents, before: u64, items: &mut Vec<Item>) -> Option<ApiError> {
     loop {
         match documents.next_found() {

@@ -12,11 +12,10 @@ use super::new_keys::NewKeys;
 use crate::dto::{ImportReport, LineName};
 use crate::error::ApiError;
 
-/// Report lines that wait for a client that does not read.
-const WAITING: usize = 8192;
+/// Report lines buffered for a client that is not reading.
+const BUFFERED_LINES: usize = 8192;
 
-/// Tells the client. Only the end is waited for: an import must not stand still because its client
-/// does not read yet.
+/// Sends reports to the client. Only the final one waits for room, so a slow reader cannot stall the import.
 #[derive(Debug, Clone)]
 pub(super) struct Reports {
     lines: mpsc::Sender<Bytes>,
@@ -27,17 +26,17 @@ pub(super) struct Reports {
 
 impl Reports {
     pub(super) fn new() -> (Self, mpsc::Receiver<Bytes>) {
-        let (lines, told) = mpsc::channel(WAITING);
+        let (lines, receiver) = mpsc::channel(BUFFERED_LINES);
         let reports = Reports {
             lines,
             new_keys: NewKeys::default(),
             logins: PendingLogins::default(),
             unlisted: Arc::default(),
         };
-        (reports, told)
+        (reports, receiver)
     }
 
-    /// Tells of operations that the hub refused.
+    /// Returns the hook that reports failed operations.
     pub(super) fn on_failure(&self) -> FailureHook {
         let reports = self.clone();
         Arc::new(move |failure| {
@@ -63,15 +62,14 @@ impl Reports {
         }
     }
 
-    /// Dropped when the client is behind: the next one says more.
+    /// Reports progress, unless the buffer is full: the next report supersedes this one.
     pub(super) fn progress(&self, progress: ImportProgress) {
         let (progress, _) = self.new_keys.count(progress);
         let report = ImportReport::progress(progress);
-        // See above.
         let _ = self.lines.try_send(report.to_line());
     }
 
-    /// Tells the end, and gives the progress that it came to. `broken`: why the request did not reach its own.
+    /// Sends the final report and returns the final progress. `broken` is the reason if the request ended early.
     pub(super) async fn result(
         &self,
         progress: ImportProgress,

@@ -1,4 +1,4 @@
-//! Reads lines and hands their operations on.
+//! The import task: parses lines and submits their operations.
 
 use std::time::{Duration, Instant};
 
@@ -19,13 +19,12 @@ use crate::error::ApiError;
 use crate::rights::check_twin;
 use crate::{json, metrics, offload};
 
-/// How often the client is told how far it is.
-const TELL: Duration = Duration::from_millis(500);
+const PROGRESS_INTERVAL: Duration = Duration::from_millis(500);
 
 /// The caller and the parameters of an import.
 pub(super) struct Order {
     pub(super) caller: Caller,
-    /// To be told at the end.
+    /// The audit record, written when the import ends.
     pub(super) record: Option<Record>,
     pub(super) first_line: u64,
 }
@@ -40,7 +39,7 @@ struct ImportTask {
     failed_logins: u64,
 }
 
-/// Works until the body ends, and tells the result when everything is done.
+/// Imports until the body ends, and reports the result when all operations have finished.
 pub(super) async fn run(
     mut chunks: mpsc::Receiver<Result<Bytes, BodyEnd>>,
     importer: Importer,
@@ -58,12 +57,12 @@ pub(super) async fn run(
         failed_logins: 0,
     };
     let mut reader = Reader::new(order.first_line);
-    let mut tick = tokio::time::interval(TELL);
+    let mut tick = tokio::time::interval(PROGRESS_INTERVAL);
     let broken = loop {
         tokio::select! {
             chunk = chunks.recv() => match chunk {
                 Some(Ok(bytes)) => {
-                    // A few bytes can end a long line.
+                    // Always offload, because even a small chunk can complete a long line.
                     let read = offload::always(move || Ok((reader.push(&bytes), reader)));
                     match read.await {
                         Ok((items, same)) => {
@@ -148,7 +147,7 @@ pub(crate) fn operation(
 }
 
 impl ImportTask {
-    /// Empty and faulty lines wait for nothing, so the task has to yield by itself.
+    /// Imports the items. Yields explicitly, because empty and invalid lines never await anything.
     async fn take_all(&mut self, items: Vec<Item>) {
         for item in items {
             let began = Instant::now();

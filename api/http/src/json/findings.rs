@@ -11,7 +11,7 @@ use crate::error::ApiError;
 /// The state that all parts of one document's deserializer share.
 pub(super) struct Findings {
     pub(super) unknown_fields: UnknownFields,
-    /// The detailed error, for which serde's errors have no room.
+    /// The detailed error, which serde's error type cannot carry.
     fault: Cell<Option<ApiError>>,
     /// The path of the innermost value that could not be read.
     unreadable: OnceCell<String>,
@@ -37,7 +37,7 @@ impl Findings {
         self.fault.take()
     }
 
-    /// An error passes the values around its own, too, so only the first call counts.
+    /// Records the path of a value that failed to parse. The error propagates outwards, so only the first path is kept.
     pub(super) fn note_unreadable(&self, path: impl ToString) {
         self.unreadable.get_or_init(|| path.to_string());
     }
@@ -54,7 +54,7 @@ impl Findings {
         ignored.len()
     }
 
-    /// The document that was read from `text`, with `0` in place of each ignored value.
+    /// Returns the document that was read from `text`, with `0` in place of each ignored value.
     pub(super) fn without_ignored_values(&self, text: &str) -> Vec<u8> {
         let (mut bytes, base) = (text.as_bytes().to_vec(), text.as_ptr().addr());
         for value in self.ignored.borrow().iter() {

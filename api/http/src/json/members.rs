@@ -1,5 +1,4 @@
-//! Checks the members of objects while serde reads them: it knows which ones a type has, and what nobody asked for
-//! would be lost otherwise.
+//! Validates field names during deserialization, where serde knows a type's fields and would silently drop others.
 
 use std::fmt;
 
@@ -13,17 +12,17 @@ use super::findings::Findings;
 use super::names::{Member, Members};
 use crate::error::ApiError;
 
-/// Ignored fields of one document that the log names.
+/// The maximum number of ignored fields that are logged per document.
 const LOGGED_FIELDS: usize = 8;
 
-/// A part of serde's machinery whose objects are checked.
+/// Wraps a serde deserializer, visitor or seed to validate the objects that it reads.
 pub(super) struct Checked<'a, T> {
     inner: T,
     at: Place<'a>,
     findings: &'a Findings,
 }
 
-/// Where in the document something stands.
+/// The path of a value in the document.
 #[derive(Clone, Copy)]
 enum Place<'a> {
     Top,
@@ -31,18 +30,18 @@ enum Place<'a> {
     Element(&'a Place<'a>, usize),
 }
 
-/// An object of a type.
+/// The visitor of a struct.
 struct Object<'a, V> {
     visitor: Checked<'a, V>,
     members: Members,
 }
 
-/// Its members.
+/// The fields of a struct that is being read.
 struct Entries<'a, A> {
     map: Checked<'a, A>,
     members: Members,
     seen: Vec<&'static str>,
-    /// An ignored field, and the decisive one that it seems to stand for.
+    /// An ignored field, and the field of which it is probably a misspelling.
     misspelt: Option<(String, &'static str)>,
 }
 
@@ -78,7 +77,7 @@ impl<'a, T> Checked<'a, T> {
         }
     }
 
-    /// Something else at the same place.
+    /// Wraps `inner` with the same path and findings.
     fn with<U>(&self, inner: U) -> Checked<'a, U> {
         let Checked { at, findings, .. } = *self;
         Checked {
@@ -88,7 +87,7 @@ impl<'a, T> Checked<'a, T> {
         }
     }
 
-    /// The path of a field of this object.
+    /// Returns the path of a field of this object.
     fn path(&self, name: &str) -> String {
         let name: String = name.chars().take(64).collect();
         match self.at {
@@ -100,7 +99,7 @@ impl<'a, T> Checked<'a, T> {
     fn refuse<E: serde::de::Error>(&self, name: &str, problem: &str) -> E {
         let text = format!("`{}` {problem}", self.path(name));
         self.findings.set_fault(ApiError::invalid(text));
-        E::custom("a member is wrong")
+        E::custom("invalid field")
     }
 }
 
@@ -140,7 +139,7 @@ impl<'de, D: Deserializer<'de>> Deserializer<'de> for Checked<'_, D> {
         self.inner.deserialize_seq(visitor)
     }
 
-    // Objects with any names are maps; what is passed on as it stands is a newtype.
+    // No checks are needed: free-form objects are maps, and verbatim values are newtypes.
     forward! {
         deserialize_any() deserialize_bool() deserialize_char()
         deserialize_i8() deserialize_i16() deserialize_i32() deserialize_i64() deserialize_i128()
@@ -156,7 +155,7 @@ impl<'de, D: Deserializer<'de>> Deserializer<'de> for Checked<'_, D> {
     }
 }
 
-/// For what may be null, and for arrays.
+/// Visits options and arrays.
 impl<'de, V: Visitor<'de>> Visitor<'de> for Checked<'_, V> {
     type Value = V::Value;
 
@@ -253,7 +252,7 @@ impl<'de, A: MapAccess<'de>> MapAccess<'de> for Entries<'_, A> {
                     self.map.findings.add_ignored(self.map.inner.next_value()?);
                 }
                 Member::Read(name) if self.seen.contains(&name) => {
-                    let problem = "is there more than once, perhaps in another letter case";
+                    let problem = "appears more than once, perhaps in another letter case";
                     return Err(self.map.refuse(name, problem));
                 }
                 Member::Read(name) => {
@@ -278,7 +277,7 @@ impl<'de, A: MapAccess<'de>> MapAccess<'de> for Entries<'_, A> {
 
     fn next_value_seed<S: DeserializeSeed<'de>>(&mut self, seed: S) -> Result<S::Value, A::Error> {
         let Some(name) = self.seen.last() else {
-            return Err(A::Error::custom("a value stands before its name"));
+            return Err(A::Error::custom("a value was read before its key"));
         };
         let seed = Checked {
             inner: seed,

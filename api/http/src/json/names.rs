@@ -1,4 +1,4 @@
-//! Names of members, and what is meant by those that are almost right.
+//! Matches field names, and suggests corrections for misspelt ones.
 
 use std::fmt;
 
@@ -8,30 +8,30 @@ use serde_json::value::RawValue;
 
 use crate::dto::{ExtraMembers, extra_members};
 
-/// The members that an object may have.
+/// The fields that an object may have.
 pub(super) struct Members {
-    /// Those that its type reads.
+    /// The fields that its type reads.
     fields: &'static [&'static str],
     beside: &'static ExtraMembers,
 }
 
-/// The treatment of a member.
+/// The treatment of a field.
 #[derive(Debug, PartialEq, Eq)]
 pub(super) enum Member {
-    /// It is read under this name.
+    /// A known field, with its canonical name.
     Read(&'static str),
     PassedOver,
     Unknown(String),
 }
 
 impl Members {
-    /// `name` and `fields` are those that serde knows a type by.
+    /// Looks up a type by the `name` and `fields` that serde reports for it.
     pub(super) fn of(name: &str, fields: &'static [&'static str]) -> Self {
         let beside = extra_members(name);
         Members { fields, beside }
     }
 
-    /// Letter case decides only where two members differ in nothing else.
+    /// Looks up a field case-insensitively, preferring an exact match.
     fn find(&self, given: &str) -> Member {
         let same = |name: &&&str| name.eq_ignore_ascii_case(given);
         let exact = self.fields.iter().find(|name| **name == given);
@@ -46,7 +46,7 @@ impl Members {
         }
     }
 
-    /// The [decisive field](ExtraMembers::decisive) of the type, if an unknown field seems to be it in another
+    /// Returns the [decisive field](ExtraMembers::decisive) of the type, if an unknown field seems to be it in another
     /// spelling: its name is almost the same, or is the last word of that name and has one of its values.
     pub(super) fn decisive_field_meant(
         &self,
@@ -61,7 +61,7 @@ impl Members {
         meant.map(|field| field.name)
     }
 
-    /// Each once: some differ in letter case alone.
+    /// Returns the field names, without those that differ from an earlier one only in case.
     fn all(&self) -> Vec<&'static str> {
         let mut all: Vec<&'static str> = Vec::new();
         for name in self.fields {
@@ -72,7 +72,7 @@ impl Members {
         all
     }
 
-    /// Which member was meant by a name that there is not, or else which ones there are.
+    /// Suggests the field that an unknown name probably means, or else lists the valid ones.
     pub(super) fn advice(&self, given: &str) -> String {
         let mut further_in = self.beside.further_in.iter();
         let further_in = further_in.find(|(name, _)| is_same(name, given));
@@ -98,7 +98,7 @@ impl<'de> Visitor<'de> for &Members {
     type Value = Member;
 
     fn expecting(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.write_str("the name of a member")
+        f.write_str("a field name")
     }
 
     fn visit_str<E>(self, name: &str) -> Result<Member, E> {
@@ -111,7 +111,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn an_unknown_name_leads_to_what_there_is() {
+    fn an_unknown_name_gets_suggestions() {
         let members = Members::of("ImportRequest", &["id", "importMode", "ImportMode", "tags"]);
         for (given, advice) in [
             ("ImportModee", "did you mean `importMode`?"),

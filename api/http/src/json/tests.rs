@@ -94,7 +94,7 @@ fn a_misspelt_import_mode_is_refused_everywhere() {
 }
 
 #[test]
-fn letter_case_does_not_matter_and_the_same_member_twice_does() {
+fn fields_are_case_insensitive_and_duplicates_are_refused() {
     let lower: DeviceRequest = read("", r#"{"deviceId":"a","statusReason":"b"}"#).unwrap();
     let upper: DeviceRequest = read("", r#"{"DeviceID":"a","STATUSREASON":"b"}"#).unwrap();
     assert_eq!(format!("{lower:?}"), format!("{upper:?}"));
@@ -104,14 +104,14 @@ fn letter_case_does_not_matter_and_the_same_member_twice_does() {
     ] {
         let told = refusal::<DeviceRequest>(json);
         assert!(
-            told.starts_with("`status` is there more than once"),
+            told.starts_with("`status` appears more than once"),
             "{told}"
         );
     }
 }
 
 #[test]
-fn members_that_sdks_send_back_are_passed_over() {
+fn read_only_fields_from_sdks_are_ignored() {
     fn check<T: DeserializeOwned>(name: &str) {
         let names = extra_members(name).passed_over.iter();
         let members: Vec<String> = names
@@ -126,7 +126,7 @@ fn members_that_sdks_send_back_are_passed_over() {
     check::<CheckpointRequest>("CheckpointRequest");
 }
 
-/// As `new Device()` of `azure-iothub` is written: the keys stand there twice.
+/// `new Device()` of `azure-iothub` serializes the keys twice.
 #[test]
 fn the_keys_that_the_node_sdk_repeats_are_read_once() {
     let keys = r#"{"primaryKey":"a","secondaryKey":"b"}"#;
@@ -137,7 +137,7 @@ fn the_keys_that_the_node_sdk_repeats_are_read_once() {
 }
 
 #[test]
-fn users_names_are_their_own() {
+fn user_defined_names_are_not_checked() {
     let json = r#"{"tags":{"Status":1,"status":2},"properties":{"desired":{"x":{"Y":1}}}}"#;
     read::<TwinRequest>("the body", json).unwrap();
 }
@@ -153,7 +153,7 @@ fn a_whole_number_that_would_lose_digits_is_refused_unless_it_is_passed_on() {
 }
 
 #[test]
-fn an_object_is_no_list_and_nothing_follows_a_document() {
+fn arrays_for_objects_and_trailing_data_are_refused() {
     for json in [r#"["a"]"#, "7", "{} {}", "{", ""] {
         let refused = read::<DeviceRequest>("the body", json)
             .map(drop)

@@ -16,7 +16,7 @@ use crate::json::{self, UnknownFields};
 /// The content type that makes a request a batch.
 pub(crate) const BATCH_CONTENT_TYPE: &str = "application/vnd.microsoft.iothub.json";
 
-/// Clients differ in whether they pad.
+/// Padding is optional, because only some clients add it.
 const BASE64: GeneralPurpose = GeneralPurpose::new(
     &alphabet::STANDARD,
     GeneralPurposeConfig::new().with_decode_padding_mode(DecodePaddingMode::Indifferent),
@@ -37,11 +37,11 @@ pub(crate) struct BatchItem {
     properties: Properties,
 }
 
-/// Reads a batch: all of it or nothing.
+/// Parses a batch. One invalid message fails the whole batch.
 ///
-/// Errors: DeserializationError when it is not a JSON array of messages, ArgumentInvalid for an
-/// empty batch or a property that is not allowed, MessageTooLarge for one message or all together
-/// over the limit or too many messages. Texts name the message by its place, from 0.
+/// Errors: DeserializationError when it is not a JSON array of messages, ArgumentInvalid for an empty batch or a
+/// property that is not allowed, MessageTooLarge for one message or all together over the limit or too many messages.
+/// Errors identify the message by its zero-based index.
 pub(crate) fn parse_batch(body: &[u8], limits: &Limits) -> Result<Vec<Event>, ApiError> {
     let items = items(body, UnknownFields::Ignore)?;
     if items.is_empty() {
@@ -58,7 +58,7 @@ pub(crate) fn parse_batch(body: &[u8], limits: &Limits) -> Result<Vec<Event>, Ap
     let events: Vec<Event> = items
         .into_iter()
         .enumerate()
-        .map(|(place, item)| read(place, item, limits))
+        .map(|(index, item)| read(index, item, limits))
         .collect::<Result<_, _>>()?;
     let size: usize = events.iter().map(Event::size).sum();
     if size > limits.max_batch_bytes {
@@ -83,17 +83,17 @@ fn items(body: &[u8], unknown_fields: UnknownFields) -> Result<Vec<BatchItem>, A
     unknown_fields.read_to_pass_on("the batch", &json::text(body)?)
 }
 
-fn read(place: usize, item: BatchItem, limits: &Limits) -> Result<Event, ApiError> {
-    let event = read_item(place, item)?;
+fn read(index: usize, item: BatchItem, limits: &Limits) -> Result<Event, ApiError> {
+    let event = read_item(index, item)?;
     check_size(&event, limits)?;
     Ok(event)
 }
 
-fn read_item(place: usize, item: BatchItem) -> Result<Event, ApiError> {
+fn read_item(index: usize, item: BatchItem) -> Result<Event, ApiError> {
     let body = if item.base64_encoded.unwrap_or(true) {
         let decoded = BASE64.decode(&item.body).map_err(|error| {
             ApiError::invalid(format!(
-                "the body of message {place} is not base64: {error}"
+                "the body of message {index} is not base64: {error}"
             ))
         })?;
         Bytes::from(decoded)
@@ -106,13 +106,13 @@ fn read_item(place: usize, item: BatchItem) -> Result<Event, ApiError> {
         body,
     };
     for (name, value) in item.properties {
-        add(place, &mut event, &name, value)?;
+        add(index, &mut event, &name, value)?;
     }
     Ok(event)
 }
 
-fn add(place: usize, event: &mut Event, name: &str, value: Option<String>) -> Result<(), ApiError> {
-    let refused = |what: &str| Err(ApiError::invalid(format!("message {place}: {name} {what}")));
+fn add(index: usize, event: &mut Event, name: &str, value: Option<String>) -> Result<(), ApiError> {
+    let refused = |what: &str| Err(ApiError::invalid(format!("message {index}: {name} {what}")));
     match classify(name) {
         Property::System(property) => {
             if event.system.iter().any(|(given, _)| *given == property) {

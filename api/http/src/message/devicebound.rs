@@ -1,4 +1,4 @@
-//! A message that a back end sends to a device, and how a device gets it: properties are headers.
+//! Cloud-to-device messages over HTTPS, whose properties are carried in headers.
 
 mod headers;
 
@@ -18,8 +18,7 @@ const ACKNOWLEDGE: &str = "iothub-ack";
 
 /// Reads a message from headers and a raw body.
 ///
-/// Errors: as those of a message that a device sends; ArgumentInvalid for an `iothub-ack` or
-/// `iothub-expiry` that is none.
+/// Errors: the same as for a device's message; ArgumentInvalid for an invalid `iothub-ack` or `iothub-expiry`.
 pub(crate) fn parse_devicebound(
     headers: &HeaderMap,
     body: Bytes,
@@ -30,7 +29,7 @@ pub(crate) fn parse_devicebound(
 /// Reads a message from a batch of one, which keeps the case of property names; `iothub-ack` is a
 /// header.
 ///
-/// Errors: as [`parse_devicebound`]; DeserializationError when it is no batch of one message.
+/// Errors: as [`parse_devicebound`]; DeserializationError when it is not a batch of one message.
 pub(crate) fn parse_devicebound_item(
     headers: &HeaderMap,
     body: &[u8],
@@ -55,9 +54,9 @@ fn draft(headers: &HeaderMap, mut content: Event) -> Result<MessageDraft, ApiErr
         return Err(ApiError::invalid(text));
     }
     let id = content.system_property(SystemProperty::MessageId);
-    let most = roost_model::limits::MAX_MESSAGE_ID_CHARS;
-    if id.is_some_and(|id| id.chars().count() > most) {
-        let text = format!("iothub-messageid has at most {most} characters");
+    let limit = roost_model::limits::MAX_MESSAGE_ID_CHARS;
+    if id.is_some_and(|id| id.chars().count() > limit) {
+        let text = format!("iothub-messageid has at most {limit} characters");
         return Err(ApiError::invalid(text));
     }
     let expires_at = expiry(&mut content)?;
@@ -68,8 +67,7 @@ fn draft(headers: &HeaderMap, mut content: Event) -> Result<MessageDraft, ApiErr
     })
 }
 
-/// Takes the expiry out of the content and puts it back in the one form that all SDKs read. Some SDKs
-/// write 0 for none.
+/// Returns the expiry, and normalizes it in `content` to the format that all SDKs read. Some SDKs send 0 for none.
 fn expiry(content: &mut Event) -> Result<Option<Timestamp>, ApiError> {
     let property = SystemProperty::AbsoluteExpiryTime;
     let asked = content.system_property(property).map(str::to_owned);

@@ -4,16 +4,16 @@ use roost_model::{SystemProperty, Timestamp};
 
 use crate::error::ApiError;
 
-/// A message property, from a header or from a member of a batch item's `properties`.
+/// A message property, from a header or from a field of a batch item's `properties`.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) enum Property<'a> {
     /// A property that the hub knows.
     System(SystemProperty),
-    /// A property of the application, by its own name.
+    /// An application property, with the prefix removed from its name.
     Application(&'a str),
-    /// Part of the service's vocabulary without a meaning for events, such as `iothub-ack`.
+    /// An IoT Hub header that has no meaning for events, such as `iothub-ack`.
     Ignored,
-    /// Not of the service's vocabulary.
+    /// Not an IoT Hub header.
     Foreign,
 }
 
@@ -22,7 +22,7 @@ const APPLICATION: &str = "iothub-app-";
 /// The form of times that every SDK reads.
 const EXACT_TIME: &str = "2026-11-21T08:00:00.0000000Z";
 
-/// Reads a name, the service's part of it without regard to case.
+/// Classifies a name. IoT Hub's names and prefixes are case-insensitive.
 pub(super) fn classify(name: &str) -> Property<'_> {
     if let Some((prefix, own)) = name.split_at_checked(APPLICATION.len())
         && prefix.eq_ignore_ascii_case(APPLICATION)
@@ -49,11 +49,11 @@ pub(super) fn classify(name: &str) -> Property<'_> {
     }
 }
 
-/// The value of a system property in the form in which it is passed on; none for one that was not set.
+/// Normalizes the value of a system property. Returns `None` if the value means "not set".
 ///
-/// Times of creation get the one form that every SDK reads: that for C# ends its connection over another one.
+/// Creation times get the format that every SDK reads. The C# SDK drops its connection on any other.
 ///
-/// Errors: ArgumentInvalid for a time that is none.
+/// Errors: ArgumentInvalid for an invalid time.
 pub(super) fn system_value(
     property: SystemProperty,
     name: &str,
@@ -69,7 +69,7 @@ pub(super) fn system_value(
     }
     match Timestamp::parse_iso(text) {
         Ok(at) if at.is_never() => Ok(None),
-        // It may be more exact than the hub's own times are.
+        // Keep the original, which may be more precise than the hub's timestamps.
         Ok(_) if text.len() == EXACT_TIME.len() && text.ends_with('Z') => Ok(Some(text.to_owned())),
         Ok(at) => Ok(Some(at.to_iso())),
         Err(_) => Err(ApiError::invalid(format!(
@@ -78,7 +78,7 @@ pub(super) fn system_value(
     }
 }
 
-/// The alphabet of property names over HTTPS. Source: IoT Hub developer guide, "Create and read
+/// Returns whether `name` is a valid property name over HTTPS. Source: IoT Hub developer guide, "Create and read
 /// messages".
 pub(super) fn is_name(name: &str) -> bool {
     !name.is_empty()

@@ -8,7 +8,7 @@ use super::check_size;
 use super::property::{Property, classify, is_name, system_value};
 use crate::error::ApiError;
 
-/// A message whose properties are headers and whose body is the request's.
+/// Parses a message from a request's headers and body.
 ///
 /// HTTP does not keep the case of header names, so application properties arrive in lower case.
 ///
@@ -24,7 +24,7 @@ pub(crate) fn parse_single(
     Ok(event)
 }
 
-/// As [`parse_single`], whatever the size.
+/// Like [`parse_single`], without the size check.
 pub(super) fn read_single(headers: &HeaderMap, body: Bytes) -> Result<Event, ApiError> {
     let mut event = Event {
         system: Vec::new(),
@@ -67,10 +67,10 @@ pub(super) fn read_single(headers: &HeaderMap, body: Bytes) -> Result<Event, Api
     Ok(event)
 }
 
-/// The headers of a request in the order in which they were sent.
+/// Returns the headers of a request in the order in which they were sent.
 ///
 /// The framework keeps them in a hash map. But each value is a slice of the one buffer that holds the request's head
-/// (`set_headers` in actix-http's decoder), so their addresses have the order.
+/// (`set_headers` in actix-http's decoder), so their addresses reflect the order.
 fn in_order(headers: &HeaderMap) -> Vec<(&HeaderName, &HeaderValue)> {
     let mut headers: Vec<_> = headers.iter().collect();
     headers.sort_unstable_by_key(|(_, value)| value.as_bytes().as_ptr());

@@ -21,7 +21,7 @@ pub(super) fn generate() -> String {
         description = "The HTTPS side of a Roost hub. Paths under `/devices`, `/twins` and \
             `/statistics` and the WebSocket are those of Azure IoT Hub, whose SDKs use them. Paths \
             under `/messages/events` and `/admin`, and those that end in `/connection`, are Roost's \
-            own. A trailing slash means nothing; the query parameter `api-version` is accepted \
+            own. A trailing slash is ignored; the query parameter `api-version` is accepted \
             everywhere and ignored. Any other one that an operation does not name is ignored as IoT \
             Hub does it, and refused by operations that are Roost's own. The roles beside SharedAccessSignature are the permissions that \
             the policy behind a token must have; a device's own token has DeviceConnect for itself.",
@@ -145,7 +145,7 @@ fn requirements(access: Access) -> Vec<SecurityRequirement> {
     }
 }
 
-/// A response must have a description; one that says nothing more gets the phrase of its status.
+/// Fills empty response descriptions with the status phrase, because OpenAPI requires one.
 struct Descriptions;
 
 impl Modify for Descriptions {

@@ -56,7 +56,7 @@ fn the_tags_tell_who_may_call() {
     }
 }
 
-/// The page as it is committed, not as the program would write it.
+/// Checks the committed document, not the generated one.
 #[test]
 fn the_page_names_for_every_route_the_permissions_that_the_guard_asks_for() {
     let path = Path::new(env!("CARGO_MANIFEST_DIR")).join("../../docs/openapi.json");

@@ -8,7 +8,7 @@ use super::{Probes, serve_probes};
 use crate::testing::Client;
 
 #[tokio::test]
-async fn the_probes_tell_metrics_life_and_readiness() {
+async fn the_probes_report_metrics_liveness_and_readiness() {
     let ready = Arc::new(AtomicBool::new(false));
     let state = Arc::clone(&ready);
     let probes = Probes {

@@ -15,7 +15,7 @@ fn position(query: &str) -> Position {
 }
 
 #[test]
-fn nothing_said_reads_from_the_start_without_waiting() {
+fn an_empty_query_reads_from_the_start_without_waiting() {
     let reading = read("").unwrap();
     assert_eq!(reading.position, Position::Earliest);
     assert_eq!((reading.max, reading.wait), (100, Duration::ZERO));
@@ -23,7 +23,7 @@ fn nothing_said_reads_from_the_start_without_waiting() {
 }
 
 #[test]
-fn every_place_to_begin_is_understood() {
+fn every_start_position_is_parsed() {
     assert_eq!(position("from=latest"), Position::Latest);
     assert_eq!(position("from=Checkpoint"), Position::Checkpoint);
     assert_eq!(

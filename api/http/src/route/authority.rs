@@ -31,7 +31,7 @@ pub(crate) async fn list(call: Call) -> Answer {
 /// Reads a certificate authority. Roost's own.
 #[cfg_attr(test, utoipa::path(get, path = "/admin/certificates/{name}", tag = "admin",
     operation_id = "getCertificate",
-    params(("name" = String, Path, description = "Name of the authority, case-sensitive")),
+    params(("name" = String, Path, description = "Name of the CA, case-sensitive")),
     responses(
         (status = 200, body = AuthorityDocument, headers(("ETag" = String))),
         (status = 400, body = ErrorBody), (status = 401, body = ErrorBody),
@@ -40,18 +40,17 @@ pub(crate) async fn get(call: Call) -> Answer {
     authority_response(&call.hub().authority(call.params.get("name"))?)
 }
 
-/// Registers a certificate authority, or another certificate for one. It counts for nothing until
-/// possession of its key is proven. Roost's own.
+/// Registers a CA or replaces its certificate. It is not trusted until possession of its key is proven. Roost's own.
 #[cfg_attr(test, utoipa::path(put, path = "/admin/certificates/{name}", tag = "admin",
     operation_id = "putCertificate",
     params(
         ("name" = String, Path, description = "1 to 64 letters, digits, `-`, `.` or `_`"),
-        ("If-Match" = Option<String>, Header, description = "`*` or the tag of the version")),
+        ("If-Match" = Option<String>, Header, description = "`*` or an ETag")),
     request_body(content((RawBody = "application/x-pem-file"), (RawBody = "application/pkix-cert"))),
     responses(
         (status = 200, body = AuthorityDocument, headers(("ETag" = String))),
-        (status = 400, description = "Not the certificate of an authority, out of date, or more \
-            authorities than there may be", body = ErrorBody),
+        (status = 400, description = "Not a CA certificate, expired, or more \
+            CAs than the limit allows", body = ErrorBody),
         (status = 401, body = ErrorBody), (status = 412, body = ErrorBody),
         (status = 413, body = ErrorBody), (status = 503, body = ErrorBody))))]
 pub(crate) async fn put(call: Call) -> Answer {
@@ -65,8 +64,8 @@ pub(crate) async fn put(call: Call) -> Answer {
 #[cfg_attr(test, utoipa::path(delete, path = "/admin/certificates/{name}", tag = "admin",
     operation_id = "deleteCertificate",
     params(
-        ("name" = String, Path, description = "Name of the authority, case-sensitive"),
-        ("If-Match" = Option<String>, Header, description = "`*` or the tag of the version")),
+        ("name" = String, Path, description = "Name of the CA, case-sensitive"),
+        ("If-Match" = Option<String>, Header, description = "`*` or an ETag")),
     responses(
         (status = 204), (status = 400, body = ErrorBody), (status = 401, body = ErrorBody),
         (status = 404, body = ErrorBody),
@@ -78,13 +77,12 @@ pub(crate) async fn delete(call: Call) -> Answer {
     respond::nothing()
 }
 
-/// Asks for a proof of possession: answers with a new verification code. An authority that was
-/// verified is so no more. Roost's own.
+/// Generates a new verification code for a proof of possession. A verified CA becomes unverified. Roost's own.
 #[cfg_attr(test, utoipa::path(post, path = "/admin/certificates/{name}/verification-code", tag = "admin",
     operation_id = "generateVerificationCode",
     params(
-        ("name" = String, Path, description = "Name of the authority, case-sensitive"),
-        ("If-Match" = Option<String>, Header, description = "`*` or the tag of the version")),
+        ("name" = String, Path, description = "Name of the CA, case-sensitive"),
+        ("If-Match" = Option<String>, Header, description = "`*` or an ETag")),
     responses(
         (status = 200, body = AuthorityDocument, headers(("ETag" = String))),
         (status = 400, body = ErrorBody), (status = 401, body = ErrorBody),
@@ -96,17 +94,17 @@ pub(crate) async fn new_code(call: Call) -> Answer {
     authority_response(&call.hub().ask_for_proof(name, precondition).await?)
 }
 
-/// Proves possession: the body is a certificate for the verification code as its common name, signed
-/// by the authority. Roost's own.
+/// Proves possession with a certificate that the CA has signed and whose common name is the verification code.
+/// Roost's own.
 #[cfg_attr(test, utoipa::path(post, path = "/admin/certificates/{name}/verify", tag = "admin",
     operation_id = "verifyCertificate",
     params(
-        ("name" = String, Path, description = "Name of the authority, case-sensitive"),
-        ("If-Match" = Option<String>, Header, description = "`*` or the tag of the version")),
+        ("name" = String, Path, description = "Name of the CA, case-sensitive"),
+        ("If-Match" = Option<String>, Header, description = "`*` or an ETag")),
     request_body(content((RawBody = "application/x-pem-file"), (RawBody = "application/pkix-cert"))),
     responses(
         (status = 200, body = AuthorityDocument, headers(("ETag" = String))),
-        (status = 400, description = "It proves nothing", body = ErrorBody),
+        (status = 400, description = "The proof is invalid", body = ErrorBody),
         (status = 401, body = ErrorBody), (status = 404, body = ErrorBody),
         (status = 412, body = ErrorBody), (status = 413, body = ErrorBody),
         (status = 503, body = ErrorBody))))]
@@ -117,17 +115,16 @@ pub(crate) async fn verify(call: Call) -> Answer {
     .await
 }
 
-/// Puts a revocation list of a certificate authority in force; connections of the devices in it end.
-/// Roost's own.
+/// Installs a CA's revocation list, and disconnects the revoked devices. Roost's own.
 #[cfg_attr(test, utoipa::path(put, path = "/admin/certificates/{name}/crl", tag = "admin",
     operation_id = "putRevocationList",
     params(
-        ("name" = String, Path, description = "Name of the authority, case-sensitive"),
-        ("If-Match" = Option<String>, Header, description = "`*` or the tag of the version")),
+        ("name" = String, Path, description = "Name of the CA, case-sensitive"),
+        ("If-Match" = Option<String>, Header, description = "`*` or an ETag")),
     request_body(content((RawBody = "application/x-pem-file"), (RawBody = "application/pkix-crl"))),
     responses(
         (status = 200, body = AuthorityDocument, headers(("ETag" = String))),
-        (status = 400, description = "Not the authority's, out of date, or older than the one in \
+        (status = 400, description = "Not issued by this CA, out of date, or older than the one in \
             force", body = ErrorBody),
         (status = 401, body = ErrorBody), (status = 404, body = ErrorBody),
         (status = 412, body = ErrorBody), (status = 413, body = ErrorBody),
@@ -139,7 +136,7 @@ pub(crate) async fn put_crl(call: Call) -> Answer {
     .await
 }
 
-/// Changes an authority by the file in the body. One may have a megabyte of certificates or revoked numbers.
+/// Updates a CA with the file in the body. The work is offloaded, as certificates or serials may fill a megabyte.
 async fn change<F>(
     mut call: Call,
     change: impl FnOnce(HubClient, String, Bytes, Precondition) -> F,

@@ -23,10 +23,10 @@ use crate::respond::Answer;
 const PIECES: &str = "application/octet-stream";
 const MAX_HOLD_SECONDS: u64 = 600;
 
-/// Reads settings, policies, authorities and consumer groups for `roost backup`. Roost's own.
+/// Reads settings, policies, CAs and consumer groups for `roost backup`. Roost's own.
 ///
-/// The body is a row of pieces, each behind its length (32 bits, little-endian). It is whole when an empty piece has
-/// come.
+/// The body is a sequence of chunks, each prefixed with its length (32 bits, little-endian). An empty chunk marks it as
+/// complete.
 #[cfg_attr(test, utoipa::path(get, path = "/admin/backup/hub", tag = "admin", operation_id = "backUpHub",
     responses(
         (status = 200, content_type = PIECES), (status = 400, body = ErrorBody),
@@ -36,9 +36,9 @@ pub(crate) async fn hub(call: Call) -> Answer {
     stream_part(&call, BackupPart::Hub).await
 }
 
-/// Reads the same with the hub's documents, home and addresses, which release 0.2 cannot read. Roost's own.
+/// Like `/admin/backup/hub`, plus the hub's documents, home and addresses, which release 0.2 cannot read. Roost's own.
 ///
-/// The body has pieces like that of `/admin/backup/hub`.
+/// The body is framed like that of `/admin/backup/hub`.
 #[cfg_attr(test, utoipa::path(get, path = "/admin/backup/record", tag = "admin", operation_id = "backUpRecord",
     responses(
         (status = 200, content_type = PIECES), (status = 400, body = ErrorBody),
@@ -48,9 +48,9 @@ pub(crate) async fn record(call: Call) -> Answer {
     stream_part(&call, BackupPart::HubWithDocuments).await
 }
 
-/// Reads a partition without its events, as it is at one moment, for `roost backup`. Roost's own.
+/// Reads a consistent snapshot of a partition without its events, for `roost backup`. Roost's own.
 ///
-/// The body has pieces like that of `/admin/backup/hub`.
+/// The body is framed like that of `/admin/backup/hub`.
 #[cfg_attr(test, utoipa::path(get, path = "/admin/backup/partitions/{p}/rows", tag = "admin",
     operation_id = "backUpRows",
     params(("p" = u16, Path, description = "Number of the partition, from 0")),
@@ -64,12 +64,12 @@ pub(crate) async fn rows(call: Call) -> Answer {
 
 /// Reads events of a partition as they are stored, for `roost backup`. Roost's own.
 ///
-/// The body has pieces like that of `/admin/backup/hub`.
+/// The body is framed like that of `/admin/backup/hub`.
 #[cfg_attr(test, utoipa::path(get, path = "/admin/backup/partitions/{p}/events", tag = "admin",
     operation_id = "backUpEvents",
     params(("p" = u16, Path, description = "Number of the partition, from 0"),
         ("from" = Option<u64>, Query, description = "The first event of a stored batch; the oldest when absent"),
-        ("to" = Option<u64>, Query, description = "The end of the stream, as its rows tell; no events when absent")),
+        ("to" = Option<u64>, Query, description = "The end of the stream, from its rows; no events when absent")),
     responses(
         (status = 200, content_type = PIECES), (status = 400, body = ErrorBody),
         (status = 401, body = ErrorBody), (status = 404, body = ErrorBody),
@@ -85,7 +85,7 @@ pub(crate) async fn events(call: Call) -> Answer {
 
 /// Reads the bytes of files that a partition's rows name, for `roost backup`. Roost's own.
 ///
-/// The body has pieces like that of `/admin/backup/hub`.
+/// The body is framed like that of `/admin/backup/hub`.
 #[cfg_attr(test, utoipa::path(get, path = "/admin/backup/partitions/{p}/files", tag = "admin",
     operation_id = "backUpFiles",
     params(("p" = u16, Path, description = "Number of the partition, from 0"),
@@ -114,7 +114,7 @@ pub(crate) async fn files(call: Call) -> Answer {
 
 /// Keeps the bytes of deleted and replaced files on the nodes while `roost backup` runs. Roost's own.
 #[cfg_attr(test, utoipa::path(post, path = "/admin/backup/hold", tag = "admin", operation_id = "holdFiles",
-    params(("id" = Option<u64>, Query, description = "Chosen by the caller; a further call replaces the hold"),
+    params(("id" = Option<u64>, Query, description = "Chosen by the caller; another call replaces the hold"),
         ("seconds" = Option<u64>, Query, description = "At most 600; 0 ends the hold")),
     responses((status = 204), (status = 400, body = ErrorBody), (status = 401, body = ErrorBody))))]
 pub(crate) async fn hold(call: Call) -> Answer {
@@ -153,13 +153,13 @@ async fn stream_part(call: &Call, part: BackupPart) -> Answer {
     ))
 }
 
-/// The body breaks off when the caller's key is taken away.
+/// Streams length-prefixed chunks. The body ends early if the caller's key is revoked.
 fn respond(call: &Call, pieces: impl Stream<Item = Bytes> + 'static) -> HttpResponse {
     let caller = call.caller();
     let body = pieces
         .take_while(move |_| std::future::ready(caller.revalidate().is_ok()))
         .flat_map(|piece| {
-            // A piece fits a frame between nodes.
+            // The cast is safe, because a chunk fits in one frame between nodes.
             let length = Bytes::copy_from_slice(&(piece.len() as u32).to_le_bytes());
             stream::iter(
                 [length, piece]

@@ -24,7 +24,7 @@ use crate::respond::Answer;
 
 /// 50,000 entries with the longest ids take 5.8 MB.
 const MAX_BLOCK_LIST_BYTES: u64 = 8 << 20;
-/// Headers that change what a body means. Ignoring one would store something else than the client intends.
+/// Headers that change what a body means. Ignoring one would store something other than what the client intends.
 const UNSUPPORTED_HEADERS: [&str; 3] = [
     "x-ms-copy-source",
     "x-ms-encryption-key",
@@ -34,7 +34,7 @@ const UNSUPPORTED_HEADERS: [&str; 3] = [
 /// Writes a file, one of its blocks, or the list that makes blocks a file.
 ///
 /// The URL is that of `POST /devices/{id}/files`. 201 means that the bytes are on the disks of a majority. The body may
-/// take any time, but must not be silent for 60 s. Errors are those of Blob storage: `x-ms-error-code` and XML.
+/// take any time, but times out after 60 s without data. Errors are those of Blob storage: `x-ms-error-code` and XML.
 #[cfg_attr(test, utoipa::path(put, path = "/files/{path}", tag = "device", operation_id = "putBlob",
     params(("path" = String, Path, description = "The file's name, with slashes"),
         ("sig" = String, Query, description = "The upload's token"),
@@ -82,7 +82,7 @@ pub(crate) async fn head(call: Call) -> Answer {
     answer(read(&call).await)
 }
 
-/// Deletes a file. This takes a policy: an upload's token cannot delete.
+/// Deletes a file. This requires a policy: an upload's token cannot delete.
 #[cfg_attr(test, utoipa::path(delete, path = "/files/{path}", tag = "device", operation_id = "deleteBlob",
     params(("path" = String, Path, description = "The file's name, with slashes")),
     responses(
@@ -117,7 +117,7 @@ fn answer(result: Result<HttpResponse, FileFailure>) -> Answer {
     Ok(response)
 }
 
-/// The value of `comp`, which must be absent or one of `known`.
+/// Returns the value of `comp`, which must be absent or one of `known`.
 fn operation<'a>(call: &'a Call, known: &[&str]) -> Result<Option<&'a str>, FileFailure> {
     for name in ["comp", "restype", "snapshot", "versionid"] {
         if let Some(value) = call

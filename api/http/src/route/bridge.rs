@@ -36,7 +36,7 @@ pub(crate) async fn open(call: Call) -> Answer {
     let hub = edge.ok_or_else(unknown)?.client().clone();
     let stream = hub.join_stream(path, bearer_token(&call)?, peer(&call.request));
     let stream = stream.await;
-    // The reason, whatever it is: trying the same token again would not help.
+    // Always report the actual reason, because retrying with the same token would not help.
     let stream = stream.map_err(|error| ApiError::new(error.code(), error.to_string()))?;
     let socket = Takeover::take(&call.request);
     let mut socket = socket.ok_or_else(|| ApiError::internal("the connection has no TLS"))?;
@@ -46,16 +46,16 @@ pub(crate) async fn open(call: Call) -> Answer {
         draining.sessions_drained().await;
     };
     connection::continue_with(Box::pin(async move {
-        // The relay finds a broken connection by itself, and tells the other end.
+        // The relay detects a broken connection itself, and notifies the other end.
         let _ = socket.write_all(head.as_bytes()).await;
         let _ = socket.flush().await;
         roost_streams::relay(hub, stream, path.side, socket, stop).await;
     }));
-    // For the metrics only: the framework has lost the connection.
+    // This response only feeds the metrics: the framework no longer owns the connection.
     Ok(HttpResponse::SwitchingProtocols().finish())
 }
 
-/// The answer to the handshake. It echoes the first subprotocol, which some clients insist on, and means nothing.
+/// Builds the handshake response. It echoes the first subprotocol, only because some clients require that.
 fn switching_protocols(call: &Call) -> Result<String, ApiError> {
     ws::verify_handshake(call.request.head()).map_err(|error| {
         ApiError::invalid("this path takes WebSocket handshakes (RFC 6455, version 13)")

@@ -17,7 +17,7 @@ use crate::respond::Answer;
 use crate::rights::check_twin;
 use crate::{json, offload, respond};
 
-/// Only with this header does the C# SDK give its caller the errors of a call, in place of one exception.
+/// Without this header, the C# SDK throws one exception instead of returning the individual errors.
 const READ_AS_RESULT: HeaderName = HeaderName::from_static("iothuberrorcode");
 
 /// Runs up to 100 registry operations; each succeeds or fails by itself.
@@ -26,8 +26,8 @@ const READ_AS_RESULT: HeaderName = HeaderName::from_static("iothuberrorcode");
 #[cfg_attr(test, utoipa::path(post, path = "/devices", tag = "registry", operation_id = "bulkDevices",
     request_body = Vec<ImportRequest>,
     responses(
-        (status = 200, description = "All were done", body = BulkResult),
-        (status = 400, description = "Some failed, the others were done. Or the request itself is \
+        (status = 200, description = "All succeeded", body = BulkResult),
+        (status = 400, description = "Some failed, and the others succeeded. Or the request itself is \
             wrong and nothing was done: `errors` is empty or absent", body = BulkResult),
         (status = 401, body = ErrorBody))))]
 pub(crate) async fn post(mut call: Call) -> Answer {
@@ -64,7 +64,7 @@ pub(crate) async fn post(mut call: Call) -> Answer {
 struct Operations {
     names: Vec<LineName>,
     operations: Vec<BulkOperation>,
-    /// Of those that are none.
+    /// The errors of the operations that failed validation.
     errors: Vec<BulkError>,
 }
 
@@ -76,7 +76,7 @@ impl Operations {
         has_twins: bool,
     ) -> Result<Self, ApiError> {
         if requests.is_empty() {
-            return Err(ApiError::missing("there is no operation to do"));
+            return Err(ApiError::missing("the request has no operations"));
         }
         let (mut names, mut operations, mut errors) = (Vec::new(), Vec::new(), Vec::new());
         for request in requests {
@@ -111,7 +111,7 @@ async fn run(call: &Call, operations: Vec<BulkOperation>, names: &[LineName]) ->
         .collect()
 }
 
-/// Errors: DeviceDefinedMultipleTimes.
+/// Fails with DeviceDefinedMultipleTimes if an identity has more than one operation.
 fn once_each(operations: &[BulkOperation]) -> Result<(), ApiError> {
     let mut seen: HashSet<&Identity> = HashSet::new();
     let twice = operations
@@ -138,11 +138,11 @@ fn result(errors: Vec<BulkError>, error: Option<ErrorBody>) -> BulkResult {
 
 /// Counts the operations before they are read: an empty one has three bytes in the body, and hundreds in memory.
 ///
-/// Errors: ArgumentInvalid for more than `most`, DeserializationError for what is no list.
-fn check_count(text: &str, most: usize) -> Result<(), ApiError> {
+/// Errors: ArgumentInvalid for more than `limit`, DeserializationError if the body is not an array.
+fn check_count(text: &str, limit: usize) -> Result<(), ApiError> {
     let operations: Vec<IgnoredAny> = UnknownFields::Ignore.read_to_pass_on("the body", text)?;
-    if operations.len() > most {
-        let text = format!("a call has at most {most} operations");
+    if operations.len() > limit {
+        let text = format!("a call has at most {limit} operations");
         return Err(ApiError::invalid(text));
     }
     Ok(())

@@ -97,13 +97,13 @@ pub(crate) async fn put(mut call: Call) -> Answer {
     let view = hub
         .put_device_configuration(id, &draft, precondition(&call))
         .await?;
-    // It is stored, so a partition without a leader must not fail the request.
+    // The configuration is already stored, so a partition without a leader must not fail the request.
     let counts = hub.configuration_counts().await.unwrap_or_default();
     let document = ConfigurationDocument::new(view, &counts, BTreeMap::new());
     respond::tagged(StatusCode::OK, &document.etag, &document)
 }
 
-/// Deletes a configuration. Its paths go to the next one that has them, and otherwise stay in the twins.
+/// Deletes a configuration. The next one by priority takes over its paths; without one, twins keep their values.
 #[cfg_attr(test, utoipa::path(delete, path = "/configurations/{id}", tag = "service", operation_id = "deleteConfiguration",
     params(("id" = String, Path, description = "Configuration id, in lower case"),
         ("If-Match" = Option<String>, Header),
@@ -160,7 +160,7 @@ pub(crate) async fn test_queries(mut call: Call) -> Answer {
     }))
 }
 
-/// Says which configuration has set each path of a device's twin, and which have lost. Roost's own.
+/// Shows which configuration set each path of a device's twin, and which ones it overrides. Roost's own.
 #[cfg_attr(test, utoipa::path(get, path = "/twins/{id}/configurations", tag = "service", operation_id = "explainDeviceConfigurations",
     params(("id" = String, Path, description = "Device id, case-sensitive")),
     responses(
@@ -170,7 +170,7 @@ pub(crate) async fn explain_device(call: Call) -> Answer {
     explain(&call, call.device()?).await
 }
 
-/// Says which configuration has set each path of a module's twin, and which have lost. Roost's own.
+/// Shows which configuration set each path of a module's twin, and which ones it overrides. Roost's own.
 #[cfg_attr(test, utoipa::path(get, path = "/twins/{id}/modules/{mid}/configurations", tag = "service",
     operation_id = "explainModuleConfigurations",
     params(("id" = String, Path, description = "Device id, case-sensitive"), ("mid" = String, Path)),

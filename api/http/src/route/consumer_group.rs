@@ -11,7 +11,7 @@ use crate::error::{ApiError, Code};
 use crate::respond::Answer;
 use crate::{group, respond};
 
-/// Tells whether a consumer group exists. Roost's own.
+/// Checks whether a consumer group exists. Roost's own.
 #[cfg_attr(test, utoipa::path(get, path = "/messages/events/consumerGroups/{cg}", tag = "events",
     operation_id = "getConsumerGroup",
     params(("cg" = String, Path, description = "Name of the group, not case-sensitive")),
@@ -23,12 +23,12 @@ pub(crate) async fn get(call: Call) -> Answer {
     respond::document(&ConsumerGroupDocument { name })
 }
 
-/// Creates a consumer group, or leaves the one that is there. Roost's own.
+/// Creates a consumer group unless it exists. Roost's own.
 #[cfg_attr(test, utoipa::path(put, path = "/messages/events/consumerGroups/{cg}", tag = "events",
     operation_id = "putConsumerGroup",
     params(("cg" = String, Path, description = "Name of the group, not case-sensitive")),
     responses(
-        (status = 200, description = "It is there already", body = ConsumerGroupDocument),
+        (status = 200, description = "It already exists", body = ConsumerGroupDocument),
         (status = 201, description = "Created", body = ConsumerGroupDocument),
         (status = 400, body = ErrorBody), (status = 401, body = ErrorBody))))]
 pub(crate) async fn put(call: Call) -> Answer {

@@ -15,26 +15,25 @@ use crate::headers::{CONTINUATION_HEADER, continuation, if_match, if_none_match}
 use crate::respond::Answer;
 use crate::{credentials, respond};
 
-/// Back ends ask for as many as a signed integer of theirs can hold; they get what a list may have.
+/// Back ends ask for `i32::MAX` devices. That is accepted, and capped at the hub's list limit.
 const MAX_TOP: u64 = i32::MAX as u64;
 /// Estimated bytes of a device's document.
 const DOCUMENT_BYTES: usize = 800;
 
-/// Lists devices, ordered by id. The headers that page through all of them are Roost's, the rest is
-/// as in the service.
+/// Lists devices, ordered by id. The pagination headers are a Roost extension.
 #[cfg_attr(test, utoipa::path(get, path = "/devices", tag = "registry", operation_id = "listDevices",
     params(
         ("top" = Option<u64>, Query, minimum = 1,
-            description = "At most so many; 1000 when absent or larger"),
+            description = "At most this many; 1000 when absent or larger"),
         ("x-ms-continuation" = Option<String>, Header,
-            description = "Goes on behind the page whose answer had this header")),
+            description = "The token from the previous page")),
     responses(
         (status = 200, body = Vec<DeviceDocument>,
             headers(("x-ms-continuation" = String, description = "There may be more"))),
         (status = 400, body = ErrorBody), (status = 401, body = ErrorBody))))]
 pub(crate) async fn list(call: Call) -> Answer {
-    let most = u64::from(call.edge().limits().max_list_identities);
-    let top = call.query.number("top", 1..=MAX_TOP, most)?.min(most);
+    let limit = u64::from(call.edge().limits().max_list_identities);
+    let top = call.query.number("top", 1..=MAX_TOP, limit)?.min(limit);
     let top = usize::try_from(top).unwrap_or(usize::MAX);
     let after = continuation(call.headers())?;
     let views = call.hub().identities(after, top).await?;
@@ -55,10 +54,10 @@ pub(crate) async fn list(call: Call) -> Answer {
 #[cfg_attr(test, utoipa::path(get, path = "/devices/{id}", tag = "registry", operation_id = "getDevice",
     params(
         ("id" = String, Path, description = "Device id, case-sensitive"),
-        ("If-None-Match" = Option<String>, Header, description = "Tag of a version")),
+        ("If-None-Match" = Option<String>, Header, description = "An ETag")),
     responses(
         (status = 200, body = DeviceDocument, headers(("ETag" = String))),
-        (status = 304, description = "It is this version still"),
+        (status = 304, description = "The ETag still matches"),
         (status = 400, body = ErrorBody), (status = 401, body = ErrorBody),
         (status = 404, body = ErrorBody))))]
 pub(crate) async fn get(call: Call) -> Answer {
@@ -74,15 +73,15 @@ pub(crate) async fn get(call: Call) -> Answer {
     params(
         ("id" = String, Path, description = "Device id, case-sensitive"),
         ("If-Match" = Option<String>, Header,
-            description = "Absent: create. `*`: update what is there. A tag: update that version")),
+            description = "Absent: create. `*`: update any version. An ETag: update that version")),
     request_body = DeviceRequest,
     responses(
         (status = 200, body = DeviceDocument, headers(("ETag" = String))),
         (status = 400, body = ErrorBody), (status = 401, body = ErrorBody),
-        (status = 404, description = "Update of a device that is not there", body = ErrorBody),
-        (status = 409, description = "Creation of a device that is there", body = ErrorBody),
-        (status = 412, description = "Another version than the tag's", body = ErrorBody),
-        (status = 413, description = "The hub has as many devices and modules as it may",
+        (status = 404, description = "The device to update does not exist", body = ErrorBody),
+        (status = 409, description = "The device to create already exists", body = ErrorBody),
+        (status = 412, description = "The ETag does not match", body = ErrorBody),
+        (status = 413, description = "The hub has reached its limit of devices and modules",
             body = ErrorBody))))]
 pub(crate) async fn put(mut call: Call) -> Answer {
     let id = call.device_id()?;
@@ -106,7 +105,7 @@ pub(crate) async fn put(mut call: Call) -> Answer {
 #[cfg_attr(test, utoipa::path(delete, path = "/devices/{id}", tag = "registry", operation_id = "deleteDevice",
     params(
         ("id" = String, Path, description = "Device id, case-sensitive"),
-        ("If-Match" = Option<String>, Header, description = "`*` or the tag of the version")),
+        ("If-Match" = Option<String>, Header, description = "`*` or an ETag")),
     responses(
         (status = 204), (status = 400, body = ErrorBody), (status = 401, body = ErrorBody),
         (status = 404, body = ErrorBody),

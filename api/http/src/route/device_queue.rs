@@ -8,10 +8,9 @@ use crate::error::{ApiError, Code};
 use crate::query::Query;
 use crate::respond::{self, Answer};
 
-/// Messages of one page.
-const MOST: u64 = 100;
+const MAX_PAGE_MESSAGES: u64 = 100;
 
-/// Purges the messages that wait for a device; those that a receiver holds stay.
+/// Purges a device's queued messages, except those that are locked.
 #[cfg_attr(test, utoipa::path(delete, path = "/devices/{id}/commands", tag = "service",
     operation_id = "purgeDeviceMessages",
     params(("id" = String, Path, description = "Device id, case-sensitive")),
@@ -30,16 +29,16 @@ pub(crate) async fn purge(call: Call) -> Answer {
     operation_id = "listDeviceMessages",
     params(
         ("id" = String, Path, description = "Device id, case-sensitive"),
-        ("after" = Option<u64>, Query, description = "Begins behind this sequence number"),
+        ("after" = Option<u64>, Query, description = "Starts after this sequence number"),
         ("max" = Option<u64>, Query, minimum = 1, maximum = 100,
-            description = "At most so many; 100 by default. A page ends after about 1 MiB, too")),
+            description = "At most this many; 100 by default. A page ends after about 1 MiB, too")),
     responses(
         (status = 200, body = Vec<WaitingMessageDocument>), (status = 400, body = ErrorBody),
         (status = 401, body = ErrorBody), (status = 404, body = ErrorBody))))]
 pub(crate) async fn list(call: Call) -> Answer {
-    let (after, most) = page(&call.query)?;
+    let (after, limit) = page(&call.query)?;
     let device = call.device()?;
-    let waiting = call.hub().waiting_messages(&device, after, most).await?;
+    let waiting = call.hub().waiting_messages(&device, after, limit).await?;
     let size = waiting.iter().map(|waiting| waiting.content.size()).sum();
     let documents = move || {
         let documents = waiting.iter().map(WaitingMessageDocument::from);
@@ -53,16 +52,16 @@ pub(crate) async fn list(call: Call) -> Answer {
     operation_id = "listDeadLetters",
     params(
         ("id" = String, Path, description = "Device id, case-sensitive"),
-        ("after" = Option<u64>, Query, description = "Begins behind this sequence number"),
+        ("after" = Option<u64>, Query, description = "Starts after this sequence number"),
         ("max" = Option<u64>, Query, minimum = 1, maximum = 100,
-            description = "At most so many; 100 by default. A page ends after about 1 MiB, too")),
+            description = "At most this many; 100 by default. A page ends after about 1 MiB, too")),
     responses(
         (status = 200, body = Vec<DeadLetterDocument>), (status = 400, body = ErrorBody),
         (status = 401, body = ErrorBody), (status = 404, body = ErrorBody))))]
 pub(crate) async fn dead_letters(call: Call) -> Answer {
-    let (after, most) = page(&call.query)?;
+    let (after, limit) = page(&call.query)?;
     let device = call.device()?;
-    let letters = call.hub().dead_letters(&device, after, most).await?;
+    let letters = call.hub().dead_letters(&device, after, limit).await?;
     let size = letters.iter().map(|kept| kept.content.size()).sum();
     let documents = move || {
         let documents = letters.iter().map(DeadLetterDocument::from);
@@ -114,7 +113,7 @@ pub(crate) async fn delete(call: Call) -> Answer {
         ("sequence" = u64, Path, description = "Its sequence number")),
     responses(
         (status = 204), (status = 400, body = ErrorBody), (status = 401, body = ErrorBody),
-        (status = 403, description = "As many messages wait as may", body = ErrorBody),
+        (status = 403, description = "The device's queue is full", body = ErrorBody),
         (status = 404, description = "No such device or dead letter", body = ErrorBody))))]
 pub(crate) async fn resubmit(call: Call) -> Answer {
     let (device, sequence) = (call.device()?, sequence(&call)?);
@@ -124,13 +123,13 @@ pub(crate) async fn resubmit(call: Call) -> Answer {
     respond::nothing()
 }
 
-/// Where a page begins, and how many it may have.
+/// Parses the start and the size of a page.
 fn page(query: &Query) -> Result<(Option<u64>, u32), ApiError> {
     let after = query
         .get("after")?
         .map(|_| query.number("after", 0..=u64::MAX, 0));
-    let most = query.number("max", 1..=MOST, MOST)?;
-    Ok((after.transpose()?, u32::try_from(most).unwrap_or(u32::MAX)))
+    let limit = query.number("max", 1..=MAX_PAGE_MESSAGES, MAX_PAGE_MESSAGES)?;
+    Ok((after.transpose()?, u32::try_from(limit).unwrap_or(u32::MAX)))
 }
 
 fn sequence(call: &Call) -> Result<u64, ApiError> {

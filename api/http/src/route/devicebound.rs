@@ -20,8 +20,8 @@ use crate::respond::Answer;
 use crate::transport::Spelling;
 use crate::{certificate, offload, respond};
 
-/// The time for which a device wants to hold a message: a header or a query parameter.
-const HOLD: &str = "iothub-messagelocktimeout";
+/// The header or query parameter with the lock duration that a device requests.
+const LOCK_TIMEOUT_PARAMETER: &str = "iothub-messagelocktimeout";
 
 /// Sends a message to a device. Roost's own, for back ends without AMQP.
 ///
@@ -37,7 +37,7 @@ const HOLD: &str = "iothub-messagelocktimeout";
             feedback is kept: `none` (default), `positive`, `negative`, `full`"),
         ("iothub-expiry" = Option<String>, Header, description = "When the message expires; \
             after an hour by default"),
-        ("iothub-messageid" = Option<String>, Header, description = "What feedback calls the \
+        ("iothub-messageid" = Option<String>, Header, description = "The id by which feedback refers to the \
             message; at most 128 characters")),
     request_body(content(
         (RawBody = "application/octet-stream"),
@@ -45,8 +45,8 @@ const HOLD: &str = "iothub-messagelocktimeout";
     responses(
         (status = 201, body = EnqueuedDocument), (status = 400, body = ErrorBody),
         (status = 401, body = ErrorBody),
-        (status = 403, description = "As many messages wait as may (403004), or this one is to \
-            wait longer than it may (403009)", body = ErrorBody),
+        (status = 403, description = "The device's queue is full (403004), or the expiry is \
+            too far in the future (403009)", body = ErrorBody),
         (status = 404, body = ErrorBody), (status = 413, body = ErrorBody))))]
 pub(crate) async fn post(mut call: Call) -> Answer {
     let identity = call.device()?;
@@ -71,8 +71,8 @@ pub(crate) async fn post(mut call: Call) -> Answer {
 
 /// Receives the next message as a device, and locks it.
 ///
-/// `ETag` is the token, in quotes, with which the device settles the message; until then, or until
-/// the lock runs out, nobody else gets it.
+/// `ETag` is the token, in quotes, with which the device settles the message; until then, or until the lock expires,
+/// nobody else gets it.
 #[cfg_attr(test, utoipa::path(get, path = "/devices/{id}/messages/devicebound", tag = "device",
     operation_id = "receiveDeviceMessage",
     params(
@@ -81,7 +81,7 @@ pub(crate) async fn post(mut call: Call) -> Answer {
             description = "Seconds for which the message is locked; 60 by default. Also a header")),
     responses(
         (status = 200, content((RawBody = "application/octet-stream")), headers(("ETag" = String))),
-        (status = 204, description = "No message waits"), (status = 400, body = ErrorBody),
+        (status = 204, description = "No message is available"), (status = 400, body = ErrorBody),
         (status = 401, body = ErrorBody), (status = 403, body = ErrorBody),
         (status = 404, body = ErrorBody))))]
 pub(crate) async fn get(call: Call) -> Answer {
@@ -112,7 +112,7 @@ pub(crate) async fn get(call: Call) -> Answer {
     responses(
         (status = 204), (status = 400, body = ErrorBody), (status = 401, body = ErrorBody),
         (status = 404, body = ErrorBody),
-        (status = 412, description = "The device does not, or no longer, hold the message",
+        (status = 412, description = "The device does not hold the message's lock",
             body = ErrorBody))))]
 pub(crate) async fn delete(call: Call) -> Answer {
     let rejects = call.query.get("reject")?.map(str::to_owned);
@@ -123,7 +123,7 @@ pub(crate) async fn delete(call: Call) -> Answer {
     settle(call, how).await
 }
 
-/// Gives a message back: it is delivered again.
+/// Abandons a message, so that it is delivered again.
 #[cfg_attr(test, utoipa::path(post, path = "/devices/{id}/messages/devicebound/{lock}/abandon", tag = "device",
     operation_id = "abandonDeviceMessage",
     params(
@@ -152,11 +152,11 @@ fn record_refusal(call: &Call, identity: &Identity, refusal: &Refusal) {
     }
 }
 
-/// The parameter `{lock}` of the path.
+/// Returns the parameter `{lock}` of the path.
 pub(super) fn lock(call: &Call) -> Result<LockToken, ApiError> {
     let text = call.params.get("lock");
     text.parse()
-        .map_err(|_| ApiError::invalid("the lock token in the path is none"))
+        .map_err(|_| ApiError::invalid("the lock token in the path is invalid"))
 }
 
 fn request<W>(call: &Call, what: W) -> Result<QueueRequest<W>, ApiError> {
@@ -171,18 +171,18 @@ fn request<W>(call: &Call, what: W) -> Result<QueueRequest<W>, ApiError> {
 }
 
 fn hold(call: &Call) -> Result<Option<Duration>, ApiError> {
-    let (least, most) = DEVICEBOUND_LOCK_RANGE;
-    let header = call.headers().get(HOLD);
+    let (min, max) = DEVICEBOUND_LOCK_RANGE;
+    let header = call.headers().get(LOCK_TIMEOUT_PARAMETER);
     let header = header.map(|value| value.to_str().unwrap_or_default());
-    let Some(text) = call.query.get(HOLD)?.or(header) else {
+    let Some(text) = call.query.get(LOCK_TIMEOUT_PARAMETER)?.or(header) else {
         return Ok(None);
     };
     match text.trim().parse::<u32>() {
-        Ok(seconds) if (least..=most).contains(&seconds) => {
+        Ok(seconds) if (min..=max).contains(&seconds) => {
             Ok(Some(Duration::from_secs(seconds.into())))
         }
         _ => Err(ApiError::invalid(format!(
-            "{HOLD} must be a whole number of seconds from {least} to {most}"
+            "{LOCK_TIMEOUT_PARAMETER} must be a whole number of seconds from {min} to {max}"
         ))),
     }
 }

@@ -16,7 +16,7 @@ use crate::headers::if_match;
 use crate::offload;
 use crate::respond::{self, Answer};
 
-/// How often a patch is computed anew because another request has changed the twin meanwhile.
+/// The maximum attempts at a patch while other requests keep changing the twin.
 const MAX_ATTEMPTS: usize = 32;
 
 /// Reads a device's digital twin.
@@ -43,13 +43,13 @@ pub(crate) async fn get(call: Call) -> Answer {
 #[cfg_attr(test, utoipa::path(patch, path = "/digitaltwins/{id}", tag = "service", operation_id = "updateDigitalTwin",
     params(("id" = String, Path, description = "Device id, case-sensitive"),
         ("If-Match" = Option<String>, Header,
-            description = "A tag: only if that is the twin's. Absent or `*`: in any case")),
+            description = "An ETag that the twin must have. Absent or `*`: unconditional")),
     request_body(content = Vec<serde_json::Value>,
         description = "`add`, `replace` and `remove` on `/property`, `/component` and `/component/property`"),
     responses(
         (status = 202, headers(("ETag" = String), ("Location" = String))),
         (status = 400, body = ErrorBody), (status = 401, body = ErrorBody), (status = 404, body = ErrorBody),
-        (status = 412, description = "Another version than the tag's", body = ErrorBody),
+        (status = 412, description = "The ETag does not match", body = ErrorBody),
         (status = 413, description = "The desired properties would be too large", body = ErrorBody),
         (status = 503, body = ErrorBody))))]
 pub(crate) async fn patch(mut call: Call) -> Answer {
@@ -81,7 +81,7 @@ pub(crate) async fn patch(mut call: Call) -> Answer {
     Err(ApiError::new(ErrorCode::ServiceUnavailable, text))
 }
 
-/// The change that the operations ask of this version of the twin.
+/// Converts JSON Patch operations into a change that is conditional on this version of the twin.
 fn change(view: &TwinView, operations: &Value, limits: &Limits) -> Result<TwinChange, ApiError> {
     let desired = digital_twin::desired_patch(&view.twin.view(), operations);
     let desired = desired.map_err(|error| ApiError::invalid(error.to_string()))?;

@@ -28,15 +28,15 @@ use crate::{group, headers, respond, sse};
         ("from" = Option<Start>, Query, description = "Where to begin; `earliest` by default"),
         ("value" = Option<String>, Query, description = "For `offset`: events after it. For \
             `sequence`: events from it on. For `time`: events enqueued after it, ISO 8601 or \
-            milliseconds since the Unix epoch. An event behind the end of the partition is refused"),
+            milliseconds since the Unix epoch. A position beyond the end of the partition is refused"),
         ("consumerGroup" = Option<String>, Query,
-            description = "Whose checkpoint `from=checkpoint` is; `$Default` by default"),
+            description = "The group for `from=checkpoint`; `$Default` by default"),
         ("max" = Option<u64>, Query, minimum = 1, maximum = 1000,
-            description = "At most so many events in a page; 100 by default"),
+            description = "At most this many events in a page; 100 by default"),
         ("wait" = Option<u64>, Query, maximum = 60,
             description = "Seconds to wait for an event when there is none; 0 by default"),
         ("Last-Event-ID" = Option<u64>, Header,
-            description = "For streams: go on after this event, whatever the query says")),
+            description = "For streams: resumes after this event, overriding the query")),
     responses(
         (status = 200, content((EventPageDocument = "application/json"),
             (EventDocument = "text/event-stream"))),
@@ -87,7 +87,7 @@ async fn stream(call: &Call, partition: PartitionId, reading: &Reading) -> Answe
         Some(sequence) => ReadFrom::After(sequence),
         None => reading::resolve(call.hub(), partition, reading).await?,
     };
-    // A place that there is, so that an interruption before the first event skips nothing.
+    // Resolve to a concrete position, so that an interruption before the first event skips nothing.
     let from = call.hub().resolve_start(partition, from).await?;
     let events = sse::EventSource::new(
         call.hub().clone(),

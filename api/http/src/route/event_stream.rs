@@ -9,7 +9,7 @@ use crate::dto::ErrorBody;
 use crate::dto::{EventStreamDocument, PartitionDocument};
 use crate::respond::{self, Answer};
 
-/// Partitions that are asked at the same time.
+/// The number of partitions queried concurrently.
 const CONCURRENCY: usize = 16;
 
 /// Shows the partitions of the event stream and its consumer groups. Roost's own.

@@ -48,7 +48,7 @@ pub(crate) async fn get(call: Call) -> Answer {
         .body(body))
 }
 
-/// Completes a batch of feedback: its records are done with.
+/// Completes a feedback batch, so that it is not delivered again.
 #[cfg_attr(test, utoipa::path(delete, path = "/messages/serviceBound/feedback/{lock}", tag = "service",
     operation_id = "completeFeedback",
     params(("lock" = String, Path, description = "The token from `ETag`")),
@@ -60,7 +60,7 @@ pub(crate) async fn delete(call: Call) -> Answer {
     settle(&call, Settlement::Complete).await
 }
 
-/// Gives a batch of feedback back: it can be received again.
+/// Abandons a feedback batch, so that it can be received again.
 #[cfg_attr(test, utoipa::path(post, path = "/messages/serviceBound/feedback/{lock}/abandon", tag = "service",
     operation_id = "abandonFeedback",
     params(("lock" = String, Path, description = "The token from `ETag`")),

@@ -13,27 +13,27 @@ use crate::files::{self, LongBody};
 use crate::query::Query;
 use crate::respond::{self, Answer};
 
-/// The files of one page, by default and at most.
+/// The default and maximum page size.
 const PAGE_FILES: u64 = 250;
 
 /// Lists files by name. Roost's own.
 #[cfg_attr(test, utoipa::path(get, path = "/admin/files", tag = "service", operation_id = "listFiles",
     params(("prefix" = Option<String>, Query, description = "The beginning of the names, such as `camera-1/`"),
-        ("after" = Option<String>, Query, description = "`next` of the page before"),
+        ("after" = Option<String>, Query, description = "`next` of the previous page"),
         ("max" = Option<u64>, Query, minimum = 1, maximum = 250, description = "250 by default")),
     responses(
         (status = 200, body = FilePage), (status = 400, body = ErrorBody), (status = 401, body = ErrorBody),
         (status = 503, body = ErrorBody))))]
 pub(crate) async fn list(call: Call) -> Answer {
-    // Names have blanks, which HTTP libraries write as plus signs.
+    // Names may contain spaces, which HTTP libraries encode as plus signs.
     let query = Query::parse(&call.request.query_string().replace('+', "%20"))?;
     let prefix = query.get("prefix")?.unwrap_or_default();
     let after = query.get("after")?.map(FileName::parse).transpose();
     let after = after.map_err(|error| ApiError::invalid(format!("invalid `after`: {error}")))?;
-    let most = query.number("max", 1..=PAGE_FILES, PAGE_FILES)? as usize;
-    let files = call.hub().list_files(prefix, after.as_ref(), most).await?;
+    let limit = query.number("max", 1..=PAGE_FILES, PAGE_FILES)? as usize;
+    let files = call.hub().list_files(prefix, after.as_ref(), limit).await?;
     respond::document(&FilePage {
-        next: files.get(most - 1).map(|last| last.name.to_string()),
+        next: files.get(limit - 1).map(|last| last.name.to_string()),
         value: files
             .into_iter()
             .map(|file| File::new(file, &call.edge().hub()))
@@ -59,7 +59,7 @@ pub(crate) async fn get(call: Call) -> Answer {
 
 /// Stores a file, in place of any of the same name. Roost's own.
 ///
-/// The body may take any time, but must not be silent for 60 s. Nobody is notified.
+/// The body may take any time, but times out after 60 s without data. No notification is sent.
 #[cfg_attr(test, utoipa::path(put, path = "/admin/files/{path}", tag = "service", operation_id = "putFile",
     params(("path" = String, Path, description = "The file's name, with slashes"),
         ("If-None-Match" = Option<String>, Header, description = "`*` refuses to replace a file"),

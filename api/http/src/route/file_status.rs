@@ -1,4 +1,4 @@
-//! `/admin/files-status`: how much the hub's files take, and whether they are safe.
+//! `/admin/files-status`: the size and replication state of the hub's files.
 
 use roost_admin::{FileObjectStoreStatus, FileReplicaStatus, FileStatus};
 

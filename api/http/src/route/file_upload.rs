@@ -1,4 +1,4 @@
-//! `/devices/{id}/files`: a device asks for a place to write a file, and reports the result.
+//! `/devices/{id}/files`: a device requests an upload URL, and reports the result.
 //!
 //! Source: IoT Hub developer guide, "Upload files with IoT Hub".
 
@@ -33,7 +33,7 @@ struct FileUploadTarget {
     correlation_id: String,
     host_name: String,
     container_name: &'static str,
-    /// With the device's id in front.
+    /// Prefixed with the device id.
     blob_name: String,
     /// Begins with a question mark.
     sas_token: String,
@@ -54,7 +54,7 @@ struct FileUploadResult {
     status_description: Option<Value>,
 }
 
-/// Starts an upload, and answers with the URL at which the device writes the file.
+/// Starts an upload, and returns the URL at which the device writes the file.
 #[cfg_attr(test, utoipa::path(post, path = "/devices/{id}/files", tag = "device", operation_id = "startFileUpload",
     params(("id" = String, Path, description = "Device id, case-sensitive")),
     request_body = FileUploadRequest,
@@ -126,8 +126,8 @@ async fn authenticate(call: &Call) -> Result<DeviceId, ApiError> {
     call.device_id()
 }
 
-/// The host that the device has dialed, since it can reach that one. An upload's token names no hub, so a host that
-/// would select another hub is replaced by this hub's name.
+/// Returns the host that the device connected to, which it is known to reach. An upload's token names no hub, so a host
+/// that would select another hub is replaced by this hub's name.
 fn upload_host(call: &Call) -> String {
     let dialed = headers::host(&call.request);
     match call.state().edge.for_request(&dialed, None) {

@@ -34,9 +34,9 @@ routes! {
         {audit("delete module"), throttle(Registry)},
 }
 
-/// The first device of a chain, if it is the calling gateway or below it.
+/// Returns the first device of a chain, if it is the calling gateway or below it.
 ///
-/// Errors: IotHubUnauthorized for a chain that is wrong, and for a device that is unknown or a stranger's.
+/// Errors: IotHubUnauthorized for a wrong chain, and for a device that is unknown or not below the gateway.
 async fn target_of(call: &Call, chain: &str) -> Result<DeviceId, ApiError> {
     let first = chain.split(';').find(|id| !id.is_empty());
     let target = DeviceId::parse(first.unwrap_or_default());

@@ -23,14 +23,13 @@ pub(crate) async fn get(call: Call) -> Answer {
     hub_response(&call.hub().settings()?)
 }
 
-/// Changes the configuration of the hub: all that the request names, or nothing. In force at every node
-/// when the answer comes. Roost's own.
+/// Changes the hub's configuration atomically. Every node has applied it before the response. Roost's own.
 #[cfg_attr(test, utoipa::path(patch, path = "/admin/hub", tag = "admin", operation_id = "updateHub",
-    params(("If-Match" = Option<String>, Header, description = "The tag of the version to change")),
+    params(("If-Match" = Option<String>, Header, description = "The ETag of the version to change")),
     request_body = HubSchema,
     responses(
         (status = 200, body = HubSchema, headers(("ETag" = String))),
-        (status = 400, description = "Something that is no setting, or cannot be so; nothing was changed",
+        (status = 400, description = "An unknown setting or an invalid value; nothing was changed",
             body = ErrorBody),
         (status = 401, body = ErrorBody), (status = 409, body = ErrorBody),
         (status = 412, body = ErrorBody), (status = 503, body = ErrorBody))))]
@@ -50,21 +49,21 @@ fn check_new_name(call: &Call, changes: &Map<String, Value>) -> Result<(), ApiEr
     let Some(name) = name.and_then(|name| HubName::parse(name).ok()) else {
         return Ok(());
     };
-    // The cluster refuses the name of another hub, with that as the cause.
+    // If another hub has the name, let the cluster reject it with the more precise reason.
     let is_taken = call.edge().named(name.as_str()).is_ok() && !call.edge().is_hub(name.as_str());
     if is_taken || call.edge().may_rename_to(&name) {
         return Ok(());
     }
     let text = format!(
-        "{name} is an address of the nodes or stands in their certificate, so clients of other hubs may dial it: \
+        "{name} is an address of the nodes or appears in their certificate, so clients of other hubs may dial it: \
          it can be an alias of this hub, but not its name"
     );
     Err(ApiError::new(Code::CONFLICT, text))
 }
 
-/// The changes with the names of settings as the hub writes them. `section`: where they stand, with a dot behind it.
+/// Normalizes the setting names in `changes`. `section` is their prefix, including the trailing dot.
 ///
-/// Errors: ArgumentInvalid for a setting that there is not, or that is there twice.
+/// Errors: ArgumentInvalid for an unknown or duplicate setting.
 fn named(
     changes: Map<String, Value>,
     present: &Value,
@@ -94,15 +93,15 @@ fn named(
             value => value,
         };
         if all.insert((*name).to_owned(), value).is_some() {
-            let text = format!("{section}{name} is there more than once, in another letter case");
+            let text = format!("{section}{name} appears more than once, in another letter case");
             return Err(ApiError::invalid(text));
         }
     }
     Ok(all)
 }
 
-/// The settings in a document, each as `section.name=value`. Deeper objects stay values: their members' names are
-/// not checked, and would be repeated for every leaf.
+/// Formats each setting as `section.name=value`. Deeper objects are not flattened, because their field names are
+/// unchecked and would be repeated for every leaf.
 fn assignments(changes: &Map<String, Value>, section: &str) -> Vec<String> {
     let assignments = changes.iter().flat_map(|(name, value)| match value {
         Value::Object(inner) if section.is_empty() => assignments(inner, &format!("{name}.")),
@@ -131,7 +130,7 @@ mod tests {
     }
 
     #[test]
-    fn changes_are_told_by_the_names_and_values_of_their_settings() {
+    fn changes_are_logged_with_setting_names_and_values() {
         let changes = json!({"aliases": [], "limits": {"max_policies": 3}, "retention": null});
         let assignments = assignments(changes.as_object().unwrap(), "");
         assert_eq!(
@@ -141,7 +140,7 @@ mod tests {
     }
 
     #[test]
-    fn settings_are_known_in_any_letter_case_and_once() {
+    fn settings_are_case_insensitive_and_duplicates_are_refused() {
         let changes = json!({"Name": null, "limits": {"MAX_POLICIES": 3}});
         let expected = json!({"name": null, "limits": {"max_policies": 3}});
         assert_eq!(read(&changes), Ok(expected));
@@ -152,7 +151,7 @@ mod tests {
     }
 
     #[test]
-    fn a_long_name_above_many_members_is_told_once() {
+    fn a_long_name_above_many_fields_is_logged_once() {
         let members: Map<_, _> = (0..1000).map(|n| (n.to_string(), json!(0))).collect();
         let changes = json!({"aliases": {"x".repeat(10_000): members}});
         let told = assignments(changes.as_object().unwrap(), "").concat();

@@ -59,7 +59,7 @@ pub(crate) async fn get(call: Call) -> Answer {
     if let Some(view) = call.hub().job(&id).await? {
         return respond::document(&JobDocument::from(view));
     }
-    // The Azure CLI asks `/jobs/{id}` only after this answer.
+    // The Azure CLI falls back to `/jobs/{id}` only after this response.
     match call
         .hub()
         .transfers()
@@ -81,7 +81,7 @@ pub(crate) async fn get(call: Call) -> Answer {
 #[cfg_attr(test, utoipa::path(get, path = "/jobs/v2/query", tag = "service", operation_id = "listJobs",
     params(("jobType" = Option<String>, Query), ("jobStatus" = Option<String>, Query),
         ("x-ms-max-item-count" = Option<u32>, Header, description = "At most 100"),
-        ("x-ms-continuation" = Option<String>, Header, description = "From the answer before")),
+        ("x-ms-continuation" = Option<String>, Header, description = "From the previous response")),
     responses(
         (status = 200, body = Vec<JobDocument>, headers(("x-ms-continuation" = String))),
         (status = 400, body = ErrorBody), (status = 401, body = ErrorBody), (status = 503, body = ErrorBody))))]
@@ -94,15 +94,15 @@ pub(crate) async fn list(call: Call) -> Answer {
     {
         return Err(ApiError::unknown_value("jobStatus", status, &STATUSES));
     }
-    let most = page_size(call.headers(), MAX_PAGE_JOBS)? as usize;
+    let limit = page_size(call.headers(), MAX_PAGE_JOBS)? as usize;
     let before = text(call.headers(), &CONTINUATION)?
         .map(|token| token.parse())
         .transpose();
     let mut before =
         before.map_err(|_| ApiError::invalid("x-ms-continuation is not from a list of jobs"))?;
     let mut found = Vec::new();
-    // One more tells whether a further page exists.
-    while found.len() <= most {
+    // Fetch one extra job to learn whether there is another page.
+    while found.len() <= limit {
         let mut page = call.hub().list_jobs(before, MAX_PAGE_JOBS).await?;
         let Some(last) = page.last() else { break };
         before = Some(last.job.number);
@@ -112,8 +112,8 @@ pub(crate) async fn list(call: Call) -> Answer {
         });
         found.append(&mut page);
     }
-    let next = found.get(most).map(|view| view.job.number + 1);
-    let documents = Vec::from_iter(found.into_iter().take(most).map(JobDocument::from));
+    let next = found.get(limit).map(|view| view.job.number + 1);
+    let documents = Vec::from_iter(found.into_iter().take(limit).map(JobDocument::from));
     let mut response = respond::document(&documents)?;
     let mut add = |name: HeaderName, value| response.headers_mut().insert(name, value);
     add(ITEM_TYPE, HeaderValue::from_static("JobResponse"));
@@ -123,7 +123,7 @@ pub(crate) async fn list(call: Call) -> Answer {
     Ok(response)
 }
 
-/// Cancels a job. No device starts after the answer.
+/// Cancels a job. No device starts after the response.
 #[cfg_attr(test, utoipa::path(post, path = "/jobs/v2/{id}/cancel", tag = "service", operation_id = "cancelJob",
     params(("id" = String, Path, description = "Job id, case-sensitive")),
     responses(
@@ -136,7 +136,7 @@ pub(crate) async fn cancel(call: Call) -> Answer {
     ))
 }
 
-/// Pauses a job. No device starts after the answer; those that have started go on. Roost's own.
+/// Pauses a job. No device starts after the response; those that have started continue. Roost's own.
 #[cfg_attr(test, utoipa::path(post, path = "/jobs/v2/{id}/pause", tag = "service", operation_id = "pauseJob",
     params(("id" = String, Path, description = "Job id, case-sensitive")),
     responses(
@@ -147,7 +147,7 @@ pub(crate) async fn pause(call: Call) -> Answer {
     respond::document(&JobDocument::from(call.hub().pause_job(&id(&call)?).await?))
 }
 
-/// Resumes a paused job. A rollout counts its failures anew. Roost's own.
+/// Resumes a paused job. A rollout's failure count is reset. Roost's own.
 #[cfg_attr(test, utoipa::path(post, path = "/jobs/v2/{id}/resume", tag = "service", operation_id = "resumeJob",
     params(("id" = String, Path, description = "Job id, case-sensitive")),
     responses(

@@ -11,8 +11,7 @@ use crate::dto::{RegenerateKeysRequest, RegenerateKeysResult};
 use crate::error::ApiError;
 use crate::respond::{self, Answer};
 
-/// Replaces or swaps the keys of up to 100 devices and modules; connections that rest on a replaced
-/// key end.
+/// Replaces or swaps the keys of up to 100 devices and modules; connections that use a replaced key are closed.
 #[cfg_attr(test, utoipa::path(post, path = "/devices/keys/regenerate", tag = "registry",
     operation_id = "regenerateKeys",
     request_body = RegenerateKeysRequest,
@@ -26,18 +25,18 @@ pub(crate) async fn regenerate(mut call: Call) -> Answer {
     let request: RegenerateKeysRequest = call.json().await?;
     let which = request.which()?;
     let devices = request.devices.unwrap_or_default();
-    let most = call.edge().limits().max_bulk_operations as usize;
+    let limit = call.edge().limits().max_bulk_operations as usize;
     if devices.is_empty() {
-        return Err(ApiError::missing("devices names nobody"));
+        return Err(ApiError::missing("devices must not be empty"));
     }
-    if devices.len() > most {
-        let text = format!("a call has at most {most} devices");
+    if devices.len() > limit {
+        let text = format!("a call has at most {limit} devices");
         return Err(ApiError::invalid(text));
     }
     let mut identities = Vec::with_capacity(devices.len());
     for device in &devices {
         let identity = device.identity()?;
-        // The Azure CLI names IoT Edge devices twice when it means all.
+        // The Azure CLI lists IoT Edge devices twice when it selects all devices.
         if !identities.contains(&identity) {
             identities.push(identity);
         }

@@ -13,7 +13,7 @@ use crate::respond::{self, Answer};
 use answer::MethodAnswerDocument;
 pub(crate) use request::MethodRequest;
 
-/// Has a device do something and waits for its answer.
+/// Invokes a direct method on a device and waits for its response.
 #[cfg_attr(test, utoipa::path(post, path = "/twins/{id}/methods", tag = "service",
     operation_id = "invokeDeviceMethod",
     params(("id" = String, Path, description = "Device id, case-sensitive")),
@@ -35,7 +35,7 @@ pub(crate) async fn invoke_device(call: Call) -> Answer {
     invoke(call, device).await
 }
 
-/// Has a module do something and waits for its answer.
+/// Invokes a direct method on a module and waits for its response.
 #[cfg_attr(test, utoipa::path(post, path = "/twins/{id}/modules/{mid}/methods", tag = "service",
     operation_id = "invokeModuleMethod",
     params(
@@ -69,10 +69,10 @@ pub(super) async fn call_device(
     identity: &Identity,
     request: MethodRequest,
 ) -> Result<MethodAnswerDocument, ApiError> {
-    let largest = call.edge().limits().max_method_payload_bytes;
-    let method = request.into_call(largest)?;
+    let max_payload_bytes = call.edge().limits().max_method_payload_bytes;
+    let method = request.into_call(max_payload_bytes)?;
     let answer = call.hub().invoke_method(identity, method).await;
-    // The reason, whatever it is: "try again" would be bad advice where the device may have done it.
+    // Always report the actual reason: "try again" is bad advice if the device may have run the method.
     let answer = answer.map_err(|error| ApiError::new(error.code(), error.to_string()))?;
     MethodAnswerDocument::new(answer)
 }

@@ -13,7 +13,7 @@ use crate::headers::{if_match, if_none_match};
 use crate::respond::Answer;
 use crate::{credentials, respond};
 
-/// The `api-version` of IoT Edge's identity service, which takes every status but 200 for a failure. Source:
+/// The `api-version` of IoT Edge's identity service, which treats every status but 200 as a failure. Source:
 /// `Azure/iot-identity-service`, `aziot-cloud-client-async/src/hub`.
 const IDENTITY_SERVICE_VERSION: &str = "2017-11-08-preview";
 
@@ -37,10 +37,10 @@ pub(crate) async fn list(call: Call) -> Answer {
     params(
         ("id" = String, Path, description = "Device id, case-sensitive"),
         ("mid" = String, Path, description = "Module id, case-sensitive"),
-        ("If-None-Match" = Option<String>, Header, description = "Tag of a version")),
+        ("If-None-Match" = Option<String>, Header, description = "An ETag")),
     responses(
         (status = 200, body = ModuleDocument, headers(("ETag" = String))),
-        (status = 304, description = "It is this version still"),
+        (status = 304, description = "The ETag still matches"),
         (status = 400, body = ErrorBody), (status = 401, body = ErrorBody),
         (status = 404, body = ErrorBody))))]
 pub(crate) async fn get(call: Call) -> Answer {
@@ -58,16 +58,16 @@ pub(crate) async fn get(call: Call) -> Answer {
         ("id" = String, Path, description = "Device id, case-sensitive"),
         ("mid" = String, Path, description = "Module id, case-sensitive"),
         ("If-Match" = Option<String>, Header,
-            description = "Absent: create. `*`: update what is there. A tag: update that version")),
+            description = "Absent: create. `*`: update any version. An ETag: update that version")),
     request_body = ModuleRequest,
     responses(
         (status = 200, description = "Updated, or created by the identity service of IoT Edge", body = ModuleDocument, headers(("ETag" = String))),
         (status = 201, description = "Created", body = ModuleDocument, headers(("ETag" = String))),
         (status = 400, body = ErrorBody), (status = 401, body = ErrorBody),
         (status = 404, description = "No such device or module", body = ErrorBody),
-        (status = 409, description = "Creation of a module that is there", body = ErrorBody),
-        (status = 412, description = "Another version than the tag's", body = ErrorBody),
-        (status = 413, description = "Device or hub has as many as it may", body = ErrorBody))))]
+        (status = 409, description = "The module to create already exists", body = ErrorBody),
+        (status = 412, description = "The ETag does not match", body = ErrorBody),
+        (status = 413, description = "The device or the hub has reached its limit of identities", body = ErrorBody))))]
 pub(crate) async fn put(mut call: Call) -> Answer {
     let (device, module) = call.module_id()?;
     let request: ModuleRequest = call.json().await?;
@@ -114,7 +114,7 @@ pub(super) async fn store(
     params(
         ("id" = String, Path, description = "Device id, case-sensitive"),
         ("mid" = String, Path, description = "Module id, case-sensitive"),
-        ("If-Match" = Option<String>, Header, description = "`*` or the tag of the version")),
+        ("If-Match" = Option<String>, Header, description = "`*` or an ETag")),
     responses(
         (status = 204), (status = 400, body = ErrorBody), (status = 401, body = ErrorBody),
         (status = 404, body = ErrorBody),

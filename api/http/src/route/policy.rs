@@ -36,18 +36,18 @@ pub(crate) async fn get(call: Call) -> Answer {
     policy_response(StatusCode::OK, &existing(&call)?)
 }
 
-/// Creates or changes a shared access policy. Keys that are not given stay, or are made. When the answer comes, it is
-/// in force at every node, and the sessions that it revokes are closed. Roost's own.
+/// Creates or changes a shared access policy. Omitted keys are kept or generated. Before the response, every node has
+/// applied the change and closed the sessions that it revokes. Roost's own.
 #[cfg_attr(test, utoipa::path(put, path = "/admin/policies/{name}", tag = "admin", operation_id = "putPolicy",
     params(
         ("name" = String, Path, description = "1 to 64 letters, digits, `-`, `.` or `_`"),
         ("If-Match" = Option<String>, Header,
-            description = "`*`: change what is there. A tag: change that version")),
+            description = "`*`: change any version. An ETag: change that version")),
     request_body = PolicyUpdate,
     responses(
         (status = 200, description = "Changed", body = Policy, headers(("ETag" = String))),
         (status = 201, description = "Created", body = Policy, headers(("ETag" = String))),
-        (status = 400, description = "Not a policy, more policies than there may be, or nobody could \
+        (status = 400, description = "An invalid policy, too many policies, or no policy could \
             change policies any more", body = ErrorBody),
         (status = 401, body = ErrorBody), (status = 412, body = ErrorBody),
         (status = 503, body = ErrorBody))))]
@@ -64,12 +64,12 @@ pub(crate) async fn put(mut call: Call) -> Answer {
     policy_response(status, &call.hub().put_policy(draft, precondition).await?)
 }
 
-/// Deletes a shared access policy; the last one with all permissions stays. Roost's own.
+/// Deletes a shared access policy; the last one with all permissions cannot be deleted. Roost's own.
 #[cfg_attr(test, utoipa::path(delete, path = "/admin/policies/{name}", tag = "admin",
     operation_id = "deletePolicy",
     params(
         ("name" = String, Path, description = "Name of the policy, case-sensitive"),
-        ("If-Match" = Option<String>, Header, description = "`*` or the tag of the version")),
+        ("If-Match" = Option<String>, Header, description = "`*` or an ETag")),
     responses(
         (status = 204), (status = 400, body = ErrorBody), (status = 401, body = ErrorBody),
         (status = 404, body = ErrorBody), (status = 412, body = ErrorBody),
@@ -81,14 +81,14 @@ pub(crate) async fn delete(call: Call) -> Answer {
     respond::nothing()
 }
 
-/// Replaces one key of a shared access policy by a new one; the other stays. Sessions of devices that
-/// were opened with the old key are cut when the answer comes. Roost's own.
+/// Regenerates one key of a shared access policy. Device sessions that were opened with the old key are closed before
+/// the response. Roost's own.
 #[cfg_attr(test, utoipa::path(post, path = "/admin/policies/{name}/keys/{key}/regenerate", tag = "admin",
     operation_id = "regeneratePolicyKey",
     params(
         ("name" = String, Path, description = "Name of the policy, case-sensitive"),
         ("key" = String, Path, description = "`primary` or `secondary`"),
-        ("If-Match" = Option<String>, Header, description = "`*` or the tag of the version")),
+        ("If-Match" = Option<String>, Header, description = "`*` or an ETag")),
     responses(
         (status = 200, body = Policy, headers(("ETag" = String))),
         (status = 400, body = ErrorBody), (status = 401, body = ErrorBody),
@@ -106,7 +106,7 @@ pub(crate) async fn regenerate(call: Call) -> Answer {
     policy_response(StatusCode::OK, &policy)
 }
 
-/// The permissions, and which keys the caller has chosen.
+/// Returns the permissions, and which keys the caller has chosen.
 fn audit_details(draft: &PolicyDraft) -> String {
     let keys = match (&draft.primary, &draft.secondary) {
         (None, None) => "",

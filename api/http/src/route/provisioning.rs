@@ -20,7 +20,7 @@ use crate::headers::{self, CONTINUATION_HEADER};
 use crate::json;
 use crate::respond::{self, Answer};
 
-/// Items of a page at most.
+/// The maximum page size.
 const MAX_PAGE: u32 = 1000;
 
 routes! {
@@ -84,7 +84,7 @@ impl From<Error> for ApiError {
     }
 }
 
-/// The provisioning service of the request's hub, with the caller's permissions.
+/// Returns the provisioning service of the request's hub, with the caller's permissions.
 fn service(call: &Call) -> Administration {
     let permissions = call
         .principal
@@ -97,7 +97,7 @@ fn precondition(call: &Call) -> Precondition {
     headers::if_match(call.headers()).unwrap_or(Precondition::None)
 }
 
-/// The continuation token and the size of the page that a query asks for.
+/// Returns the continuation token and the size of the page that a query asks for.
 fn paging(call: &Call) -> Result<(Option<String>, usize), ApiError> {
     let size = twin_query::page_size(call.headers(), MAX_PAGE)?;
     Ok((
@@ -106,7 +106,7 @@ fn paging(call: &Call) -> Result<(Option<String>, usize), ApiError> {
     ))
 }
 
-/// The text of a query, whose body may be empty.
+/// Returns the text of a query, whose body may be empty.
 async fn query_text(call: &mut Call) -> Result<String, ApiError> {
     let body = call.body().await?;
     if body.trim_ascii().is_empty() {

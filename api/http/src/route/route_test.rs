@@ -1,4 +1,4 @@
-//! `/admin/routing/routes/$testnew` and `$testall`: tries conditions on a made-up message, or on one of the stream.
+//! `/admin/routing/routes/$testnew` and `$testall`: tests conditions on a sample message or a stored event.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -26,7 +26,7 @@ use crate::respond::{self, Answer};
 #[serde(rename_all = "camelCase")]
 #[cfg_attr(test, schema(as = RouteTest))]
 struct TestRequest {
-    /// For `$testnew`; whether it is enabled does not count.
+    /// The route for `$testnew`. It is tested even if it is disabled.
     #[cfg_attr(test, schema(value_type = Option<roost_admin::Route>))]
     route: Option<Route>,
     /// For `$testall`; `DeviceMessages` if absent.
@@ -46,7 +46,7 @@ enum Trial {
     Stored(Box<Message>),
 }
 
-/// Tries one route that need not be saved. Roost's own.
+/// Tests a route without saving it. Roost's own.
 #[cfg_attr(test, utoipa::path(post, path = "/admin/routing/routes/$testnew", tag = "admin", operation_id = "testRoute",
     request_body = TestRequest,
     responses(
@@ -76,7 +76,7 @@ fn try_one(route: &Route, trial: &Trial, twin: &Json) -> RouteTestResult {
     }
 }
 
-/// Tries all enabled routes of the hub. Roost's own.
+/// Tests all enabled routes of the hub. Roost's own.
 #[cfg_attr(test, utoipa::path(post, path = "/admin/routing/routes/$testall", tag = "admin", operation_id = "testAllRoutes",
     request_body = TestRequest,
     responses(
@@ -116,7 +116,7 @@ pub(crate) async fn all(mut call: Call) -> Answer {
 }
 
 impl Trial {
-    /// With the twin that goes with it.
+    /// Returns the message to test and its sender's twin.
     async fn of(request: TestRequest, hub: &HubClient) -> Result<(Self, Json), ApiError> {
         let Some(event) = request.event else {
             let message = request.message.unwrap_or_default();
@@ -163,7 +163,7 @@ impl Trial {
         }
     }
 
-    /// False for another source, and for a condition with a fault.
+    /// Evaluates a route's condition. The result is false if the source differs or the condition is invalid.
     fn evaluate(&self, route: &Route, twin: &Json) -> Truth {
         match (
             route

@@ -21,13 +21,13 @@ pub(crate) async fn get(call: Call) -> Answer {
     routing_response(&call.hub().routing())
 }
 
-/// Replaces the hub's routing. In force in every partition when the answer comes. Roost's own.
+/// Replaces the hub's routing. Every partition has applied it before the response. Roost's own.
 #[cfg_attr(test, utoipa::path(put, path = "/admin/routing", tag = "admin", operation_id = "putRouting",
-    params(("If-Match" = Option<String>, Header, description = "The tag of the version to replace")),
+    params(("If-Match" = Option<String>, Header, description = "The ETag of the version to replace")),
     request_body = roost_admin::Routing,
     responses(
         (status = 200, body = roost_admin::Routing, headers(("ETag" = String))),
-        (status = 400, description = "The first fault, with its place; nothing was changed", body = ErrorBody),
+        (status = 400, description = "The first error, with its location; nothing was changed", body = ErrorBody),
         (status = 401, body = ErrorBody), (status = 409, body = ErrorBody),
         (status = 412, body = ErrorBody), (status = 503, body = ErrorBody))))]
 pub(crate) async fn put(mut call: Call) -> Answer {
@@ -40,7 +40,7 @@ pub(crate) async fn put(mut call: Call) -> Answer {
         .map(|route| format!("{} to {}", route.name, route.endpoint_names.join(",")))
         .collect();
     Record::set_details(&call.request, &routes.join("; "));
-    // Conditions and certificates are parsed, which takes its time for a hundred of each.
+    // Offloaded, because parsing a hundred conditions and certificates is slow.
     let save = async move {
         let saved = hub.set_routing(document, precondition).await?;
         Ok((new_servers(&saved.document, &before.document), saved))

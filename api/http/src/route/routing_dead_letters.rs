@@ -1,4 +1,4 @@
-//! `/admin/routing/endpoints/{name}/…`: the events that an endpoint has not taken, and what its owner does about them.
+//! `/admin/routing/endpoints/{name}/…`: skips events, and lists and resends dead letters.
 
 use roost_admin::EndpointDeadLetters;
 use roost_model::{PartitionId, SequenceNumber};
@@ -11,7 +11,7 @@ use crate::dto::ErrorBody;
 use crate::error::{ApiError, Code};
 use crate::respond::{self, Answer};
 
-/// Dead-letters an event that waits for an endpoint, which then goes on with the next one. Roost's own.
+/// Dead-letters a pending event, so that the endpoint continues with the next one. Roost's own.
 #[cfg_attr(test, utoipa::path(post, path = "/admin/routing/endpoints/{name}/skip", tag = "admin", operation_id = "skipRoutedEvent",
     params(("name" = String, Path, description = "The endpoint"),
         ("event" = String, Query, description = "Partition and sequence number, as in 2-1041")),
@@ -32,7 +32,7 @@ pub(crate) async fn skip(call: Call) -> Answer {
 /// Lists an endpoint's dead letters whose events retention still keeps. Roost's own.
 #[cfg_attr(test, utoipa::path(get, path = "/admin/routing/endpoints/{name}/deadLetters", tag = "admin", operation_id = "listEndpointDeadLetters",
     params(("name" = String, Path, description = "The endpoint"),
-        ("from" = Option<String>, Query, description = "`next` of the page before")),
+        ("from" = Option<String>, Query, description = "`next` of the previous page")),
     responses(
         (status = 200, body = EndpointDeadLetters), (status = 400, body = ErrorBody), (status = 401, body = ErrorBody),
         (status = 409, body = ErrorBody), (status = 503, body = ErrorBody))))]
@@ -56,7 +56,7 @@ pub(crate) async fn list(call: Call) -> Answer {
     })
 }
 
-/// Has an endpoint's dead letters sent again. Each leaves the list when the endpoint has taken it. Roost's own.
+/// Resends an endpoint's dead letters. Each is removed from the list once it is delivered. Roost's own.
 #[cfg_attr(test, utoipa::path(post, path = "/admin/routing/endpoints/{name}/deadLetters/resend", tag = "admin", operation_id = "resendEndpointDeadLetters",
     params(("name" = String, Path, description = "The endpoint"),
         ("event" = Option<String>, Query, description = "One of them, as in 2-1041; all if absent")),

@@ -1,4 +1,4 @@
-//! `/admin/routing/health`: how each endpoint fares.
+//! `/admin/routing/health`: the health of routing endpoints.
 
 use std::time::{Duration, UNIX_EPOCH};
 
@@ -19,7 +19,7 @@ use crate::respond::{self, Answer};
 /// The end of the year 9999, after which HTTP has no dates.
 const LAST_SECOND: u64 = 253_402_300_799;
 
-/// Tells how each endpoint of the hub's routing fares. Roost's own.
+/// Reports the health of each routing endpoint. Roost's own.
 #[cfg_attr(test, utoipa::path(get, path = "/admin/routing/health", tag = "admin", operation_id = "getRoutingHealth",
     responses(
         (status = 200, body = RoutingHealth), (status = 400, body = ErrorBody),
@@ -86,7 +86,7 @@ pub(super) fn dead_letter(partition: usize, letter: SetAside) -> EndpointDeadLet
     }
 }
 
-/// The JSON name of a variant without fields.
+/// Returns the JSON name of a variant without fields.
 pub(super) fn variant_name(variant: impl Serialize) -> String {
     match serde_json::to_value(variant) {
         Ok(Value::String(name)) => name,

@@ -26,7 +26,7 @@ pub(crate) struct Route {
     pub(crate) handler: fn(Call) -> LocalBoxFuture<'static, Answer>,
 }
 
-/// What a row says in braces.
+/// The options in a row's braces.
 #[derive(Debug, Clone, Copy)]
 pub(crate) struct Options {
     is_own: bool,
@@ -57,7 +57,7 @@ impl Options {
         self
     }
 
-    /// The action of a request with `If-Match`, where it differs.
+    /// Sets a different audit action for requests with `If-Match`.
     pub(crate) const fn audit_update(mut self, action: &'static str) -> Self {
         self.audit_update = Some(action);
         self
@@ -77,12 +77,12 @@ impl Options {
 }
 
 impl Route {
-    /// Whether IoT Hub does not have it.
+    /// Returns whether the route is a Roost extension.
     pub(crate) fn is_own(&self) -> bool {
         self.options.is_own
     }
 
-    /// The name of the action, if the route is audited.
+    /// Returns the name of the action, if the route is audited.
     pub(crate) fn audited_action(&self, is_update: bool) -> Option<&'static str> {
         let update = self.options.audit_update.filter(|_| is_update);
         update.or(self.options.audit)
@@ -96,7 +96,7 @@ impl Route {
         self.options.has_provisioning_errors
     }
 
-    /// The treatment of unknown fields in its body.
+    /// Returns the treatment of unknown fields in its body.
     pub(crate) fn unknown_fields(&self) -> UnknownFields {
         match self.is_own() {
             true => UnknownFields::Refuse,
@@ -130,7 +130,7 @@ pub(crate) enum Access {
     Operator,
     /// The device itself; the edge checks the credential where the identity lives.
     Device,
-    /// The `$edgeHub` of the IoT Edge gateway in the path, with no policy's token.
+    /// The `$edgeHub` of the IoT Edge gateway in the path. A policy's token is not accepted.
     Gateway,
     /// The token of an upload in the query, which the handler checks, or else a policy with ServiceConnect.
     File,
@@ -141,7 +141,7 @@ pub(crate) enum Access {
 }
 
 impl Access {
-    /// The permissions that the guard asks for, `None` when the credential is checked further in.
+    /// Returns the permissions that the guard requires, or `None` if the credential is checked elsewhere.
     pub(crate) fn permissions(self) -> Option<Permissions> {
         match self {
             Access::RegistryRead | Access::ModulesRead => Some(Permissions::REGISTRY_READ),
@@ -157,18 +157,18 @@ impl Access {
         }
     }
 
-    /// Whether the callers are devices, whose credentials are checked further in.
+    /// Returns whether the callers are devices, whose credentials are checked elsewhere.
     pub(crate) fn is_for_devices(self) -> bool {
         self.permissions().is_none()
     }
 
-    /// Whether a device may call with its own credential, for its own modules.
+    /// Returns whether a device may call with its own credential, for its own modules.
     pub(crate) fn is_for_module_owners(self) -> bool {
         matches!(self, Access::ModulesRead | Access::ModulesWrite)
     }
 }
 
-/// The argument of an option: a text, or the name of an [`OperationClass`].
+/// The argument of an option: a string, or the name of an [`OperationClass`].
 macro_rules! argument {
     ($text:literal) => {
         $text

@@ -23,7 +23,7 @@ const ACCEPTED_HEADER: &str = "iothub-streaming-is-accepted";
 /// As for direct methods.
 const MAX_TIMEOUT_SECONDS: u64 = 300;
 
-/// Asks a device for a stream and waits for its answer.
+/// Asks a device for a stream and waits for its response.
 #[cfg_attr(test, utoipa::path(post, path = "/twins/{id}/streams/{name}", tag = "service",
     operation_id = "requestDeviceStream",
     params(
@@ -49,7 +49,7 @@ pub(crate) async fn request_device(call: Call) -> Answer {
     request(call, device).await
 }
 
-/// Asks a module for a stream and waits for its answer, with the same headers as for a device.
+/// Asks a module for a stream and waits for its response, with the same headers as for a device.
 #[cfg_attr(test, utoipa::path(post, path = "/twins/{id}/modules/{mid}/streams/{name}", tag = "service",
     operation_id = "requestModuleStream",
     params(

@@ -11,16 +11,15 @@ use crate::dto::{ErrorBody, ExportLine, ImportReport, ImportRequest};
 use crate::respond::Answer;
 use crate::{body, export, import};
 
-/// One JSON document a line.
+/// One JSON document per line.
 const LINES: &str = "application/x-ndjson";
-/// Names what an export has not, because its caller may not see it.
+/// Lists what an export omits because the caller lacks permission.
 const LEFT_OUT: HeaderName = HeaderName::from_static("roost-left-out");
 
-/// Writes all devices and modules, one a line, as `devices.txt` has them. Roost's own.
+/// Exports all devices and modules in the format of `devices.txt`, one per line. Roost's own.
 ///
-/// Each partition of the hub is shown as it was at one moment, unless its leader changes meanwhile.
-/// When the export cannot be completed, the connection is cut before the body's end.
-/// Twins are in it only if the policy has ServiceConnect as well.
+/// Each partition is a consistent snapshot, unless its leader changes during the export. If the export fails, the
+/// connection is closed before the body ends. Twins are included only if the policy also has ServiceConnect.
 #[cfg_attr(test, utoipa::path(get, path = "/admin/export", tag = "registry", operation_id = "exportDevices",
     params(("excludeKeys" = Option<bool>, Query,
         description = "Leaves out keys and thumbprints; false when absent")),
@@ -47,18 +46,18 @@ pub(crate) async fn export(call: Call) -> Answer {
     Ok(answer.streaming(stream))
 }
 
-/// Runs the registry operations in the lines of the body, of any number, in large groups. Roost's own.
+/// Runs any number of registry operations, one per line of the body, in large batches. Roost's own.
 ///
-/// The answer begins at once and goes on until everything is done. A line that fails is told and
-/// counted, the others are done. Lines about one device and its modules are done in their order.
-/// Lines with a twin need a policy with ServiceConnect as well.
+/// The response starts immediately and streams until the import ends. A failed line is reported and counted, and does
+/// not stop the others. Lines about one device and its modules run in order. Lines with a twin also need
+/// ServiceConnect.
 #[cfg_attr(test, utoipa::path(post, path = "/admin/import", tag = "registry", operation_id = "importDevices",
     params(("firstLine" = Option<u64>, Query, minimum = 1,
         description = "The number of the body's first line; 1 when absent")),
     request_body(content = ImportRequest, content_type = LINES,
-        description = "One document a line, as `devices.txt` has them"),
+        description = "One document per line, as `devices.txt` has them"),
     responses(
-        (status = 200, description = "One document a line; the last one has the type `result`",
+        (status = 200, description = "One document per line; the last one has the type `result`",
             content_type = LINES, body = ImportReport),
         (status = 400, body = ErrorBody), (status = 401, body = ErrorBody),
         (status = 503, body = ErrorBody))))]

@@ -38,7 +38,7 @@ struct TransferJobRequest {
     storage_authentication_type: Option<String>,
 }
 
-/// Its containers are never shown, because their URLs are secrets.
+/// An import or export job. Its container URLs are secrets and are never shown.
 #[derive(Serialize)]
 #[cfg_attr(test, derive(utoipa::ToSchema))]
 #[cfg_attr(test, schema(as = TransferJob))]
@@ -103,7 +103,7 @@ pub(crate) async fn get(call: Call) -> Answer {
     respond::document(&TransferJobDocument::from(find(&call).await?))
 }
 
-/// Cancels an import or export job. What an import has done stays, and lines that are under way may still be done.
+/// Cancels an import or export job. Imported lines are not rolled back, and lines in flight may still be applied.
 #[cfg_attr(test, utoipa::path(delete, path = "/jobs/{id}", tag = "registry", operation_id = "cancelTransferJob",
     params(("id" = String, Path, description = "The id that the hub has chosen")),
     responses(

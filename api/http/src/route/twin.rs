@@ -45,15 +45,15 @@ pub(crate) async fn get_module(call: Call) -> Answer {
     params(
         ("id" = String, Path, description = "Device id, case-sensitive"),
         ("If-Match" = Option<String>, Header,
-            description = "A tag: only if that is the twin's. Absent or `*`: in any case")),
+            description = "An ETag that the twin must have. Absent or `*`: unconditional")),
     request_body = TwinRequest,
     responses(
         (status = 200, body = TwinDocumentSchema, headers(("ETag" = String))),
-        (status = 400, description = "No JSON, or a key or value that no twin may hold",
+        (status = 400, description = "Invalid JSON, or a key or value that is not allowed in a twin",
             body = ErrorBody),
         (status = 401, body = ErrorBody), (status = 404, body = ErrorBody),
-        (status = 412, description = "Another version than the tag's", body = ErrorBody),
-        (status = 413, description = "A section would be larger than it may", body = ErrorBody))))]
+        (status = 412, description = "The ETag does not match", body = ErrorBody),
+        (status = 413, description = "A section would exceed its size limit", body = ErrorBody))))]
 pub(crate) async fn patch_device(call: Call) -> Answer {
     let device = call.device()?;
     change(call, device, false).await
@@ -66,55 +66,55 @@ pub(crate) async fn patch_device(call: Call) -> Answer {
         ("id" = String, Path, description = "Device id, case-sensitive"),
         ("mid" = String, Path, description = "Module id, case-sensitive"),
         ("If-Match" = Option<String>, Header,
-            description = "A tag: only if that is the twin's. Absent or `*`: in any case")),
+            description = "An ETag that the twin must have. Absent or `*`: unconditional")),
     request_body = TwinRequest,
     responses(
         (status = 200, body = TwinDocumentSchema, headers(("ETag" = String))),
-        (status = 400, description = "No JSON, or a key or value that no twin may hold",
+        (status = 400, description = "Invalid JSON, or a key or value that is not allowed in a twin",
             body = ErrorBody),
         (status = 401, body = ErrorBody), (status = 404, body = ErrorBody),
-        (status = 412, description = "Another version than the tag's", body = ErrorBody),
-        (status = 413, description = "A section would be larger than it may", body = ErrorBody))))]
+        (status = 412, description = "The ETag does not match", body = ErrorBody),
+        (status = 413, description = "A section would exceed its size limit", body = ErrorBody))))]
 pub(crate) async fn patch_module(call: Call) -> Answer {
     let module = call.module()?;
     change(call, module, false).await
 }
 
-/// Replaces tags or desired properties of a device's twin, or both; what is left out stays.
+/// Replaces tags or desired properties of a device's twin, or both; an omitted section is unchanged.
 #[cfg_attr(test, utoipa::path(put, path = "/twins/{id}", tag = "service", operation_id = "replaceTwin",
     params(
         ("id" = String, Path, description = "Device id, case-sensitive"),
         ("If-Match" = Option<String>, Header,
-            description = "A tag: only if that is the twin's. Absent or `*`: in any case")),
+            description = "An ETag that the twin must have. Absent or `*`: unconditional")),
     request_body = TwinRequest,
     responses(
         (status = 200, body = TwinDocumentSchema, headers(("ETag" = String))),
-        (status = 400, description = "No JSON, or a key or value that no twin may hold",
+        (status = 400, description = "Invalid JSON, or a key or value that is not allowed in a twin",
             body = ErrorBody),
         (status = 401, body = ErrorBody), (status = 404, body = ErrorBody),
-        (status = 412, description = "Another version than the tag's", body = ErrorBody),
-        (status = 413, description = "A section would be larger than it may", body = ErrorBody))))]
+        (status = 412, description = "The ETag does not match", body = ErrorBody),
+        (status = 413, description = "A section would exceed its size limit", body = ErrorBody))))]
 pub(crate) async fn put_device(call: Call) -> Answer {
     let device = call.device()?;
     change(call, device, true).await
 }
 
-/// Replaces tags or desired properties of a module's twin, or both; what is left out stays.
+/// Replaces tags or desired properties of a module's twin, or both; an omitted section is unchanged.
 #[cfg_attr(test, utoipa::path(put, path = "/twins/{id}/modules/{mid}", tag = "service",
     operation_id = "replaceModuleTwin",
     params(
         ("id" = String, Path, description = "Device id, case-sensitive"),
         ("mid" = String, Path, description = "Module id, case-sensitive"),
         ("If-Match" = Option<String>, Header,
-            description = "A tag: only if that is the twin's. Absent or `*`: in any case")),
+            description = "An ETag that the twin must have. Absent or `*`: unconditional")),
     request_body = TwinRequest,
     responses(
         (status = 200, body = TwinDocumentSchema, headers(("ETag" = String))),
-        (status = 400, description = "No JSON, or a key or value that no twin may hold",
+        (status = 400, description = "Invalid JSON, or a key or value that is not allowed in a twin",
             body = ErrorBody),
         (status = 401, body = ErrorBody), (status = 404, body = ErrorBody),
-        (status = 412, description = "Another version than the tag's", body = ErrorBody),
-        (status = 413, description = "A section would be larger than it may", body = ErrorBody))))]
+        (status = 412, description = "The ETag does not match", body = ErrorBody),
+        (status = 413, description = "A section would exceed its size limit", body = ErrorBody))))]
 pub(crate) async fn put_module(call: Call) -> Answer {
     let module = call.module()?;
     change(call, module, true).await

@@ -19,29 +19,29 @@ pub(super) const CONTINUATION: HeaderName = HeaderName::from_static("x-ms-contin
 pub(super) const ITEM_TYPE: HeaderName = HeaderName::from_static("x-ms-item-type");
 /// Roost's own.
 const PLAN: HeaderName = HeaderName::from_static("roost-query-plan");
-/// Rows are only copied, which takes so much less time than writing them.
-const COPYING: usize = 64;
+/// How much faster copying rows is than serializing them. Scales the size that decides whether to offload.
+const COPY_SPEEDUP: usize = 64;
 /// Header values are visible ASCII; names in paths may be anything.
 const UNPRINTABLE: &AsciiSet = &CONTROLS.add(b'%');
 
-/// Queries twins of devices or modules. Beyond the service's language: ORDER BY, LIKE and TOP.
+/// Queries twins of devices or modules. Roost extends IoT Hub's query language with ORDER BY, LIKE and TOP.
 #[cfg_attr(test, utoipa::path(post, path = "/devices/query", tag = "service",
     operation_id = "queryTwins",
     params(
         ("x-ms-max-item-count" = Option<u32>, Header, minimum = 1,
-            description = "Rows of a page at most; 100 by default, and never more than the hub allows"),
+            description = "The maximum rows per page; 100 by default, and never more than the hub allows"),
         ("x-ms-continuation" = Option<String>, Header,
-            description = "From the answer before: gives the next page of the same query")),
+            description = "From the previous response: selects the next page of the same query")),
     request_body = QueryRequest,
     responses(
-        (status = 200, description = "Rows: twins, or objects with a member for each column that \
+        (status = 200, description = "Rows: twins, or objects with a field for each column that \
             is defined", body = Vec<serde_json::Value>, headers(
             ("x-ms-item-type" = String, description = "`Twin` for whole twins, else `Raw`"),
             ("x-ms-continuation" = String, description = "Only if there is more"),
             ("roost-query-plan" = String,
                 description = "Roost's own: how rows were found, and how many were looked at"))),
         (status = 400, body = ErrorBody,
-            description = "Not a query; the text says which character is to blame"),
+            description = "An invalid query; the message gives the position of the error"),
         (status = 401, body = ErrorBody), (status = 503, body = ErrorBody))))]
 pub(crate) async fn post(mut call: Call) -> Answer {
     let limit = page_size(call.headers(), call.hub().limits().max_query_page)?;
@@ -62,28 +62,28 @@ pub(crate) async fn post(mut call: Call) -> Answer {
     }
     let size = page.rows.iter().map(|row| row.len() + 1).sum::<usize>() + 2;
     let rows = move || Ok(array(&page.rows, size));
-    Ok(response.body(offload::run(size / COPYING, rows).await?))
+    Ok(response.body(offload::run(size / COPY_SPEEDUP, rows).await?))
 }
 
-/// The type of the result's rows. The C# SDK minds the letter case: it looks for these names in an enumeration.
+/// Returns the row type. Case matters, because the C# SDK looks the name up in an enumeration.
 fn item_type(twins: bool) -> &'static str {
     if twins { "Twin" } else { "Raw" }
 }
 
-/// How many rows a page may have. Asking for more than the hub allows is asking for that.
-pub(super) fn page_size(headers: &HeaderMap, most: u32) -> Result<u32, ApiError> {
+/// Returns the requested page size, capped at `limit`.
+pub(super) fn page_size(headers: &HeaderMap, limit: u32) -> Result<u32, ApiError> {
     let Some(text) = text(headers, &HeaderName::from_static(MAX_ITEM_COUNT))? else {
-        return Ok(DEFAULT_QUERY_PAGE.min(most));
+        return Ok(DEFAULT_QUERY_PAGE.min(limit));
     };
     match text.trim().parse::<u32>() {
-        Ok(count) if count > 0 => Ok(count.min(most)),
+        Ok(count) if count > 0 => Ok(count.min(limit)),
         _ => Err(ApiError::invalid(format!(
-            "{MAX_ITEM_COUNT} must be a number from 1 on"
+            "{MAX_ITEM_COUNT} must be a positive number"
         ))),
     }
 }
 
-/// A header's text; an empty one counts as absent, as some SDKs send it so.
+/// Returns a header's value. An empty one, which some SDKs send, counts as absent.
 pub(super) fn text(headers: &HeaderMap, name: &HeaderName) -> Result<Option<String>, ApiError> {
     let Some(value) = headers.get(name).filter(|value| !value.is_empty()) else {
         return Ok(None);
@@ -103,7 +103,7 @@ fn explained(plan: &QueryExplanation) -> HeaderValue {
     HeaderValue::from_str(&text).unwrap_or(HeaderValue::from_static("unprintable"))
 }
 
-/// Rows are JSON already.
+/// Joins rows that are already JSON into an array.
 fn array(rows: &[Vec<u8>], size: usize) -> Vec<u8> {
     let mut body = Vec::with_capacity(size);
     body.push(b'[');

@@ -10,7 +10,7 @@ use crate::tunnel;
 /// the WebSocket.
 #[cfg_attr(test, utoipa::path(get, path = "/$iothub/websocket", tag = "device", operation_id = "openWebSocket",
     params(("Sec-WebSocket-Protocol" = String, Header,
-        description = "`mqtt`, `AMQPWSB10` or `amqp`, in any case; echoed as offered")),
+        description = "`mqtt`, `AMQPWSB10` or `amqp`, case-insensitive; echoed as offered")),
     security(()),
     responses(
         (status = 101), (status = 400, body = ErrorBody), (status = 503, body = ErrorBody))))]
@@ -18,7 +18,7 @@ pub(crate) async fn open(call: Call) -> Answer {
     tunnelled(call).await
 }
 
-/// The same under the path that clients of Event Hubs and Service Bus know.
+/// Opens an AMQP WebSocket at the path that Event Hubs and Service Bus clients use.
 #[cfg_attr(test, utoipa::path(get, path = "/$servicebus/websocket", tag = "device",
     operation_id = "openServiceWebSocket",
     params(("Sec-WebSocket-Protocol" = String, Header, description = "`AMQPWSB10` or `amqp`")),

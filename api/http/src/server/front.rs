@@ -1,7 +1,6 @@
-//! The services that take accepted sockets to the routes.
+//! The service stack between accepted sockets and the routes.
 //!
-//! They are put together here and not by the framework's own server, which says nothing about a
-//! connection that never comes to a request.
+//! It is assembled here because the framework's own server does not report connections that end before a request.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -29,8 +28,8 @@ use crate::transport::TlsConnection;
 use crate::transport::connection::{self, Accepted, Ended};
 use crate::{HttpConfig, certificate};
 
-/// How long a client may take to close its side after an answer that ends the connection.
-const GOODBYE: Duration = Duration::from_secs(1);
+/// How long a client may take to close its side after a response that ends the connection.
+const DISCONNECT_TIMEOUT: Duration = Duration::from_secs(1);
 
 type Body = EitherBody<BoxBody>;
 type Routes = BoxServiceFactory<(), Request, ServiceResponse<Body>, HttpResponse, ()>;
@@ -48,14 +47,14 @@ impl<R> Front<R>
 where
     R: Fn(&mut ServiceConfig) + Clone + 'static,
 {
-    /// HTTP in the open.
+    /// Builds the plain HTTP service.
     pub(super) fn plain(
         &self,
     ) -> impl ServiceFactory<Accepted, Config = (), Response = (), InitError = ()> + use<R> {
         self.watched(self.http().tcp().map_err(TlsError::Service))
     }
 
-    /// HTTPS.
+    /// Builds the HTTPS service.
     pub(super) fn secure(
         &self,
         tls: &ServerConfig,
@@ -98,7 +97,7 @@ where
             .keep_alive(self.config.keep_alive)
             .tcp_nodelay(true)
             .client_request_timeout(self.config.request_timeout)
-            .client_disconnect_timeout(GOODBYE)
+            .client_disconnect_timeout(DISCONNECT_TIMEOUT)
             // A long poll ends when its client goes away.
             .h1_allow_half_closed(false)
             .graceful_shutdown_signal(move || shutdown.clone().cancelled_owned())
@@ -115,11 +114,11 @@ where
     where
         S: ServiceFactory<TcpStream, Config = (), Response = (), Error = Ended, InitError = ()>,
     {
-        let patience = self.config.request_timeout;
+        let request_timeout = self.config.request_timeout;
         apply_fn_factory(service, move |accepted: Accepted, service: &S::Service| {
             let Accepted { socket, is_spare } = accepted;
             let peer = socket.peer_addr();
-            connection::watch(peer, is_spare, patience, service.call(socket))
+            connection::watch(peer, is_spare, request_timeout, service.call(socket))
         })
     }
 }

@@ -22,17 +22,17 @@ const BACKLOG: u32 = 1024;
 
 /// The parameters of a listener besides its routes.
 pub(crate) struct Launch {
-    /// Of the threads.
+    /// The prefix of the thread names.
     pub(crate) name: &'static str,
     pub(crate) listen: Vec<SocketAddr>,
-    /// Plain when absent.
+    /// `None` for plain HTTP.
     pub(crate) tls: Option<Arc<ServerConfig>>,
     pub(crate) config: HttpConfig,
     pub(crate) files: FileBudget,
     pub(crate) shutdown: CancellationToken,
 }
 
-/// A listener that serves.
+/// A running listener.
 #[derive(Debug)]
 pub struct ServerHandle {
     addresses: Vec<SocketAddr>,
@@ -41,13 +41,12 @@ pub struct ServerHandle {
 }
 
 impl ServerHandle {
-    /// The addresses it is bound to; tells the port when port 0 was asked for.
+    /// Returns the bound addresses, with the actual port where port 0 was requested.
     pub fn addresses(&self) -> &[SocketAddr] {
         &self.addresses
     }
 
-    /// Ready when the listener has ended: after the shutdown that [`super::serve`] was given, or
-    /// with the error that ended it.
+    /// Waits until the listener fails, or stops after the shutdown token given to [`super::serve`] fires.
     pub async fn finished(mut self) -> io::Result<()> {
         while let Some(outcome) = self.finished.recv().await {
             outcome?;
@@ -78,7 +77,7 @@ where
             let run = || worker_thread::run(&front, tls.as_deref(), listeners);
             let outcome = catch_unwind(AssertUnwindSafe(run));
             let panicked = |_| Err(io::Error::other("a thread of the listener panicked"));
-            // There is room for every worker's outcome, and nobody may wait for it.
+            // The channel has room for every worker, so this fails only if the receiver is gone.
             let _ = finish.try_send(outcome.unwrap_or_else(panicked));
         };
         let thread = thread::Builder::new().name(format!("{}:worker:{number}", settings.name));

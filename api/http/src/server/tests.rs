@@ -167,7 +167,7 @@ fn the_listener_speaks_tls_to_clients_without_alpn() {
         .write_all(b"GET /nothing HTTP/1.1\r\nHost: hub\r\nConnection: close\r\n\r\n")
         .unwrap();
     let mut answer = Vec::new();
-    // Whether the server says goodbye before it closes does not matter here.
+    // Whether the server sends a TLS close_notify before it closes does not matter here.
     let _ = stream.read_to_end(&mut answer);
     assert!(answer.starts_with(b"HTTP/1.1 404 Not Found\r\n"));
     shutdown.cancel();

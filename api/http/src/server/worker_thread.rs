@@ -28,7 +28,7 @@ struct Connections<S> {
     tasks: TaskTracker,
 }
 
-/// Serves on the calling thread until shutdown, and until its connections have ended or their time is up.
+/// Serves on the calling thread until shutdown, then waits up to the drain timeout for open connections.
 pub(super) fn run<R>(
     front: &Front<R>,
     tls: Option<&ServerConfig>,
@@ -68,7 +68,7 @@ where
     }
     front.shutdown.run_until_cancelled(join_all(loops)).await;
     connections.tasks.close();
-    // Connections that are still open then are cut.
+    // Connections that are still open then are closed.
     let _ = tokio::time::timeout(front.config.drain, connections.tasks.wait()).await;
     Ok(())
 }

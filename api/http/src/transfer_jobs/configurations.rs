@@ -1,4 +1,4 @@
-//! `configurations.txt`: one configuration a line.
+//! `configurations.txt`: one configuration per line.
 
 use std::collections::BTreeMap;
 
@@ -32,7 +32,7 @@ pub(super) async fn export(hub: &HubClient, spec: &TransferSpec) -> Result<(), S
     write_small(hub, spec.output_container.as_ref(), name, lines).await
 }
 
-/// Creates, updates or deletes each one, and returns the errors. It may be repeated.
+/// Applies each configuration in the file, and returns the errors. Safe to repeat.
 pub(super) async fn import(hub: &HubClient, spec: &TransferSpec) -> Result<Vec<Value>, Stop> {
     let Some(name) = name(spec) else {
         return Ok(Vec::new());

@@ -1,7 +1,7 @@
 //! An import job: batches of lines, with a checkpoint after each.
 //!
-//! A later runner repeats the batch that was under way. A line of it may then meet its own result, so a conflict there is
-//! a warning and no error.
+//! A new runner repeats the batch that was in progress. Its lines may conflict with their own earlier results, so
+//! conflicts in that batch are warnings rather than errors.
 
 use std::sync::Arc;
 
@@ -28,11 +28,11 @@ const WARNINGS_BLOB: &str = "importWarnings.log";
 #[derive(Debug, Default, Serialize, Deserialize)]
 #[serde(default)]
 struct Checkpoint {
-    /// Of the input.
+    /// The version of the input file.
     version: String,
     /// The number of items that are done.
     done: u64,
-    /// Items before this one may be done.
+    /// The number of items that were started, and so may have been applied.
     begun: u64,
     errors: Findings,
     warnings: Findings,
@@ -48,7 +48,7 @@ struct Import<'a> {
     hub: &'a HubClient,
     job: &'a mut TransferJob,
     checkpoint: Checkpoint,
-    /// What an earlier runner has begun.
+    /// The number of items that an earlier runner started.
     repeated_until: u64,
     batch: Vec<Item>,
     batch_bytes: usize,
@@ -128,7 +128,7 @@ impl Import<'_> {
         Ok(())
     }
 
-    /// One checkpoint says that the batch before is done and that this one has begun.
+    /// Runs the current batch. A single checkpoint marks the previous batch as done and this one as started.
     async fn run_batch(&mut self) -> Result<(), Stop> {
         let is_repeated = self.checkpoint.done < self.repeated_until;
         self.checkpoint.begun = self.seen;

@@ -1,5 +1,4 @@
-//! Connections that end before a request could be read: no route sees them, so they are counted and
-//! told here.
+//! Counts and logs connections that end before a request is read, since no route sees them.
 
 use std::cell::Cell;
 use std::io::{self, ErrorKind};
@@ -15,10 +14,10 @@ use roost_edge::{Arrival, ArrivalError, ProxyConfig};
 
 use crate::metrics;
 
-/// How the framework says that a connection has failed.
+/// The framework's error for a failed connection.
 pub(crate) type Ended = TlsError<io::Error, DispatchError>;
 
-/// The framework's clock may be behind by so much, and its deadlines early.
+/// The framework's clock may lag by this much, so its timeouts may fire early.
 const CLOCK_STEP: Duration = Duration::from_millis(500);
 
 tokio::task_local! {
@@ -29,7 +28,7 @@ tokio::task_local! {
 /// A new connection.
 pub(crate) struct Accepted {
     pub(crate) socket: TcpStream,
-    /// Whether it has one of the files that a full node keeps for operators and back ends.
+    /// Whether it uses one of the file descriptors that a full node reserves for operators and back ends.
     pub(crate) is_spare: bool,
 }
 
@@ -43,7 +42,7 @@ struct Connection {
     successor: Cell<Option<LocalBoxFuture<'static, ()>>>,
 }
 
-/// Notes that a request has come on this connection: whatever becomes of it is told elsewhere.
+/// Records that this connection has delivered a request, whose outcome is logged elsewhere.
 pub(crate) fn requested() {
     // Tests call services without a connection.
     let _ = CONNECTION.try_with(|connection| connection.requested.set(true));
@@ -55,18 +54,18 @@ pub(crate) fn continue_with(successor: LocalBoxFuture<'static, ()>) {
     let _ = CONNECTION.try_with(|connection| connection.successor.set(Some(successor)));
 }
 
-/// [`Accepted::is_spare`] of this connection. It serves one request then, and none of a device.
+/// Returns this connection's [`Accepted::is_spare`]. A spare connection serves one request, and never a device's.
 pub(crate) fn is_spare() -> bool {
     CONNECTION.try_with(|connection| connection.is_spare) == Ok(true)
 }
 
-/// The client's address, also behind a load balancer.
+/// Returns the client's address, also behind a load balancer.
 pub(crate) fn client() -> Option<SocketAddr> {
     let arrival = CONNECTION.try_with(|connection| connection.arrival.get());
     Some(arrival.ok()??.client)
 }
 
-/// Waits for the first bytes of a connection; those of TLS stay.
+/// Waits for a connection's first bytes, and consumes any PROXY header but no TLS data.
 pub(crate) async fn arrive(
     mut socket: TcpStream,
     proxies: &ProxyConfig,
@@ -87,7 +86,7 @@ pub(crate) async fn arrive(
 pub(crate) async fn watch(
     peer: io::Result<SocketAddr>,
     is_spare: bool,
-    patience: Duration,
+    request_timeout: Duration,
     serving: impl Future<Output = Result<(), Ended>>,
 ) -> Result<(), Ended> {
     let connection = Connection {
@@ -100,7 +99,7 @@ pub(crate) async fn watch(
         successor.await;
         return Ok(());
     }
-    let is_late = !connection.requested.get() && began.elapsed() + CLOCK_STEP >= patience;
+    let is_late = !connection.requested.get() && began.elapsed() + CLOCK_STEP >= request_timeout;
     let arrival = connection.arrival.get();
     if let Some((kind, reason)) = refusal(&ended, is_late, arrival) {
         let peer = arrival.map_or(peer, |arrival| Ok(arrival.client));
@@ -111,7 +110,7 @@ pub(crate) async fn watch(
     ended
 }
 
-/// The label and the cause of a refusal; none for a connection that ended normally.
+/// Returns the label and the cause of a refusal; `None` for a connection that ended normally.
 fn refusal(
     ended: &Result<(), Ended>,
     is_late: bool,

@@ -1,8 +1,7 @@
-//! Names of headers in the letter case and order in which a client looks for them.
+//! Restores the case and order of response header names for clients that depend on them.
 //!
-//! HTTP has no case in them (RFC 9110, 5.1), and the framework writes them in lower case and in the order of a hash
-//! map. But devices with the C SDK find `ETag` and nothing else, take the names of a message's properties as they stand
-//! there, and read the properties by position.
+//! Header names are case-insensitive (RFC 9110, 5.1), and the framework writes them in lower case and in hash order.
+//! But the C SDK matches `ETag` exactly, takes property names verbatim, and reads properties by position.
 //!
 //! ```text
 //!  handler ─ names ─► Spelling ◄─ connection ─► Head: the next answer's first bytes, up to its empty line
@@ -14,14 +13,14 @@ use std::rc::Rc;
 
 use actix_web::HttpRequest;
 
-/// How a head ends.
+/// The terminator of a response head.
 const EMPTY_LINE: &[u8] = b"\r\n\r\n";
 
-/// The names that the next answer on a connection is to have. The connection and its requests share it.
+/// The header names for a connection's next response. Shared by the connection and its requests.
 #[derive(Debug, Clone, Default)]
 pub(crate) struct Spelling(Rc<RefCell<Vec<String>>>);
 
-/// The head of an answer on its way to the socket.
+/// The head of a response on its way to the socket.
 #[derive(Debug, Default)]
 pub(super) struct Head {
     spelling: Spelling,
@@ -32,7 +31,7 @@ pub(super) struct Head {
 // === impl Spelling ===
 
 impl Spelling {
-    /// Has the answer to this request spell and order these headers so. Does nothing on connections without TLS.
+    /// Makes the response use this case and order for these headers. Has no effect on connections without TLS.
     pub(crate) fn ask(request: &HttpRequest, names: Vec<String>) {
         if let Some(spelling) = request.conn_data::<Spelling>() {
             spelling.0.replace(names);
@@ -47,9 +46,9 @@ impl Head {
         self.spelling.clone()
     }
 
-    /// The bytes to write in place of `bytes`: a prefix of them in another letter case and order, or all of them.
+    /// Returns the bytes to write: the rewritten head, which replaces a prefix of `bytes`, or else `bytes` unchanged.
     ///
-    /// `bytes` go on where the last ones were taken to, as `AsyncWrite` demands of its callers.
+    /// `bytes` must continue where the previous write ended, as `AsyncWrite` requires.
     pub(super) fn spelt<'a>(&'a mut self, bytes: &'a [u8]) -> &'a [u8] {
         if self.left.is_empty() {
             let names = self.spelling.0.take();
@@ -64,14 +63,14 @@ impl Head {
         }
     }
 
-    /// Notes that the socket has taken `count` bytes.
+    /// Records that `count` bytes were written.
     pub(super) fn written(&mut self, count: usize) {
         self.left.drain(..count.min(self.left.len()));
     }
 }
 
-/// The head that begins `bytes`, with the lines of these names first and in this order. None when no head does: then
-/// it stays as it is, which is right for every client that goes by the standard.
+/// Rewrites the head at the start of `bytes`, with the headers in `names` first and in that order. Returns `None` if
+/// there is no complete head; the unchanged bytes work for every conforming client.
 fn respelt(bytes: &[u8], names: &[String]) -> Option<Vec<u8>> {
     let end = bytes
         .windows(EMPTY_LINE.len())
@@ -119,7 +118,7 @@ mod tests {
         .into()
     }
 
-    /// What arrives when the socket takes these numbers of bytes, one after the other.
+    /// Returns what the client receives if successive writes accept the byte counts in `takes`.
     fn written(head: &mut Head, bytes: &[u8], takes: &[usize]) -> Vec<u8> {
         let (mut arrived, mut rest) = (Vec::new(), bytes);
         for take in takes.iter().cycle() {

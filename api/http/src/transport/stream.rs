@@ -1,4 +1,4 @@
-//! Connections as the framework gets them.
+//! The TLS stream that is handed to the web framework.
 
 use std::cell::RefCell;
 use std::io::{self, ErrorKind};
@@ -17,36 +17,36 @@ use tokio::time::{Sleep, sleep};
 
 use super::spelling::{Head, Spelling};
 
-/// A client that takes nothing off its full socket for this long has gone.
+/// A client that reads nothing from its full socket for this long is disconnected.
 const WRITE_TIMEOUT: Duration = Duration::from_secs(60);
 
-/// A TLS connection that just ends where a client closes it without saying so in TLS, as many do.
+/// A TLS connection that treats a close without close_notify, which is common, as a normal end of stream.
 ///
-/// That is normally an error, as it may be a truncation attack, and on an error the framework drops the input that it
-/// has not parsed yet. A cut shows all the same: requests say how long they are.
+/// Such a close is normally an error, as it may be a truncation attack, and on an error the framework drops unparsed
+/// input. Truncation is still detected, because requests declare their length.
 pub(crate) struct TlsConnection {
     stream: Rc<SharedStream>,
     head: Head,
-    patience: Patience,
+    write_timeout: WriteTimeout,
 }
 
 /// Empty after a [`Takeover`].
 type SharedStream = RefCell<Option<TlsStream<TcpStream>>>;
 
 /// Lets a handler take a connection from the framework, whose own WebSockets copy and queue every message. The
-/// framework then reads the end of the connection, and writes into the void.
+/// framework then sees the end of the stream, and its writes are discarded.
 pub(crate) struct Takeover(Weak<SharedStream>);
 
-/// When a client that takes nothing is given up: the framework waits for ever.
+/// Enforces [`WRITE_TIMEOUT`], because the framework would wait forever.
 #[derive(Default)]
-struct Patience {
+struct WriteTimeout {
     end: Option<Pin<Box<Sleep>>>,
 }
 
 // === impl Takeover ===
 
 impl Takeover {
-    /// The request's connection; none if that has no TLS.
+    /// Takes the request's connection from the framework. Returns `None` if it has no TLS.
     pub(crate) fn take(request: &HttpRequest) -> Option<TlsStream<TcpStream>> {
         request.conn_data::<Takeover>()?.0.upgrade()?.take()
     }
@@ -59,11 +59,11 @@ impl TlsConnection {
         Self {
             stream: Rc::new(RefCell::new(Some(stream))),
             head: Head::default(),
-            patience: Patience::default(),
+            write_timeout: WriteTimeout::default(),
         }
     }
 
-    /// How the headers of the next answer are to be spelt.
+    /// Returns the handle through which handlers set the spelling of response headers.
     pub(crate) fn spelling(&self) -> Spelling {
         self.head.spelling()
     }
@@ -72,7 +72,7 @@ impl TlsConnection {
         Takeover(Rc::downgrade(&self.stream))
     }
 
-    /// The certificates that the client showed, if any.
+    /// Returns the certificates that the client showed, if any.
     pub(crate) fn client_chain(&self) -> Option<Result<CertificateChain, InvalidChain>> {
         let stream = self.stream.borrow();
         let shown = stream.as_ref()?.get_ref().1.peer_certificates()?;
@@ -122,23 +122,23 @@ impl AsyncWrite for TlsConnection {
         if let Poll::Ready(Ok(count)) = written {
             this.head.written(count);
         }
-        this.patience.bound(cx, written)
+        this.write_timeout.bound(cx, written)
     }
 
     fn poll_flush(mut self: Pin<&mut Self>, cx: &mut Context<'_>) -> Poll<io::Result<()>> {
         let flushed = self.poll_stream(|stream| stream.poll_flush(cx));
-        self.patience.bound(cx, flushed)
+        self.write_timeout.bound(cx, flushed)
     }
 
     fn poll_shutdown(mut self: Pin<&mut Self>, cx: &mut Context<'_>) -> Poll<io::Result<()>> {
         let shut = self.poll_stream(|stream| stream.poll_shutdown(cx));
-        self.patience.bound(cx, shut)
+        self.write_timeout.bound(cx, shut)
     }
 }
 
-// === impl Patience ===
+// === impl WriteTimeout ===
 
-impl Patience {
+impl WriteTimeout {
     /// Passes the result of a write on, or fails when writes have stalled for too long.
     fn bound<T>(
         &mut self,
@@ -166,10 +166,10 @@ mod tests {
     use super::*;
 
     #[tokio::test(start_paused = true)]
-    async fn a_client_that_takes_nothing_is_given_up() {
-        let mut patience = Patience::default();
+    async fn a_stalled_write_times_out() {
+        let mut write_timeout = WriteTimeout::default();
         let mut write = async |becomes: fn() -> Poll<io::Result<()>>| {
-            let written = poll_fn(|cx| patience.bound(cx, becomes()));
+            let written = poll_fn(|cx| write_timeout.bound(cx, becomes()));
             timeout(2 * WRITE_TIMEOUT, written).await.unwrap()
         };
         write(|| Poll::Ready(Ok(()))).await.unwrap();

@@ -10,22 +10,21 @@ use tokio::net::UnixStream;
 use tokio::net::unix::{OwnedReadHalf, OwnedWriteHalf};
 use tokio_util::sync::CancellationToken;
 
-/// One read towards the device, in bytes. Allocated when there is something to read, so that an
-/// idle connection costs nothing.
+/// The buffer size towards the device. It is allocated only when data is ready, so idle connections cost nothing.
 const CHUNK: usize = 8 * 1024;
-/// How long a device that does not read may hold up its goodbye, and the last words of the protocol.
-const GOODBYE: Duration = Duration::from_secs(2);
+/// How long a device that is not reading may delay the protocol's final bytes, and then the close frame.
+const CLOSE_TIMEOUT: Duration = Duration::from_secs(2);
 
 /// Why no more bytes come from the device.
 enum Inbound {
     /// It closed the WebSocket, vanished, or broke the protocol.
     Ended(CloseCode),
-    /// The local side takes no more bytes, but may have said something last.
+    /// The local side accepts no more bytes, but may still have some to send.
     Refused,
 }
 
-/// Carries bytes both ways until one side ends. When the node shuts down, that is the protocol's: it ends
-/// its connections one after the other.
+/// Copies bytes both ways until one side closes. At shutdown that is the protocol listener, which closes its
+/// connections one by one.
 pub(super) async fn carry(
     session: Session,
     messages: MessageStream,
@@ -37,9 +36,9 @@ pub(super) async fn carry(
         CloseCode::Normal if shutdown.is_cancelled() => CloseCode::Away,
         code => code,
     };
-    let goodbye = session.close(Some(CloseReason::from(ended)));
-    // Whether the device hears it no longer matters.
-    let _ = tokio::time::timeout(GOODBYE, goodbye).await;
+    let close = session.close(Some(CloseReason::from(ended)));
+    // Delivery of the close frame is best effort.
+    let _ = tokio::time::timeout(CLOSE_TIMEOUT, close).await;
 }
 
 async fn both_ways(
@@ -53,8 +52,8 @@ async fn both_ways(
     match future::select(inbound, outbound).await {
         Either::Left((Inbound::Ended(code), _)) => code,
         Either::Left((Inbound::Refused, outbound)) => {
-            let last_words = tokio::time::timeout(GOODBYE, outbound).await;
-            last_words.ok().flatten().unwrap_or(CloseCode::Normal)
+            let drained = tokio::time::timeout(CLOSE_TIMEOUT, outbound).await;
+            drained.ok().flatten().unwrap_or(CloseCode::Normal)
         }
         Either::Right((Some(code), _)) => code,
         // The device's last frames may still be unread.
@@ -65,7 +64,7 @@ async fn both_ways(
     }
 }
 
-/// From the device to the hub.
+/// Copies from the device to the hub.
 async fn inbound(
     mut session: Session,
     mut messages: MessageStream,
@@ -98,7 +97,7 @@ async fn inbound(
     Inbound::Ended(CloseCode::Normal)
 }
 
-/// From the hub to the device. None when the device has gone.
+/// Copies from the hub to the device. Returns `None` if the device has disconnected.
 async fn outbound(mut session: Session, reader: OwnedReadHalf) -> Option<CloseCode> {
     loop {
         if reader.readable().await.is_err() {

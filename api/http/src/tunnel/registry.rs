@@ -10,13 +10,12 @@ use actix_web::http::header::{HeaderMap, SEC_WEBSOCKET_PROTOCOL};
 pub struct WebSocketTunnels(BTreeMap<String, PathBuf>);
 
 impl WebSocketTunnels {
-    /// None: every WebSocket is refused.
+    /// Creates an empty mapping, which refuses every WebSocket.
     pub fn new() -> Self {
         WebSocketTunnels::default()
     }
 
-    /// Adds a sub-protocol, compared without regard to case, with the path of the Unix domain
-    /// socket where it is served.
+    /// Adds a sub-protocol, compared case-insensitively, with the path of the Unix domain socket where it is served.
     #[must_use]
     pub fn with(mut self, protocol: &str, socket: impl Into<PathBuf>) -> Self {
         self.0.insert(protocol.to_ascii_lowercase(), socket.into());
@@ -27,7 +26,7 @@ impl WebSocketTunnels {
         self.0.keys().map(String::as_str)
     }
 
-    /// The first sub-protocol offered that is known, as it was written, and where it is served.
+    /// Returns the first supported subprotocol, as the client spelled it, and its socket.
     pub(crate) fn choose(&self, headers: &HeaderMap) -> Option<(String, &Path)> {
         headers
             .get_all(SEC_WEBSOCKET_PROTOCOL)

@@ -159,11 +159,11 @@ async fn frames_are_a_stream_of_bytes_both_ways() {
 }
 
 #[tokio::test]
-async fn the_last_words_of_the_hub_arrive_before_the_close() {
+async fn the_last_bytes_of_the_hub_arrive_before_the_close() {
     let mut pair = connect("mqtt").await;
     pair.local.write_all(b"refused").await.unwrap();
     drop(pair.local);
-    // What the device still sends goes nowhere and breaks nothing.
+    // Anything that the device still sends is discarded.
     pair.client.send(frame(BINARY, true, b"connect")).await;
     assert_eq!(read_bytes(&mut pair.client, 7).await, b"refused");
     let (code, reason) = read_frame(&mut pair.client).await;
@@ -201,7 +201,7 @@ async fn the_last_bytes_of_a_vanishing_device_arrive() {
 }
 
 #[tokio::test]
-async fn text_is_not_taken() {
+async fn text_frames_are_refused() {
     let mut pair = connect("mqtt").await;
     pair.client.send(frame(1, true, b"hello")).await;
     let (code, reason) = read_frame(&mut pair.client).await;
@@ -209,10 +209,10 @@ async fn text_is_not_taken() {
 }
 
 #[tokio::test]
-async fn a_shutdown_says_goodbye() {
+async fn a_shutdown_sends_a_close_frame() {
     let mut pair = connect("mqtt").await;
     pair.listener.shutdown.cancel();
-    // the device is served until its protocol says that it is its turn
+    // The device is served until the protocol listener closes its connection.
     pair.client.send(frame(BINARY, true, b"late")).await;
     let mut received = [0; 4];
     pair.local.read_exact(&mut received).await.unwrap();

@@ -195,7 +195,7 @@ impl AgentArgs {
         let chain = certificates_from(&files::read_bytes(certificate)?);
         let chain = chain.with_context(|| unusable(certificate))?;
         let private = private_key_from(&files::read_bytes(key)?).with_context(|| unusable(key))?;
-        // Not `CertifiedKey::from_der`, which refuses the certificates of X.509 version 1 that the hub takes.
+        // Not `CertifiedKey::from_der`, which refuses the certificates of X.509 version 1 that the hub accepts.
         let signer = tls.crypto_provider().key_provider.load_private_key(private);
         let certified = CertifiedKey::new(
             chain.into_iter().map(Into::into).collect(),

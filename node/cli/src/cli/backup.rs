@@ -34,7 +34,7 @@ nodes' certificates and configuration files are not. `roost restore` brings it b
 A backup is of one hub, and takes the key of its owner: back up each hub of a cluster.";
 
 const SUBCOMMANDS: [&str; 2] = ["verify", "key"];
-/// Words that other commands have in this place.
+/// Subcommands of other commands, which users may try here by mistake.
 const OTHER_COMMANDS: [&str; 9] = [
     "list", "ls", "show", "status", "create", "delete", "restore", "check", "info",
 ];
@@ -58,11 +58,11 @@ pub(super) struct BackupArgs {
     #[arg(long)]
     no_files: bool,
 
-    /// Encrypt to this public key (age1…); may be given several times
+    /// Encrypt to this public key (age1…); may be repeated
     #[arg(long, value_name = "KEY")]
     encrypt_to: Vec<String>,
 
-    /// Read at most so much a second, such as 32MiB [default: no limit]
+    /// Maximum read rate per second, such as 32MiB [default: no limit]
     #[arg(long, value_name = "SIZE")]
     rate: Option<ByteSize>,
 
@@ -72,9 +72,9 @@ pub(super) struct BackupArgs {
 
 #[derive(Debug, Subcommand)]
 enum BackupCommand {
-    /// Read a backup to its end, and tell whether it is complete and what it holds
+    /// Check that a backup is complete, and show what it contains
     Verify(InputArgs),
-    /// Make a secret key for encrypted backups, and print its public key
+    /// Generate a secret key for encrypted backups, and print its public key
     Key {
         /// Where the secret key goes; keep it away from the hub and its backups
         #[arg(value_name = "FILE")]
@@ -115,20 +115,20 @@ impl BackupArgs {
         };
         output.close().await?;
         let (backup, bytes) = fetched?;
-        let told = format!(
+        let summary = format!(
             "{} to {}\n{backup}",
             HumanBytes(bytes),
             files::shown(&file, "output")
         );
         match files::target(&file) {
             // The backup may be on standard output.
-            Ok(Target::Stream) => eprint!("{} {told}", Paint::stderr().good("saved")),
-            _ => tell!("{} {told}", Paint::stdout().good("saved")),
+            Ok(Target::Stream) => eprint!("{} {summary}", Paint::stderr().good("saved")),
+            _ => tell!("{} {summary}", Paint::stdout().good("saved")),
         }
         let (_, lacking) = backup.count_files();
         ensure!(
             self.no_files || lacking == 0,
-            "the backup can be restored, but lacks {lacking} files that no node could give: see `roost files status`"
+            "the backup can be restored, but lacks {lacking} files that no node could read: see `roost files status`"
         );
         Ok(())
     }
@@ -150,7 +150,7 @@ fn refuse_command_as_file(target: &Path) -> anyhow::Result<()> {
     ))
 }
 
-/// In a folder, or after a `/`, a file whose name sorts by time.
+/// Returns the output path. For a folder or a trailing `/`, that is a file in it whose name sorts by time.
 fn file_for(target: PathBuf, hub: &HubName) -> anyhow::Result<PathBuf> {
     if files::is_standard(&target) {
         ensure!(

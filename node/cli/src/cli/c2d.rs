@@ -14,13 +14,13 @@ Examples:
   roost c2d send thermostat-1 \"heat\"               durable when it returns
   roost c2d send thermostat-1 --file cfg.json --property kind=config --expires-in 10m
   roost c2d send thermostat-1 \"heat\" --message-id 42 --ack full
-  roost c2d feedback --wait 1m                     what became of messages sent with --ack
-  roost c2d list thermostat-1                      what waits, without taking it
+  roost c2d feedback --wait 1m                     the outcomes of messages sent with --ack
+  roost c2d list thermostat-1                      the queued messages
   roost c2d dead-letters thermostat-1              what was dead-lettered, and why
   roost c2d dead-letters thermostat-1 --resubmit 17
   roost c2d purge thermostat-1";
 
-/// Send messages to devices, and see what becomes of them
+/// Send messages to devices, and track their delivery
 #[derive(Debug, Args)]
 #[command(after_help = EXAMPLES)]
 pub(super) struct C2dArgs {

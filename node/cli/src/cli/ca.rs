@@ -53,7 +53,7 @@ struct ListArgs {
     target: TargetArgs,
 }
 
-/// Register a CA, or another certificate for one
+/// Register a CA, or replace its certificate
 #[derive(Debug, Args)]
 struct AddArgs {
     /// A name for the CA: letters, digits, `-`, `.` and `_`
@@ -67,7 +67,7 @@ struct AddArgs {
     target: TargetArgs,
 }
 
-/// Install a revocation list; connections of the devices in it are cut
+/// Install a revocation list; connections of the devices in it are closed
 #[derive(Debug, Args)]
 struct CrlArgs {
     /// The CA
@@ -81,7 +81,7 @@ struct CrlArgs {
     target: TargetArgs,
 }
 
-/// Delete a CA; connections of its devices are cut
+/// Delete a CA; connections of its devices are closed
 #[derive(Debug, Args)]
 struct DeleteArgs {
     /// The CA
@@ -101,7 +101,7 @@ impl CaArgs {
                 upload(&args.target, Method::PUT, &path, &args.certificate).await?;
                 say!("{} {}", Paint::stdout().good("added"), args.name);
                 say!(
-                    "  it counts once `roost ca verify {}` has proven possession",
+                    "  it is trusted once `roost ca verify {}` has proven possession",
                     args.name
                 );
                 Ok(())
@@ -154,7 +154,7 @@ impl ListArgs {
     }
 }
 
-/// Sends a file as it is; the CA as it then is comes back.
+/// Uploads a file verbatim, and returns the updated CA.
 async fn upload(
     target: &TargetArgs,
     method: Method,

@@ -18,11 +18,11 @@ const EXAMPLES: &str = "\
 Examples:
   roost cluster status                                 status 1 when something is wrong
   roost cluster status --may-stop 2 --wait             before node 2 is restarted
-  roost cluster verify                                 do all replicas hold the same?
+  roost cluster verify                                 are all replicas identical?
   roost cluster join --id 4 --address 10.0.0.4:7600    after node 4 was started
-  roost cluster remove --id 2                          node 2 is dead or is to be taken away
+  roost cluster remove --id 2                          node 2 is dead or being retired
   roost cluster healing on --after 10m                 recreate the replicas of a dead node
-  roost cluster upgrade                                when all nodes run the new release for good
+  roost cluster upgrade                                when all nodes run the new release; no rollback
   roost cluster key --out cluster.key                  before a second hub is created
 
 To replace a dead node: start a new one under a new id with the same peers in its configuration,
@@ -75,10 +75,10 @@ struct RemoveArgs {
     target: TargetArgs,
 }
 
-/// Finish an upgrade: let the cluster use what the new release brings
+/// Finish an upgrade, which enables the features of the new release
 ///
-/// Every node must run the new release. Until then, and for as long as you like, each node can go back to the release
-/// before; afterwards none can.
+/// Every node must run the new release. Until you finish the upgrade, which has no deadline, each node can roll back to
+/// the previous release; afterwards none can.
 #[derive(Debug, Args)]
 struct UpgradeArgs {
     #[command(flatten)]
@@ -137,7 +137,7 @@ impl UpgradeArgs {
     }
 }
 
-/// The query that chooses a hub; without it a node means the first one.
+/// Returns the query that selects a hub. Without one, a node uses the first hub.
 fn hub_query(hub: Option<&str>) -> Vec<(&'static str, &str)> {
     Vec::from_iter(hub.map(|hub| ("hub", hub)))
 }

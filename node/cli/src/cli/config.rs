@@ -22,7 +22,7 @@ pub(super) struct ConfigArgs {
 
 #[derive(Debug, Subcommand)]
 enum ConfigCommand {
-    /// Check a configuration and print what is in force: file, environment and defaults
+    /// Check a configuration and print its effective values, from the file, the environment and the defaults
     Print {
         /// Configuration of a node (TOML)
         #[arg(long, value_name = "FILE", env = "ROOST_CONFIG")]
@@ -37,8 +37,8 @@ impl ConfigArgs {
         match self.command {
             ConfigCommand::Print { config } => {
                 let config = NodeConfig::load(&config)?;
-                for told in unknown_variables(&config, &variables()) {
-                    eprintln!("{}: {told}", Paint::stderr().bad("warning"));
+                for warning in unknown_variables(&config, &variables()) {
+                    eprintln!("{}: {warning}", Paint::stderr().bad("warning"));
                 }
                 tell!("{}", config.to_toml()?);
             }
@@ -48,7 +48,7 @@ impl ConfigArgs {
     }
 }
 
-/// The environment variables that the commands read.
+/// Returns the environment variables that the commands read.
 pub(super) fn variables() -> Vec<String> {
     let mut commands: Vec<Command> = vec![super::Cli::command()];
     let mut variables = Vec::new();

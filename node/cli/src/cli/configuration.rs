@@ -28,7 +28,7 @@ Examples:
 
 const MODULES_CONTENT: &str = "modulesContent";
 
-/// Keep desired properties or IoT Edge modules on every device that meets a condition, also on those that come later
+/// Keep desired properties or IoT Edge modules on every device that meets a condition, including future ones
 #[derive(Debug, Args)]
 #[command(after_help = EXAMPLES)]
 pub(super) struct ConfigurationArgs {
@@ -57,7 +57,7 @@ enum ConfigurationCommand {
     List(Common),
     /// Show a configuration with its metrics, as JSON
     Show(Named),
-    /// Delete a configuration; its paths go to the next one that has them, and otherwise stay
+    /// Delete a configuration; the next one by priority takes over its paths, or else twins keep their values
     Delete {
         #[command(flatten)]
         named: Named,
@@ -76,7 +76,7 @@ enum ConfigurationCommand {
         #[command(flatten)]
         common: Common,
     },
-    /// Show which configuration has set each path of a twin, and which have lost
+    /// Show which configuration set each path of a twin, and which ones it overrides
     Explain {
         #[command(flatten)]
         identity: IdentityArgs,
@@ -90,7 +90,7 @@ struct Fields {
     /// A condition on tags, reported properties or the id; `*` for all, `FROM devices.modules WHERE …` for modules
     #[arg(long = "where", value_name = "CONDITION")]
     condition: Option<String>,
-    /// The higher one wins a path, and of equal ones the newer [default: 0]
+    /// If several configurations set a path, the highest priority wins, then the newest [default: 0]
     #[arg(long, allow_negative_numbers = true)]
     priority: Option<i32>,
     /// A label; may be repeated

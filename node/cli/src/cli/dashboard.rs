@@ -52,7 +52,7 @@ impl DashboardArgs {
         Ok(())
     }
 
-    /// The key that adds the pages about the cluster, unless the user has chosen a credential.
+    /// Returns the cluster key, which unlocks the cluster pages, unless the user has given a credential.
     fn development_cluster_key(&self) -> Option<ConnectionString> {
         let given = self.target.connection_string.as_deref();
         if given.is_some_and(|text| !tidy(text).is_empty()) {
@@ -65,7 +65,7 @@ impl DashboardArgs {
         (key != first_owner).then_some(key)
     }
 
-    /// The first of the hub's dashboards that accepts a connection.
+    /// Returns the first of the hub's dashboards that accepts a connection.
     fn find(&self, target: &Target) -> anyhow::Result<String> {
         let manifest = Manifest::read(&self.target.data).ok().flatten();
         let manifest = manifest.filter(|_| target.is_development);

@@ -19,7 +19,7 @@ const EXAMPLES: &str = "\
 Examples:
   roost dev                        three nodes on 127.0.0.1, 127.0.0.2 and 127.0.0.3
   roost dev --nodes 1              one node: quicker, nothing is replicated
-  roost dev --fresh                delete what an earlier run left and start anew
+  roost dev --fresh                delete what an earlier run left and start over
   roost dev --plaintext            also MQTT without TLS, at port 1883
   kill -9 PID                      try it: no acknowledged message is lost, and the printed
                                    command starts the node again
@@ -83,11 +83,11 @@ pub(super) struct DevArgs {
     #[arg(long, value_name = "FILE", env = "ROOST_DEV_DEVICES")]
     devices: Option<PathBuf>,
 
-    /// Also take clients at this address of the machine; 0.0.0.0 is all addresses, and allows one node only
+    /// Also accept clients at this address of the machine; 0.0.0.0 is all addresses, and allows one node only
     #[arg(long, value_name = "ADDRESS")]
     listen: Option<Ipv4Addr>,
 
-    /// Also take plain MQTT devices without TLS, at port 1883; their passwords travel in the clear
+    /// Also accept plain MQTT devices without TLS, at port 1883; their passwords travel in the clear
     #[arg(long)]
     plaintext: bool,
 

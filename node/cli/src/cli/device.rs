@@ -21,7 +21,7 @@ Examples:
   roost device show thermostat-1 --json
   roost device connection-string thermostat-1
   roost device regenerate-key thermostat-1 --key secondary
-  roost device delete thermostat-1             cuts its connection, wherever it is";
+  roost device delete thermostat-1             closes its connection on any node";
 
 /// Manage device identities
 #[derive(Debug, Args)]

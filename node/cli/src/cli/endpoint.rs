@@ -22,9 +22,9 @@ Examples:
   roost endpoint list                           health, and how much waits
   roost endpoint show db                        its last error and its latest dead letters
   roost endpoint update db --password @pw
-  roost endpoint skip db --event 2-1041         dead-letter a message that holds the others up
+  roost endpoint skip db --event 2-1041         dead-letter a message that blocks the others
   roost endpoint dead-letters db
-  roost endpoint resend db                      all of its dead letters, once the cause is mended
+  roost endpoint resend db                      all of its dead letters, once the cause is fixed
   roost endpoint pause db
   roost endpoint resume --all
   roost endpoint replay db --from 2026-05-01T10:00:00Z
@@ -53,7 +53,7 @@ enum EndpointCommand {
         #[command(flatten)]
         members: Box<Members>,
     },
-    /// Change an endpoint; what waits for it goes by the new settings
+    /// Change an endpoint; pending messages use the new settings
     Update {
         #[command(flatten)]
         endpoint: Named,
@@ -63,11 +63,11 @@ enum EndpointCommand {
         #[command(flatten)]
         members: Box<Members>,
     },
-    /// Delete an endpoint; what waits for it is not sent
+    /// Delete an endpoint; its pending messages are not sent
     Delete {
         #[command(flatten)]
         endpoint: Named,
-        /// Also take it out of routes and enrichments
+        /// Also remove it from routes and enrichments
         #[arg(long)]
         force: bool,
     },
@@ -78,7 +78,7 @@ enum EndpointCommand {
     Skip(dead_letters::SkipArgs),
     DeadLetters(dead_letters::ListArgs),
     Resend(dead_letters::ResendArgs),
-    /// Send again from a time on, or skip to it
+    /// Rewind or skip ahead to a point in time
     Replay {
         #[command(flatten)]
         endpoint: Named,
@@ -139,7 +139,7 @@ enum Kind {
 }
 
 impl Kind {
-    /// The name of its list in the routing document.
+    /// Returns the name of its list in the routing document.
     fn list(self) -> &'static str {
         match self {
             Self::Http => "http",
@@ -209,7 +209,7 @@ impl EndpointArgs {
                 ("deleted", endpoint)
             }
             EndpointCommand::Replay { endpoint, from } => {
-                // Only a new value counts, and this one may be there from the last time.
+                // Only a changed value triggers a replay, so first clear the value of any earlier one.
                 endpoint.set(&json!({"startAt": null})).await?;
                 endpoint.set(&json!({"startAt": from})).await?;
                 ("replaying", endpoint)

@@ -25,11 +25,11 @@ Examples:
   roost enrollment create line-1 --group --twin '{\"tags\":{\"line\":1}}'
   roost enrollment derive-key line-1 pump-9               the key that the factory puts on pump-9
   roost enrollment create line-2 --group --ca factory     all devices with a certificate of this CA
-  roost enrollment disable line-1                         no device of it registers; connected ones stay
+  roost enrollment disable line-1                         blocks registrations; devices stay connected
   roost enrollment export enrollments.jsonl
   roost enrollment import enrollments.jsonl";
 
-/// Say which devices may register themselves, one by one or in groups
+/// Manage which devices may register themselves, individually or in groups
 #[derive(Debug, Args)]
 #[command(after_help = EXAMPLES)]
 pub(super) struct EnrollmentArgs {
@@ -52,7 +52,7 @@ enum EnrollmentCommand {
     Show {
         #[command(flatten)]
         named: Named,
-        /// With its keys or certificates
+        /// Include its keys or certificates
         #[arg(long)]
         keys: bool,
     },
@@ -64,13 +64,13 @@ enum EnrollmentCommand {
     Delete(Named),
     /// Create or replace enrollments and groups from a file
     Import {
-        /// JSON documents as the service API has them, one a line or in a list; `-` is standard input
+        /// JSON documents as the service API has them, one per line or in a list; `-` is standard input
         #[arg(value_name = "FILE")]
         file: PathBuf,
         #[command(flatten)]
         common: Common,
     },
-    /// Write all groups and enrollments with their keys, one JSON document a line
+    /// Write all groups and enrollments with their keys, one JSON document per line
     Export {
         /// The file, which only its owner can read; `-` is standard output
         #[arg(value_name = "FILE", default_value = "-")]
@@ -82,7 +82,7 @@ enum EnrollmentCommand {
     DeriveKey {
         /// A group with keys
         group: String,
-        /// The registration id, in the case in which the device writes it
+        /// The registration id, in the same letter case as the device uses
         id: String,
         /// Derive from the group's secondary key
         #[arg(long)]
@@ -96,7 +96,7 @@ enum EnrollmentCommand {
 struct Named {
     /// The registration id, or the group's id
     id: String,
-    /// The group of this id, even if an individual enrollment has it too
+    /// Select the group, even if an individual enrollment has the same id
     #[arg(long)]
     group: bool,
     #[command(flatten)]
@@ -144,7 +144,7 @@ impl EnrollmentArgs {
 }
 
 impl Named {
-    /// The individual enrollment of this id, or else the group, with the first segment of its path.
+    /// Returns the individual enrollment of this id, or else the group, with the first segment of its path.
     async fn find(&self) -> anyhow::Result<(ServiceClient, &'static str, Enrollment)> {
         let client = self.common.connect()?;
         let kinds: &[bool] = if self.group { &[true] } else { &[false, true] };
@@ -176,7 +176,7 @@ impl Named {
     async fn set_status(&self, status: &str) -> anyhow::Result<()> {
         let (client, path, mut enrollment) = self.find().await?;
         enrollment.provisioning_status = Some(status.to_owned());
-        // Absent, it is kept.
+        // The hub keeps the stored attestation if the request has none.
         enrollment.attestation = None;
         let etag = enrollment.etag.as_deref();
         client

@@ -30,11 +30,11 @@ Each node keeps its last 10,000 records in memory. Operators' changes are kept f
 #[derive(Debug, Args)]
 #[command(after_help = EXAMPLES)]
 pub(super) struct EventsArgs {
-    /// Only this device and its modules; may be given again
+    /// Only this device and its modules; may be repeated
     #[arg(long, value_name = "ID", value_parser = device_id)]
     device: Vec<DeviceId>,
 
-    /// Only this category, such as Connections, DeviceTelemetry or Administrative; may be given again
+    /// Only this category, such as Connections, DeviceTelemetry or Administrative; may be repeated
     #[arg(long, value_name = "NAME")]
     category: Vec<String>,
 
@@ -42,7 +42,7 @@ pub(super) struct EventsArgs {
     #[arg(long, value_enum, ignore_case = true)]
     level: Option<Level>,
 
-    /// Only records that contain this text, in any case: an address, an error code, a tracking id
+    /// Only records that contain this text, ignoring case: an address, an error code, a tracking id
     #[arg(long)]
     text: Option<String>,
 
@@ -54,7 +54,7 @@ pub(super) struct EventsArgs {
     #[arg(long, value_name = "TIME", value_parser = since, conflicts_with = "last")]
     since: Option<Timestamp>,
 
-    /// Go on with new records until Ctrl-C
+    /// Keep printing new records until Ctrl-C
     #[arg(long, short)]
     follow: bool,
 
@@ -73,7 +73,7 @@ enum Level {
     Error,
 }
 
-/// A page whose records print as they came.
+/// A page whose records keep their original JSON.
 #[derive(Debug, Deserialize)]
 struct Page {
     operations: Vec<Received<Operation>>,
@@ -181,7 +181,7 @@ fn explained(error: ServiceError) -> anyhow::Error {
     }
 }
 
-/// Says on standard error what is missing from the output.
+/// Reports on standard error what is missing from the output.
 fn print_gaps(before: &StreamPosition, now: &StreamPosition) {
     if now.skipped > 0 {
         eprintln!(
@@ -279,7 +279,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_record_is_one_line_whatever_a_stranger_has_put_into_it() {
+    fn a_record_with_untrusted_text_stays_on_one_line() {
         let operation = Operation {
             time: "2026-05-01T10:00:00.1230000Z".to_owned(),
             category: "Connections".to_owned(),

@@ -15,14 +15,14 @@ Examples:
   roost export devices.txt --exclude-keys
   roost export - | gzip > devices.txt.gz
 
-The file has one JSON document a line, as exports of Azure IoT hubs have them, and holds the keys of
+The file has one JSON document per line, as exports of Azure IoT hubs have them, and holds the keys of
 all devices unless they are excluded: it is readable by its owner only.";
 
 /// Write all devices and modules to a file
 #[derive(Debug, Args)]
 #[command(after_help = EXAMPLES)]
 pub(super) struct ExportArgs {
-    /// The file to be written; one that is there is replaced. `-` is standard output
+    /// The output file, which is replaced if it exists; `-` is standard output
     #[arg(value_name = "FILE")]
     file: PathBuf,
 
@@ -39,14 +39,14 @@ impl ExportArgs {
         let client = ServiceClient::new(&self.target.resolve()?)?;
         let exported = transfer::export(&client, &self.file, self.exclude_keys).await?;
         let (lines, file) = (exported.lines, &self.file);
-        let told = format!(
+        let summary = format!(
             "{lines} devices and modules to {}",
             files::shown(file, "output")
         );
         match files::target(file) {
             // The devices may be on standard output.
-            Ok(Target::Stream) => eprintln!("{} {told}", Paint::stderr().good("exported")),
-            _ => say!("{} {told}", Paint::stdout().good("exported")),
+            Ok(Target::Stream) => eprintln!("{} {summary}", Paint::stderr().good("exported")),
+            _ => say!("{} {summary}", Paint::stdout().good("exported")),
         }
         if let Some(what) = exported.left_out {
             let what = one_line(&what);

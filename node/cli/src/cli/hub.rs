@@ -38,8 +38,8 @@ Several hubs in one cluster (docs/operations/hubs.md):
   roost hub ceiling b.example.com retention.age=7d --connection-string cluster.key
   roost hub delete b.example.com --connection-string cluster.key
 
-A change is in force on all nodes when the command ends, and stays. What the configuration files
-of nodes say counts only when the first hub is created. docs/reference/settings.md explains every
+A change is durable and applied on all nodes when the command exits. What the configuration files
+of nodes say applies only when the first hub is created. docs/reference/settings.md explains every
 setting.";
 
 /// Create, move, rescue and delete hubs; show and change their settings, certificate and floating IPs
@@ -123,7 +123,7 @@ async fn read_settings(client: &ServiceClient) -> anyhow::Result<Value> {
     Ok(client.get(&["admin", "hub"], &[]).await?.json().await?)
 }
 
-/// A value as `set` takes it.
+/// Formats a value in the syntax that `set` accepts.
 fn notation(value: &Value) -> String {
     match value {
         Value::String(text) => text.clone(),

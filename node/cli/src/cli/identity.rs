@@ -25,7 +25,7 @@ impl IdentityArgs {
         }
     }
 
-    /// Path of what is below the identity's twin in the service's interface.
+    /// Returns the API path of the identity's twin, followed by `below`.
     pub(super) fn twin_path<'a>(&'a self, below: &[&'a str]) -> Vec<&'a str> {
         let mut path = vec!["twins", self.device.as_str()];
         if let Some(module) = &self.module {

@@ -12,23 +12,23 @@ use roost::{backup, files};
 use crate::service::{ServiceClient, TargetArgs};
 use crate::transfer::{Import, Imported};
 
-/// Where errors go when the devices come from no file.
+/// The error file to use when the input is not a regular file.
 const ERRORS: &str = "roost-import.errors";
 
 const EXAMPLES: &str = "\
 Examples:
   roost import devices.txt
   roost import devices.txt --errors failed.txt
-  roost import devices.txt --first-line 250001     go on where an import was interrupted
+  roost import devices.txt --first-line 250001     resume an interrupted import
   roost import - < devices.txt
   roost import --mosquitto-passwords /etc/mosquitto/passwd --profile device
 
-The file is what `roost export` or an export of an Azure IoT hub gives: one JSON document a line,
+The file is what `roost export` or an export of an Azure IoT hub gives: one JSON document per line,
 each a device or a module, with an importMode if it is to be anything but createOrUpdate. Documents
 over several lines, a list of them, what `az iot hub state export` writes, and a table whose first
 line names the columns (id, status, …) are read as well.";
 
-/// Create, change or delete devices as a file says
+/// Create, change or delete the devices listed in a file
 #[derive(Debug, Args)]
 #[command(after_help = EXAMPLES)]
 pub(super) struct ImportArgs {
@@ -95,8 +95,8 @@ impl ImportArgs {
         let failed = imported.failed + imported.unlisted;
         if failed > 0 {
             keys.iter().for_each(|keys| eprintln!("{keys}"));
-            let (told, causes) = (files::shown(&errors, "output"), &imported.causes);
-            bail!("{failed} of {all} failed; {told} says which and why{causes}");
+            let (errors_file, causes) = (files::shown(&errors, "output"), &imported.causes);
+            bail!("{failed} of {all} failed; {errors_file} says which and why{causes}");
         }
         let keys = keys.map(|keys| format!("; {keys}")).unwrap_or_default();
         say!("{} {all}{keys}", Paint::stdout().good("imported"));
@@ -104,7 +104,7 @@ impl ImportArgs {
     }
 }
 
-/// A pipe has no folder.
+/// Returns the path of the error file: next to the input, unless that is a pipe or a device.
 fn errors_beside(file: &Path) -> PathBuf {
     if files::is_standard(file) || file.starts_with("/dev") || file.starts_with("/proc") {
         ERRORS.into()
@@ -113,7 +113,7 @@ fn errors_beside(file: &Path) -> PathBuf {
     }
 }
 
-/// `1 line`, `2 lines`; `2 devices` when lines say nothing of their number.
+/// Formats a count in lines if the input has one document per line, and otherwise in devices.
 fn amount(all: u64, imported: &Imported) -> String {
     match (all, imported.one_a_line) {
         (1, true) => "1 line".to_owned(),
@@ -128,7 +128,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn errors_go_where_a_file_can_be() {
+    fn the_error_file_is_beside_the_input_unless_that_is_a_pipe() {
         for (file, errors) in [
             ("devices.txt", "devices.txt.errors"),
             ("-", ERRORS),
@@ -139,7 +139,7 @@ mod tests {
     }
 
     #[test]
-    fn one_is_not_counted_like_many() {
+    fn counts_are_singular_or_plural() {
         let of = |all, one_a_line| {
             let imported = Imported {
                 all,

@@ -8,11 +8,11 @@ use roost_model::text::{document, is_blank, tidy};
 use roost_model::{DeviceId, InvalidId, ModuleId, SymmetricKey};
 use serde_json::value::RawValue;
 
-/// The JSON document that an option holds, or the file that it names; `-` is standard input. Kept as it was written:
-/// long numbers have all their digits.
+/// Reads JSON from an option or from the file that it names; `-` is standard input. The text is kept verbatim, so long
+/// numbers lose no digits.
 ///
 /// # Errors
-/// It is neither; `what` begins the message.
+/// The value is neither JSON nor a file with JSON. The message starts with `what`.
 pub(super) fn json(what: &str, given: &str) -> anyhow::Result<Box<RawValue>> {
     let refused = match document(given) {
         Ok(json) => return Ok(json),
@@ -30,22 +30,22 @@ pub(super) fn json(what: &str, given: &str) -> anyhow::Result<Box<RawValue>> {
         .with_context(|| format!("{what} is not JSON, in {}", files::shown(file, "input")))
 }
 
-/// The key that an option holds, or that is in the file that it names; see [`files::secret`].
+/// Returns the key that an option holds, or that is in the file that it names; see [`files::secret`].
 ///
 /// # Errors
-/// It is neither. The message begins with the option, and says nothing of what was given.
+/// The value is neither a key nor a file with one. The message names the option but never quotes the value.
 pub(super) fn key(option: &str, given: &str) -> anyhow::Result<SymmetricKey> {
     let text = files::secret(given).with_context(|| option.to_owned())?;
     let wanted = || format!("{option} takes a key, a file with one, or `-` for standard input");
     SymmetricKey::from_base64(&text).with_context(wanted)
 }
 
-/// Warns of a step that cannot be undone, and has a name typed to confirm it; `option` does that in scripts.
+/// Warns of an irreversible step, and asks the user to type `name`. `option` is the flag that skips the prompt.
 ///
 /// # Errors
 /// Something else is typed, or standard input has ended.
 pub(super) fn confirm_name(name: &str, warning: &str, option: &str) -> anyhow::Result<()> {
-    eprint!("{warning}\nType {name} to go on: ");
+    eprint!("{warning}\nType {name} to continue: ");
     let mut typed = String::new();
     if std::io::stdin().read_line(&mut typed)? == 0 {
         eprintln!();
@@ -58,12 +58,12 @@ pub(super) fn confirm_name(name: &str, warning: &str, option: &str) -> anyhow::R
     Ok(())
 }
 
-/// A device's id, without blanks and invisible characters that were copied with it.
+/// Parses a device id, trimming white space and invisible characters from copy and paste.
 pub(super) fn device_id(text: &str) -> Result<DeviceId, InvalidId> {
     DeviceId::parse(text.trim_matches(is_blank))
 }
 
-/// A module's id, likewise.
+/// Parses a module id, trimmed like [`device_id`].
 pub(super) fn module_id(text: &str) -> Result<ModuleId, InvalidId> {
     ModuleId::parse(text.trim_matches(is_blank))
 }

@@ -45,11 +45,11 @@ enum JobCommand {
     Show(Named),
     /// Follow a job until it ends or pauses; status 1 unless every device has succeeded
     Watch(Named),
-    /// Let no further device start; those that have started go on
+    /// Pause a job; devices that have already started continue
     Pause(Named),
-    /// Let a paused job go on; a rollout counts its failures anew
+    /// Resume a paused job; a rollout's failure count is reset
     Resume(Named),
-    /// Cancel a job; what it has done to devices stays
+    /// Cancel a job; changes already made to devices are not undone
     Cancel(Named),
     /// List a job's devices with their outcomes
     Devices {
@@ -59,7 +59,7 @@ enum JobCommand {
         #[arg(long, value_parser = ["pending", "running", "completed", "failed", "canceled"])]
         status: Option<String>,
     },
-    /// Create a job that does the same for the devices that have failed
+    /// Create a job that retries the failed devices of another
     Retry {
         #[command(flatten)]
         job: Named,

@@ -14,7 +14,7 @@ Examples:
 #[derive(Debug, Args)]
 #[command(after_help = EXAMPLES)]
 pub(super) struct ManualArgs {
-    /// Folder for them; it is made if it is not there
+    /// The output folder, which is created if needed
     folder: PathBuf,
 }
 

@@ -22,7 +22,7 @@ use crate::service::{Follower, ServiceClient, TargetArgs};
 
 /// Events that may wait for the printer.
 const QUEUE: usize = 256;
-/// The most devices, and bytes of text, that a node filters by.
+/// A node's limits on the device and text filters.
 const MAX_SERVER_DEVICES: usize = 100;
 const MAX_SERVER_TEXT_BYTES: usize = 256;
 
@@ -45,19 +45,19 @@ pub(super) struct MonitorEventsArgs {
     #[arg(long, value_enum, default_value_t = From::Latest)]
     from: From,
 
-    /// Only events of this device; may be given again
+    /// Only events of this device; may be repeated
     #[arg(long, value_name = "ID", value_parser = device_id)]
     device: Vec<DeviceId>,
 
-    /// Only this partition; may be given again
+    /// Only this partition; may be repeated
     #[arg(long, value_name = "NUMBER")]
     partition: Vec<u16>,
 
-    /// Only events of this source, such as Telemetry or twinChangeEvents; may be given again
+    /// Only events of this source, such as Telemetry or twinChangeEvents; may be repeated
     #[arg(long, value_name = "NAME", value_parser = source)]
     source: Vec<MessageSource>,
 
-    /// Only events whose body, or an application property as name=value, contains this text, in any case
+    /// Only events whose body, or an application property as name=value, contains this text, ignoring case
     #[arg(long)]
     text: Option<String>,
 
@@ -83,7 +83,7 @@ enum From {
     Latest,
 }
 
-/// The hub's event stream, as far as it matters here.
+/// The fields of `GET /messages/events` that this command uses.
 #[derive(Debug, Deserialize)]
 #[serde(rename_all = "camelCase")]
 struct EventStream {
@@ -142,7 +142,7 @@ impl MonitorEventsArgs {
             .collect()
     }
 
-    /// Resolves only when reading fails for good.
+    /// Resolves only when reading fails permanently.
     async fn read(
         &self,
         client: &ServiceClient,
@@ -161,7 +161,7 @@ impl MonitorEventsArgs {
         first_failure(&mut readers).await
     }
 
-    /// The filters for the node. [`Self::wants`] applies them again, for the events that it has not filtered.
+    /// Returns the filters for the node. [`Self::wants`] applies them again, for the events that it has not filtered.
     fn query(&self) -> Vec<(&'static str, String)> {
         let mut query = vec![("from", "earliest".to_owned())];
         query.extend(

@@ -52,8 +52,8 @@ impl NodeArgs {
     }
 }
 
-/// Ends the process without the exit handlers of its libraries. Threads of the listeners, the runtime and RocksDB still
-/// run, and would crash on what these handlers free. Everything that must last is synced by now.
+/// Exits without the exit handlers of its libraries. Threads of the listeners, the runtime and RocksDB still run, and
+/// would crash on what these handlers free. Everything that must last is synced by now.
 fn exit_at_once(status: i32) -> ! {
     #[expect(
         unsafe_code,
@@ -66,8 +66,8 @@ fn exit_at_once(status: i32) -> ! {
 }
 
 async fn run_logged(config: NodeConfig) -> anyhow::Result<()> {
-    for told in unknown_variables(&config, &super::config::variables()) {
-        tracing::warn!("{told}");
+    for warning in unknown_variables(&config, &super::config::variables()) {
+        tracing::warn!("{warning}");
     }
     run::run(config).await
 }

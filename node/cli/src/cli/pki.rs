@@ -39,7 +39,7 @@ For devices with certificates:
 Every node gets ca.pem, its own node-N.pem and node-N-key.pem, server.pem, server-key.pem and
 policies.toml. ca-key.pem stays with you: whoever has it can join the cluster.";
 
-/// Make the certificates of a bare-metal cluster, and of devices
+/// Create the certificates of a bare-metal cluster, and of devices
 #[derive(Debug, Args)]
 #[command(after_help = EXAMPLES)]
 pub(super) struct PkiArgs {
@@ -60,7 +60,7 @@ enum PkiCommand {
     Thumbprint(thumbprint::ThumbprintArgs),
 }
 
-/// Make a certificate authority for devices; not the cluster's own
+/// Create a CA for devices, separate from the cluster's CA
 #[derive(Debug, Args)]
 struct DeviceCaArgs {
     /// Folder for the files
@@ -75,7 +75,7 @@ struct DeviceCaArgs {
     key: KeyArgs,
 }
 
-/// Sign the proof that a hub asks for: that the CA's key is yours
+/// Sign a proof of possession of a CA's key
 #[derive(Debug, Args)]
 struct ProofArgs {
     /// The verification code that the hub gave
@@ -86,14 +86,14 @@ struct ProofArgs {
     authority: AuthorityArgs,
 }
 
-/// Make the certificate authority and the policies of a new cluster
+/// Create the certificate authority and the policies of a new cluster
 #[derive(Debug, Args)]
 struct InitArgs {
     /// Folder for the files
     #[arg(long, value_name = "DIR", default_value = "pki")]
     pki: PathBuf,
 
-    /// Host name of the hub, as it will stand in connection strings
+    /// Host name of the hub, as it will appear in connection strings
     #[arg(long, value_name = "NAME", value_parser = HubName::parse)]
     hub: HubName,
 

@@ -24,7 +24,7 @@ Examples:
   roost policy recover --config node.toml --cluster
 
 Rights: RegistryRead, RegistryWrite (includes RegistryRead), ServiceConnect, DeviceConnect.
-A change is in force on all nodes when the command ends. It cuts connections of devices that were
+A change is applied on all nodes when the command exits. It closes connections of devices that were
 opened with a key that is gone.";
 
 /// Manage shared access policies and their keys
@@ -128,7 +128,7 @@ async fn put(client: &ServiceClient, name: &str, rights: &[String]) -> anyhow::R
         .await?)
 }
 
-/// The connection strings that go with the policy's keys.
+/// Prints a policy with the connection strings of its keys.
 fn print(client: &ServiceClient, policy: &Policy) {
     let paint = Paint::stdout();
     say!("{}", paint.strong(&policy.key_name));

@@ -58,7 +58,7 @@ enum ProfileCommand {
     },
     /// Delete a profile that no device has
     Delete(Named),
-    /// Say what a profile does with a device's publish and subscription
+    /// Check whether a profile lets a device publish and subscribe to a topic
     Test {
         #[command(flatten)]
         profile: Named,
@@ -137,7 +137,7 @@ pub(super) async fn read(client: &ServiceClient, name: &str) -> anyhow::Result<P
     Ok(Profile::from_json(fields(client, name).await?)?)
 }
 
-/// A profile without what the hub adds to it.
+/// Reads a profile without its read-only fields.
 async fn fields(client: &ServiceClient, name: &str) -> anyhow::Result<Value> {
     let mut json: Value = client
         .get(&["admin", "profiles", name], &[])

@@ -53,7 +53,7 @@ enum ProvisioningCommand {
         #[command(flatten)]
         common: Common,
     },
-    /// Remove the link to a hub; its devices stay, and are assigned anew when they register again
+    /// Remove the link to a hub; its devices stay, and are reassigned when they next register
     Unlink {
         /// The other hub
         #[arg(value_name = "HUB")]

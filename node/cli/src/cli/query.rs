@@ -12,7 +12,7 @@ use roost_model::query::Query;
 
 use crate::service::{ServiceClient, TargetArgs};
 
-/// Rows that are asked for at once; the hub may give fewer.
+/// Rows requested per page; the hub may return fewer.
 const PAGE: usize = 1000;
 
 const EXAMPLES: &str = "\
@@ -33,15 +33,15 @@ pub(super) struct QueryArgs {
     #[arg(value_name = "QUERY")]
     query: String,
 
-    /// At most so many rows; pages are followed up to it
+    /// Maximum number of rows, across all pages
     #[arg(long, default_value_t = 1000, value_parser = clap::value_parser!(u32).range(1..))]
     max: u32,
 
-    /// Print rows as JSON, one a line
+    /// Print rows as JSON, one per line
     #[arg(long)]
     json: bool,
 
-    /// Tell on standard error how rows were found
+    /// Print the query plan to standard error
     #[arg(long)]
     explain: bool,
 
@@ -60,11 +60,11 @@ impl QueryArgs {
             Err(error) => bail!("invalid query:\n{}", error.render(&text)),
         };
         let client = ServiceClient::new(&self.target.resolve()?)?;
-        let most = self.max as usize;
+        let limit = self.max as usize;
         let mut found = Vec::new();
         let mut continuation = None;
         loop {
-            let wanted = (most - found.len()).min(PAGE);
+            let wanted = (limit - found.len()).min(PAGE);
             let page = client.query(&text, wanted, continuation.as_deref()).await?;
             if self.explain
                 && let Some(plan) = page.plan
@@ -78,7 +78,7 @@ impl QueryArgs {
             }
             found.extend(page.rows);
             continuation = page.continuation;
-            if continuation.is_none() || found.len() >= most {
+            if continuation.is_none() || found.len() >= limit {
                 break;
             }
         }

@@ -24,7 +24,7 @@ use super::input::confirm_name;
 const EXAMPLES: &str = "\
 Examples:
   roost rescue --config node.toml                  what this node has; changes nothing
-  roost rescue --config node.toml --lost 1,2       go on without nodes 1 and 2; asks first
+  roost rescue --config node.toml --lost 1,2       continue without nodes 1 and 2; asks first
   roost rescue --config node.toml --lost 1,2,3 --with /mnt/node-5
 
 Only for a cluster whose majority is gone for good: while a lost node can be brought back, that
@@ -32,23 +32,23 @@ loses nothing, and a rescue may. Stop all surviving nodes first. This one become
 own, with the longest replica of each partition; all other machines join it under new ids.
 If only one hub has lost its quorum, `roost hub rescue` keeps the others serving.";
 
-/// Form a working cluster from what survivors have, when the majority is gone for good
+/// Form a working cluster from the surviving nodes' data, after the majority is permanently lost
 #[derive(Debug, Args)]
 #[command(after_help = EXAMPLES)]
 pub(super) struct RescueArgs {
-    /// Configuration of the stopped node that is to go on (TOML)
+    /// Configuration of the stopped node that will form the new cluster (TOML)
     #[arg(long, value_name = "FILE", env = "ROOST_CONFIG")]
     config: PathBuf,
 
-    /// A copy of another survivor's data folder; may be given several times
+    /// A copy of another survivor's data folder; may be repeated
     #[arg(long, value_name = "DIR")]
     with: Vec<PathBuf>,
 
-    /// All nodes whose data is gone for good. Without it nothing is changed
+    /// All nodes whose data is permanently lost. Without it nothing is changed
     #[arg(long, value_name = "IDS", value_delimiter = ',', num_args = 1..)]
     lost: Vec<u64>,
 
-    /// Partitions that go on although no survivor has a complete replica of them: 3 of the first hub, HUB/3 of any
+    /// Partitions to resume even though no survivor has a complete replica: 3 for the first hub, HUB/3 for any hub
     #[arg(long, value_name = "PARTITIONS", value_delimiter = ',', num_args = 1.., requires = "lost", value_parser = AcceptedLoss::parse)]
     accept_loss: Vec<AcceptedLoss>,
 
@@ -122,7 +122,7 @@ impl RescueArgs {
         Ok(())
     }
 
-    /// The operator must name exactly what is given up.
+    /// Checks that the operator has named exactly the lost nodes, and every incomplete partition.
     fn check_losses(&self, rescue: &Rescue) -> anyhow::Result<()> {
         let named: BTreeSet<NodeId> = self.lost.iter().copied().map(NodeId).collect();
         ensure!(
@@ -164,7 +164,7 @@ impl RescueArgs {
         let Some(typed) = &self.confirm else {
             let warning = format!(
                 "Switch the lost nodes ({lost}) off and wipe their disks: if they run where they cannot reach this\n\
-                 node, they are a second cluster that devices may find. Writes that only they have are given up."
+                 node, they are a second cluster that devices may find. Writes that only they have are lost."
             );
             return confirm_name(hub, &warning, "--confirm");
         };
@@ -192,7 +192,7 @@ fn refuse_repeated_folders(own: &Path, others: &[PathBuf]) -> anyhow::Result<()>
 }
 
 async fn refuse_living(rescue: &Rescue, config: &NodeConfig) -> anyhow::Result<()> {
-    // It only dials.
+    // The transport only makes outgoing connections, so any port will do.
     let transport = TcpTransport::bind(
         (Ipv4Addr::LOCALHOST, 0).into(),
         &config.cluster.certificates,
@@ -206,7 +206,7 @@ async fn refuse_living(rescue: &Rescue, config: &NodeConfig) -> anyhow::Result<(
     Ok(())
 }
 
-/// A line for every replica; the first one of each group is taken.
+/// Lists every replica. The rescue uses the first one of each group.
 fn inventory(rescue: &Rescue) -> Table {
     let mut table = Table::new(["group", "node", "entry@term", "last write", "may lack"]);
     for (id, replicas) in rescue.replicas() {
@@ -218,9 +218,9 @@ fn inventory(rescue: &Rescue) -> Table {
             table
                 .row([&group, "-", "-", "-", "everything: there is no replica"].map(str::to_owned));
         }
-        for (place, replica) in replicas.into_iter().enumerate() {
+        for (index, replica) in replicas.into_iter().enumerate() {
             let lacks = match replica.completeness {
-                _ if place > 0 => "(not taken)",
+                _ if index > 0 => "(not taken)",
                 Completeness::Led => "nothing, unless another leader followed it",
                 Completeness::Followed => "what the others acknowledged later",
                 Completeness::Partial => "anything: the replica was not complete",
@@ -248,7 +248,7 @@ fn partition_name(rescue: &Rescue, hub: &HubName, id: PartitionId) -> String {
     }
 }
 
-/// As options take it: `1,2`.
+/// Joins items with commas, as the options expect them.
 fn list(items: impl IntoIterator<Item = impl Display>) -> String {
     let items: Vec<String> = items.into_iter().map(|item| item.to_string()).collect();
     items.join(",")

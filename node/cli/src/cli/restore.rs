@@ -23,7 +23,7 @@ use roost_partition::fork_twin;
 use crate::service::{ServiceClient, TargetArgs};
 use crate::transfer::Import;
 
-/// Where devices are named that the hub has refused.
+/// The file that lists the devices that the hub rejected.
 const ERRORS: &str = "roost-restore.errors";
 
 const EXAMPLES: &str = "\
@@ -45,14 +45,14 @@ A restored hub's routes send to their endpoints at once, unless --pause-routes i
 
 A single device gets its keys, status, twin and modules back. Nothing else in the hub changes.";
 
-/// Bring hubs, or single devices, back from backups
+/// Restore hubs or single devices from backups
 #[derive(Debug, Args)]
 #[command(after_help = EXAMPLES, group(ArgGroup::new("what").required(true)))]
 pub(super) struct RestoreArgs {
     #[command(flatten)]
     input: InputArgs,
 
-    /// Backups of further hubs for the same cluster; the first backup becomes its first hub
+    /// Backups of additional hubs for the same cluster; the first backup becomes its first hub
     #[arg(value_name = "MORE", conflicts_with_all = ["device", "cluster"])]
     further: Vec<PathBuf>,
 
@@ -68,7 +68,7 @@ pub(super) struct RestoreArgs {
     #[arg(long, value_name = "HOST", conflicts_with_all = ["device", "further", "addresses"])]
     name: Option<HubName>,
 
-    /// The nodes on which the hub is to live, such as 4,5,6 [default: any]
+    /// The nodes that may host the hub, such as 4,5,6 [default: any]
     #[arg(long, value_name = "IDS", value_delimiter = ',', conflicts_with_all = ["device", "further", "homes"])]
     nodes: Vec<u64>,
 
@@ -84,7 +84,7 @@ pub(super) struct RestoreArgs {
     #[arg(long, conflicts_with = "device")]
     pause_routes: bool,
 
-    /// Restore this device into the running hub; may be given several times
+    /// Restore this device into the running hub; may be repeated
     #[arg(long, value_name = "ID", group = "what")]
     device: Vec<DeviceId>,
 
@@ -201,8 +201,8 @@ impl RestoreArgs {
         Ok(())
     }
 
-    /// The wanted devices, each before its modules, and their logins. Their twins' versions jump, as the devices may
-    /// have seen later ones.
+    /// Returns the requested devices, each before its modules, and their logins. Twin versions are advanced, because
+    /// the devices may have seen later ones.
     fn find_devices(&self) -> anyhow::Result<(Vec<ExportedIdentity>, BTreeMap<DeviceId, Login>)> {
         let mut wanted = Vec::new();
         self.input.read(|found| {
@@ -241,7 +241,7 @@ impl RestoreArgs {
     }
 }
 
-/// Refuses a home outside the new cluster, and beside other hubs a name under which their clients dial the nodes.
+/// Rejects home nodes outside the new cluster and, if there are other hubs, a hub name that is a node's address.
 fn check_nodes(backup: &Backup, config: &NodeConfig, has_other_hubs: bool) -> anyhow::Result<()> {
     let (cluster, name) = (
         &config.cluster,

@@ -33,14 +33,14 @@ enum RetainedCommand {
         #[arg(value_name = "FILTER", default_value = "#")]
         filter: String,
 
-        /// Print them as JSON, one a line, with their whole payloads
+        /// Print them as JSON, one per line, with their whole payloads
         #[arg(long)]
         json: bool,
 
         #[command(flatten)]
         target: TargetArgs,
     },
-    /// Delete the retained message of a topic; subscribers are not told
+    /// Delete the retained message of a topic; subscribers are not notified
     Delete {
         /// The topic
         #[arg(value_name = "TOPIC")]

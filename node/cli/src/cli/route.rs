@@ -25,7 +25,7 @@ Examples:
 
 The event stream keeps every message, whatever routes say. `roost endpoint` makes the endpoints.";
 
-/// Send messages and the hub's own events on to endpoints, by conditions
+/// Route messages and the hub's own events to endpoints, by conditions
 #[derive(Debug, Args)]
 #[command(after_help = EXAMPLES)]
 pub(super) struct RouteArgs {
@@ -96,11 +96,11 @@ struct Members {
     /// DeviceJobLifecycleEvents or DigitalTwinChangeEvents
     #[arg(long, visible_alias = "source", value_name = "SOURCE")]
     source_type: Option<RouteSource>,
-    /// Which messages it takes; all by default
+    /// The condition that messages must match; all messages by default
     #[arg(long, allow_hyphen_values = true)]
     condition: Option<String>,
-    /// Whether it takes any; true by default. An endpoint without an enabled route drops its backlog: `roost endpoint
-    /// pause` keeps that
+    /// Whether the route is enabled; true by default. An endpoint without an enabled route drops its backlog: `roost
+    /// endpoint pause` keeps that
     #[arg(long, value_name = "true|false")]
     enabled: Option<bool>,
 }
@@ -200,7 +200,7 @@ impl Members {
     }
 }
 
-/// Shows a fault under its line.
+/// Validates a condition. The error quotes the offending line and marks the position.
 fn check_condition(text: &str) -> anyhow::Result<()> {
     let Err(error) = Condition::parse(text) else {
         return Ok(());
@@ -212,7 +212,7 @@ fn check_condition(text: &str) -> anyhow::Result<()> {
         .replace('\t', " ");
     let marks = "^".repeat(error.end.column.saturating_sub(error.start.column).max(1));
     let indent = " ".repeat(error.start.column - 1);
-    // What a shell leaves of "$body.t".
+    // A leading dot suggests that the shell expanded `$body` in "$body.t".
     let hint = match text.trim_start().starts_with('.') || text.contains(" .") {
         true => "\nin single quotes the shell leaves $body and $twin alone",
         false => "",
@@ -223,7 +223,7 @@ fn check_condition(text: &str) -> anyhow::Result<()> {
     )
 }
 
-/// Replaces the routing, and names what is gone with that.
+/// Replaces the routing, and prints what that removed.
 async fn import(client: &ServiceClient, file: &str) -> anyhow::Result<()> {
     let mut document = input::json("the routing", file)?;
     if let Some(inner) = routing_within(&serde_json::from_str(document.get())?)? {
@@ -243,7 +243,7 @@ async fn import(client: &ServiceClient, file: &str) -> anyhow::Result<()> {
     list(client, false).await
 }
 
-/// Everything in a routing, each as `endpoint archive` and so on.
+/// Lists every endpoint, route and enrichment, in the form `endpoint archive`.
 fn names(routing: &Routing) -> Vec<String> {
     let endpoints = routing
         .endpoints
@@ -269,7 +269,7 @@ fn names(routing: &Routing) -> Vec<String> {
         .collect()
 }
 
-/// The routing in what `az iot hub show` prints, in its `properties`, or in a template with one hub.
+/// Returns the routing in what `az iot hub show` prints, in its `properties`, or in a template with one hub.
 fn routing_within(document: &Value) -> anyhow::Result<Option<&Value>> {
     let Some(resources) = document["resources"].as_array() else {
         return Ok(document

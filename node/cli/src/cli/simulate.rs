@@ -11,7 +11,7 @@ use crate::simulate::{self, Plan};
 
 const EXAMPLES: &str = "\
 Examples:
-  roost simulate                                 ten devices, one message a second, 30 s
+  roost simulate                                 ten devices, one message per second, 30 s
   roost simulate --devices 200 --rate 5
   roost simulate --devices 50 --rate max         as fast as messages are acknowledged
   roost simulate --duration forever              until Ctrl-C; kill a node meanwhile
@@ -21,7 +21,7 @@ The devices are created when they don't exist, spread over the nodes of a develo
 connect over MQTT and TLS with their own keys. A message counts when the hub has acknowledged it;
 one whose connection broke before is sent again over the next one.";
 
-/// Let many devices send telemetry, and measure
+/// Simulate devices that send telemetry, and measure throughput and latency
 #[derive(Debug, Args)]
 #[command(after_help = EXAMPLES)]
 pub(super) struct SimulateArgs {
@@ -37,11 +37,11 @@ pub(super) struct SimulateArgs {
     #[arg(long, default_value_t = 256, value_parser = clap::value_parser!(u32).range(1..=200_000))]
     size: u32,
 
-    /// How long, or forever
+    /// How long to run, or forever
     #[arg(long, default_value = "30s", value_parser = length)]
     duration: Length,
 
-    /// Messages of a device that may wait for their acknowledgement
+    /// Maximum unacknowledged messages per device
     #[arg(long, default_value_t = 16, value_parser = clap::value_parser!(u16).range(1..=10_000))]
     window: u16,
 

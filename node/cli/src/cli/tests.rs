@@ -52,7 +52,7 @@ fn the_examples_in_the_help_can_be_typed_and_take_secrets_from_files() {
 }
 
 #[test]
-fn what_makes_no_sense_is_refused_before_anything_happens() {
+fn invalid_arguments_are_refused_while_parsing() {
     for line in [
         &["roost", "dev", "--nodes", "0"][..],
         &["roost", "dev", "--partitions", "129"],
@@ -103,7 +103,7 @@ fn an_argument_that_is_not_understood_is_repeated_without_its_key() {
 }
 
 #[test]
-fn a_capital_m_is_refused_with_what_may_be_meant() {
+fn a_capital_m_is_refused_with_suggestions() {
     let refused = duration("1h 30M").unwrap_err().to_string();
     assert!(refused.contains("`1h 30min`"), "{refused}");
     assert_eq!(duration("30m").unwrap().as_secs(), 1800);
@@ -117,8 +117,7 @@ fn a_capital_m_is_refused_with_what_may_be_meant() {
     }
 }
 
-/// The words of a line, as a shell takes them apart, up to a pipe, a redirection, a next command, or an explanation
-/// behind two spaces.
+/// Splits a line into words as a shell does, up to a pipe, a redirection, the next command or two spaces.
 fn words(line: &str) -> Vec<String> {
     let (mut words, mut word, mut quote, mut spaces) = (Vec::new(), None, None, 0);
     for letter in line.chars() {

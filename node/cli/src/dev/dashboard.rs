@@ -10,13 +10,13 @@ use roost_model::{ConnectionString, ConnectionSubject, sign};
 
 use super::nodes::DevNode;
 
-/// How long a link signs in.
+/// How long a sign-in link is valid.
 pub(crate) const LINK_LIFETIME: Duration = Duration::from_secs(5 * 60);
 
-/// Ports that are tried, from the usual one on.
+/// The number of ports to try, starting at the default.
 const CANDIDATE_PORTS: u16 = 20;
 
-/// A link with a token for each key behind `#`, which browsers do not send to servers.
+/// Builds a link with a token for each key in the URL fragment, which browsers do not send to servers.
 pub(crate) fn sign_in_link(url: &str, keys: &[ConnectionString], lifetime: Duration) -> String {
     let fields = |key: &ConnectionString| {
         let ConnectionSubject::Policy(policy) = &key.subject else {
@@ -30,7 +30,7 @@ pub(crate) fn sign_in_link(url: &str, keys: &[ConnectionString], lifetime: Durat
     format!("{url}/#{}", tokens.join(","))
 }
 
-/// The first port that is free at every node: another program on the usual one must not stop the cluster.
+/// Returns the first port that is free at every node: another program on the default port must not stop the cluster.
 pub(super) fn free_port(nodes: &[DevNode]) -> Option<u16> {
     let mut ports = (DashboardConfig::USUAL_PORT..).take(CANDIDATE_PORTS.into());
     ports.find(|&port| {
@@ -49,7 +49,7 @@ pub(super) fn config(node: &DevNode) -> DashboardConfig {
     config
 }
 
-/// The address of the node's dashboard for a browser on this machine.
+/// Returns the address of the node's dashboard for a browser on this machine.
 pub(super) fn url(node: &DevNode) -> Option<String> {
     let scheme = if config(node).tls { "https" } else { "http" };
     Some(format!("{scheme}://{}", node.socket(node.dashboard_port?)))

@@ -1,4 +1,4 @@
-//! Why a development cluster does not run, in words that say what to do.
+//! The errors of `roost dev`, with their remedies.
 
 use std::io;
 use std::path::PathBuf;
@@ -20,7 +20,7 @@ pub(crate) enum DevError {
     )]
     NotOurs(PathBuf),
     #[error(
-        "{} holds a cluster with {option} {kept}, which cannot be changed to {asked}; leave {option} out to start it as it is, or add --fresh to delete it and start anew",
+        "{} holds a cluster with {option} {kept}, which cannot be changed to {asked}; leave {option} out to start it as it is, or add --fresh to delete it and start over",
         path.display()
     )]
     Changed {
@@ -52,7 +52,7 @@ pub(crate) enum DevError {
         nodes: u8,
     },
     #[error(
-        "{} holds other keys than --key; leave --key out to start the cluster as it is, or add --fresh to delete it and start anew",
+        "{} holds other keys than --key; leave --key out to start the cluster as it is, or add --fresh to delete it and start over",
         .0.display()
     )]
     OtherKey(PathBuf),

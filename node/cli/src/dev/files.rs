@@ -21,7 +21,7 @@ use super::settings::Settings;
 use super::{CERTIFICATE_LIFETIME, DevError, dashboard, policies};
 use crate::pki::{Authority, ServerName};
 
-/// Memory for blocks read from disk: the nodes share one machine.
+/// The block cache size, kept small because the nodes share one machine.
 const CACHE: ByteSize = ByteSize::mebibytes(128);
 
 /// Names for the machine itself that the certificate covers besides the hub's.
@@ -35,7 +35,7 @@ pub(super) struct Prepared {
     pub(super) rsa: RsaCertificate,
 }
 
-/// Makes the CA and the policies at the first start, certificates and configurations at every.
+/// Creates the CA and the policies on the first start, and the certificates and configurations on every start.
 ///
 /// # Errors
 /// The folder cannot be written, or holds damaged files.
@@ -151,7 +151,7 @@ fn hub(
     policies_file: PathBuf,
 ) -> Result<HubConfig, DevError> {
     Ok(HubConfig {
-        // `::1` stands in the certificate, but no connection string can hold it.
+        // `::1` is in the certificate, but no connection string can hold it.
         aliases: names
             .iter()
             .filter_map(|name| HubName::parse(&name.to_string()).ok())

@@ -16,7 +16,7 @@ use super::{DevError, dashboard};
 
 const FILE: &str = "dev.json";
 
-/// How long a node may take to tell a key before the next one is asked: it may be paused.
+/// How long a node may take to return a key before the next one is asked: it may be paused.
 const KEY_TIMEOUT: Duration = Duration::from_secs(2);
 
 /// The content of `dev.json`. Its form is relied on by test suites.
@@ -90,10 +90,10 @@ impl Manifest {
         })
     }
 
-    /// The manifest of the cluster in `directory`, if one was started there.
+    /// Returns the manifest of the cluster in `directory`, if one was started there.
     ///
     /// # Errors
-    /// The file is there but cannot be understood; the text says why.
+    /// The file exists but cannot be read or parsed.
     pub(crate) fn read(directory: &Path) -> Result<Option<Self>, String> {
         let path = directory.join(FILE);
         if !path.is_file() {
@@ -105,7 +105,7 @@ impl Manifest {
             .map_err(|error| format!("{}: {error}", path.display()))
     }
 
-    /// The URL of the dashboard of the node at `host`, which is its address or the cluster's host name.
+    /// Returns the URL of the dashboard of the node at `host`, which is its address or the cluster's host name.
     pub(crate) fn dashboard_url(&self, host: &str) -> Option<String> {
         let mut nodes = self.nodes.iter();
         let node = nodes.find(|node| node.address.to_string() == host || self.hostname == host);
@@ -135,7 +135,7 @@ impl Manifest {
         Ok(files::write(&path, &format!("{text}\n"), Access::Owner)?)
     }
 
-    /// Notes the process that runs node `id` now.
+    /// Records the process that runs node `id` now.
     pub(super) fn set_pid(&mut self, id: u8, pid: u32) {
         if let Some(node) = self.nodes.iter_mut().find(|node| node.id == id) {
             node.pid = pid;

@@ -6,8 +6,7 @@ use std::path::{Path, PathBuf};
 use super::DevError;
 use super::settings::Settings;
 
-/// The ports of every node. The SDKs dial the first three and cannot be told others, so each node has an
-/// address of its own instead.
+/// The ports of every node. The SDKs hard-code the first three, so each node gets its own address instead.
 pub(super) const MQTT_PORT: u16 = 8883;
 pub(super) const AMQP_PORT: u16 = 5671;
 pub(super) const HTTPS_PORT: u16 = 443;
@@ -24,7 +23,7 @@ pub(super) struct DevNode {
     client_addresses: Vec<Ipv4Addr>,
     /// The port of the dashboard, once a free one is found.
     pub(super) dashboard_port: Option<u16>,
-    /// Whether it also takes MQTT without TLS.
+    /// Whether it also accepts MQTT without TLS.
     pub(super) takes_plaintext: bool,
     /// `node-{id}.toml`
     pub(super) config: PathBuf,
@@ -39,13 +38,13 @@ impl DevNode {
         SocketAddr::new(IpAddr::V4(self.address), port)
     }
 
-    /// The sockets of a listener for devices and back ends.
+    /// Returns the sockets of a listener for devices and back ends.
     pub(super) fn client_sockets(&self, port: u16) -> Vec<SocketAddr> {
         let addresses = self.client_addresses.iter();
         addresses.map(|&address| (address, port).into()).collect()
     }
 
-    /// The sockets of its listener for MQTT without TLS, if it has one.
+    /// Returns the sockets of its listener for MQTT without TLS, if it has one.
     pub(super) fn plaintext_sockets(&self) -> Vec<SocketAddr> {
         match self.takes_plaintext {
             true => self.client_sockets(PLAINTEXT_PORT),
@@ -59,17 +58,17 @@ impl DevNode {
     }
 }
 
-/// The data folder of node `id`.
+/// Returns the data folder of node `id`.
 pub(super) fn storage_of(directory: &Path, id: u8) -> PathBuf {
     directory.join(format!("node-{id}"))
 }
 
-/// The configuration of node `id`.
+/// Returns the configuration of node `id`.
 pub(super) fn config_of(directory: &Path, id: u8) -> PathBuf {
     directory.join(format!("node-{id}.toml"))
 }
 
-/// The nodes that the settings ask for. The first also takes clients at `listen`.
+/// Returns the nodes that the settings ask for. The first also accepts clients at `listen`.
 ///
 /// # Errors
 /// The loopback network has no room for them, or `listen` takes the ports of another node.
@@ -142,7 +141,7 @@ mod tests {
     }
 
     #[test]
-    fn the_first_node_takes_clients_at_the_further_address_unless_another_node_needs_it() {
+    fn the_first_node_listens_at_the_extra_address_unless_another_node_needs_it() {
         let sockets = |nodes, listen: &str| {
             let settings = settings(nodes, Ipv4Addr::LOCALHOST);
             let nodes = plan(Path::new("/d"), &settings, listen.parse().ok()).ok()?;

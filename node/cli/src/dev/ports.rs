@@ -13,7 +13,7 @@ use super::nodes::{self, AMQP_PORT, CLUSTER_PORT, DevNode, HTTPS_PORT, METRICS_P
 /// Highest number of nodes that a development folder can hold.
 const MAX_NODES: u8 = u8::MAX;
 
-/// A port that a node needs and cannot have.
+/// A required port that cannot be bound.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 struct PortProblem {
     address: SocketAddr,

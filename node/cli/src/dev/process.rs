@@ -1,4 +1,4 @@
-//! Starting a node's process, ending one, and what its log says.
+//! Starts and stops node processes, and reads their logs.
 
 use std::fs::{File, OpenOptions};
 use std::io::{self, Read, Seek, SeekFrom};
@@ -43,24 +43,24 @@ pub(super) fn spawn(node: &DevNode) -> io::Result<Child> {
         .spawn()
 }
 
-/// Asks a process to end.
+/// Sends SIGTERM.
 pub(super) fn terminate(pid: u32) {
     signal(pid, Signal::TERM);
 }
 
-/// Ends a process at once.
+/// Sends SIGKILL.
 pub(super) fn kill(pid: u32) {
     signal(pid, Signal::KILL);
 }
 
 fn signal(pid: u32, signal: Signal) {
-    // A process that is gone already has what it was to be told.
+    // Errors are ignored, because the process may already have exited.
     if let Some(pid) = i32::try_from(pid).ok().and_then(Pid::from_raw) {
         let _ = rustix::process::kill_process(pid, signal);
     }
 }
 
-/// How a process ended, in words.
+/// Describes how a process exited.
 pub(super) fn describe(status: ExitStatus) -> String {
     use std::os::unix::process::ExitStatusExt;
     match (status.code(), status.signal()) {
@@ -72,7 +72,7 @@ pub(super) fn describe(status: ExitStatus) -> String {
     }
 }
 
-/// The last lines of a log, indented; what cannot be read is left out.
+/// Returns the last lines of a log, indented; what cannot be read is left out.
 pub(super) fn tail(log: &Path) -> String {
     let read = || -> io::Result<Vec<u8>> {
         let mut file = File::open(log)?;

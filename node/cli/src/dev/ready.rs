@@ -1,4 +1,4 @@
-//! Waiting until a node says that it serves.
+//! Polls a node until it is ready.
 
 use std::time::Duration;
 
@@ -6,11 +6,9 @@ use roost::output::reasons;
 
 use super::nodes::DevNode;
 
-/// Time between two questions.
 const POLL_INTERVAL: Duration = Duration::from_millis(25);
 
-/// Longest time for one answer.
-const ANSWER_TIMEOUT: Duration = Duration::from_secs(2);
+const RESPONSE_TIMEOUT: Duration = Duration::from_secs(2);
 
 /// Asks nodes whether they are ready.
 #[derive(Debug, Clone)]
@@ -22,18 +20,17 @@ impl Readiness {
     /// # Errors
     /// The client cannot be built.
     pub(super) fn new() -> Result<Self, reqwest::Error> {
-        // A proxy of the environment has no way to the loopback addresses of this machine.
+        // A proxy from the environment cannot reach this machine's loopback addresses.
         let client = reqwest::Client::builder()
             .no_proxy()
             // The probes are plain HTTP, and a container may have no CA certificates to load.
             .tls_certs_only([])
-            .timeout(ANSWER_TIMEOUT)
+            .timeout(RESPONSE_TIMEOUT)
             .build()?;
         Ok(Self { client })
     }
 
-    /// Resolves when `GET /readyz` of the node answers with success; `last` always holds the latest
-    /// other answer, for the case that the caller times out.
+    /// Waits until `GET /readyz` succeeds. Stores the latest failure in `last`, in case the caller times out.
     pub(super) async fn wait(&self, node: &DevNode, last: &mut String) {
         let mut tick = tokio::time::interval(POLL_INTERVAL);
         loop {

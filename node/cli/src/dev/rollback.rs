@@ -34,7 +34,7 @@ impl Rollback {
         })
     }
 
-    /// Removes what was added since. No node may run.
+    /// Removes everything added since [`Rollback::record`]. All nodes must be stopped.
     pub(super) fn undo(&self) {
         if let Err(error) = self.remove_additions() {
             note!("cannot clean up {}: {error}\n", self.directory.display());

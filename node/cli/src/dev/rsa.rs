@@ -1,7 +1,7 @@
-//! A second certificate for devices that read RSA only.
+//! A second server certificate, for devices that support only RSA.
 //!
-//! Its key takes longer to make than the cluster needs to start. So it is made afterwards and once: the nodes
-//! show the certificate as soon as it is there.
+//! Generating its key takes longer than starting the cluster, so it is done once, after startup. The nodes load the
+//! certificate as soon as it exists.
 
 use std::path::PathBuf;
 use std::thread;
@@ -27,7 +27,7 @@ impl RsaCertificate {
         self.directory.join(format!("{NAME}-key.pem"))
     }
 
-    /// The certificate's entry in the configuration of the nodes.
+    /// Returns the certificate's entry in the configuration of the nodes.
     pub(super) fn files(&self) -> CertificateFiles {
         CertificateFiles {
             certificate: self.directory.join(format!("{NAME}.pem")),
@@ -36,7 +36,7 @@ impl RsaCertificate {
         }
     }
 
-    /// Makes the certificate anew for the key that is there.
+    /// Reissues the certificate for the existing key.
     ///
     /// # Errors
     /// The key is damaged; the folder cannot be written.
@@ -46,7 +46,7 @@ impl RsaCertificate {
         Ok(())
     }
 
-    /// Makes key and certificate in a thread of its own, if there are none. It ends with the program.
+    /// Generates the key and the certificate on a detached thread, unless they exist.
     pub(super) fn complete(&self) {
         if self.key().is_file() {
             return;
@@ -62,7 +62,7 @@ impl RsaCertificate {
                 note!("no certificate for devices that read RSA only: {error}\n");
             }
         };
-        // Without it, all other devices are served all the same.
+        // A failure affects only the devices that need RSA.
         let _ = thread::Builder::new().name("rsa".to_owned()).spawn(make);
     }
 }

@@ -44,7 +44,7 @@ pub(super) struct Wanted {
 }
 
 impl Settings {
-    /// The folder's settings, or new ones from what is wanted and the defaults.
+    /// Loads the folder's settings, or creates them from `wanted` and the defaults.
     ///
     /// # Errors
     /// The folder cannot be used, or holds a cluster that differs from what is wanted.
@@ -62,7 +62,7 @@ impl Settings {
         Self::new(wanted)
     }
 
-    /// The settings of a new cluster.
+    /// Returns the settings of a new cluster.
     ///
     /// # Errors
     /// The hub's name is invalid.
@@ -87,7 +87,7 @@ impl Settings {
         }
     }
 
-    /// Remembers the settings, which makes the folder one of `roost dev`.
+    /// Saves the settings, which also marks the folder as created by `roost dev`.
     ///
     /// # Errors
     /// The folder cannot be written.
@@ -136,7 +136,7 @@ impl Settings {
     }
 }
 
-/// Whether `roost dev` has made a cluster in `directory`.
+/// Returns whether `roost dev` has made a cluster in `directory`.
 pub(super) fn exist_in(directory: &Path) -> bool {
     directory.join(FILE).is_file()
 }

@@ -22,14 +22,14 @@ pub(super) struct Summary<'a> {
     pub(super) took: Duration,
 }
 
-/// This program, as the user called it.
+/// Returns the name by which this program was invoked.
 pub(super) fn program() -> String {
     std::env::args()
         .next()
         .unwrap_or_else(|| "roost".to_owned())
 }
 
-/// The command that starts a node again.
+/// Returns the command that starts a node again.
 pub(super) fn restart_command(config: &Path) -> String {
     format!(
         "{} node --config {}",
@@ -38,7 +38,7 @@ pub(super) fn restart_command(config: &Path) -> String {
     )
 }
 
-/// A path as short as it can be written from the current folder.
+/// Returns `path` relative to the current folder, if it is inside it.
 fn from_here(path: &Path) -> &Path {
     match std::env::current_dir() {
         Ok(here) => path.strip_prefix(here).unwrap_or(path),
@@ -68,12 +68,12 @@ impl fmt::Display for Summary<'_> {
         let program = program();
         writeln!(f, "{}", node_table(manifest, directory))?;
         if let Some(address) = listen {
-            writeln!(f, "  Node 1 takes clients at {address}.\n")?;
+            writeln!(f, "  Node 1 accepts clients at {address}.\n")?;
         }
         if *plaintext {
             writeln!(
                 f,
-                "  Every node takes MQTT without TLS at port {}.\n",
+                "  Every node accepts MQTT without TLS at port {}.\n",
                 nodes::PLAINTEXT_PORT
             )?;
         }
@@ -160,7 +160,7 @@ fn node_table(manifest: &Manifest, directory: &Path) -> Table {
     table
 }
 
-/// The commands look for `./roost-data` by themselves.
+/// Returns a hint to set `ROOST_DATA`, unless `directory` is the default that commands find by themselves.
 fn data_hint(directory: &Path) -> String {
     let default = std::path::absolute(super::DEFAULT_DATA).ok();
     if default.as_deref() == Some(directory) {

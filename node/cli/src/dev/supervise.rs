@@ -1,4 +1,4 @@
-//! Supervises the nodes' processes: their start, their end, and restarts by hand.
+//! Supervises the node processes: starts them, and tracks exits and manual restarts.
 
 use std::collections::BTreeMap;
 use std::path::Path;
@@ -19,11 +19,11 @@ use super::{DevError, Manifest, process};
 /// How long the nodes may take to become ready together.
 const READY_DEADLINE: Duration = Duration::from_secs(60);
 
-/// How long a node that was asked to stop may take, with a moment for the end of its process.
+/// A node's longest shutdown, plus a margin for its process to exit.
 const STOP_DEADLINE: Duration = LONGEST_STOP.saturating_add(Duration::from_secs(2));
 
-/// Time between two looks at a process that is not a child of this one.
-const LOOK_INTERVAL: Duration = Duration::from_millis(250);
+/// The polling interval for a process that is not a child of this one.
+const POLL_INTERVAL: Duration = Duration::from_millis(250);
 
 /// The processes of a development cluster.
 #[derive(Debug)]
@@ -74,7 +74,7 @@ impl Supervisor {
         Ok(supervisor)
     }
 
-    /// The nodes with the processes that run them.
+    /// Returns the nodes with the processes that run them.
     pub(super) fn processes(&self) -> impl Iterator<Item = (&DevNode, u32)> {
         self.pids
             .iter()
@@ -84,7 +84,7 @@ impl Supervisor {
     /// Resolves when every node is ready.
     ///
     /// # Errors
-    /// A node ended, or was not ready in time.
+    /// A node exited, or was not ready in time.
     pub(super) async fn until_ready(&mut self) -> Result<(), DevError> {
         let deadline = tokio::time::Instant::now() + READY_DEADLINE;
         for node in self.nodes.values() {
@@ -114,7 +114,7 @@ impl Supervisor {
         Ok(())
     }
 
-    /// Reports what happens to the nodes and keeps the manifest true, until it is dropped.
+    /// Reports node exits and restarts, and keeps the manifest up to date, until the future is dropped.
     pub(super) async fn watch(&mut self, mut manifest: Manifest, directory: &Path) {
         let paint = Paint::stdout();
         while let Some(event) = self.events.join_next().await {
@@ -154,7 +154,7 @@ impl Supervisor {
 
     /// Asks every node to stop, waits, and kills what is left; a second signal kills at once.
     pub(super) async fn stop_all(&mut self, signals: &mut Signals) {
-        // A node that is coming back by hand belongs to the cluster too.
+        // Also stop nodes that were restarted manually and are not ready yet.
         for (&id, node) in &self.nodes {
             if let Some(pid) = instance::running(&node.storage)
                 && self.pids.insert(id, pid) != Some(pid)
@@ -188,7 +188,7 @@ impl Supervisor {
     }
 }
 
-/// The next end of a node.
+/// Waits for the next node to exit.
 async fn ended(events: &mut JoinSet<Event>) -> (u8, String) {
     loop {
         match events.join_next().await {
@@ -209,9 +209,9 @@ async fn child_end(id: u8, mut child: Child) -> Event {
 
 /// Resolves when someone has started the node again and it is ready.
 async fn returned(readiness: Readiness, node: DevNode) -> Event {
-    let mut look = tokio::time::interval(LOOK_INTERVAL);
+    let mut tick = tokio::time::interval(POLL_INTERVAL);
     loop {
-        look.tick().await;
+        tick.tick().await;
         if instance::running(&node.storage).is_none() {
             continue;
         }
@@ -224,9 +224,9 @@ async fn returned(readiness: Readiness, node: DevNode) -> Event {
 
 /// Resolves when a process that is not our child no longer runs the node.
 async fn adopted_process_end(node: DevNode, pid: u32) -> Event {
-    let mut look = tokio::time::interval(LOOK_INTERVAL);
+    let mut tick = tokio::time::interval(POLL_INTERVAL);
     loop {
-        look.tick().await;
+        tick.tick().await;
         if instance::running(&node.storage) != Some(pid) {
             return Event::Ended {
                 id: node.id,

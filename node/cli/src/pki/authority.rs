@@ -17,7 +17,7 @@ use super::issued::{Issued, ServerName};
 use super::key::{self, KeyKind};
 use super::{PkiError, node_name};
 
-/// How long a CA is valid: as long as a cluster may live without new trust in every device.
+/// Long enough for a cluster's lifetime, because a new CA must be installed on every device.
 const AUTHORITY_LIFETIME: Duration = Duration::from_secs(20 * 365 * 24 * 60 * 60);
 
 /// Certificates are valid from a day before they are made, for devices whose clock is behind.
@@ -36,7 +36,7 @@ pub(crate) struct Authority {
 }
 
 impl Authority {
-    /// Makes a CA called `name` in `folder`, with a key of this kind.
+    /// Creates a CA called `name` in `folder`, with a key of this kind.
     ///
     /// # Errors
     /// There is one already; the folder cannot be written.
@@ -44,7 +44,7 @@ impl Authority {
         Self::create_with(folder, name, kind, BasicConstraints::Constrained(0))
     }
 
-    /// Makes a CA for the certificates of devices, which may have intermediates below it.
+    /// Creates a CA for the certificates of devices, which may have intermediates below it.
     ///
     /// # Errors
     /// As for [`Authority::create`].
@@ -79,7 +79,7 @@ impl Authority {
         ];
         let signed = params.self_signed(&key)?;
         files::create_folder(folder)?;
-        // The certificate comes last: where it is, its key is.
+        // Write the certificate last, so that its presence implies that the key exists.
         files::write(&key_file, &key.serialize_pem(), Access::Owner)?;
         files::write(&certificate, &signed.pem(), Access::Everyone)?;
         Ok(Self {
@@ -101,10 +101,10 @@ impl Authority {
         Self::from_files(&certificate, &folder.join(KEY_FILE))
     }
 
-    /// The CA with this certificate and key, PEM or DER, whichever tool has made them.
+    /// Loads a CA from a certificate and a key in PEM or DER, created by any tool.
     ///
     /// # Errors
-    /// A file cannot be read or used; they do not go together.
+    /// A file is unreadable or invalid, or the key does not match the certificate.
     pub(crate) fn from_files(certificate: &Path, key: &Path) -> Result<Self, PkiError> {
         let unusable = |reason: String| PkiError::Certificate {
             path: certificate.to_owned(),
@@ -128,12 +128,12 @@ impl Authority {
         })
     }
 
-    /// The same CA, whose certificates have keys of this kind from now on.
+    /// Sets the kind of key for the certificates that this CA issues.
     pub(crate) fn with_keys(self, keys: KeyKind) -> Self {
         Self { keys, ..self }
     }
 
-    /// The CA in `folder`, made now when there is none.
+    /// Loads the CA in `folder`, or creates one if there is none.
     ///
     /// # Errors
     /// As for [`Authority::load`] and [`Authority::create`].
@@ -149,12 +149,12 @@ impl Authority {
         Self::create(folder, name, KeyKind::default())
     }
 
-    /// The PEM file that clients and nodes trust.
+    /// Returns the PEM file that clients and nodes trust.
     pub(crate) fn certificate_file(&self) -> &Path {
         &self.certificate
     }
 
-    /// A certificate for the links of node `id` to the other nodes, in both directions.
+    /// Issues a certificate for the links of node `id` to the other nodes, in both directions.
     ///
     /// # Errors
     /// Signing fails.
@@ -169,8 +169,7 @@ impl Authority {
         self.issue(params)
     }
 
-    /// A server certificate for `names`, of which there must be at least one; the first is its
-    /// common name.
+    /// Issues a server certificate for `names`, which must not be empty. The first is the common name.
     ///
     /// # Errors
     /// A name that no certificate can hold; signing fails.
@@ -182,7 +181,7 @@ impl Authority {
         self.sign(server(names, lifetime)?, &self.keys.generate()?)
     }
 
-    /// The same for a key that is there already.
+    /// Like [`Authority::issue_server`], for an existing key.
     ///
     /// # Errors
     /// As for [`Authority::issue_server`]; the key cannot be read.
@@ -193,13 +192,12 @@ impl Authority {
         lifetime: Duration,
     ) -> Result<Issued, PkiError> {
         let mut params = server(names, lifetime)?;
-        // By default the serial number follows from the key, and a CA must not give one out twice (RFC 5280, 4.1.2.2).
+        // The default serial number is derived from the key, but a CA must not reuse one (RFC 5280, 4.1.2.2).
         params.serial_number = Some(SerialNumber::from_slice(&rand::random::<[u8; 16]>()));
         self.sign(params, &key::read(key)?)
     }
 
-    /// A certificate with which a device, or whoever proves possession of the CA, shows that it
-    /// is `common_name`.
+    /// Issues a client certificate for a device, or for a proof of possession.
     ///
     /// # Errors
     /// Signing fails.
@@ -213,7 +211,7 @@ impl Authority {
         self.issue(params)
     }
 
-    /// A revocation list, PEM, in force from now on.
+    /// Signs a revocation list that takes effect now, and returns it as PEM.
     ///
     /// # Errors
     /// Signing fails.
@@ -257,7 +255,7 @@ impl Authority {
     }
 }
 
-/// A certificate that nobody has signed but its own key, which is of this kind.
+/// Creates a self-signed client certificate with a new key.
 ///
 /// # Errors
 /// The key cannot be made.
@@ -277,7 +275,7 @@ pub(crate) fn self_signed(
     })
 }
 
-/// The key usages. Old clients want to see that an RSA key may encrypt, though none does any more.
+/// Returns the key usages. Old clients require key encipherment on RSA keys, although it is no longer used.
 fn usages(key: &KeyPair) -> Vec<KeyUsagePurpose> {
     let mut usages = vec![KeyUsagePurpose::DigitalSignature];
     if key.algorithm() == &PKCS_RSA_SHA256 {

@@ -22,7 +22,7 @@ pub(crate) struct IssuedFiles {
 }
 
 impl Issued {
-    /// The certificate, PEM.
+    /// Returns the certificate, PEM.
     pub(crate) fn certificate_pem(&self) -> &str {
         &self.certificate
     }
@@ -67,7 +67,7 @@ pub(crate) enum ServerName {
     Address(IpAddr),
 }
 
-/// Why a text is not a server's name.
+/// The error for a string that is not a valid server name.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 #[error("`{0}` is neither a DNS name nor an IP address")]
 pub(crate) struct InvalidServerName(String);

@@ -15,15 +15,15 @@ use super::PkiError;
 /// The algorithm of a certificate's key.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
 pub(crate) enum KeyKind {
-    /// ECDSA on P-256: small and quick, and known to all that is not very old.
+    /// ECDSA on P-256: small, fast, and supported by all but very old clients.
     #[default]
     P256,
-    /// RSA with so many bits, for clients that know nothing else.
+    /// RSA with this many bits, for clients that support nothing else.
     Rsa(usize),
 }
 
 impl KeyKind {
-    /// A new key. One of RSA takes from a tenth of a second to several seconds.
+    /// Generates a key. RSA takes from a tenth of a second to several seconds.
     pub(super) fn generate(self) -> Result<KeyPair, PkiError> {
         let Self::Rsa(bits) = self else {
             return Ok(KeyPair::generate()?);
@@ -37,7 +37,7 @@ impl KeyKind {
     }
 }
 
-/// The key in a file, whichever tool has written it.
+/// Reads a private key created by any tool.
 pub(super) fn read(path: &Path) -> Result<KeyPair, PkiError> {
     let unusable = |reason: String| PkiError::Key {
         path: path.to_owned(),
@@ -52,7 +52,7 @@ pub(super) fn read(path: &Path) -> Result<KeyPair, PkiError> {
     })
 }
 
-/// The key as PKCS #8 has it (RFC 5208 §5), the only form that can sign here.
+/// Converts a key to PKCS #8 (RFC 5208 §5), the only format that the signer accepts.
 fn pkcs8(key: &PrivateKeyDer<'_>) -> Vec<u8> {
     /// `rsaEncryption`, and NULL (RFC 8017, A.1).
     const RSA: [u8; 13] = [6, 9, 0x2a, 0x86, 0x48, 0x86, 0xf7, 0x0d, 1, 1, 1, 5, 0];
@@ -74,7 +74,7 @@ fn pkcs8(key: &PrivateKeyDer<'_>) -> Vec<u8> {
     element(0x30, &content)
 }
 
-/// Tag, length and content of DER.
+/// Encodes a DER element: tag, length and content.
 fn element(tag: u8, content: &[u8]) -> Vec<u8> {
     let length = content.len();
     let head = match u8::try_from(length) {
@@ -94,7 +94,7 @@ mod tests {
     fn an_rsa_key_is_as_long_as_asked_for() {
         let key = KeyKind::Rsa(2048).generate().unwrap();
         assert_eq!(key.algorithm(), &rcgen::PKCS_RSA_SHA256);
-        // The modulus with a zero in front, the exponent, and their heads (RFC 8017, A.1.1).
+        // The modulus with a zero in front, the exponent, and their DER headers (RFC 8017, A.1.1).
         assert_eq!(key.public_key_raw().len(), 270);
     }
 

@@ -11,7 +11,7 @@ use super::Authority;
 
 const FILE: &str = "revoked.toml";
 
-/// Serial numbers, and how many lists were made of them.
+/// The revoked serial numbers and the revocation list counter.
 #[derive(Debug, Default, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub(crate) struct Revoked {
@@ -36,7 +36,7 @@ impl Revoked {
         Ok(toml::from_str(&files::read(&path)?)?)
     }
 
-    /// Adds a certificate of the CA, PEM or DER, from a file; false when it was in already.
+    /// Revokes the certificate in a PEM or DER file. Returns false if it was already revoked.
     ///
     /// # Errors
     /// The file holds no certificate, or one of another CA, whose list has to name it.
@@ -58,7 +58,7 @@ impl Revoked {
         Ok(new)
     }
 
-    /// The number of the next list and its serial numbers.
+    /// Increments the list number, and returns it with the revoked serial numbers.
     pub(crate) fn next(&mut self) -> (u64, Vec<Vec<u8>>) {
         self.number += 1;
         let decode = |serial: &String| {
@@ -71,7 +71,7 @@ impl Revoked {
         (self.number, self.serials.iter().map(decode).collect())
     }
 
-    /// Keeps it for the next time.
+    /// Saves the state in `folder`.
     ///
     /// # Errors
     /// The file cannot be written.

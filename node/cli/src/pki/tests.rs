@@ -90,7 +90,7 @@ fn a_node_certificate_serves_both_ends_of_a_link_and_a_server_certificate_is_no_
 }
 
 #[test]
-fn certificates_end_when_they_are_told_to() {
+fn certificates_expire_after_their_lifetime() {
     let folder = tempfile::tempdir().unwrap();
     let authority = Authority::create(folder.path(), "test", KeyKind::P256).unwrap();
     let issued = authority
@@ -110,7 +110,7 @@ fn certificates_end_when_they_are_told_to() {
 }
 
 #[test]
-fn a_loaded_authority_signs_what_the_created_one_is_trusted_for() {
+fn a_reloaded_ca_issues_trusted_certificates() {
     let folder = tempfile::tempdir().unwrap();
     let created = Authority::create(folder.path(), "test", KeyKind::P256).unwrap();
     let loaded = Authority::load(folder.path()).unwrap();
@@ -200,7 +200,7 @@ fn an_rsa_certificate_is_trusted_as_any_other() {
 }
 
 #[test]
-fn an_authority_of_other_tools_signs_when_its_key_is_its_own() {
+fn an_external_ca_signs_if_its_key_matches() {
     let (mine, other) = (tempfile::tempdir().unwrap(), tempfile::tempdir().unwrap());
     for folder in [&mine, &other] {
         Authority::create_for_devices(folder.path(), "test", KeyKind::P256).unwrap();

@@ -29,7 +29,7 @@ const TOKEN_LIFETIME: Duration = Duration::from_secs(3600);
 
 const CONNECT_TIMEOUT: Duration = Duration::from_secs(10);
 
-/// The timeout of a whole request and its answer; streams have none.
+/// The timeout of a whole request and its response; streams have none.
 pub(super) const REQUEST_TIMEOUT: Duration = Duration::from_secs(60);
 
 /// Everything but the unreserved characters of RFC 3986.
@@ -53,13 +53,13 @@ pub(crate) struct ServiceClient {
 /// Where the hub can be reached.
 #[derive(Debug)]
 struct Hosts {
-    /// One at least.
+    /// Never empty.
     all: Vec<String>,
-    /// The place of the one that answered last.
+    /// The index of the current host, modulo the number of hosts.
     used: AtomicUsize,
 }
 
-/// A successful answer.
+/// A successful response.
 #[derive(Debug)]
 pub(crate) struct Answer {
     response: Response,
@@ -72,7 +72,7 @@ impl Hosts {
     }
 
     /// Switches from a failed host to the next, unless another request has done so.
-    fn pass_over(&self, failed: &str) {
+    fn fail_over(&self, failed: &str) {
         if self.used() == failed {
             self.used.fetch_add(1, Ordering::Relaxed);
         }
@@ -96,7 +96,7 @@ impl ServiceClient {
         })
     }
 
-    /// The host that connection strings of this hub name.
+    /// Returns the host that connection strings of this hub name.
     pub(crate) fn host(&self) -> &roost_model::HubName {
         &self.identity.host
     }
@@ -117,7 +117,7 @@ impl ServiceClient {
         .await
     }
 
-    /// As [`ServiceClient::get`], for what the hub may take long to answer.
+    /// Like [`ServiceClient::get`], with a custom timeout.
     ///
     /// # Errors
     /// The hub cannot be reached or refuses.
@@ -145,7 +145,7 @@ impl ServiceClient {
             .await
     }
 
-    /// As [`ServiceClient::send_json`], under the condition that what is there has this entity tag.
+    /// Like [`ServiceClient::send_json`], with `If-Match` if `etag` is given.
     ///
     /// # Errors
     /// The hub cannot be reached or refuses.
@@ -163,7 +163,7 @@ impl ServiceClient {
         self.send(request.timeout(REQUEST_TIMEOUT)).await
     }
 
-    /// As [`ServiceClient::send_json`], for a request that the hub may take long to answer.
+    /// Like [`ServiceClient::send_json`], with a custom timeout.
     ///
     /// # Errors
     /// The hub cannot be reached or refuses.
@@ -192,7 +192,7 @@ impl ServiceClient {
         self.send(request.timeout(REQUEST_TIMEOUT)).await
     }
 
-    /// `DELETE`, whatever the version of what is there.
+    /// Sends an unconditional `DELETE`.
     ///
     /// # Errors
     /// The hub cannot be reached or refuses.
@@ -203,7 +203,7 @@ impl ServiceClient {
         self.send(request.timeout(REQUEST_TIMEOUT)).await
     }
 
-    /// `GET` of a stream of server-sent events, which goes on until one side ends it.
+    /// Opens a stream of server-sent events, without a timeout.
     ///
     /// # Errors
     /// The hub cannot be reached or refuses.
@@ -231,7 +231,7 @@ impl ServiceClient {
         Ok(self.send(request).await?.response)
     }
 
-    /// `POST` of a body of any length, whose answer may begin before it has been sent.
+    /// `POST` of a body of any length, whose response may begin before it has been sent.
     ///
     /// # Errors
     /// The hub cannot be reached or refuses.
@@ -245,7 +245,7 @@ impl ServiceClient {
         Ok(self.send(request).await?.response)
     }
 
-    /// Sorts an error that happened while a stream was read.
+    /// Classifies an error that occurred while reading a stream.
     pub(crate) fn stream_error(&self, error: &reqwest::Error) -> ServiceError {
         self.failure(self.hosts.used(), error)
     }
@@ -287,7 +287,7 @@ impl ServiceClient {
         Err(ServiceError::Refused(refusal.with_path(url.path())))
     }
 
-    /// Sends to the first host that takes a connection; tells which one it was.
+    /// Sends the request to the first host that accepts a connection. Returns the response and that host.
     async fn execute(&self, request: RequestBuilder) -> Result<(Response, String), ServiceError> {
         let failed = |error: reqwest::Error| self.failure(self.hosts.used(), &error);
         let mut request = request.build().map_err(failed)?;
@@ -298,17 +298,17 @@ impl ServiceClient {
             let again = request.try_clone().filter(|_| others > 0);
             match (self.http.execute(request).await, again) {
                 (Err(error), Some(again)) if error.is_connect() => {
-                    self.hosts.pass_over(&host);
+                    self.hosts.fail_over(&host);
                     others -= 1;
                     request = again;
-                    // It is the address of a node.
+                    // The host is a node's address, so it is valid.
                     let _ = request.url_mut().set_host(Some(self.hosts.used()));
                 }
                 (sent, _) => {
                     let response = sent.map_err(|error| {
                         if error.is_connect() {
                             // The next request goes to another one.
-                            self.hosts.pass_over(&host);
+                            self.hosts.fail_over(&host);
                         }
                         self.failure(&host, &error)
                     })?;
@@ -343,7 +343,7 @@ pub(crate) fn http_client(
     builder.build().map_err(unusable)
 }
 
-/// As [`Target`] has it.
+/// Returns a URL's `host[:port]`, the form that [`Target`] uses.
 fn host_of(url: &Url) -> String {
     let host = url.host_str().unwrap_or_default();
     match url.port() {
@@ -353,20 +353,20 @@ fn host_of(url: &Url) -> String {
 }
 
 impl Answer {
-    /// The response, for a body of any length.
+    /// Returns the response, for a body of any length.
     pub(super) fn into_response(self) -> Response {
         self.response
     }
 
-    /// A header of the answer.
+    /// A header of the response.
     pub(super) fn header(&self, name: &str) -> Option<&str> {
         self.response.headers().get(name)?.to_str().ok()
     }
 
-    /// The document in the answer.
+    /// Parses the response body as JSON.
     ///
     /// # Errors
-    /// It is not what was expected.
+    /// The body cannot be read, or does not match `T`.
     pub(crate) async fn json<T: DeserializeOwned>(self) -> Result<T, ServiceError> {
         let broken = |reason: String| ServiceError::Answer {
             address: self.dial.clone(),
@@ -381,8 +381,8 @@ impl Answer {
     }
 }
 
-/// Whether a host, as [`Target`] has it, is this machine. No proxy is asked for the way there, as Go programs and
-/// browsers have it: it would look for the hub on its own machine.
+/// Returns whether `host[:port]` is this machine. Such hosts bypass the proxy, as in Go and browsers, because the proxy
+/// would connect to its own machine instead.
 fn is_loopback(host: &str) -> bool {
     let name = match host.rsplit_once(':') {
         Some((name, port)) if port.parse::<u16>().is_ok() => name,
@@ -400,7 +400,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn no_proxy_leads_to_this_machine() {
+    fn loopback_hosts_bypass_the_proxy() {
         for host in ["127.0.0.1", "127.9.0.1:8443", "localhost:443", "[::1]:443"] {
             assert!(is_loopback(host), "{host}");
         }

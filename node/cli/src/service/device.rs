@@ -8,7 +8,7 @@ use serde_json::{Value, json};
 
 use super::{ServiceClient, ServiceError};
 
-/// A device or module identity; the fields that the commands show, and all of it as it came.
+/// A device or module identity as received, with accessors for the fields that commands show.
 #[derive(Debug, Clone, Deserialize)]
 #[serde(from = "Value")]
 pub(crate) struct Device {
@@ -30,7 +30,7 @@ pub(crate) struct DeviceDraft {
     pub(crate) status: &'static str,
     #[serde(skip_serializing_if = "Option::is_none")]
     pub(crate) status_reason: Option<String>,
-    /// Left out, the hub makes two keys.
+    /// If absent, the hub generates two keys.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub(crate) authentication: Option<Value>,
     #[serde(skip_serializing_if = "Option::is_none")]
@@ -58,7 +58,7 @@ impl Device {
             .unwrap_or_default()
     }
 
-    /// How the device proves who it is: `sas`, `selfSigned` or `certificateAuthority`.
+    /// Returns how the device proves who it is: `sas`, `selfSigned` or `certificateAuthority`.
     pub(crate) fn authentication(&self) -> &str {
         self.document
             .pointer("/authentication/type")
@@ -66,7 +66,7 @@ impl Device {
             .unwrap_or_default()
     }
 
-    /// One of the device's keys; none when it uses certificates.
+    /// One of the device's keys; `None` when it uses certificates.
     ///
     /// # Errors
     /// The key is malformed.
@@ -82,7 +82,7 @@ impl Device {
             .transpose()
     }
 
-    /// The connection string that the device uses; none when it has no key.
+    /// Returns the connection string that the device uses; `None` when it has no key.
     ///
     /// # Errors
     /// The key is malformed.
@@ -132,7 +132,7 @@ impl ServiceClient {
             .await
     }
 
-    /// Whether an identity is connected, where, and how its last connection ended.
+    /// Returns whether an identity is connected, where, and how its last connection ended.
     ///
     /// # Errors
     /// There is no such device or module, or the hub refuses otherwise.
@@ -142,8 +142,7 @@ impl ServiceClient {
         self.get(&path, &[]).await?.json().await
     }
 
-    /// Replaces or swaps an identity's keys; `which` as the service writes it. Gives the keys as they
-    /// are then.
+    /// Replaces or swaps an identity's keys, and returns the new ones. `which` is the value of `policyKey`.
     ///
     /// # Errors
     /// There is no such device or module, or the hub refuses otherwise.
@@ -162,7 +161,7 @@ impl ServiceClient {
         Ok(keys.unwrap_or_default())
     }
 
-    /// The first `top` devices, at most 1000.
+    /// Returns the first `top` devices, at most 1000.
     ///
     /// # Errors
     /// The hub refuses.

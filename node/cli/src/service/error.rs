@@ -1,4 +1,4 @@
-//! Why a call to a hub failed, in words that say what to do.
+//! The errors of calls to a hub, with their remedies.
 
 use std::path::{Path, PathBuf};
 use std::time::Duration;
@@ -16,7 +16,7 @@ use time::format_description::well_known::Rfc2822;
 
 use super::failure::{self, Failure, Proxy};
 
-/// A clock that is less slow than this does no harm.
+/// A local clock that lags by less than this is not reported.
 const MAX_CLOCK_LAG: Duration = Duration::from_secs(300);
 
 /// The text with which nodes of every release refuse a path that they do not have.
@@ -75,18 +75,18 @@ pub(crate) enum ServiceError {
     TimedOut { address: String },
     #[error("{0}")]
     Refused(Refusal),
-    #[error("the answer of {address} cannot be understood: {reason}")]
+    #[error("the response of {address} cannot be parsed: {reason}")]
     Answer { address: String, reason: String },
 }
 
-/// An answer that says no.
+/// An error response from the hub.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(crate) struct Refusal {
     pub(crate) status: StatusCode,
     /// Name of the service's error code, such as `DeviceNotFound`.
     pub(crate) code: Option<String>,
     text: String,
-    /// How far this machine's clock is behind the hub's, when that is much.
+    /// How far this machine's clock is behind the hub's, if by [`MAX_CLOCK_LAG`] or more.
     slow: Option<Duration>,
 }
 
@@ -130,7 +130,7 @@ impl Refusal {
         self.code.as_deref() == Some(code.name())
     }
 
-    /// With the path that was asked for. A node that lacks one of the paths of administration or streams is older than the command.
+    /// Adds upgrade advice to a 404 for an admin or stream path, which means that the node is older than this program.
     pub(super) fn with_path(mut self, path: &str) -> Self {
         if self.status == StatusCode::NOT_FOUND
             && self.text == NO_SUCH_PATH
@@ -149,7 +149,7 @@ impl Refusal {
         self
     }
 
-    /// With the headers of the answer, which tell the hub's time.
+    /// Computes the local clock's lag from the response's `Date` header.
     pub(super) fn with_headers(mut self, headers: &HeaderMap) -> Self {
         let date = headers.get(DATE).and_then(|date| date.to_str().ok());
         let date = date.and_then(|date| OffsetDateTime::parse(date, &Rfc2822).ok());
@@ -198,7 +198,7 @@ impl std::fmt::Display for Refusal {
 }
 
 impl ServiceError {
-    /// Sorts a failed request into what the user can do about it; `ca` is the file of trusted certificates.
+    /// Classifies a failed request by its remedy. `ca` is the file of trusted certificates.
     pub(super) fn transport(address: &str, ca: Option<&Path>, error: &reqwest::Error) -> Self {
         let address = address.to_owned();
         let reason = failure::root_cause(error);
@@ -223,8 +223,8 @@ impl ServiceError {
         }
     }
 
-    /// The reason that the hub gives in the last event of a stream: an error body, whose code starts
-    /// with the HTTP status.
+    /// Returns the reason that the hub gives in the last event of a stream: an error body, whose code starts with the
+    /// HTTP status.
     pub(crate) fn from_event(body: &str) -> Self {
         #[derive(Deserialize)]
         #[serde(rename_all = "camelCase")]
@@ -238,7 +238,7 @@ impl ServiceError {
         Self::Refused(Refusal::new(status, body))
     }
 
-    /// Whether another try may succeed without anything being changed.
+    /// Returns whether another try may succeed without anything being changed.
     pub(crate) fn is_transient(&self) -> bool {
         match self {
             Self::Unreachable { .. }
@@ -252,22 +252,22 @@ impl ServiceError {
         }
     }
 
-    /// Whether the hub has refused with this code.
+    /// Returns whether the hub has refused with this code.
     pub(crate) fn is(&self, code: ErrorCode) -> bool {
         matches!(self, Self::Refused(refusal) if refusal.is(code))
     }
 
-    /// Whether the key is valid but lacks the rights, which waiting does not change.
+    /// Returns whether the key is valid but lacks the rights, which waiting does not change.
     pub(crate) fn lacks_rights(&self) -> bool {
         matches!(self, Self::Refused(refusal) if refusal.is(ErrorCode::IotHubUnauthorizedAccess))
     }
 
-    /// Whether the hub says that there is no such thing.
+    /// Returns whether the hub responded with 404.
     pub(crate) fn is_not_found(&self) -> bool {
         matches!(self, Self::Refused(refusal) if refusal.status == StatusCode::NOT_FOUND)
     }
 
-    /// Whether the hub says that the identity exists already.
+    /// Returns whether the hub says that the identity exists already.
     pub(crate) fn is_conflict(&self) -> bool {
         matches!(self, Self::Refused(refusal) if refusal.status == StatusCode::CONFLICT)
     }
@@ -278,7 +278,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn the_code_and_the_text_of_a_refusal_are_told() {
+    fn a_refusal_shows_its_code_and_message() {
         let body = r#"{"Message":"ErrorCode:DeviceNotFound;dev1","ExceptionMessage":"Tracking ID:x","errorCode":404001}"#;
         let refusal = Refusal::new(StatusCode::NOT_FOUND, body);
         assert_eq!(
@@ -288,7 +288,7 @@ mod tests {
     }
 
     #[test]
-    fn a_slow_clock_is_told_instead_of_a_wrong_key() {
+    fn a_slow_clock_is_reported_instead_of_a_wrong_key() {
         let mut headers = HeaderMap::new();
         let refused = Refusal::new(StatusCode::UNAUTHORIZED, "").with_headers(&headers);
         assert!(refused.to_string().contains("key"), "{refused}");
@@ -305,7 +305,7 @@ mod tests {
     }
 
     #[test]
-    fn an_answer_of_something_else_is_quoted() {
+    fn an_unrecognized_response_is_quoted() {
         let refusal = Refusal::new(StatusCode::BAD_GATEWAY, "<html>no</html>\n");
         assert_eq!(
             refusal.to_string(),

@@ -1,4 +1,4 @@
-//! Why no answer came from an address, in words that lead to the cause.
+//! Diagnoses why a request got no response.
 
 use std::error::Error;
 use std::io;
@@ -8,7 +8,7 @@ use roost_model::Timestamp;
 use rustls::{CertificateError, InvalidMessage};
 use rustls_pki_types::UnixTime;
 
-/// Variables that name a proxy for HTTPS, in the order in which they count.
+/// The environment variables that name an HTTPS proxy, in order of precedence.
 const PROXIES: [&str; 4] = ["HTTPS_PROXY", "https_proxy", "ALL_PROXY", "all_proxy"];
 
 /// A failure below HTTP. Its text follows the address in a message.
@@ -55,7 +55,7 @@ pub(crate) struct Proxy {
     pub(crate) address: String,
 }
 
-/// The failure of TLS that an error came from; `ca` is the file that was given.
+/// Returns the failure of TLS that an error came from; `ca` is the file that was given.
 pub(super) fn of_tls(error: &(dyn Error + 'static), ca: Option<&Path>) -> Option<Failure> {
     let tls = chain(error).find_map(|cause| cause.downcast_ref::<rustls::Error>())?;
     Some(match tls {
@@ -66,7 +66,7 @@ pub(super) fn of_tls(error: &(dyn Error + 'static), ca: Option<&Path>) -> Option
 }
 
 fn certificate(why: &CertificateError, ca: Option<&Path>) -> Failure {
-    let told = why.to_string();
+    let message = why.to_string();
     match why {
         CertificateError::NotValidForNameContext { presented, .. } => {
             let names: Vec<&str> = presented.iter().map(|name| plain_name(name)).collect();
@@ -83,11 +83,11 @@ fn certificate(why: &CertificateError, ca: Option<&Path>) -> Failure {
             not_before: timestamp(*not_before),
             now: timestamp(*time),
         },
-        _ if told.contains("UnsupportedCertVersion") => Failure::NoNames,
-        // A server that shows a CA's certificate has signed it itself.
+        _ if message.contains("UnsupportedCertVersion") => Failure::NoNames,
+        // A server that presents a CA certificate as its own is self-signed.
         CertificateError::UnknownIssuer => unknown(ca),
-        _ if told.contains("CaUsedAsEndEntity") => unknown(ca),
-        _ => Failure::Certificate(told),
+        _ if message.contains("CaUsedAsEndEntity") => unknown(ca),
+        _ => Failure::Certificate(message),
     }
 }
 
@@ -110,7 +110,7 @@ fn timestamp(time: UnixTime) -> Timestamp {
     Timestamp::from_secs(time.as_secs())
 }
 
-/// The proxy that an error came from.
+/// Returns the proxy that an error came from.
 pub(super) fn of_proxy(error: &(dyn Error + 'static)) -> Option<Proxy> {
     let tunnel = chain(error).any(|cause| cause.to_string().starts_with("tunnel error"));
     tunnel
@@ -132,32 +132,34 @@ fn proxy(value: impl Fn(&str) -> Option<String>) -> Option<Proxy> {
     })
 }
 
-/// The innermost error says most: "connection refused".
+/// Returns the innermost error, which is the most specific, such as "connection refused".
 pub(super) fn root_cause(error: &(dyn Error + 'static)) -> String {
     let root = chain(error).last();
     root.map(ToString::to_string).unwrap_or_default()
 }
 
-/// Whether the other side went away in the middle of TLS, or of its answer.
+/// Returns whether the peer disconnected during the TLS handshake or the response.
 pub(super) fn is_hang_up(root_cause: &str) -> bool {
-    let told = [
+    let message = [
         "tls handshake eof",
         "connection closed before message completed",
         "Connection reset by peer",
     ];
-    told.iter().any(|told| root_cause.starts_with(told))
+    message
+        .iter()
+        .any(|message| root_cause.starts_with(message))
 }
 
-/// Whether the host's name leads to no address.
+/// Returns whether the error is a failed DNS lookup.
 pub(super) fn is_of_name(error: &(dyn Error + 'static)) -> bool {
     chain(error).any(|cause| cause.to_string().starts_with("dns error"))
 }
 
-/// An error, what it came from, and so on.
+/// Iterates over an error and its sources.
 fn chain<'e>(error: &'e (dyn Error + 'static)) -> impl Iterator<Item = &'e (dyn Error + 'static)> {
     std::iter::successors(Some(error), |error| {
         let error: &'e (dyn Error + 'static) = *error;
-        // An I/O error is no source of the error that it was made of, but shows it.
+        // `io::Error::source` skips the wrapped error, so use `get_ref`.
         let inner = error
             .downcast_ref::<io::Error>()
             .and_then(io::Error::get_ref);
@@ -178,7 +180,7 @@ fn second(time: &Timestamp) -> String {
 mod tests {
     use super::*;
 
-    fn told(why: CertificateError, ca: Option<&str>) -> String {
+    fn message(why: CertificateError, ca: Option<&str>) -> String {
         let error = io::Error::new(
             io::ErrorKind::InvalidData,
             rustls::Error::InvalidCertificate(why),
@@ -194,10 +196,10 @@ mod tests {
             not_before: at(172_800),
         };
         assert!(
-            told(slow, None).contains("1970-01-02")
-                && told(CertificateError::UnknownIssuer, None).contains("--ca FILE")
+            message(slow, None).contains("1970-01-02")
+                && message(CertificateError::UnknownIssuer, None).contains("--ca FILE")
         );
-        let other = told(CertificateError::UnknownIssuer, Some("ca.pem"));
+        let other = message(CertificateError::UnknownIssuer, Some("ca.pem"));
         assert!(
             other.contains("ca.pem") && !other.contains("--ca"),
             "{other}"
@@ -209,11 +211,11 @@ mod tests {
                 "IpAddress(10.0.0.1)".to_owned(),
             ],
         };
-        assert!(told(name, Some("ca.pem")).ends_with("for a.example, 10.0.0.1"));
+        assert!(message(name, Some("ca.pem")).ends_with("for a.example, 10.0.0.1"));
     }
 
     #[test]
-    fn a_port_without_tls_is_told() {
+    fn a_port_without_tls_is_reported() {
         let tls = rustls::Error::InvalidMessage(InvalidMessage::InvalidContentType);
         let error = io::Error::new(io::ErrorKind::InvalidData, tls);
         assert_eq!(of_tls(&error, None), Some(Failure::NoTls));
@@ -221,7 +223,7 @@ mod tests {
     }
 
     #[test]
-    fn the_proxy_that_counts_is_told_without_its_password() {
+    fn the_effective_proxy_is_shown_without_its_password() {
         let value = |name: &str| match name {
             "https_proxy" => Some("http://me:secret@10.0.0.1:3128".to_owned()),
             "ALL_PROXY" => Some("http://other".to_owned()),

@@ -19,7 +19,7 @@ pub(crate) struct FileNotification {
     pub(crate) enqueued_time_utc: String,
 }
 
-/// A file on its way to the hub.
+/// A file to upload.
 #[derive(Debug)]
 pub(crate) struct NewFile<'a> {
     pub(crate) body: Body,
@@ -44,7 +44,7 @@ impl ServiceClient {
         self.get(&["admin", "files"], &query).await?.json().await
     }
 
-    /// A file, or with `resume` the rest of its version with that entity tag, from that offset.
+    /// Downloads a file. With `resume`, continues the version with that ETag from that offset.
     ///
     /// # Errors
     /// There is no such file, it has changed, or the hub refuses otherwise.

@@ -14,7 +14,7 @@ const IDLE_TIMEOUT: Duration = Duration::from_secs(45);
 /// The pause between two attempts while the hub does not answer.
 const RETRY_INTERVAL: Duration = Duration::from_secs(1);
 
-/// Reads one stream for as long as it takes, at whichever node answers.
+/// Follows one stream indefinitely, reconnecting to any node that responds.
 #[derive(Debug)]
 pub(crate) struct Follower {
     client: ServiceClient,
@@ -43,12 +43,12 @@ impl Follower {
         }
     }
 
-    /// Where another reader would go on.
+    /// Returns the position from which another reader can resume.
     pub(crate) fn cursor(&self) -> Option<&str> {
         self.cursor.as_deref()
     }
 
-    /// Opens the stream at the cursor, once.
+    /// Opens the stream at the cursor, without retrying.
     ///
     /// # Errors
     /// The hub cannot be reached or refuses.
@@ -64,10 +64,10 @@ impl Follower {
         Ok(())
     }
 
-    /// The next record, or the next event named `position`.
+    /// Returns the next record, or the next event named `position`.
     ///
     /// # Errors
-    /// The hub refuses for good.
+    /// The hub returns a permanent error.
     pub(crate) async fn next(&mut self) -> Result<ServerSentEvent, ServiceError> {
         loop {
             match self.parsed.pop_front() {
@@ -103,8 +103,7 @@ impl Follower {
     }
 }
 
-/// Whether a stream ended with its token: the next one has a new token, and is refused at once if the key is no longer
-/// good.
+/// Returns whether a stream ended with 401. Reconnecting uses a new token, and fails immediately if the key is revoked.
 pub(crate) fn has_expired(reason: &ServiceError) -> bool {
     matches!(reason, ServiceError::Refused(refusal) if refusal.status.as_u16() == 401)
 }
@@ -114,7 +113,7 @@ mod tests {
     use super::{ServiceError, has_expired};
 
     #[test]
-    fn a_stream_that_ended_with_its_token_is_asked_for_again() {
+    fn a_stream_is_reopened_after_its_token_expires() {
         let told = |code: u32| {
             let body = format!(r#"{{"Message":"ErrorCode:X;x","errorCode":{code}}}"#);
             has_expired(&ServiceError::from_event(&body))

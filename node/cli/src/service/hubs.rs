@@ -8,7 +8,7 @@ use roost_model::HubName;
 use super::client::ServiceClient;
 
 impl ServiceClient {
-    /// The hub with this name or alias.
+    /// Returns the hub with this name or alias.
     ///
     /// # Errors
     /// There is none, or the cluster cannot be asked.

@@ -53,7 +53,7 @@ pub(crate) struct Purged {
     pub(crate) total_messages_purged: u64,
 }
 
-/// A batch of feedback that this caller holds.
+/// A feedback batch that this caller has locked.
 #[derive(Debug, Clone)]
 pub(crate) struct Feedback {
     pub(crate) lock: String,
@@ -121,7 +121,7 @@ impl ServiceClient {
         self.get(&path, &query).await?.json().await
     }
 
-    /// Removes what waits for a device.
+    /// Purges a device's queue.
     ///
     /// # Errors
     /// There is no such device, or the hub refuses otherwise.
@@ -167,7 +167,7 @@ impl ServiceClient {
         self.send(request.timeout(REQUEST_TIMEOUT)).await.map(drop)
     }
 
-    /// The next batch of feedback; none when there is none.
+    /// Receives and locks the next feedback batch, if there is one.
     ///
     /// # Errors
     /// The hub refuses.
@@ -183,10 +183,10 @@ impl ServiceClient {
         Ok(Some(Feedback { lock, records }))
     }
 
-    /// Is done with a batch of feedback.
+    /// Completes a feedback batch.
     ///
     /// # Errors
-    /// The lock has lapsed, or the hub refuses otherwise.
+    /// The lock has expired, or the hub refuses otherwise.
     pub(crate) async fn complete_feedback(&self, lock: &str) -> Result<(), ServiceError> {
         let path = ["messages", "serviceBound", "feedback", lock];
         self.delete(&path).await.map(drop)

@@ -9,7 +9,7 @@ use super::{ServiceClient, ServiceError};
 
 const CONTINUATION: &str = "x-ms-continuation";
 
-/// The first segment of the paths of groups, or of individual enrollments.
+/// Returns the first segment of the paths of groups, or of individual enrollments.
 pub(crate) fn enrollments_path(is_group: bool) -> &'static str {
     if is_group {
         "enrollmentGroups"
@@ -19,7 +19,7 @@ pub(crate) fn enrollments_path(is_group: bool) -> &'static str {
 }
 
 impl ServiceClient {
-    /// The provisioning settings and counts.
+    /// Returns the provisioning settings and counts.
     ///
     /// # Errors
     /// The hub cannot be reached or refuses.

@@ -1,4 +1,4 @@
-//! A document of the hub, both typed and as it came.
+//! A typed response that also keeps its original JSON.
 
 use std::ops::Deref;
 
@@ -31,7 +31,7 @@ impl<'de, T: DeserializeOwned> Deserialize<'de> for Received<T> {
 }
 
 impl<T> Received<T> {
-    /// The items of a page, which are the list in its field `value`, as they came.
+    /// Returns the original JSON of the items in a page's `value` field.
     pub(crate) fn items(&self) -> &[Value] {
         self.json["value"].as_array().map_or(&[], Vec::as_slice)
     }

@@ -1,4 +1,4 @@
-//! A hub's routing document, read, changed and put back under its entity tag.
+//! Conditional read-modify-write of a hub's routing document.
 
 use anyhow::{Context as _, bail};
 use reqwest::{Method, StatusCode};
@@ -10,7 +10,7 @@ use super::{ServiceClient, ServiceError};
 const PATH: [&str; 2] = ["admin", "routing"];
 
 impl ServiceClient {
-    /// The routing as the hub shows it: secrets are masks, which the hub leaves unchanged.
+    /// Reads the routing. Secrets are masked, and writing a mask back leaves the secret unchanged.
     pub(crate) async fn routing(&self) -> Result<Routing, ServiceError> {
         self.get(&PATH, &[]).await?.json().await
     }
@@ -29,7 +29,7 @@ impl ServiceClient {
             .map(drop)
     }
 
-    /// Makes a change, again if somebody else's has come between.
+    /// Applies `change` to the routing, and retries if another client changed it concurrently.
     pub(crate) async fn change_routing(
         &self,
         change: impl Fn(&mut Routing) -> anyhow::Result<()>,
@@ -51,7 +51,7 @@ impl ServiceClient {
     }
 }
 
-/// The index of the route of this name.
+/// Returns the index of the route of this name.
 pub(crate) fn route_position(routing: &Routing, name: &str) -> anyhow::Result<usize> {
     position_of(
         "route",
@@ -60,7 +60,7 @@ pub(crate) fn route_position(routing: &Routing, name: &str) -> anyhow::Result<us
     )
 }
 
-/// The endpoint of this name, whatever its kind.
+/// Returns the endpoint of this name, whatever its kind.
 pub(crate) fn endpoint_named<'a>(
     routing: &'a mut Routing,
     name: &str,
@@ -102,7 +102,7 @@ pub(crate) fn remove_endpoint(
     Ok(())
 }
 
-/// The index of `name` among the `names` of all routes, endpoints or enrichments (`what`), in any case.
+/// Returns the index of `name` among the `names` of all routes, endpoints or enrichments (`what`), ignoring case.
 pub(crate) fn position_of<'a>(
     what: &str,
     names: impl Iterator<Item = &'a String>,

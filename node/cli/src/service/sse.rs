@@ -10,7 +10,7 @@ pub(crate) struct ServerSentEvent {
     pub(crate) id: Option<String>,
 }
 
-/// Turns the bytes of a stream into events, however they are cut.
+/// An incremental parser that works across chunk boundaries.
 #[derive(Debug, Default)]
 pub(crate) struct SseParser {
     /// The line that is not complete yet.
@@ -24,7 +24,7 @@ pub(crate) struct SseParser {
 }
 
 impl SseParser {
-    /// Takes the next bytes and gives the events that they complete.
+    /// Consumes bytes, and returns the events that they complete.
     pub(crate) fn push(&mut self, bytes: &[u8]) -> Vec<ServerSentEvent> {
         let mut events = Vec::new();
         for &byte in bytes {

@@ -34,7 +34,7 @@ pub(crate) struct TargetArgs {
     #[arg(long, value_name = "DIR", env = "ROOST_DATA", default_value = DEFAULT_DATA, value_parser = OsStringValueParser::new().map(PathBuf::from))]
     pub(crate) data: PathBuf,
 
-    /// One of several hubs: of a development cluster, or in `cluster status` and `cluster verify`
+    /// Select a hub of a development cluster, or the hub for `cluster status` and `cluster verify`
     #[arg(long, value_name = "NAME")]
     pub(crate) hub: Option<HubName>,
 
@@ -48,14 +48,13 @@ pub(crate) struct TargetArgs {
 pub(crate) struct Target {
     pub(crate) connection_string: ConnectionString,
     pub(crate) ca: Option<PathBuf>,
-    /// Where it can be reached, as `host[:port]`: at the first one that answers. The nodes of a development
-    /// cluster, unless one was chosen.
+    /// The `host[:port]` addresses to try in order. For a development cluster, all its nodes unless one was chosen.
     pub(crate) hosts: Vec<String>,
     /// Whether it belongs to the cluster of `roost dev`.
     pub(crate) is_development: bool,
 }
 
-/// The subject of a command, which decides on the key that is taken from a development cluster.
+/// What a command acts on, which determines the key to use from a development cluster.
 #[derive(Debug, Clone, Copy)]
 enum Scope<'a> {
     /// The hub of this name, or the first one.
@@ -131,7 +130,7 @@ impl TargetArgs {
     }
 }
 
-/// The connection string with which a development cluster is used when none is given.
+/// Returns the connection string with which a development cluster is used when none is given.
 fn development_key(
     manifest: &Manifest,
     data: &Path,
@@ -155,8 +154,8 @@ fn development_key(
     }
 }
 
-/// Whether a connection string is the development cluster's. A hub's name does not prove that, because a real hub
-/// may have the same: the key must match too.
+/// Returns whether a connection string is the development cluster's. A hub's name does not prove that, because a real
+/// hub may have the same: the key must match too.
 fn is_development(manifest: &Manifest, data: &Path, given: &ConnectionString) -> bool {
     let mut addresses = manifest.nodes.iter().map(|node| node.address.to_string());
     if addresses.any(|address| address == given.host.as_str()) {
@@ -172,8 +171,8 @@ fn is_development(manifest: &Manifest, data: &Path, given: &ConnectionString) ->
     matches!(manifest.request_key(data, &request), Some(Ok(own)) if own == *given)
 }
 
-/// A path without quotes that some programs leave around values in the environment, unless there is one with them.
-/// An empty variable is none.
+/// Strips the quotes that some programs leave around environment values, unless the quoted path exists. Returns `None`
+/// for an empty value.
 fn given_path(path: &Path) -> Option<PathBuf> {
     let path = match path.to_str().map(tidy) {
         Some(plain) if !path.exists() => Path::new(plain),
@@ -182,14 +181,14 @@ fn given_path(path: &Path) -> Option<PathBuf> {
     Some(path.to_owned()).filter(|path| !path.as_os_str().is_empty())
 }
 
-/// The host in an address as browsers show it.
+/// Returns the host in an address as browsers show it.
 fn host_in(text: &str) -> &str {
     let text = tidy(text);
     let text = text.strip_prefix("https://").unwrap_or(text);
     text.trim_end_matches('/')
 }
 
-/// The nodes of a development cluster, the one that was named first.
+/// Returns the nodes of a development cluster, starting with `named`.
 fn hosts_of(manifest: &Manifest, named: &str) -> Vec<String> {
     let mut hosts: Vec<String> = manifest
         .nodes
@@ -204,7 +203,7 @@ fn hosts_of(manifest: &Manifest, named: &str) -> Vec<String> {
 }
 
 impl Target {
-    /// The policy in whose name the commands act.
+    /// Returns the policy in whose name the commands act.
     ///
     /// # Errors
     /// The connection string is a device's.
@@ -295,7 +294,7 @@ mod tests {
     }
 
     #[test]
-    fn a_connection_string_may_stand_in_a_file() {
+    fn a_connection_string_is_read_from_a_file() {
         let folder = tempfile::tempdir().unwrap();
         let file = folder.path().join("owner");
         std::fs::write(
@@ -306,7 +305,7 @@ mod tests {
         let mut args = arguments(folder.path());
         args.connection_string = Some(file.to_str().unwrap().to_owned());
         assert_eq!(args.resolve().unwrap().hosts, ["hub.example"]);
-        // An empty one is not the same as none.
+        // An empty file is an error, not an absent connection string.
         std::fs::write(&file, "").unwrap();
         write_manifest(folder.path());
         let refused = args.resolve().unwrap_err();
@@ -317,7 +316,7 @@ mod tests {
     }
 
     #[test]
-    fn what_is_missing_is_said_with_a_way_out() {
+    fn a_missing_target_is_reported_with_a_remedy() {
         let folder = tempfile::tempdir().unwrap();
         let mut args = arguments(folder.path());
         let error = args.resolve().unwrap_err().to_string();

@@ -14,8 +14,7 @@ use rustls::{
 };
 use rustls_pki_types::{CertificateDer, ServerName, UnixTime};
 
-/// TLS that trusts what is in a file, PEM or DER: CAs, and servers by their own certificates, as
-/// `curl --cacert` does.
+/// Builds a TLS configuration that trusts the CAs and server certificates in a PEM or DER file, like `curl --cacert`.
 ///
 /// # Errors
 /// The file cannot be read, or holds no certificate.
@@ -60,7 +59,7 @@ impl ServerCertVerifier for Given {
                 now,
             );
         }
-        // No path leads from a certificate to itself: what is left to check is its time and its name.
+        // The certificate is trusted directly, so there is no chain to build: check only its validity and name.
         check_time(end_entity, now)?;
         verify_server_name(&ParsedCertificate::try_from(end_entity)?, server_name)?;
         Ok(ServerCertVerified::assertion())
@@ -122,7 +121,7 @@ mod tests {
 
     use super::*;
 
-    /// A certificate that has signed itself, as `openssl req -x509` makes it, and the file that it is in.
+    /// Creates a self-signed certificate like that of `openssl req -x509`, and returns it with its file.
     fn self_signed(folder: &Path) -> (CertificateDer<'static>, std::path::PathBuf) {
         let mut params = CertificateParams::new(["hub.example".to_owned()]).unwrap();
         params.is_ca = IsCa::Ca(BasicConstraints::Unconstrained);

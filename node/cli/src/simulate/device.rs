@@ -15,8 +15,8 @@ use super::{Place, Shared, SimulationError, message};
 /// As the SDKs do: a token for an hour, a new one with each connection.
 const TOKEN_LIFETIME: Duration = Duration::from_secs(3600);
 
-const FIRST_RETRY: Duration = Duration::from_millis(100);
-const LAST_RETRY: Duration = Duration::from_secs(5);
+const MIN_BACKOFF: Duration = Duration::from_millis(100);
+const MAX_BACKOFF: Duration = Duration::from_secs(5);
 
 /// A device and its connection's settings.
 #[derive(Debug)]
@@ -24,7 +24,7 @@ pub(super) struct SimulatedDevice {
     shared: Arc<Shared>,
     identity: Identity,
     key: SymmetricKey,
-    /// The place of the listener that it uses.
+    /// The index of its current listener.
     place: usize,
     topic: String,
     /// Sent and not acknowledged yet, in order.
@@ -85,8 +85,7 @@ impl SimulatedDevice {
         }
     }
 
-    /// When messages are due; none when the next follows at once. Devices start at different
-    /// moments of their first interval.
+    /// Returns the send schedule, or `None` without a rate. Each device starts at a random point in its first interval.
     fn schedule(&self) -> Option<Interval> {
         let period = Duration::from_secs_f64(1.0 / self.shared.plan.rate?);
         let start = Instant::now() + period.mul_f64(rand::random::<f64>());
@@ -95,10 +94,9 @@ impl SimulatedDevice {
         Some(schedule)
     }
 
-    /// A connection, however many attempts it takes; none when the simulation has ended and no message
-    /// waits for its acknowledgement.
+    /// Connects, retrying with backoff. Returns `None` if the simulation ends and no message is unacknowledged.
     async fn connect(&mut self) -> Result<Option<Client>, SimulationError> {
-        let mut retry = FIRST_RETRY;
+        let mut backoff = MIN_BACKOFF;
         let is_done = self.pending.is_empty();
         loop {
             let attempt = async {
@@ -111,7 +109,7 @@ impl SimulatedDevice {
             };
             match connected {
                 Ok(client) => return Ok(Some(client)),
-                // Bad credentials and a certificate that is not trusted don't mend themselves.
+                // Retrying cannot fix bad credentials or an untrusted certificate.
                 Err(source) if is_final(&source) => {
                     return Err(SimulationError::Connect {
                         device: self.identity.device.clone(),
@@ -125,10 +123,10 @@ impl SimulatedDevice {
                 }
             }
             tokio::select! {
-                () = sleep(retry) => {}
+                () = sleep(backoff) => {}
                 () = self.shared.stop.cancelled(), if is_done => return Ok(None),
             }
-            retry = LAST_RETRY.min(retry * 2);
+            backoff = MAX_BACKOFF.min(backoff * 2);
         }
     }
 
@@ -201,7 +199,7 @@ impl SimulatedDevice {
     }
 }
 
-/// Resolves when the oldest message is acknowledged; never while there is none. May be dropped.
+/// Waits until the oldest message is acknowledged, or forever if none is pending. Cancel-safe.
 async fn next_ack(pending: &mut VecDeque<Pending>, shared: &Shared) -> Result<(), ClientError> {
     let Some(oldest) = pending.front_mut() else {
         return std::future::pending().await;
@@ -220,7 +218,7 @@ async fn next_due(schedule: Option<&mut Interval>) -> Instant {
     }
 }
 
-/// A message that cannot be written is a fault; a connection that ends is life.
+/// Classifies a send error: a lost connection is expected, but an encoding error is fatal.
 fn lost(identity: &Identity, error: ClientError) -> Result<End, SimulationError> {
     match error {
         ClientError::Ended(_) => Ok(End::Lost),

@@ -2,7 +2,7 @@
 
 use roost_model::DeviceId;
 
-/// The body of message `number` of a device: JSON of exactly `size` bytes, or as short as it can be.
+/// Returns the body of message `number` of a device: JSON of exactly `size` bytes, or as short as it can be.
 pub(super) fn body(device: &DeviceId, number: u64, size: usize) -> Vec<u8> {
     // A slow wave around 21 degrees.
     let temperature = 21.0 + 4.0 * ((number % 360) as f64).to_radians().sin();
@@ -11,7 +11,7 @@ pub(super) fn body(device: &DeviceId, number: u64, size: usize) -> Vec<u8> {
         format!("{{\"device\":{device},\"number\":{number},\"temperature\":{temperature:.2}");
     text.push('}');
     let mut body = text.into_bytes();
-    // White space after a document is part of JSON, and disturbs nobody who reads along.
+    // Pad with trailing white space, which is valid JSON and does not clutter the output of readers.
     body.resize(body.len().max(size), b' ');
     body
 }

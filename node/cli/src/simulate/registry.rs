@@ -7,9 +7,9 @@ use super::{Plan, SimulationError, progress};
 use crate::service::{DeviceDraft, KeyKind, ServiceClient};
 
 /// Calls to the registry that run at the same time.
-const AT_ONCE: usize = 16;
+const CONCURRENCY: usize = 16;
 
-/// Creates the devices of the plan, or looks up those that exist; their keys, in order.
+/// Creates the plan's devices or looks up existing ones, and returns their keys in order.
 pub(super) async fn prepare(
     service: &ServiceClient,
     plan: &Plan,
@@ -18,7 +18,7 @@ pub(super) async fn prepare(
     let bar = progress::counting("devices", ids.len());
     let prepared = stream::iter(ids)
         .map(|id| credential(service, id))
-        .buffered(AT_ONCE)
+        .buffered(CONCURRENCY)
         .inspect(|_| bar.inc(1))
         .try_collect()
         .await;
@@ -34,7 +34,7 @@ pub(super) async fn clean_up(
     let bar = progress::counting("deleting", ids.len());
     let deleted = stream::iter(&ids)
         .map(|id| service.delete_device(id))
-        .buffer_unordered(AT_ONCE)
+        .buffer_unordered(CONCURRENCY)
         .inspect(|_| bar.inc(1))
         .try_collect::<Vec<()>>()
         .await;

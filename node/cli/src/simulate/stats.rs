@@ -35,7 +35,7 @@ impl Default for Stats {
     }
 }
 
-/// Up to an hour, of which three digits are exact; longer waits count as an hour.
+/// Creates a histogram with three significant digits that saturates at one hour.
 fn histogram() -> Histogram<u64> {
     Histogram::new_with_max(3_600_000_000, 3).expect("these bounds are valid")
 }

@@ -1,4 +1,4 @@
-//! Many errors in a few lines: how often each cause came up, and where first.
+//! Summarizes import errors by cause, with a count and the first line numbers of each.
 
 use std::collections::BTreeMap;
 use std::fmt;
@@ -6,33 +6,33 @@ use std::fmt;
 use roost::output::one_line;
 use serde_json::{Map, Value};
 
-/// Causes that are told apart.
-const MOST_CAUSES: usize = 100;
-/// Causes that are shown, the most frequent first...
-const SHOWN: usize = 5;
-/// ...and lines of each.
+/// The number of distinct causes tracked.
+const MAX_CAUSES: usize = 100;
+/// The number of causes shown, most frequent first.
+const SHOWN_CAUSES: usize = 5;
+/// The number of line numbers shown per cause.
 const SHOWN_LINES: usize = 3;
 
 /// Errors by their causes.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub(crate) struct Causes {
-    /// By what they have in common.
+    /// Keyed by the message without its device id and digits.
     all: BTreeMap<String, Cause>,
-    /// Errors of still other causes.
+    /// The number of errors whose causes are not tracked.
     others: u64,
 }
 
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 struct Cause {
     count: u64,
-    /// The first ones.
+    /// The first few line numbers.
     lines: Vec<u64>,
     /// The message of the first failure.
-    told: String,
+    message: String,
 }
 
 impl Causes {
-    /// Counts the error of a line, as the hub tells it.
+    /// Counts an error that the hub reported for a line.
     pub(super) fn add(&mut self, line: u64, error: &Map<String, Value>) {
         let text = |member| {
             error
@@ -40,9 +40,9 @@ impl Causes {
                 .and_then(Value::as_str)
                 .unwrap_or_default()
         };
-        let told = format!("{}: {}", text("errorCode"), text("errorStatus"));
-        let kind = kind(&told, text("deviceId"));
-        if self.all.len() >= MOST_CAUSES && !self.all.contains_key(&kind) {
+        let message = format!("{}: {}", text("errorCode"), text("errorStatus"));
+        let kind = kind(&message, text("deviceId"));
+        if self.all.len() >= MAX_CAUSES && !self.all.contains_key(&kind) {
             self.others += 1;
             return;
         }
@@ -51,19 +51,20 @@ impl Causes {
         if cause.lines.len() < SHOWN_LINES {
             cause.lines.push(line);
         }
-        if cause.told.is_empty() {
-            cause.told = told;
+        if cause.message.is_empty() {
+            cause.message = message;
         }
     }
 }
 
-/// The text without what differs from line to line: the device, and numbers.
-fn kind(told: &str, device: &str) -> String {
-    let told = match device {
-        "" => told.to_owned(),
-        device => told.replace(device, ""),
+/// Returns the text without what differs from line to line: the device, and numbers.
+fn kind(message: &str, device: &str) -> String {
+    let message = match device {
+        "" => message.to_owned(),
+        device => message.replace(device, ""),
     };
-    told.chars()
+    message
+        .chars()
         .filter(|letter| !letter.is_ascii_digit())
         .collect()
 }
@@ -74,11 +75,11 @@ impl fmt::Display for Causes {
         causes.sort_by_key(|cause| (std::cmp::Reverse(cause.count), cause.lines.first()));
         let rest = causes
             .iter()
-            .skip(SHOWN)
+            .skip(SHOWN_CAUSES)
             .map(|cause| cause.count)
             .sum::<u64>()
             + self.others;
-        for cause in causes.into_iter().take(SHOWN) {
+        for cause in causes.into_iter().take(SHOWN_CAUSES) {
             let lines: Vec<String> = cause.lines.iter().map(u64::to_string).collect();
             let noun = if cause.count == 1 { "line" } else { "lines" };
             let more = if cause.count > lines.len() as u64 {
@@ -86,8 +87,8 @@ impl fmt::Display for Causes {
             } else {
                 ""
             };
-            let (told, lines) = (one_line(&cause.told), lines.join(", "));
-            write!(f, "\n  {} × {told} ({noun} {lines}{more})", cause.count)?;
+            let (message, lines) = (one_line(&cause.message), lines.join(", "));
+            write!(f, "\n  {} × {message} ({noun} {lines}{more})", cause.count)?;
         }
         if rest > 0 {
             write!(f, "\n  {rest} × others")?;
@@ -138,7 +139,7 @@ mod tests {
             let error = Map::from_iter([("errorStatus".to_owned(), json!(letters))]);
             causes.add(line, &error);
         }
-        assert_eq!(causes.all.len(), MOST_CAUSES);
+        assert_eq!(causes.all.len(), MAX_CAUSES);
         assert!(causes.to_string().ends_with("995 × others"), "{causes}");
     }
 }

@@ -1,4 +1,4 @@
-//! Enrollments and enrollment groups to and from a file, one JSON document a line.
+//! Imports and exports enrollments and enrollment groups, one JSON document per line.
 
 use std::io::{self, BufWriter, Write};
 use std::path::Path;
@@ -15,10 +15,10 @@ use roost_model::exact::check_integers;
 use super::source::{Item, Piece, Source};
 use crate::service::{ServiceClient, enrollments_path};
 
-/// The limits of one request; a node takes 1 MiB by default.
+/// The limits of one request; a node accepts 1 MiB by default.
 const BATCH_ITEMS: usize = 1000;
 const BATCH_BYTES: usize = 512 * 1024;
-const TRIES: u32 = 10;
+const MAX_ATTEMPTS: u32 = 10;
 const RETRY_BACKOFF: Duration = Duration::from_secs(1);
 
 /// Enrollments of one kind that are sent together.
@@ -37,7 +37,7 @@ struct Counts {
     without_keys: u64,
 }
 
-/// Writes all groups, then all individual enrollments, and gives their number. A file is there only when it is whole.
+/// Writes all groups, then all individual enrollments, and returns the count. A file appears only when complete.
 ///
 /// # Errors
 /// The hub refuses or cannot be reached, or the file cannot be written.
@@ -78,7 +78,7 @@ pub(crate) async fn export_enrollments(client: &ServiceClient, file: &Path) -> a
     Ok(count)
 }
 
-/// Creates or replaces the enrollments of a file, and gives how many were imported and how many failed. Each failure
+/// Creates or replaces the enrollments of a file, and returns how many were imported and how many failed. Each failure
 /// is printed with its line.
 ///
 /// # Errors
@@ -168,7 +168,7 @@ impl Counts {
 }
 
 impl Batch {
-    /// Sends the whole batch again after a passing fault: replacing an enrollment twice does no harm.
+    /// Sends the batch, and repeats all of it after a transient error, since replacing an enrollment is idempotent.
     async fn send(self, client: &ServiceClient, counts: &mut Counts) -> anyhow::Result<()> {
         if self.items.is_empty() {
             return Ok(());
@@ -206,7 +206,7 @@ impl Batch {
                     .any(ErrorCode::is_transient),
                 Err(error) => error.is_transient(),
             };
-            if !is_transient || tries == TRIES {
+            if !is_transient || tries == MAX_ATTEMPTS {
                 break sent?;
             }
             tries += 1;
@@ -218,7 +218,7 @@ impl Batch {
                 .as_deref()
                 .or(error.registration_id.as_deref())
                 .unwrap_or_default();
-            // Of two lines with one id, the later is refused. The hub cuts an id that is too long.
+            // Of two lines with one id, the later is refused. The hub truncates an id that is too long.
             let lines = || self.items.iter().rev();
             let found = lines().find(|(_, one)| id_of(one) == Some(id));
             let found = found.or_else(|| {

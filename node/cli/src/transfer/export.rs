@@ -1,4 +1,4 @@
-//! From the hub into a file.
+//! Exports the registry to a file.
 
 use std::io::{self, BufWriter, Write};
 use std::path::Path;
@@ -16,9 +16,7 @@ use crate::service::{ServiceClient, ServiceError};
 
 /// A stream silent for longer than this is dead: the hub waits half a minute for a leader.
 const IDLE_TIMEOUT: Duration = Duration::from_secs(60);
-/// Attempts before it is given up.
-const TRIES: u32 = 5;
-/// The delay between two attempts.
+const MAX_ATTEMPTS: u32 = 5;
 const RETRY_DELAY: Duration = Duration::from_secs(1);
 const BUFFER_BYTES: usize = 1 << 20;
 /// The header that names what the policy may not see.
@@ -29,19 +27,19 @@ const LEFT_OUT: &str = "roost-left-out";
 pub(crate) struct Exported {
     /// Devices and modules.
     pub(crate) lines: u64,
-    /// The data that the hub keeps back from the connection string's policy, such as `twins`.
+    /// The data that the hub withholds from the connection string's policy, such as `twins`.
     pub(crate) left_out: Option<String>,
 }
 
-/// Why an attempt came to nothing, though another one may do better.
+/// A transient failure of one attempt.
 struct Broken {
     reason: String,
-    /// Something was written.
+    /// Whether any output was written.
     begun: bool,
 }
 
-/// Writes all devices and modules to `file`, which only its owner can read: it is there when it is complete, and not
-/// before. An export whose connection breaks begins anew, unless part of it has gone through a pipe already.
+/// Writes all devices and modules to `file`, which is readable only by its owner and appears only when complete. After
+/// a broken connection the export starts over, unless part of it has already gone to a pipe.
 ///
 /// # Errors
 /// The hub refuses or cannot be reached, or the file cannot be written.
@@ -55,7 +53,7 @@ pub(crate) async fn export(
         Target::File(target) => target,
         Target::Stream => {
             let open = || -> io::Result<Out> {
-                // It may be a terminal.
+                // Escape the output, because it may go to a terminal.
                 Ok(Box::new(JsonLines::new(files::open_stream(file)?)))
             };
             return attempts(client, file, open, exclude_keys).await;
@@ -77,19 +75,21 @@ async fn attempts(
     exclude_keys: bool,
 ) -> anyhow::Result<Exported> {
     let mut last = String::new();
-    for _ in 0..TRIES {
+    for _ in 0..MAX_ATTEMPTS {
         match attempt(client, file, &open, exclude_keys).await? {
             Ok(exported) => return Ok(exported),
             Err(Broken { reason, begun }) => {
                 if begun && files::target(file).is_ok_and(|target| target == Target::Stream) {
-                    bail!("the export broke off, and what was written is incomplete: {reason}");
+                    bail!(
+                        "the export was interrupted, and what was written is incomplete: {reason}"
+                    );
                 }
                 last = reason;
             }
         }
         tokio::time::sleep(RETRY_DELAY).await;
     }
-    bail!("the export broke off {TRIES} times: {last}")
+    bail!("the export was interrupted {MAX_ATTEMPTS} times: {last}")
 }
 
 async fn attempt(
@@ -115,7 +115,7 @@ async fn attempt(
     let left_out = left_out.map(|what| String::from_utf8_lossy(what.as_bytes()).into_owned());
     let cannot = |error: io::Error| {
         if error.kind() == io::ErrorKind::BrokenPipe {
-            // The reader has had enough, as `head` has.
+            // The reader closed the pipe, as `head` does.
             std::process::exit(0);
         }
         FileError::new("write", file, error)
@@ -134,14 +134,14 @@ async fn attempt(
                 return broken(client.stream_error(&error).to_string(), lines > 0);
             }
             Ok(None) => break,
-            Err(_) => return broken("the hub is silent".to_owned(), lines > 0),
+            Err(_) => return broken("the hub stopped responding".to_owned(), lines > 0),
         }
     }
     out.flush().map_err(cannot)?;
     Ok(Ok(Exported { lines, left_out }))
 }
 
-/// How many devices there are; modules come on top.
+/// Returns the number of devices, not counting modules.
 async fn total(client: &ServiceClient) -> Result<u64, ServiceError> {
     #[derive(Deserialize)]
     #[serde(rename_all = "camelCase")]

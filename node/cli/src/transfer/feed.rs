@@ -1,7 +1,7 @@
-//! Devices on their way: read, sent, and not done yet.
+//! Buffers the devices of an import from when they are read until the hub has processed them.
 //!
-//! The hub is sent one document a line, and speaks of these lines. They are counted here, and not in the file, where
-//! a device may take several lines or none of its own.
+//! The hub receives one document per line, and reports by those line numbers. They differ from the file's, where a
+//! device may span several lines or share one.
 
 use std::collections::VecDeque;
 use std::io;
@@ -15,14 +15,14 @@ use tokio::time::timeout;
 
 use super::source::{End, Item, Piece, Source};
 
-/// Bytes that are sent at once, about.
+/// The approximate size of a body chunk.
 const CHUNK_BYTES: usize = 256 << 10;
-/// Bytes that may wait to be done. A request ends when there are as many, and the hub then does them all.
-const MOST_BYTES: usize = 64 << 20;
-/// A request ends when nothing more has come for so long.
+/// The limit on unprocessed bytes. On reaching it the request ends, so that the hub finishes them all.
+const MAX_PENDING_BYTES: usize = 64 << 20;
+/// A request ends when the input has been idle for this long.
 const IDLE_TIMEOUT: Duration = Duration::from_secs(5);
 
-/// A device that the hub is done with.
+/// A device that the hub has processed.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(super) struct Done {
     /// The line number in the file.
@@ -31,7 +31,7 @@ pub(super) struct Done {
     pub(super) error: Option<Map<String, Value>>,
 }
 
-/// Gives devices to one request after the other until all are done.
+/// Supplies devices to successive requests until all are processed.
 #[derive(Debug)]
 pub(super) struct Feed {
     source: tokio::sync::Mutex<Source>,
@@ -40,7 +40,7 @@ pub(super) struct Feed {
 
 #[derive(Debug)]
 struct Waiting {
-    /// The number of the first one that is not done, as the hub knows it; from 1 on.
+    /// The hub's line number, from 1, of the first unprocessed entry.
     first: u64,
     entries: VecDeque<Entry>,
     bytes: usize,
@@ -52,7 +52,7 @@ struct Waiting {
 #[derive(Debug)]
 struct Entry {
     item: Item,
-    /// As the hub told it.
+    /// The error that the hub reported.
     error: Option<Map<String, Value>>,
 }
 
@@ -75,7 +75,7 @@ impl Feed {
         self.waiting.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
-    /// Waits until there is something to send; gives the end when there will be nothing more.
+    /// Waits until there is something to send. Returns `Some` if the input has ended and nothing is pending.
     pub(super) async fn ready(&self) -> Option<End> {
         loop {
             {
@@ -92,7 +92,7 @@ impl Feed {
         }
     }
 
-    /// The body of a request, and the number of its first line. It begins with what was sent before and is not done.
+    /// Returns the first line number and the body of a request. The body starts by resending unprocessed entries.
     pub(super) fn body(
         self: &Arc<Self>,
     ) -> (
@@ -111,7 +111,7 @@ impl Feed {
         (first, body)
     }
 
-    /// Lines from the number `next` on, and the number after them.
+    /// Returns a chunk of lines starting at `next`, and the following line number.
     async fn chunk(&self, next: u64) -> Option<(Bytes, u64)> {
         loop {
             {
@@ -119,12 +119,12 @@ impl Feed {
                 if let Some(chunk) = waiting.chunk(next) {
                     return Some(chunk);
                 }
-                if waiting.end.is_some() || waiting.bytes >= MOST_BYTES {
+                if waiting.end.is_some() || waiting.bytes >= MAX_PENDING_BYTES {
                     return None;
                 }
             }
             let mut source = self.source.lock().await;
-            // An earlier request may have read on while it was given up.
+            // An abandoned earlier request may have read more while this one waited for the lock.
             if self.waiting().chunk(next).is_none() {
                 let piece = timeout(IDLE_TIMEOUT, source.next()).await.ok()?;
                 self.waiting().push_piece(piece);
@@ -143,14 +143,14 @@ impl Feed {
         }
     }
 
-    /// The connection broke: what is not done will be done again.
+    /// Clears the errors of unprocessed entries, which are resent after a broken connection.
     pub(super) fn forget_errors(&self) {
         for entry in &mut self.waiting().entries {
             entry.error = None;
         }
     }
 
-    /// Every line up to this number is done.
+    /// Removes and returns the entries up to and including line `number`.
     pub(super) fn done(&self, number: u64) -> Vec<Done> {
         let mut waiting = self.waiting();
         let mut done = Vec::new();
@@ -172,7 +172,7 @@ impl Feed {
         done
     }
 
-    /// The line of the file to go on with.
+    /// Returns the line of the file at which to resume.
     pub(super) fn line(&self) -> u64 {
         let waiting = self.waiting();
         let first = waiting.entries.front();
@@ -197,7 +197,7 @@ impl Waiting {
         let from = usize::try_from(next.saturating_sub(self.first)).ok()?;
         let (mut text, mut number) = (Vec::new(), next.max(self.first));
         for entry in self.entries.range(from.min(self.entries.len())..) {
-            // A piece that is no document becomes an empty line, which the hub passes over.
+            // An invalid document becomes an empty line, which the hub skips.
             if let Ok(document) = &entry.item.document {
                 text.extend_from_slice(document.as_bytes());
             }
@@ -236,7 +236,7 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn what_is_not_done_is_sent_again() {
+    async fn unprocessed_lines_are_resent() {
         let folder = tempfile::tempdir().unwrap();
         let content = "[{\"id\":\"a\"},\n\n{\"id\":\n\"b\"},{'c'},\n{\"id\":\"d\"}]";
         let feed = feed(&folder.path().join("devices"), content);

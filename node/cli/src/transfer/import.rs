@@ -1,4 +1,4 @@
-//! From a file into the hub.
+//! Imports a file into the registry.
 
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
@@ -19,14 +19,13 @@ use super::report::{Parser, Report};
 use super::source::{End as SourceEnd, Source};
 use crate::service::ServiceClient;
 
-/// The hub tells its progress twice a second; a stream silent for longer than this is dead.
+/// The hub reports its progress twice a second; a stream silent for longer than this is dead.
 const IDLE_TIMEOUT: Duration = Duration::from_secs(45);
-/// The delay between two attempts.
 const RETRY_DELAY: Duration = Duration::from_secs(1);
-/// Attempts that may come to nothing, one after the other.
-const TRIES: u32 = 30;
+/// The limit on consecutive attempts without progress.
+const MAX_ATTEMPTS: u32 = 30;
 
-/// One file on its way into the hub.
+/// An import of one file.
 #[derive(Debug)]
 pub(crate) struct Import {
     client: ServiceClient,
@@ -41,32 +40,32 @@ pub(crate) struct Import {
 /// The result of an import.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub(crate) struct Imported {
-    /// Devices and modules that were looked at.
+    /// Devices and modules processed, including failed ones.
     pub(crate) all: u64,
     /// The lines that failed and are in the file of errors.
     pub(crate) failed: u64,
-    /// Further ones that failed.
+    /// Failed lines that the hub counted but did not list.
     pub(crate) unlisted: u64,
     /// Why they failed.
     pub(crate) causes: Causes,
     /// Devices and modules for which the hub made keys, because the file had none.
     pub(crate) new_keys: u64,
-    /// Whether each stood on a line of its own.
+    /// Whether the file had one document per line.
     pub(crate) one_a_line: bool,
-    /// Parts of the file that are no devices.
+    /// Skipped parts of the file that do not describe devices.
     pub(crate) passed_over: Vec<String>,
 }
 
 /// How one connection ended.
 enum End {
     Complete,
-    /// Another one may do better.
+    /// A transient failure; reconnecting may help.
     Broken(String),
 }
 
 impl Import {
     /// # Errors
-    /// The file cannot be read, or the errors of an earlier import are in the way.
+    /// The file cannot be read, or an earlier import's error file cannot be removed.
     pub(crate) fn new(
         client: ServiceClient,
         file: &Path,
@@ -85,7 +84,7 @@ impl Import {
     /// An import of lines that this program has made from `file`.
     ///
     /// # Errors
-    /// The errors of an earlier import are in the way.
+    /// An earlier import's error file cannot be removed.
     pub(crate) fn of_lines(
         client: ServiceClient,
         lines: Vec<u8>,
@@ -113,12 +112,10 @@ impl Import {
         })
     }
 
-    /// Sends the file. A connection that breaks is made again and goes on after the last line that is
-    /// done for good.
+    /// Sends the file. After a broken connection, resumes after the last line that the hub confirmed.
     ///
     /// # Errors
-    /// The hub refuses, cannot be reached for long, or a file cannot be read or written; Ctrl-C. The text says
-    /// where to go on.
+    /// The hub refuses or remains unreachable, file I/O fails, or Ctrl-C is pressed. The error says where to resume.
     pub(crate) async fn run(mut self) -> anyhow::Result<Imported> {
         let bar = Bar::of_file(&self.file);
         let sent = tokio::select! {
@@ -128,8 +125,8 @@ impl Import {
         let end = sent.map_err(|error| match (self.imported.all, self.feed.line()) {
             (0, _) => error,
             (_, line) => {
-                let told = output::reasons(&error);
-                anyhow!("{told}; go on with --first-line {line}")
+                let message = output::reasons(&error);
+                anyhow!("{message}; resume with --first-line {line}")
             }
         })?;
         drop(bar);
@@ -164,7 +161,7 @@ impl Import {
                 } else {
                     tries + 1
                 };
-                if tries >= TRIES {
+                if tries >= MAX_ATTEMPTS {
                     bail!("the connection broke: {reason}");
                 }
                 self.feed.forget_errors();
@@ -200,8 +197,8 @@ impl Import {
                 Ok(Some(Err(error))) => {
                     return Ok(End::Broken(self.client.stream_error(&error).to_string()));
                 }
-                Ok(None) => return Ok(End::Broken("the answer ended early".to_owned())),
-                Err(_) => return Ok(End::Broken("the hub is silent".to_owned())),
+                Ok(None) => return Ok(End::Broken("the response ended early".to_owned())),
+                Err(_) => return Ok(End::Broken("the hub stopped responding".to_owned())),
             }
         }
     }

@@ -1,4 +1,4 @@
-//! The errors of an import, each told once however often the import goes on.
+//! The error file of an import. Each error is written once, even if the import is resumed.
 
 use std::fs::{self, File};
 use std::io::{BufWriter, Write};
@@ -8,7 +8,7 @@ use roost::files::{self, FileError, Target};
 use roost::output::json;
 use serde_json::{Map, Value};
 
-/// Writes the errors of lines that are done for good.
+/// Writes the errors of lines that the hub has confirmed as processed.
 pub(super) struct Journal {
     path: PathBuf,
     /// Opened with the first error.
@@ -23,7 +23,7 @@ impl std::fmt::Debug for Journal {
 }
 
 impl Journal {
-    /// The journal of an import from line `first` on. A resumed one keeps the errors of the lines before.
+    /// Returns the journal of an import from line `first` on. A resumed one keeps the errors of the lines before.
     ///
     /// # Errors
     /// The errors of an earlier import cannot be removed.
@@ -33,7 +33,7 @@ impl Journal {
             && first == 1
             && target.exists()
         {
-            // A link stays, and leads to an empty file.
+            // Keep a symlink, and truncate its target instead.
             let removed = if target == path {
                 fs::remove_file(path)
             } else {
@@ -50,9 +50,11 @@ impl Journal {
     /// # Errors
     /// The file cannot be written.
     pub(super) fn write(&mut self, line: u64, error: &Map<String, Value>) -> Result<(), FileError> {
-        let mut told = Map::from_iter([("line".to_owned(), Value::from(line))]);
-        told.extend(error.clone());
-        let written = self.out().and_then(|out| writeln!(out, "{}", json(&told)?));
+        let mut entry = Map::from_iter([("line".to_owned(), Value::from(line))]);
+        entry.extend(error.clone());
+        let written = self
+            .out()
+            .and_then(|out| writeln!(out, "{}", json(&entry)?));
         written.map_err(|error| FileError::new("write", &self.path, error))
     }
 
@@ -90,7 +92,7 @@ mod tests {
     }
 
     #[test]
-    fn an_import_that_goes_on_keeps_the_errors_of_the_lines_before() {
+    fn a_resumed_import_keeps_earlier_errors() {
         let folder = tempfile::tempdir().unwrap();
         let path = folder.path().join("errors");
         let import = |first: u64, code: &str| {

@@ -3,7 +3,7 @@
 use serde::Deserialize;
 use serde_json::Value;
 
-/// One line of the answer.
+/// One line of the response.
 #[derive(Debug, Clone, PartialEq, Deserialize)]
 #[serde(
     tag = "type",
@@ -17,15 +17,14 @@ pub(super) enum Report {
     },
     Error {
         line: u64,
-        /// The rest of it, for the file of errors.
+        /// The other fields, which go to the error file.
         #[serde(flatten)]
         rest: serde_json::Map<String, Value>,
     },
     Result {
         line: u64,
         unlisted_errors: u64,
-        /// Identities for which the hub made keys, because their lines had none. Nodes of release 0.1 do not
-        /// tell.
+        /// Identities that got generated keys because their lines had none. Release 0.1 does not report this.
         #[serde(default)]
         new_keys: u64,
         complete: bool,
@@ -33,17 +32,17 @@ pub(super) enum Report {
     },
 }
 
-/// Cuts the answer into reports.
+/// Splits the response into reports.
 #[derive(Debug, Default)]
 pub(super) struct Parser {
     rest: Vec<u8>,
 }
 
 impl Parser {
-    /// The reports that end in `bytes`.
+    /// Consumes bytes, and returns the reports that they complete.
     ///
     /// # Errors
-    /// A line that is no report.
+    /// A line is not a valid report.
     pub(super) fn push(&mut self, bytes: &[u8]) -> Result<Vec<Report>, serde_json::Error> {
         self.rest.extend_from_slice(bytes);
         let Some(end) = self.rest.iter().rposition(|byte| *byte == b'\n') else {

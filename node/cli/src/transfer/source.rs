@@ -13,7 +13,7 @@ const CHUNK_BYTES: usize = 256 << 10;
 /// Pieces that are read ahead.
 const PIECES: usize = 4;
 
-/// A device of the file, or what should be one.
+/// A device document from the file, or its parse error.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(super) struct Item {
     /// Where it begins, counted from 1.
@@ -27,9 +27,9 @@ pub(super) struct Item {
 pub(super) struct End {
     /// Why the rest cannot be read.
     pub(super) broken: Option<String>,
-    /// Whether each device stood on a line of its own.
+    /// Whether the file had one document per line.
     pub(super) one_a_line: bool,
-    /// Parts of the file that are no devices.
+    /// Skipped parts of the file that do not describe devices.
     pub(super) passed_over: Vec<String>,
 }
 
@@ -47,16 +47,16 @@ pub(super) struct Source {
 }
 
 impl Source {
-    /// Begins to read.
+    /// Opens a file and starts reading it.
     ///
     /// # Errors
-    /// The file cannot be opened, or is in an encoding that cannot be told.
+    /// The file cannot be opened, or its encoding is not recognized.
     pub(super) fn open(path: &Path, first_line: u64) -> Result<Self, FileError> {
         check(path)?;
         Ok(Self::new(files::open(path)?, first_line))
     }
 
-    /// Begins to read what is open already.
+    /// Starts reading an open input.
     pub(super) fn new(input: Box<dyn Read + Send>, first_line: u64) -> Self {
         let (send, pieces) = mpsc::channel(PIECES);
         let read = Arc::<AtomicU64>::default();
@@ -70,7 +70,7 @@ impl Source {
         Self { pieces, read }
     }
 
-    /// The next devices, or the end. May be dropped and called again.
+    /// Returns the next devices, or the end. Cancel-safe.
     pub(super) async fn next(&mut self) -> Piece {
         let ended = || {
             let broken = Some("its reader has stopped".to_owned());
@@ -82,14 +82,14 @@ impl Source {
         self.pieces.recv().await.unwrap_or_else(ended)
     }
 
-    /// Counts bytes of the file.
+    /// Returns the shared counter of bytes read.
     pub(super) fn progress(&self) -> Arc<AtomicU64> {
         Arc::clone(&self.read)
     }
 }
 
-/// Reads a file once for its encoding, so that nothing of one that has to be converted gets into the hub. What
-/// comes through a pipe is read but once.
+/// Validates a file's encoding in a first pass, so that nothing is imported from a file that needs converting. Pipes
+/// are skipped, because they can be read only once.
 fn check(path: &Path) -> Result<(), FileError> {
     if files::is_standard(path) || !std::fs::metadata(path).is_ok_and(|found| found.is_file()) {
         return Ok(());
@@ -131,7 +131,7 @@ impl Reader {
         let _ = self.send.blocking_send(Piece::End(end));
     }
 
-    /// Gives the reason why it stopped early.
+    /// Reads and sends all documents. The error says why reading stopped early.
     fn read_all(&mut self, mut input: impl Read) -> Result<(), String> {
         let (mut decoder, mut text) = (Decoder::default(), String::new());
         let mut bytes = vec![0; CHUNK_BYTES];
@@ -147,7 +147,7 @@ impl Reader {
             self.read.fetch_add(read as u64, Ordering::Relaxed);
             let chunk = bytes.get(..read).unwrap_or_default();
             let decoded = decoder.push(chunk, &mut text);
-            // The text that was decoded before the fault counts.
+            // Process the text that was decoded before any error.
             self.find(&text)?;
             decoded.map_err(|error| error.to_string())?;
             text.clear();
@@ -185,7 +185,7 @@ impl Reader {
             return Ok(());
         }
         let sent = self.send.blocking_send(Piece::Items(items));
-        sent.map_err(|_| "nobody wants more".to_owned())
+        sent.map_err(|_| "the import has stopped".to_owned())
     }
 }
 
@@ -230,7 +230,7 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn what_holds_no_devices_is_told_once() {
+    async fn input_without_devices_is_reported_once() {
         let folder = tempfile::tempdir().unwrap();
         let path = folder.path().join("devices.txt");
         std::fs::write(&path, "one\ntwo\nthree\n").unwrap();

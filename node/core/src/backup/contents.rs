@@ -4,7 +4,7 @@
 //!  hub ─► rows of each partition ─► files of each ─► events of each ─► hub ─► end
 //! ```
 //!
-//! The second record of the hub is the one that counts: a key that was replaced while the backup ran stays replaced.
+//! The second hub record takes precedence, so a key that was replaced during the backup stays replaced.
 
 use std::fmt;
 
@@ -17,18 +17,18 @@ use roost_partition::{BackupCounts, BackupRow, PartitionBackup};
 
 use super::frames::{Frame, Kind};
 
-/// The frames so far.
+/// The state accumulated from the frames read so far.
 #[derive(Debug, Default)]
 pub struct Contents {
     backup: Option<Backup>,
     records: HubRecordReader,
-    /// The file whose pieces are coming.
+    /// The file that is currently being read.
     file: Option<(PartitionId, FileContent)>,
-    /// Why the last file that no node could give is missing.
+    /// The error of the last file that no node could read.
     pub unreadable: Option<String>,
 }
 
-/// A backup without its rows. Shown, it is a summary of some lines.
+/// A backup without its rows. Displays as a multi-line summary.
 #[derive(Debug)]
 pub struct Backup {
     pub hub: HubRecord,
@@ -42,9 +42,9 @@ pub struct Backup {
 pub enum Found {
     /// The hub's first record, before any rows.
     Hub(Box<HubRecord>),
-    /// Further rows of a partition.
+    /// Additional rows of a partition.
     Rows(PartitionId, Vec<BackupRow>),
-    /// Its rows so far do not count; they come again.
+    /// The partition's rows so far must be discarded; they will be sent again.
     Discard(PartitionId),
     /// A piece of one of its files.
     File(PartitionId, FilePiece),
@@ -72,7 +72,7 @@ impl Contents {
         )))
     }
 
-    /// None before the hub's record.
+    /// Returns the partitions. Empty until the hub record has been read.
     pub fn partitions(&self) -> &[PartitionBackup] {
         self.backup
             .as_ref()
@@ -149,7 +149,7 @@ impl Contents {
 // === impl Backup ===
 
 impl Backup {
-    /// The numbers of files whose bytes it holds, and of those that it lacks.
+    /// Returns the numbers of files whose bytes it holds, and of those that it lacks.
     pub fn count_files(&self) -> (u64, u64) {
         let files = self.partitions.iter().map(PartitionBackup::files);
         files.fold((0, 0), |(held, lacking), one| {

@@ -1,4 +1,4 @@
-//! Encrypted backups are files of age (age-encryption.org/v1): its own tools open them, and make keys for them.
+//! Encrypts backups in the age format (age-encryption.org/v1), so the age tools can decrypt them and generate keys.
 
 #![expect(
     deprecated,
@@ -23,14 +23,14 @@ pub struct Recipient(x25519::Recipient);
 
 impl Recipient {
     /// # Errors
-    /// It is none. The text is not repeated: it may be the secret key.
+    /// `text` is not a public key. The error does not quote it, because it may be the secret key.
     pub fn parse(text: &str) -> anyhow::Result<Self> {
         let key = tidy(text).parse().ok().map(Self);
         key.context("--encrypt-to takes a public key of 62 characters (age1…), as `roost backup key` prints it")
     }
 }
 
-/// The text of a file with a new secret key, and its public key.
+/// Generates a key pair. Returns the contents of the secret key file, and the public key.
 pub fn generate_key() -> (String, String) {
     let secret = x25519::Identity::generate();
     let public = secret.to_public().to_string();
@@ -61,7 +61,7 @@ pub(super) fn encrypt(
     out.finish()?.flush()
 }
 
-/// Decrypts what is encrypted, and passes on what is not.
+/// Decrypts `input` if it is encrypted, and otherwise passes it through.
 pub(super) fn decrypt(
     mut input: impl Read + 'static,
     key: Option<&Path>,

@@ -8,11 +8,11 @@ use roost_files::Import;
 use roost_model::file::FilePiece;
 use roost_model::{ByteSize, PartitionId, UnitId};
 
-/// Its methods block on the disk.
+/// Restores the files of a backup. Its methods do blocking I/O.
 pub struct FileRestore {
     storage: FileStorage,
     import: Option<Import>,
-    /// The folders that were not there before.
+    /// The folders that this restore created.
     created: Vec<PathBuf>,
 }
 
@@ -25,7 +25,7 @@ impl FileRestore {
         }
     }
 
-    /// Takes the next piece, whose place in the backup has been checked.
+    /// Writes the next piece. The caller must have validated the order of the pieces.
     ///
     /// # Errors
     /// The file is damaged, or the disk has no room for it.
@@ -55,7 +55,7 @@ impl FileRestore {
     pub fn discard(mut self) {
         self.import = None;
         for folder in &self.created {
-            // What stays is garbage, which a node frees when it runs.
+            // A running node garbage-collects anything that remains.
             let _ = std::fs::remove_dir_all(folder);
         }
     }

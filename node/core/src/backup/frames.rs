@@ -5,8 +5,8 @@
 //! frame  = u8 kind, u16 LE partition, u32 LE length, payload, u32 LE CRC-32C
 //! ```
 //!
-//! A checksum covers head and payload of its frame and of all before it, so a frame that is missing or out of place
-//! shows like a changed bit. The last frame is of the kind [`Kind::End`].
+//! Each checksum covers the header and payload of its frame and of all earlier ones, so a missing or reordered frame is
+//! detected like a flipped bit. The last frame has the kind [`Kind::End`].
 
 use std::io::{self, ErrorKind, Read, Write};
 
@@ -25,7 +25,7 @@ pub enum Kind {
     Hub = 1,
     /// A chunk of a partition's rows.
     Rows = 2,
-    /// No payload: the partition's rows so far do not count, because their connection broke.
+    /// No payload. Discards the partition's rows so far, because the connection broke while they were read.
     Discard = 3,
     /// A page of a partition's events.
     Events = 4,
@@ -38,12 +38,12 @@ pub enum Kind {
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Frame {
     pub kind: Kind,
-    /// Zero where the kind has none.
+    /// Zero for kinds that do not belong to a partition.
     pub partition: PartitionId,
     pub payload: Bytes,
 }
 
-/// Why bytes are no whole backup.
+/// Why the input is not a complete backup.
 #[derive(Debug, thiserror::Error)]
 pub(super) enum FrameError {
     #[error(
@@ -73,8 +73,8 @@ pub(super) struct FrameWriter<W> {
 pub(super) struct FrameReader<R> {
     input: R,
     checksum: u32,
-    /// Bytes that were found sound.
-    sound: u64,
+    /// The number of bytes verified so far.
+    verified_bytes: u64,
 }
 
 // === impl FrameWriter ===
@@ -108,7 +108,7 @@ impl<R: Read> FrameReader<R> {
         let mut reader = Self {
             input,
             checksum: 0,
-            sound: 0,
+            verified_bytes: 0,
         };
         let [magic @ .., format] = reader.read_array::<{ MAGIC.len() + 1 }>()?;
         if magic != *MAGIC {
@@ -117,16 +117,16 @@ impl<R: Read> FrameReader<R> {
         if format != FORMAT {
             return Err(FrameError::UnknownFormat(format));
         }
-        reader.sound = MAGIC.len() as u64 + 1;
+        reader.verified_bytes = MAGIC.len() as u64 + 1;
         Ok(reader)
     }
 
-    /// How many bytes were found sound.
+    /// Returns the number of bytes verified so far.
     pub(super) fn position(&self) -> u64 {
-        self.sound
+        self.verified_bytes
     }
 
-    /// The next frame; none for the last one.
+    /// Returns the next frame, or `None` at the end marker.
     pub(super) fn next(&mut self) -> Result<Option<Frame>, FrameError> {
         let head = self.read_array::<7>()?;
         let [kind, low, high, length @ ..] = head;
@@ -142,19 +142,19 @@ impl<R: Read> FrameReader<R> {
         let kind = kinds.into_iter().find(|known| *known as u8 == kind);
         let kind = kind
             .filter(|_| length <= MAX_PAYLOAD)
-            .ok_or(FrameError::Damaged(self.sound))?;
+            .ok_or(FrameError::Damaged(self.verified_bytes))?;
         let mut payload = vec![0; length];
         self.fill(&mut payload)?;
         self.checksum = crc32c_append(crc32c_append(self.checksum, &head), &payload);
         let checksum = self.read_array()?;
         if u32::from_le_bytes(checksum) != self.checksum {
-            return Err(FrameError::Damaged(self.sound));
+            return Err(FrameError::Damaged(self.verified_bytes));
         }
-        self.sound += (head.len() + length + checksum.len()) as u64;
+        self.verified_bytes += (head.len() + length + checksum.len()) as u64;
         if kind == Kind::End {
             return match self.input.read(&mut [0]) {
                 Ok(0) => Ok(None),
-                _ => Err(FrameError::Damaged(self.sound)),
+                _ => Err(FrameError::Damaged(self.verified_bytes)),
             };
         }
         Ok(Some(Frame {
@@ -173,11 +173,11 @@ impl<R: Read> FrameReader<R> {
         self.input
             .read_exact(bytes)
             .map_err(|error| match error.kind() {
-                ErrorKind::UnexpectedEof => FrameError::CutOff(self.sound),
+                ErrorKind::UnexpectedEof => FrameError::CutOff(self.verified_bytes),
                 // Decryption cannot tell a block that is cut off from one that was changed.
                 ErrorKind::InvalidData => FrameError::Io(io::Error::other(format!(
                     "it is damaged or cut off after byte {}; take another backup",
-                    self.sound
+                    self.verified_bytes
                 ))),
                 _ => FrameError::Io(error),
             })
@@ -254,7 +254,7 @@ mod tests {
     }
 
     #[test]
-    fn an_unknown_format_has_two_causes_and_is_told_from_another_kind_of_file() {
+    fn an_unknown_format_is_distinguished_from_a_foreign_file() {
         for bit in 0..8 {
             let mut changed = written();
             changed[MAGIC.len()] ^= 1 << bit;

@@ -33,15 +33,15 @@ impl InputArgs {
         }
     }
 
-    /// Hands everything in the backup to `visit`. It is known to be whole only when this has returned. Blocks.
+    /// Passes everything in the backup to `visit`. The backup is known to be complete only once this returns. Blocks.
     ///
     /// # Errors
-    /// It cannot be read or decrypted, or is not whole; what `visit` fails with.
+    /// The backup is unreadable, cannot be decrypted or is incomplete, or `visit` fails.
     pub fn read(&self, visit: impl FnMut(Found) -> anyhow::Result<()>) -> anyhow::Result<Backup> {
         self.read_and_copy(io::sink(), visit)
     }
 
-    /// As [`InputArgs::read`], and writes the decrypted bytes to `copy` as they are read.
+    /// Like [`InputArgs::read`], and writes the decrypted bytes to `copy` as they are read.
     pub fn read_and_copy(
         &self,
         copy: impl Write,
@@ -55,8 +55,8 @@ impl InputArgs {
     }
 }
 
-/// Reads a backup that is not encrypted, and checks its hub's records as a restore needs them. `unusable` goes in front
-/// of the backup's own faults, and `progress` is told the bytes that were read.
+/// Reads an unencrypted backup, and validates its hub records for a restore. `unusable` is the context for errors in
+/// the backup, and `progress` receives the number of bytes read.
 ///
 /// # Errors
 /// As [`InputArgs::read`].
@@ -97,7 +97,7 @@ impl<R: Read, W: Write> Read for Tee<R, W> {
     }
 }
 
-/// Whether a regular file begins as a backup does, encrypted or not.
+/// Returns whether a regular file begins as a backup does, encrypted or not.
 pub fn is_backup(path: &Path) -> bool {
     let mut front = [0; 32];
     path.is_file()

@@ -1,4 +1,4 @@
-//! Writes a backup on a thread of its own. A file has its name only once it is whole and on disk.
+//! Writes a backup on its own thread. A file gets its final name only once it is complete and synced.
 
 use std::io::{self, BufWriter, Write};
 use std::path::{Path, PathBuf};
@@ -11,8 +11,8 @@ use super::encryption::{Recipient, encrypt};
 use super::frames::{Frame, FrameWriter, Kind};
 use crate::files::{self, FileError, PartFile, Target};
 
-/// Frames that wait for the disk.
-const FRAMES: usize = 32;
+/// Frames buffered ahead of the disk.
+const BUFFERED_FRAMES: usize = 32;
 
 /// Where a backup goes.
 #[derive(Debug)]
@@ -27,7 +27,7 @@ impl Output {
     /// The file cannot be made.
     pub fn open(path: &Path, recipients: Vec<Recipient>) -> Result<Self, FileError> {
         let cannot = |error| FileError::new("write", path, error);
-        let (frames, queue) = mpsc::channel(FRAMES);
+        let (frames, queue) = mpsc::channel(BUFFERED_FRAMES);
         let writer = match files::target(path).map_err(cannot)? {
             Target::Stream => {
                 let stream = files::open_stream(path).map_err(cannot)?;
@@ -49,7 +49,7 @@ impl Output {
         })
     }
 
-    /// Waits for room. When it fails, [`Output::close`] tells why.
+    /// Queues a frame, waiting for room. After a failure, [`Output::close`] returns the cause.
     pub async fn write(&self, frame: Frame) -> anyhow::Result<()> {
         self.frames
             .send(frame)

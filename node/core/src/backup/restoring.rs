@@ -5,8 +5,8 @@ use std::sync::Arc;
 use roost_cluster::HubRecord;
 use roost_http::RestoreOptions;
 
-/// Leaves in the record what the restored hub is to have. Home and floating IPs come back only when they are asked for:
-/// the original may still hold them, and the nodes may be others.
+/// Applies `options` to the hub record. Home nodes and floating IPs are restored only on request, because the original
+/// hub may still hold the IPs and the nodes may differ.
 pub fn adjust(hub: &mut HubRecord, options: &RestoreOptions) {
     let configuration = &mut hub.unit.settings.configuration;
     if let Some(name) = &options.name {

@@ -77,7 +77,7 @@ pub struct NodeConfig {
     pub files: FilesConfig,
     #[serde(default)]
     pub sessions: Timings,
-    /// Counts when the hub is created, as most of `hub`.
+    /// Used only when the hub is created, like most of `hub`.
     #[serde(default)]
     pub limits: Limits,
     #[serde(default)]
@@ -87,7 +87,7 @@ pub struct NodeConfig {
 }
 
 impl NodeConfig {
-    /// Reads `file`, lays the environment over it and checks the result.
+    /// Reads `file`, applies environment overrides and validates the result.
     ///
     /// # Errors
     /// A file that cannot be read, a key that is unknown or missing, a value out of its range.
@@ -95,12 +95,12 @@ impl NodeConfig {
         load::load(file)
     }
 
-    /// How the log is to look, for the error of a configuration that does not load.
+    /// Returns the log format in which to report a configuration that fails to load.
     pub fn log_format(file: &Path) -> LogFormat {
         load::log_format(file)
     }
 
-    /// The configuration as TOML, defaults included.
+    /// Returns the configuration as TOML, defaults included.
     ///
     /// # Errors
     /// A value that TOML cannot hold (an integer beyond `i64`).
@@ -108,7 +108,7 @@ impl NodeConfig {
         Ok(toml::to_string_pretty(self)?)
     }
 
-    /// The configuration with which the first hub is created.
+    /// Returns the configuration with which the first hub is created.
     pub(crate) fn hub_configuration(&self) -> HubConfiguration {
         HubConfiguration {
             name: self.hub.name.clone(),
@@ -119,22 +119,22 @@ impl NodeConfig {
         }
     }
 
-    /// Whether the node is in its own list of peers, and so may form a cluster.
+    /// Returns whether the node is in its own list of peers, and so may form a cluster.
     pub(crate) fn is_among_peers(&self) -> bool {
         cluster::is_founder(&self.cluster)
     }
 
-    /// Whether the node has been started before on its data folder.
+    /// Returns whether the node has been started before on its data folder.
     pub fn has_data(&self) -> bool {
         self.storage.dir.join("state").is_dir()
     }
 
-    /// Where the bytes of uploaded files are kept.
+    /// Returns where the bytes of uploaded files are kept.
     pub fn file_storage(&self) -> FileStorage {
         self.files.storage(&self.storage.dir)
     }
 
-    /// The first hub, as it is created when the cluster is formed.
+    /// Returns the first hub, as it is created when the cluster is formed.
     pub(crate) fn new_unit(&self, policies: Policies) -> NewUnit {
         NewUnit {
             partitions: self.hub.partitions,
@@ -191,14 +191,14 @@ impl NodeConfig {
     }
 }
 
-/// A path of the file in `folder`.
+/// Resolves `path` against `folder`, and expands a leading `~`.
 fn absolute(path: &Path, folder: &Path) -> Result<PathBuf, ConfigError> {
     let from_folder = folder.join(path);
     let first = path
         .components()
         .next()
         .map(|first| first.as_os_str().to_string_lossy());
-    // A folder of that name was made by releases that did not know better, and its data counts.
+    // Earlier releases created a literal `~` folder. Keep using it if it exists.
     if !first.is_some_and(|first| first.starts_with('~')) || from_folder.exists() {
         return Ok(from_folder);
     }

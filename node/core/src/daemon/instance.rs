@@ -1,7 +1,6 @@
 //! One running node per data folder: a lock file that also tells which process holds it.
 //!
-//! The lock ends with its process, however that ends, so a process number in the file is true exactly
-//! as long as the file is locked.
+//! The lock is released however its process exits, so the PID in the file is valid exactly while the file is locked.
 
 use std::fs::{DirBuilder, File, OpenOptions, TryLockError};
 use std::io::{self, Read, Seek, Write};
@@ -46,13 +45,12 @@ pub(crate) enum InstanceError {
 pub struct Instance {
     _locked: File,
     directory: PathBuf,
-    /// Whether there was no node's data when it was claimed.
+    /// Whether the folder had no node data when it was claimed.
     was_empty: bool,
 }
 
 impl Instance {
-    /// Makes the folder if need be, for its owner only because all keys will be in it, and locks it for
-    /// this process.
+    /// Locks the folder for this process. Creates it if needed, with owner-only access because it will hold all keys.
     ///
     /// # Errors
     /// Another process holds it; the folder cannot be written.
@@ -60,7 +58,7 @@ impl Instance {
         Self::claim_within(directory, LOCK_TIMEOUT).await
     }
 
-    /// As [`Instance::claim`], for a command that writes to the folder in place of its node.
+    /// Like [`Instance::claim`], for a command that writes to the folder in place of its node.
     ///
     /// # Errors
     /// Also when the folder is another user's.
@@ -74,7 +72,7 @@ impl Instance {
         Self::claim(directory).await
     }
 
-    async fn claim_within(directory: &Path, patience: Duration) -> Result<Self, InstanceError> {
+    async fn claim_within(directory: &Path, timeout: Duration) -> Result<Self, InstanceError> {
         let unusable = |source| InstanceError::Unusable {
             directory: directory.to_owned(),
             source,
@@ -88,7 +86,7 @@ impl Instance {
             .iter()
             .all(|name| !directory.join(name).exists());
         let mut file = open(directory).map_err(unusable)?;
-        let deadline = tokio::time::Instant::now() + patience;
+        let deadline = tokio::time::Instant::now() + timeout;
         loop {
             match file.try_lock() {
                 Ok(()) => break,
@@ -118,8 +116,8 @@ impl Instance {
         })
     }
 
-    /// Leaves a folder that was empty as it was, for a node that may come to it under another id. Only for one that
-    /// has taken part in nothing.
+    /// Empties the folder again if it was empty when claimed, so that it can be used with another node id. Call this
+    /// only if the node has never taken part in a cluster.
     pub(crate) fn leave_no_trace(&self) {
         if !self.was_empty {
             return;
@@ -135,7 +133,7 @@ impl Instance {
     }
 }
 
-/// The process that runs a node on this data folder now, if there is one.
+/// Returns the process that runs a node on this data folder now, if there is one.
 pub fn running(directory: &Path) -> Option<u32> {
     let mut file = File::open(directory.join(FILE)).ok()?;
     match file.try_lock_shared() {

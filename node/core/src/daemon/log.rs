@@ -6,7 +6,7 @@
 //!                       └► summary thread ──┘ one line for each cause, every 5 s
 //! ```
 //!
-//! Audit lines are never summed up or dropped. Their memory is bounded at the source: while the queue is full of them,
+//! Audit lines are never summarized or dropped. Their memory is bounded at the source: while the queue is full of them,
 //! the requests that would write more are refused.
 
 mod cause;
@@ -42,7 +42,7 @@ pub use metrics::describe;
 const AUDIT: &str = "audit";
 /// The target of the log's lines about itself. No filter hides them.
 const OWN: &str = "roost::log";
-/// The file in the data folder that receives the lines which the output has not taken at exit.
+/// The file in the data folder that receives the lines still unwritten at exit.
 const FALLBACK_FILE: &str = "unwritten.log";
 /// The time between two summaries of one cause.
 const SUMMARY_INTERVAL: Duration = Duration::from_secs(5);
@@ -64,7 +64,7 @@ struct RepeatFilter;
 /// Hands formatted lines to the queue.
 struct ToQueue;
 
-/// As [`ToQueue`], with the escapes of JSON.
+/// Like [`ToQueue`], with the escapes of JSON.
 struct ToQueueAsJson;
 
 // === impl Log ===
@@ -98,14 +98,14 @@ impl Log {
         })
     }
 
-    /// Names the folder that receives the lines which the output has not taken at exit.
+    /// Sets the folder that receives the lines still unwritten at exit.
     pub fn with_fallback_in(mut self, folder: &Path) -> Self {
         self.fallback = Some(folder.join(FALLBACK_FILE));
         self
     }
 
-    /// Writes the last lines, and then why the process exits: as a line where programs read the log, else on standard
-    /// error. That is often the same pipe, so it is left alone while the log is stuck.
+    /// Flushes the log and reports why the process exits: as a log line in JSON format, and otherwise on standard
+    /// error. That is often the same pipe, so it is avoided while the log is blocked.
     pub fn finish_with(self, error: &anyhow::Error) {
         let for_programs = self.format == LogFormat::Json && tracing::enabled!(Level::ERROR);
         report();
@@ -134,7 +134,7 @@ impl Drop for Log {
 impl<S: Subscriber> Layer<S> for RepeatFilter {
     fn event_enabled(&self, event: &Event<'_>, _: Context<'_, S>) -> bool {
         let metadata = event.metadata();
-        // Whoever asks for debug lines wants each of them.
+        // Debug and trace lines are never suppressed.
         *metadata.level() > Level::INFO
             || [AUDIT, OWN].contains(&metadata.target())
             || cause::with_cause(event, |cause| REPEATS.admit(metadata, cause))
@@ -165,12 +165,12 @@ impl MakeWriter<'_> for ToQueueAsJson {
     }
 }
 
-/// Whether the queue has no room for further audit lines.
+/// Returns whether the queue has no room for additional audit lines.
 pub(crate) fn is_full() -> bool {
     QUEUE.is_full()
 }
 
-/// Updates the log's metrics; called when they are asked for.
+/// Updates the log's metrics. Called on each scrape.
 pub(crate) fn observe() {
     metrics::observe(QUEUE.len(), QUEUE.dropped(), REPEATS.suppressed());
 }
@@ -188,7 +188,7 @@ fn filter(config: &LogConfig) -> anyhow::Result<EnvFilter> {
 }
 
 fn start_threads() -> io::Result<()> {
-    // A descriptor of its own: a stuck writer must not hold the lock of `io::stdout`.
+    // Duplicate the descriptor, so that a blocked writer does not hold the lock of `io::stdout`.
     let mut output = File::from(io::stdout().as_fd().try_clone_to_owned()?);
     let thread = |name: &str| std::thread::Builder::new().name(name.to_owned());
     thread("log-writer").spawn(move || {
@@ -205,8 +205,8 @@ fn start_threads() -> io::Result<()> {
     Ok(())
 }
 
-/// Writes the lines before a panic ahead of its message. While the log is stuck the message joins the queue, since
-/// standard error may be stuck too, and the panicking thread may be one that serves.
+/// Installs a hook that flushes the log before a panic message. If the log is blocked, the message is queued instead,
+/// since standard error may be blocked too and the panicking thread may be serving clients.
 fn flush_at_panics() {
     let print = std::panic::take_hook();
     std::panic::set_hook(Box::new(move |panic| {
@@ -218,7 +218,7 @@ fn flush_at_panics() {
     }));
 }
 
-/// Logs what was summed up and what was dropped since the last call.
+/// Logs the counts of suppressed and dropped lines since the last call.
 fn report() {
     let summaries = REPEATS.end_interval();
     if let Some(lines) = QUEUE.take_unreported_drops() {
@@ -259,7 +259,7 @@ mod tests {
 
     use super::*;
 
-    /// The log is the process's, so the test runs itself in another one.
+    /// The log is global, so the test reruns itself in a child process.
     #[test]
     fn the_lines_before_a_panic_are_written_ahead_of_its_message() {
         const CHILD: &str = "LOG_TEST_CHILD";

@@ -1,7 +1,7 @@
-//! A socket in the data folder that tells connection strings: of a hub's owner, or of the cluster key.
+//! A socket in the data folder that returns the connection string of a hub's owner or of the cluster key.
 //!
 //! It grants nothing new. Only the node's user and root can open it, and both can read every key in that folder. The
-//! node answers from its own replica of the meta state, so it needs no majority. Request and answer are one JSON
+//! node answers from its own replica of the meta state, so it needs no majority. Request and response are one JSON
 //! document each.
 
 use std::net::Shutdown;
@@ -130,7 +130,7 @@ impl KeyRequest {
     }
 }
 
-/// Answers requests until `stop`. A node that cannot bind the socket logs that, and serves all the same.
+/// Answers requests until `stop`. A node that cannot bind the socket logs that, and serves anyway.
 pub fn serve(dir: &Path, cluster: &Cluster, stop: CancellationToken) {
     let listener = match bind(dir) {
         Ok(listener) => listener,

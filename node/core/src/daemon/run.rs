@@ -1,4 +1,4 @@
-//! A node from its first log line to its last.
+//! The lifecycle of a node, from startup to shutdown.
 //!
 //! ```text
 //! claim data folder ─► probes ─► cluster ─► actors ─► edge ─► MQTT, AMQP, HTTPS
@@ -103,8 +103,8 @@ async fn run_until_stopped(config: NodeConfig) -> anyhow::Result<()> {
         cluster.hand_over_addresses().await;
     }
     shutdown.cancel();
-    // A node that has failed has nowhere to hand over what it has read; the sooner its sockets break,
-    // the sooner its devices are at another one.
+    // A failed node cannot hand over what it has read, so skip draining: the sooner its sockets close, the sooner its
+    // devices reconnect elsewhere.
     if outcome.is_ok()
         && !ended.is_finished()
         && tokio::time::timeout(config.sessions.drain + DRAIN_GRACE, &mut ended)
@@ -126,7 +126,7 @@ async fn run_until_stopped(config: NodeConfig) -> anyhow::Result<()> {
     outcome
 }
 
-/// Two nodes with one folder of files would count as two replicas, and free each other's bytes.
+/// Locks a separate files folder. Two nodes sharing one would count as two replicas and delete each other's data.
 async fn claim_files(config: &NodeConfig) -> anyhow::Result<Option<Instance>> {
     Ok(match &config.files.dir {
         Some(dir) if *dir != config.storage.dir => Some(Instance::claim(dir).await?),
@@ -139,7 +139,7 @@ async fn start_cluster(config: &NodeConfig) -> anyhow::Result<Cluster> {
         // A node that joins a cluster needs none, so it does not matter whether the file is there.
         _ if !config.is_among_peers() => Policies::none(),
         Some(file) if file.exists() || !config.has_data() => Policies::load(file)?,
-        // Should the cluster not be formed yet after all, `roost policy recover` prints the owner's key.
+        // If the cluster turns out not to be formed yet, `roost policy recover` prints the generated owner key.
         Some(_) | None => Policies::generate(),
     };
     let runtime = ConsensusRuntime::start(config.node.consensus_threads)

@@ -3,8 +3,8 @@
 use anyhow::Context;
 use metrics_exporter_prometheus::{Matcher, PrometheusBuilder, PrometheusHandle};
 
-/// Upper bounds of every histogram in seconds: an fsync on a fast disk falls into the first ones, a
-/// leader change into the last. Other histograms are summaries.
+/// The buckets of all `_seconds` histograms, from an fsync on a fast disk to a leader change. Other histograms are
+/// summaries.
 const LATENCY_BUCKETS: [f64; 16] = [
     0.000_1, 0.000_25, 0.000_5, 0.001, 0.002, 0.004, 0.008, 0.015, 0.03, 0.06, 0.125, 0.25, 0.5,
     1.0, 2.5, 10.0,

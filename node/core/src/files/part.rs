@@ -1,4 +1,4 @@
-//! A long file that gets its name only once it is whole and on disk.
+//! A large file that gets its final name only once it is complete and synced.
 
 use std::fs::{self, File};
 use std::io::{self, Write};
@@ -8,9 +8,9 @@ use rustix::fs::{Advice, fadvise};
 
 use super::{Access, beside, create, rename_durably};
 
-/// A file is synced after so many bytes: gigabytes at once would hold up the fsyncs of a node on the same disk.
+/// A file is synced after this many bytes: gigabytes at once would hold up the fsyncs of a node on the same disk.
 const SYNC_STEP: usize = 8 << 20;
-/// Between two syncs, writeback is started in steps of this, without waiting for it.
+/// Between syncs, asynchronous writeback is started after this many bytes.
 const WRITEBACK_STEP: usize = 256 << 10;
 
 /// `TARGET.part`, readable by its owner only. Dropping it removes the file, which may hold keys.
@@ -35,7 +35,7 @@ impl PartFile {
         Self { part, target }
     }
 
-    /// Begins the file, in place of an earlier attempt.
+    /// Creates the partial file, replacing one from an earlier attempt.
     pub fn create(&self) -> io::Result<SyncedWriter> {
         let file = create(&self.part, Access::Owner)?;
         Ok(SyncedWriter { file, unsynced: 0 })
@@ -49,7 +49,7 @@ impl PartFile {
 
 impl Drop for PartFile {
     fn drop(&mut self) {
-        // There is none before `create` and after `commit`.
+        // The file does not exist before `create` or after `commit`.
         let _ = fs::remove_file(&self.part);
     }
 }
@@ -63,8 +63,8 @@ impl Write for SyncedWriter {
         }
         let written = self.file.write(bytes)?;
         if self.unsynced % WRITEBACK_STEP + written >= WRITEBACK_STEP {
-            // Linux starts to write the dirty pages, and leaves the cache of the clean ones to the node. It is only
-            // advice: the next sync reports errors.
+            // Makes Linux start writing the dirty pages and evict the clean ones, which leaves the page cache to the
+            // node. This is only a hint: the next sync reports errors.
             let _ = fadvise(&self.file, 0, None, Advice::DontNeed);
         }
         self.unsynced += written;

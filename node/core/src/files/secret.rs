@@ -1,5 +1,4 @@
-//! Keys and connection strings that stand elsewhere than on the command line, where `ps` and the shell's history show
-//! them.
+//! Reads secrets from files, to keep them off the command line, where `ps` and the shell history show them.
 
 use std::borrow::Cow;
 use std::path::Path;
@@ -8,23 +7,23 @@ use roost_model::text::tidy;
 
 use super::{FileError, is_standard, read};
 
-/// The secret that an option holds, or what is in the file that it names: `@FILE`, a FILE that is there, or `-` for
-/// standard input.
+/// Returns an option's value, or the contents of the file that it names: `@FILE`, an existing path, or `-` for standard
+/// input.
 ///
 /// # Errors
-/// The file cannot be read. No message repeats a text that may be the secret.
+/// The file cannot be read. Errors never quote a value that may be the secret.
 pub fn secret(given: &str) -> Result<Cow<'_, str>, FileError> {
     let plain = tidy(given);
     let named = match plain.strip_prefix('@') {
         Some(file) => file,
-        // A path can look like base64, so that a file comes before a key.
+        // A path can look like base64, so an existing file takes precedence.
         None if is_standard(Path::new(plain)) || is_file(Path::new(plain)) => plain,
         None => return Ok(Cow::Borrowed(given)),
     };
     read(Path::new(named)).map(Cow::Owned)
 }
 
-/// A file or a pipe; a shell makes one of `<(…)`.
+/// Returns whether `path` is a file or a pipe, such as a shell creates for `<(…)`.
 fn is_file(path: &Path) -> bool {
     path.metadata().is_ok_and(|found| !found.is_dir())
 }
@@ -48,7 +47,7 @@ mod tests {
     }
 
     #[test]
-    fn only_what_is_marked_as_a_file_is_named_when_there_is_none() {
+    fn a_missing_file_is_named_only_if_marked_as_a_file() {
         let refused = secret("@/no/such/key").unwrap_err().to_string();
         assert!(refused.contains("/no/such/key"), "{refused}");
         // It may be a key that was typed wrongly.

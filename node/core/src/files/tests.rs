@@ -37,7 +37,7 @@ fn text_is_read_as_windows_saves_it_and_ansi_is_named() {
 }
 
 #[test]
-fn a_link_stays_and_what_it_leads_to_is_written() {
+fn a_write_follows_a_symlink_and_keeps_it() {
     let folder = tempfile::tempdir().unwrap();
     let within = |name: &str| folder.path().join(name);
     fs::create_dir(within("backup")).unwrap();
@@ -54,7 +54,7 @@ fn a_link_stays_and_what_it_leads_to_is_written() {
 }
 
 #[test]
-fn what_is_no_file_is_a_stream() {
+fn a_non_regular_file_is_a_stream() {
     let (reader, writer) = io::pipe().unwrap();
     let descriptor = std::os::fd::AsRawFd::as_raw_fd(&writer);
     let path = PathBuf::from(format!("/dev/fd/{descriptor}"));

@@ -7,12 +7,12 @@ use indicatif::{ProgressBar, ProgressStyle};
 
 use super::one_line;
 
-/// Bytes on their way, cleared when dropped.
+/// A progress bar that is cleared when dropped.
 #[derive(Debug)]
 pub struct Bar(ProgressBar);
 
 impl Bar {
-    /// `total` is in bytes; none for what comes through a pipe.
+    /// Creates a bar for `total` bytes, or a spinner if the size is unknown, as for a pipe.
     pub fn bytes(total: Option<u64>) -> Self {
         match total {
             Some(total) => {
@@ -41,13 +41,13 @@ impl Bar {
         self.0.set_position(position);
     }
 
-    /// For work whose total is an estimate that changes.
+    /// Updates the position and the total, for work whose total is a changing estimate.
     pub fn at_of(&self, position: u64, total: u64) {
         self.0.set_length(total);
         self.at(position);
     }
 
-    /// A line that stays, above the bar or without one.
+    /// Prints a permanent line above the bar, even if the bar is hidden.
     pub fn note(&self, message: &str) {
         self.0.suspend(|| eprintln!("{}", one_line(message)));
     }

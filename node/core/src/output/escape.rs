@@ -1,7 +1,7 @@
-//! Text that devices, back ends, certificates or the hub chose, as it may be shown.
+//! Escapes untrusted text from devices, back ends, certificates or the hub for display.
 //!
-//! Characters that steer a terminal are escaped, in plain text as `\u{1b}`. In JSON they become `\u001b`, which is the
-//! same value, so that documents are written in one way for terminals, pipes and files.
+//! Terminal control characters are escaped, in plain text as `\u{1b}`. In JSON they become `\u001b`, which is the same
+//! value, so that documents are written in one way for terminals, pipes and files.
 
 use std::borrow::Cow;
 use std::io::{self, Write};
@@ -9,9 +9,9 @@ use std::io::{self, Write};
 use serde::Serialize;
 use serde_json::Value;
 
-/// Whether a terminal obeys a character instead of showing it: control characters (C0, DEL, C1), the separators of
-/// lines and paragraphs, and those that turn the direction of text around (Bidi_Control in Unicode's PropList.txt).
-fn steers(character: char) -> bool {
+/// Returns whether a terminal interprets a character instead of showing it: control characters (C0, DEL, C1), line and
+/// paragraph separators, and bidirectional controls (Bidi_Control in Unicode's PropList.txt).
+fn needs_escape(character: char) -> bool {
     character.is_control()
         || matches!(
             character,
@@ -19,14 +19,14 @@ fn steers(character: char) -> bool {
         )
 }
 
-/// Plain text for one line: line breaks are escaped as well.
+/// Escapes text for a single line, including its line breaks.
 pub fn one_line(text: &str) -> Cow<'_, str> {
-    escape(text, steers, |character| {
+    escape(text, needs_escape, |character| {
         character.escape_default().to_string()
     })
 }
 
-/// A JSON value for one line: a string without quotes, nothing for null, and anything else as JSON.
+/// Formats a JSON value for one line: a string without quotes, nothing for null, and anything else as JSON.
 pub fn value_text(value: &Value) -> String {
     match value {
         Value::Null => String::new(),
@@ -35,37 +35,38 @@ pub fn value_text(value: &Value) -> String {
     }
 }
 
-/// Plain text of several lines, with its tabs.
+/// Escapes multi-line text, keeping line feeds and tabs.
 pub fn lines(text: &str) -> Cow<'_, str> {
-    let steers = |character| steers(character) && !matches!(character, '\n' | '\t');
-    escape(text, steers, |character| {
+    let needs_escape = |character| needs_escape(character) && !matches!(character, '\n' | '\t');
+    escape(text, needs_escape, |character| {
         character.escape_default().to_string()
     })
 }
 
-/// A document as JSON on one line.
+/// Serializes a document as escaped JSON on one line.
 ///
 /// # Errors
-/// It has no form in JSON.
+/// The document cannot be serialized.
 pub fn json(document: &impl Serialize) -> serde_json::Result<String> {
     let text = serde_json::to_string(document)?;
     // Raw JSON values may have line breaks between their fields.
     Ok(escape_json(&text).replace(['\n', '\r', '\t'], " "))
 }
 
-/// A document as JSON with a line for each field.
+/// Serializes a document as escaped, indented JSON.
 ///
 /// # Errors
-/// It has no form in JSON.
+/// The document cannot be serialized.
 pub fn pretty_json(document: &impl Serialize) -> serde_json::Result<String> {
     let text = serde_json::to_string_pretty(document)?;
     Ok(escape_json(&text).into_owned())
 }
 
-/// JSON text of the same value. White space stays: within strings JSON has it escaped already (RFC 8259 §7).
+/// Escapes JSON without changing its value. White space is kept: in strings it is already escaped (RFC 8259 §7).
 fn escape_json(text: &str) -> Cow<'_, str> {
-    let steers = |character| steers(character) && !matches!(character, '\n' | '\r' | '\t');
-    escape(text, steers, |character| {
+    let needs_escape =
+        |character| needs_escape(character) && !matches!(character, '\n' | '\r' | '\t');
+    escape(text, needs_escape, |character| {
         // None of these characters needs a pair of surrogates.
         format!("\\u{:04x}", u32::from(character))
     })
@@ -90,7 +91,7 @@ fn escape(
     Cow::Owned(shown)
 }
 
-/// A stream of JSON documents, one a line, on its way to where it may be read on a terminal.
+/// A writer that escapes newline-delimited JSON, since it may be read on a terminal.
 #[derive(Debug)]
 pub struct JsonLines<W> {
     out: W,
@@ -139,16 +140,16 @@ mod tests {
 
     use super::*;
 
-    /// One of each kind, between letters.
-    const STEERING: &str =
+    /// One control character of each kind, separated by letters.
+    const CONTROLS: &str =
         "a\u{1b}[2Jb\u{7f}c\u{9b}31md\u{61c}e\u{200e}f\u{202e}g\u{2066}h\u{2069}i\u{2028}j";
 
     #[test]
-    fn plain_text_shows_what_would_steer_a_terminal() {
+    fn plain_text_escapes_control_characters() {
         let shown =
             r"a\u{1b}[2Jb\u{7f}c\u{9b}31md\u{61c}e\u{200e}f\u{202e}g\u{2066}h\u{2069}i\u{2028}j";
-        assert_eq!(one_line(STEERING), shown);
-        assert_eq!(lines(STEERING), shown);
+        assert_eq!(one_line(CONTROLS), shown);
+        assert_eq!(lines(CONTROLS), shown);
         assert_eq!(one_line("a\n\tb\r"), r"a\n\tb\r");
         assert_eq!(lines("a\n\tb\r"), "a\n\tb\\r");
     }
@@ -164,7 +165,7 @@ mod tests {
 
     #[test]
     fn text_of_any_script_stays_as_it_is() {
-        // With a joiner in the Persian word and in the family.
+        // The Persian word and the family emoji contain joiners.
         for text in [
             "Köln",
             "שלום",
@@ -178,10 +179,10 @@ mod tests {
 
     #[test]
     fn json_keeps_its_value_and_its_lines() {
-        let document = value!({ STEERING: [STEERING, "a\nb"], "number": 1 });
+        let document = value!({ CONTROLS: [CONTROLS, "a\nb"], "number": 1 });
         for text in [json(&document).unwrap(), pretty_json(&document).unwrap()] {
             assert!(
-                !text.contains(|char| steers(char) && char != '\n'),
+                !text.contains(|char| needs_escape(char) && char != '\n'),
                 "{text}"
             );
             assert_eq!(serde_json::from_str::<Value>(&text).unwrap(), document);
@@ -192,7 +193,7 @@ mod tests {
     }
 
     #[test]
-    fn a_part_that_was_kept_as_it_was_written_stays_on_the_line() {
+    fn raw_json_stays_on_one_line() {
         let kept = RawValue::from_string("{\"a\":\r\n1,\t\"b\":\"\u{202e}\"}".to_owned()).unwrap();
         assert_eq!(json(&kept).unwrap(), r#"{"a":  1, "b":"\u202e"}"#);
     }

@@ -5,7 +5,7 @@ use std::fmt;
 
 use super::one_line;
 
-/// Rows under a header. Cells are shown on one line each, with whatever they hold.
+/// Rows under a header. Cells are escaped, so each stays on one line.
 #[derive(Debug)]
 pub struct Table {
     rows: Vec<Vec<String>>,
@@ -20,7 +20,7 @@ impl Table {
         }
     }
 
-    /// With columns that are known at run time only; rows have as many cells.
+    /// Creates a table whose columns are known only at run time. Rows must have as many cells.
     pub fn with_header(header: Vec<String>) -> Self {
         Self {
             rows: vec![header],
@@ -32,7 +32,7 @@ impl Table {
         self.rows.push(cells);
     }
 
-    /// Spaces in front of every row.
+    /// Indents every row by `spaces`.
     pub fn indented(mut self, spaces: usize) -> Self {
         self.indent = spaces;
         self
@@ -83,7 +83,7 @@ mod tests {
     }
 
     #[test]
-    fn a_cell_cannot_leave_its_place() {
+    fn cells_are_escaped() {
         let mut table = Table::new(["id", "body"]);
         table.row(["a\nb".to_owned(), "\u{202e}c".to_owned()]);
         assert_eq!(table.to_string(), "id    body\na\\nb  \\u{202e}c\n");

@@ -25,7 +25,7 @@ fn kind(json: &str) -> &'static str {
 }
 
 #[test]
-fn without_a_type_the_member_with_values_decides() {
+fn a_missing_type_is_inferred_from_the_fields() {
     let keys = format!(r#""symmetricKey":{{"primaryKey":"{KEY}","secondaryKey":"{KEY}"}}"#);
     let prints = format!(r#""x509Thumbprint":{{"primaryThumbprint":"{SHA1}"}}"#);
     let no_keys = r#""symmetricKey":{"primaryKey":null,"secondaryKey":""}"#;
@@ -38,7 +38,7 @@ fn without_a_type_the_member_with_values_decides() {
 }
 
 #[test]
-fn a_type_decides_whatever_else_is_there() {
+fn an_explicit_type_overrides_other_fields() {
     let keys = format!(r#""symmetricKey":{{"primaryKey":"{KEY}","secondaryKey":"{KEY}"}}"#);
     assert_eq!(
         kind(&format!(r#"{{"type":"certificateAuthority",{keys}}}"#)),

@@ -127,7 +127,7 @@ fn a_line_of_an_export_carries_its_twin_with_versions() {
         panic!("no put")
     };
     let twin = twin.unwrap();
-    // The tag counts only in the modes that ask for it.
+    // Only the `IfMatchETag` modes check the ETag.
     assert_eq!(twin.precondition, Precondition::None);
     assert!(matches!(twin.update.tags, Some(SectionChange::Replace(_))));
     assert!(

@@ -11,7 +11,7 @@ fn patch(json: &str) -> Patch {
 }
 
 #[test]
-fn an_absent_member_stays_and_a_null_one_goes() {
+fn an_absent_section_is_kept_and_a_null_one_is_cleared() {
     for json in ["{}", r#"{"properties":null}"#, r#"{"properties":{}}"#] {
         let change = read(json, false).unwrap();
         assert_eq!((change.tags, change.desired), (None, None), "{json}");

@@ -4,7 +4,7 @@ use super::*;
 
 const TWO: &str = "{\"id\":\"Köln\"}\n\n{\"id\":\"b\"}";
 
-/// Lines with what stands on them: a document, or `!` and what is wrong.
+/// Returns each line number with its document, or with `!` and the error.
 fn read(bytes: &[u8], piece: usize) -> Vec<(u64, String)> {
     let mut reader = Reader::new(1);
     let mut items: Vec<Item> = bytes
@@ -63,14 +63,14 @@ fn documents_are_found_in_lists_and_over_several_lines_and_in_tables() {
 }
 
 #[test]
-fn a_line_that_is_no_text_is_told_and_the_others_are_read() {
+fn an_undecodable_line_is_reported_and_the_others_are_read() {
     let found = read(b"{\"id\":\"a\"}\n{\"id\":\"K\xf6ln\"}\n{\"id\":\"b\"}\n", 7);
     assert_eq!(found.len(), 3, "{found:?}");
     assert!(found[1].1.starts_with("!line 2 is not UTF-8"), "{found:?}");
 }
 
 #[test]
-fn a_body_without_documents_is_told_once() {
+fn a_body_without_documents_is_reported_once() {
     let found = read(b"dear hub,\nplease make\nme some devices\n", 9);
     assert_eq!(found.len(), 1, "{found:?}");
     assert!(found[0].1.contains("neither"), "{found:?}");

@@ -66,7 +66,7 @@ fn a_malformed_batch_is_refused() {
 }
 
 #[test]
-fn the_message_at_fault_is_named_by_its_place() {
+fn an_invalid_message_is_identified_by_its_index() {
     let json = r#"[{"body":""},{"body":"","properties":{"plain":"v"}}]"#;
     let error = parse_batch(json.as_bytes(), &Limits::default()).unwrap_err();
     assert!(error.to_string().contains("message 1: plain"), "{error}");

@@ -27,11 +27,11 @@ const NOT_IN_NAMES: &AsciiSet = &CONTROLS
     .add(b'{')
     .add(b'}');
 const NOT_IN_ENCODED_VALUES: &AsciiSet = &CONTROLS.add(b'%');
-/// How the `User-Agent` of the Node SDK begins. Node reads the values of headers as Latin-1.
+/// The prefix of the Node SDK's `User-Agent`. Node decodes header values as Latin-1.
 const NODE_SDK: &[u8] = b"azure-iot-device/";
 
-/// Writes the headers that the device SDKs read, and gives the names that have to be spelt and ordered as they are
-/// here. What a header cannot carry to this client is percent-encoded.
+/// Writes the headers that the device SDKs read, and returns the names whose case and order must be preserved.
+/// Characters that a header cannot carry to this client are percent-encoded.
 pub(crate) fn describe(
     request: &HeaderMap,
     response: &mut HttpResponseBuilder,
@@ -70,7 +70,7 @@ pub(crate) fn describe(
     spelt
 }
 
-/// `to` of a message.
+/// Returns the `to` property of a message for `identity`.
 fn recipient(identity: &Identity) -> String {
     match &identity.module {
         None => format!("/devices/{}/messages/deviceBound", identity.device),
@@ -81,7 +81,7 @@ fn recipient(identity: &Identity) -> String {
     }
 }
 
-/// The header of a system property that its sender has set.
+/// Returns the header of a system property that its sender has set.
 fn name(property: SystemProperty) -> Option<&'static str> {
     Some(match property {
         SystemProperty::MessageId => "iothub-messageid",

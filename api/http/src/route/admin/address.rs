@@ -30,7 +30,7 @@ pub(crate) async fn list(call: Call) -> Answer {
     respond::document(&Vec::from_iter(addresses))
 }
 
-/// Gives a hub an address; answers with all addresses once a node holds it. Roost's own.
+/// Adds a floating IP to a hub; returns all addresses once a node holds it. Roost's own.
 ///
 /// Refused with 409 if none of the hub's nodes may hold it, or another machine or hub has it.
 #[cfg_attr(test, utoipa::path(put, path = "/admin/hubs/{name}/addresses/{ip}", tag = "admin", operation_id = "addAddress",
@@ -51,7 +51,7 @@ pub(crate) async fn add(mut call: Call) -> Answer {
     list(call).await
 }
 
-/// Takes an address from a hub, and ends the connections to it. Roost's own.
+/// Removes a floating IP from a hub, and closes the connections to it. Roost's own.
 #[cfg_attr(test, utoipa::path(delete, path = "/admin/hubs/{name}/addresses/{ip}", tag = "admin", operation_id = "removeAddress",
     params(("name" = String, Path, description = "Name or alias of the hub"),
         ("ip" = String, Path, description = "An IPv4 or IPv6 address")),
@@ -65,9 +65,9 @@ pub(crate) async fn remove(mut call: Call) -> Answer {
     respond::nothing()
 }
 
-/// Moves an address to another of its hub's nodes; answers with all addresses once it is there. Roost's own.
+/// Moves an address to another of its hub's nodes; returns all addresses once it is there. Roost's own.
 ///
-/// The connections to it end, so a request that came over this address gets no answer.
+/// The connections to it end, so a request that came over this address gets no response.
 #[cfg_attr(test, utoipa::path(post, path = "/admin/hubs/{name}/addresses/{ip}/move", tag = "admin", operation_id = "moveAddress",
     params(("name" = String, Path, description = "Name or alias of the hub"),
         ("ip" = String, Path, description = "An IPv4 or IPv6 address")),
@@ -86,7 +86,7 @@ pub(crate) async fn relocate(mut call: Call) -> Answer {
     list(call).await
 }
 
-/// Spreads the addresses evenly over the nodes of their hubs; answers with all addresses. Roost's own.
+/// Spreads the addresses evenly over the nodes of their hubs; returns all addresses. Roost's own.
 #[cfg_attr(test, utoipa::path(post, path = "/admin/addresses/spread", tag = "admin", operation_id = "spreadAddresses",
     responses(
         (status = 200, body = Vec<AddressStatus>), (status = 400, body = ErrorBody), (status = 401, body = ErrorBody),
@@ -102,7 +102,7 @@ fn address_of_path(call: &Call) -> Result<IpAddr, ApiError> {
     given.parse().map_err(|_| {
         let given: String = given.chars().take(64).collect();
         ApiError::invalid(format!(
-            "{given} is no IP address; write it without a prefix length or a port"
+            "{given} is not an IP address; write it without a prefix length or a port"
         ))
     })
 }

@@ -19,8 +19,8 @@ const MAX_ADDRESS_CHARS: usize = 259;
 
 /// Shows the cluster as the leaders of its groups know it. Roost's own.
 ///
-/// `problems` names what is not as it should be, `notes` what else an operator should know. `needed` tells why a node
-/// must not be stopped at the moment, and is null where it may.
+/// `problems` lists faults, and `notes` lists warnings. `needed` says why a node must not be stopped now, and is null
+/// if it may be.
 #[cfg_attr(test, utoipa::path(get, path = "/admin/cluster", tag = "admin", operation_id = "getCluster",
     params(("hub" = Option<String>, Query, description = "Name or alias of a hub; the first hub when absent")),
     responses(
@@ -34,9 +34,8 @@ pub(crate) async fn status(mut call: Call) -> Answer {
 
 /// Compares all replicas of a partition. Roost's own.
 ///
-/// Gives a checksum of all rows by node, as of the same entry of the partition's log: equal
-/// replicas have equal ones. It is null for a node that does not answer. Every replica reads all
-/// its rows for it, which takes a while.
+/// Returns each node's checksum of all rows at the same log entry, or null for a node that does not respond. Identical
+/// replicas have equal checksums. This is slow, because every replica reads all its rows.
 #[cfg_attr(test, utoipa::path(get, path = "/admin/cluster/partitions/{p}/checksums", tag = "admin",
     operation_id = "compareReplicas",
     params(("p" = u16, Path, description = "Number of the partition, from 0"),
@@ -51,7 +50,7 @@ pub(crate) async fn compare(mut call: Call) -> Answer {
     respond::document(&call.admin()?.compare(partition).await?)
 }
 
-/// Takes a running node into the cluster; answers with the cluster as it then is. Roost's own.
+/// Adds a running node to the cluster; returns the new status. Roost's own.
 ///
 /// Refused with 409 when the node does not answer at the address.
 #[cfg_attr(test, utoipa::path(post, path = "/admin/cluster/nodes", tag = "admin", operation_id = "joinNode",
@@ -63,17 +62,17 @@ pub(crate) async fn compare(mut call: Call) -> Answer {
 pub(crate) async fn join(mut call: Call) -> Answer {
     let request: JoinNode = call.json().await?;
     let (Some(id), Some(address)) = (request.id, request.address) else {
-        return Err(ApiError::missing("a node has an id and an address"));
+        return Err(ApiError::missing("id and address are required"));
     };
     if id == 0 {
-        return Err(ApiError::invalid("the id of a node is at least 1"));
+        return Err(ApiError::invalid("a node id must be at least 1"));
     }
     check_address(&address)?;
     Record::set_subject(&call.request, &format!("{id} at {address}"));
     respond::document(&call.admin()?.join(NodeId(id), address).await?)
 }
 
-/// Takes a node out of the cluster. Roost's own.
+/// Removes a node from the cluster. Roost's own.
 #[cfg_attr(test, utoipa::path(delete, path = "/admin/cluster/nodes/{id}", tag = "admin",
     operation_id = "removeNode",
     params(("id" = u64, Path, description = "Id of the node")),
@@ -90,9 +89,9 @@ pub(crate) async fn remove(call: Call) -> Answer {
     respond::nothing()
 }
 
-/// Finishes an upgrade; answers with the level at which the cluster works then. Roost's own.
+/// Finishes an upgrade; returns the cluster's new level. Roost's own.
 ///
-/// Refused with 409 until every node runs the new release. Afterwards none can go back to the one before.
+/// Refused with 409 until every node runs the new release. Afterwards no node can roll back.
 #[cfg_attr(test, utoipa::path(post, path = "/admin/cluster/upgrade", tag = "admin",
     operation_id = "finishUpgrade",
     responses(
@@ -103,7 +102,7 @@ pub(crate) async fn upgrade(call: Call) -> Answer {
     respond::document(&call.admin()?.upgrade().await?)
 }
 
-/// Makes the cluster key, or replaces it. Roost's own.
+/// Creates or replaces the cluster key. Roost's own.
 ///
 /// From then on `/admin/cluster`, `/admin/hubs` and `/admin/addresses` accept only this key. It is shown once.
 #[cfg_attr(test, utoipa::path(post, path = "/admin/cluster/key", tag = "admin", operation_id = "replaceClusterKey",
@@ -134,7 +133,7 @@ fn check_address(address: &str) -> Result<(), ApiError> {
     {
         Ok(())
     } else {
-        Err(ApiError::invalid("the address of a node is host:port"))
+        Err(ApiError::invalid("a node address must be host:port"))
     }
 }
 

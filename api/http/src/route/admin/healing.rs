@@ -20,7 +20,7 @@ pub(crate) async fn get(call: Call) -> Answer {
     respond::document(&healing_document(call.edge().unit().cluster().healing()))
 }
 
-/// Turns self-healing on or off, or changes its delay; answers with the whole setting. Roost's own.
+/// Turns self-healing on or off, or changes its delay; returns the whole setting. Roost's own.
 ///
 /// Refused with 409 until an upgrade is finished.
 #[cfg_attr(test, utoipa::path(put, path = "/admin/cluster/healing", tag = "admin", operation_id = "setHealing",

@@ -13,10 +13,10 @@ use crate::dto::ErrorBody;
 use crate::error::ApiError;
 use crate::respond::{self, Answer};
 
-/// Bytes a second. A smaller number was most likely meant with a unit.
-const LEAST_RATE: u64 = 64 << 10;
+/// In bytes per second. A smaller number probably lacks its unit.
+const MIN_RATE: u64 = 64 << 10;
 
-/// Tells how far a hub's move is. Roost's own.
+/// Reports the progress of a hub's move. Roost's own.
 ///
 /// 404 when the hub is not moving.
 #[cfg_attr(test, utoipa::path(get, path = "/admin/hubs/{name}/move", tag = "admin", operation_id = "getHubMove",
@@ -42,10 +42,10 @@ pub(crate) async fn get(mut call: Call) -> Answer {
     })
 }
 
-/// Begins to move a hub with its addresses to other nodes, while it serves. Roost's own.
+/// Starts moving a hub and its floating IPs to other nodes, while it stays online. Roost's own.
 ///
-/// Refused with 409 while another move is under way, if a partition has no leader, and if a new node is down or lacks
-/// room. The same `to` with a `rate` changes the rate of the move that is under way. A hub that lives on these nodes
+/// Refused with 409 while another move is in progress, if a partition has no leader, and if a new node is down or lacks
+/// room. The same `to` with a `rate` changes the rate of the move that is in progress. A hub that lives on these nodes
 /// already is only confined to them.
 #[cfg_attr(test, utoipa::path(post, path = "/admin/hubs/{name}/move", tag = "admin", operation_id = "moveHub",
     params(("name" = String, Path, description = "Name or alias of the hub")),
@@ -65,9 +65,9 @@ pub(crate) async fn begin(mut call: Call) -> Answer {
         node_set(request.to),
         request.rate.unwrap_or(DEFAULT_MOVE_RATE),
     );
-    if rate < LEAST_RATE {
+    if rate < MIN_RATE {
         return Err(ApiError::invalid(format!(
-            "rate is at least {LEAST_RATE} bytes a second"
+            "rate must be at least {MIN_RATE} bytes per second"
         )));
     }
     let nodes: Vec<u64> = to.iter().map(|node| node.get()).collect();
@@ -88,7 +88,7 @@ pub(crate) async fn begin(mut call: Call) -> Answer {
     respond::with_status(StatusCode::ACCEPTED, &AcceptedMove { rate, to: nodes })
 }
 
-/// Gives a move up; the new nodes drop what they have. Roost's own.
+/// Aborts a move; the new nodes discard the copied data. Roost's own.
 ///
 /// Refused with 409 once the move has switched to them.
 #[cfg_attr(test, utoipa::path(delete, path = "/admin/hubs/{name}/move", tag = "admin", operation_id = "abortHubMove",

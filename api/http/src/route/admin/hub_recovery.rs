@@ -25,7 +25,7 @@ use crate::error::ApiError;
 use crate::query::Query;
 use crate::respond::{self, Answer};
 
-/// A backup of which nothing arrives for so long counts as cut off.
+/// An upload that is idle for this long is treated as truncated.
 const UPLOAD_IDLE_TIMEOUT: Duration = Duration::from_secs(60);
 /// Chunks of the body that are read ahead of the disk.
 const READ_AHEAD: usize = 16;
@@ -36,7 +36,7 @@ const READ_AHEAD: usize = 16;
 /// of its names. The cluster is unchanged then.
 #[cfg_attr(test, utoipa::path(post, path = "/admin/restore", tag = "admin", operation_id = "restoreHub",
     params(("name" = Option<String>, Query, description = "Another name; the hub then has no aliases"),
-        ("nodes" = Option<String>, Query, description = "The nodes on which it is to live, such as `4,5,6`"),
+        ("nodes" = Option<String>, Query, description = "The nodes that may host it, such as `4,5,6`"),
         ("homes" = Option<bool>, Query, description = "Confines it to the nodes that the backup names"),
         ("addresses" = Option<bool>, Query, description = "Gives it the floating IPs that the backup names"),
         ("pauseRoutes" = Option<bool>, Query, description = "Pauses all its endpoints")),
@@ -59,7 +59,7 @@ pub(crate) async fn restore(mut call: Call) -> Answer {
     respond::with_status(StatusCode::CREATED, &restored)
 }
 
-/// Ends with the body, or when it breaks off or stalls; the reader then finds the backup cut off.
+/// Forwards the body until it ends, fails or stalls. In the last two cases the reader sees a truncated backup.
 async fn forward(mut payload: Payload, chunks: mpsc::Sender<Bytes>) {
     while let Ok(Some(Ok(chunk))) = timeout(UPLOAD_IDLE_TIMEOUT, payload.next()).await {
         if chunks.send(chunk).await.is_err() {
@@ -85,7 +85,7 @@ fn restore_options(query: &Query) -> Result<RestoreOptions, ApiError> {
     })
 }
 
-/// Tells what a rescue of the hub would do, and changes nothing. Roost's own.
+/// Reports what a rescue of the hub would do, and changes nothing. Roost's own.
 ///
 /// Refused with 409 if the hub has its quorum.
 #[cfg_attr(test, utoipa::path(get, path = "/admin/hubs/{name}/rescue", tag = "admin", operation_id = "planHubRescue",
@@ -100,9 +100,9 @@ pub(crate) async fn plan_rescue(mut call: Call) -> Answer {
     respond::document(&describe(plan.await??))
 }
 
-/// Retires the lost nodes, and lets each partition without a quorum go on from its best replica. Roost's own.
+/// Retires the lost nodes, and resumes each partition without a quorum from its best replica. Roost's own.
 ///
-/// Writes that only the lost nodes had are given up. Refused with 409 unless the body names what the plan lists.
+/// Writes that only the lost nodes had are lost. Refused with 409 unless the body matches the plan.
 #[cfg_attr(test, utoipa::path(post, path = "/admin/hubs/{name}/rescue", tag = "admin", operation_id = "rescueHub",
     params(("name" = String, Path, description = "Name or alias of the hub")),
     request_body = HubRescue,

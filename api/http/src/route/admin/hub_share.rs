@@ -1,4 +1,4 @@
-//! The operator's say over a hub's share of the cluster: the names that it holds, and the ceilings of its settings.
+//! Operator routes that restrict a hub: its host names and the ceilings of its settings.
 
 #[cfg(test)]
 use roost_admin::CeilingChanges;
@@ -47,12 +47,12 @@ fn ceilings_response(ceilings: Map<String, Value>) -> Answer {
     respond::document(&ceilings.map_err(ApiError::internal)?)
 }
 
-/// Takes an alias from a hub, so that another one can have the name. Roost's own.
+/// Removes an alias from a hub, so that another hub can use the name. Roost's own.
 ///
-/// A hub's name can be taken, too, if it has an alias: the first one becomes its name.
+/// A hub's name can be removed, too, if it has an alias: the first one becomes its name.
 #[cfg_attr(test, utoipa::path(delete, path = "/admin/hubs/{name}/aliases/{alias}", tag = "admin", operation_id = "removeHubAlias",
     params(("name" = String, Path, description = "Name or alias of the hub"),
-        ("alias" = String, Path, description = "The alias that it is to lose")),
+        ("alias" = String, Path, description = "The alias to remove")),
     responses(
         (status = 204), (status = 400, body = ErrorBody), (status = 401, body = ErrorBody),
         (status = 404, body = ErrorBody), (status = 409, body = ErrorBody), (status = 412, body = ErrorBody),

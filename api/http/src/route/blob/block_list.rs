@@ -55,7 +55,7 @@ pub(super) fn parse(xml: &[u8]) -> Result<Vec<ListEntry>, FileFailure> {
     }
 }
 
-/// The text between the brackets of the next tag. Skips blanks, comments and the XML declaration.
+/// Returns the text between the brackets of the next tag. Skips blanks, comments and the XML declaration.
 fn next_tag<'a>(rest: &mut &'a str) -> Result<&'a str, FileFailure> {
     loop {
         let text = rest.trim_start();

@@ -1,4 +1,4 @@
-//! The token in an upload's URL. It has the fields of a storage SAS, because clients drop all others; only `sig` counts.
+//! The token in an upload's URL. It has the fields of a storage SAS, as clients drop others. Only `sig` is checked.
 
 use percent_encoding::percent_decode;
 use roost_actors::client::{OpenUpload, StartedUpload};
@@ -10,7 +10,7 @@ use crate::error::{BLOB_VERSION, BlobCode, FileFailure};
 /// How often a client may have percent-encoded a name, which may itself contain escapes.
 const MAX_DECODINGS: usize = 8;
 
-/// The query of an upload's URL.
+/// Returns the query of an upload's URL.
 pub(crate) fn sas_token(upload: &StartedUpload) -> String {
     let iso = upload.expires_at.to_iso();
     let expiry = iso.get(..19).unwrap_or_default().replace(':', "%3A");
@@ -20,7 +20,7 @@ pub(crate) fn sas_token(upload: &StartedUpload) -> String {
     )
 }
 
-/// The upload that the request's token names.
+/// Returns the upload that the request's token names.
 pub(super) async fn upload(call: &Call) -> Result<OpenUpload, FileFailure> {
     let token = call.query.get("sig")?.and_then(|text| text.parse().ok());
     let upload = call
@@ -37,9 +37,9 @@ pub(super) async fn upload(call: &Call) -> Result<OpenUpload, FileFailure> {
     Ok(upload)
 }
 
-/// Whether a client may have made this path of this name. The token alone decides which file is accessed, so this only
-/// catches a mix-up of tokens. It is loose because clients encode twice, turn blanks into plus signs, cut the name at a
-/// question mark, or repeat the container.
+/// Returns whether `path` is a plausible encoding of `name`. The token alone decides which file is accessed, so this
+/// only catches a mix-up of tokens. It is loose because clients encode twice, turn blanks into plus signs, cut the name
+/// at a question mark, or repeat the container.
 fn is_spelling_of(path: &str, name: &str) -> bool {
     let path = letters_and_digits(path);
     let paths = [

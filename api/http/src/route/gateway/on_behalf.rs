@@ -88,7 +88,7 @@ pub(crate) async fn get(mut call: Call) -> Answer {
     operation_id = "putModuleOnBehalf",
     params(("id" = String, Path, description = "The calling gateway"),
         ("If-Match" = Option<String>, Header,
-            description = "Absent: create. `*`: update what is there. A tag: update that version")),
+            description = "Absent: create. `*`: update any version. An ETag: update that version")),
     request_body = PutModuleOnBehalf,
     responses(
         (status = 200, body = ModuleDocument, headers(("ETag" = String))), (status = 400, body = ErrorBody),
@@ -101,7 +101,7 @@ pub(crate) async fn put(mut call: Call) -> Answer {
     let module = module_id("moduleId", module)?;
     Record::set_subject(&call.request, &format!("{device}/{module}"));
     let view = store(&call, device, module, request.module).await?;
-    // The status is passed on to the identity service, which takes no 201.
+    // The status is passed on to the identity service, which does not accept 201.
     module_response(StatusCode::OK, &view)
 }
 

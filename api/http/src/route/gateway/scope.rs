@@ -12,16 +12,16 @@ use crate::dto::{DeviceDocument, ModuleDocument};
 use crate::error::ApiError;
 use crate::respond::{self, Answer};
 
-/// Children in one page. The runtime asks for ten, each over a new connection, and takes any number.
+/// Children per page. The runtime asks for ten, each over a new connection, but accepts any number.
 const PAGE_SIZE: usize = 1_000;
 
 #[derive(Debug, Deserialize)]
 #[cfg_attr(test, derive(utoipa::ToSchema))]
 #[serde(rename_all = "camelCase")]
 struct ScopeRequest {
-    /// From the gateway whose scope is asked for up to the caller, with `;` between the ids.
+    /// The device ids from the target gateway up to the caller, separated by `;`.
     auth_chain: String,
-    /// From the page before.
+    /// From the previous page.
     continuation_link: Option<String>,
 }
 
@@ -107,7 +107,7 @@ pub(crate) async fn get(call: Call) -> Answer {
     identity(&call, &call.device_id()?, device, module).await
 }
 
-/// The last child of the page before.
+/// Parses a continuation token: the last child of the previous page.
 fn position(field: &str, given: Option<&str>) -> Result<Option<DeviceId>, ApiError> {
     let given = given.filter(|given| !given.is_empty());
     given.map(|given| device_id(field, given)).transpose()
@@ -117,8 +117,8 @@ fn device_id(field: &str, text: &str) -> Result<DeviceId, ApiError> {
     DeviceId::parse(text).map_err(|error| ApiError::invalid(format!("{field}: {error}")))
 }
 
-/// The first page also has the gateway and its modules. Nobody acts for the children of a disabled gateway, so it has
-/// none; a refusal would end the caller's refresh of all its scopes.
+/// Reads a page of a gateway's children. The first page also has the gateway and its modules. A disabled gateway is
+/// reported without children rather than refused, which would abort the caller's refresh of all its scopes.
 async fn page(call: &Call, gateway: &DeviceId, after: Option<DeviceId>) -> Result<Scope, ApiError> {
     let (hub, mut scope) = (call.hub(), Scope::default());
     let own = Identity::device(gateway.clone());

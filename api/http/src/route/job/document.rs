@@ -196,7 +196,7 @@ fn targets(
     }
 }
 
-/// The Azure CLI writes the number as a string.
+/// Parses `maxExecutionTimeInSeconds`, which the Azure CLI sends as a string.
 fn duration(given: Option<Value>) -> Result<Option<Duration>, ApiError> {
     let seconds = match given {
         None => return Ok(None),
@@ -257,7 +257,7 @@ impl From<JobView> for JobDocument {
             created_time: job.created_at.to_iso(),
             start_time: spec.start_at.to_iso(),
             end_time: job.ended_at.map(Timestamp::to_iso),
-            max_execution_time_in_seconds: spec.max_duration.map(|most| most.as_secs()),
+            max_execution_time_in_seconds: spec.max_duration.map(|limit| limit.as_secs()),
             update_twin,
             cloud_to_device_method,
             failure_reason: job.reason.clone().filter(|_| job.status() == "failed"),
@@ -275,7 +275,7 @@ impl From<JobView> for JobDocument {
     }
 }
 
-/// The answer to `?dryRun=true`.
+/// Returns the response to `?dryRun=true`.
 pub(crate) fn preview_document(preview: &Preview) -> Value {
     json!({
         "deviceCount": preview.devices,

@@ -1,4 +1,4 @@
-//! The answer of `POST /twins/{id}/methods`.
+//! The response of `POST /twins/{id}/methods`.
 
 use roost_actors::client::MethodAnswer;
 use roost_model::ErrorCode;
@@ -7,12 +7,12 @@ use serde_json::value::RawValue;
 
 use crate::error::ApiError;
 
-/// The device's answer to a direct method.
+/// The device's response to a direct method.
 #[derive(Debug, Serialize)]
 #[cfg_attr(test, derive(utoipa::ToSchema))]
 #[cfg_attr(test, schema(as = DirectMethodResponse))]
 pub(crate) struct MethodAnswerDocument {
-    /// The device's own number.
+    /// The status code that the device chose.
     pub(crate) status: i32,
     /// The device's JSON.
     #[cfg_attr(test, schema(value_type = serde_json::Value))]
@@ -59,7 +59,7 @@ mod tests {
     }
 
     #[test]
-    fn nothing_is_null() {
+    fn an_empty_payload_is_null() {
         for nothing in [&b""[..], b" ", b"null"] {
             let null = r#"{"status":-1,"payload":null}"#;
             assert_eq!(document(nothing), Ok(null.to_owned()));

@@ -10,13 +10,13 @@ use serde_json::value::RawValue;
 
 use crate::error::ApiError;
 
-/// The invocation of a direct method. Job documents call the time `timeoutInSeconds`; both names are taken.
+/// A direct method invocation. Job documents call the response timeout `timeoutInSeconds`; both names are accepted.
 #[derive(Debug, Deserialize)]
 #[cfg_attr(test, derive(utoipa::ToSchema))]
 #[cfg_attr(test, schema(as = DirectMethodRequest))]
 #[serde(rename_all = "camelCase")]
 pub(crate) struct MethodRequest {
-    /// In the device's own words.
+    /// A name that the device defines.
     pub(crate) method_name: Option<String>,
     /// Any JSON, up to 128 KiB. Absent: the device gets an empty body, and for `null` it gets `null`.
     #[serde(default, deserialize_with = "given")]
@@ -32,12 +32,12 @@ pub(crate) struct MethodRequest {
     pub(crate) connect_timeout_in_seconds: Option<u32>,
 }
 
-/// Tells `null` from nothing at all.
+/// Distinguishes an explicit `null` from an absent field.
 fn given<'de, D: Deserializer<'de>>(deserializer: D) -> Result<Option<Box<RawValue>>, D::Error> {
     Box::deserialize(deserializer).map(Some)
 }
 
-/// A whole number, or the text of one: the Azure CLI writes `"30"`.
+/// Deserializes an integer or a numeric string: the Azure CLI sends `"30"`.
 fn number<'de, D: Deserializer<'de>>(deserializer: D) -> Result<Option<u32>, D::Error> {
     #[derive(Deserialize)]
     #[serde(untagged, expecting = "a whole number of seconds is needed")]
@@ -49,16 +49,16 @@ fn number<'de, D: Deserializer<'de>>(deserializer: D) -> Result<Option<u32>, D::
         .map(|given| match given {
             Given::Number(number) => Ok(number),
             Given::Text(text) => text.trim().parse().map_err(|_| {
-                D::Error::custom(format_args!("{text:?} is no whole number of seconds"))
+                D::Error::custom(format_args!("{text:?} is not a whole number of seconds"))
             }),
         })
         .transpose()
 }
 
 impl MethodRequest {
-    /// Errors: ArgumentNull without a name, ArgumentInvalid for a name or a time that cannot be,
-    /// MessageTooLarge for a payload above `largest` bytes.
-    pub(crate) fn into_call(self, largest: usize) -> Result<MethodCall, ApiError> {
+    /// Errors: ArgumentNull without a name, ArgumentInvalid for an invalid name or timeout, MessageTooLarge for a
+    /// payload above `max_bytes`.
+    pub(crate) fn into_call(self, max_bytes: usize) -> Result<MethodCall, ApiError> {
         let name = self.method_name.filter(|name| !name.is_empty());
         let name = name.ok_or_else(|| ApiError::missing("methodName is needed"))?;
         if name.chars().count() > limits::MAX_METHOD_NAME_CHARS {
@@ -68,11 +68,11 @@ impl MethodRequest {
             )));
         }
         let payload = self.payload.as_deref().map_or("", RawValue::get);
-        if payload.len() > largest {
+        if payload.len() > max_bytes {
             return Err(ApiError::new(
                 ErrorCode::MessageTooLarge,
                 format!(
-                    "the payload has {} bytes, at most {largest} are allowed",
+                    "the payload has {} bytes, at most {max_bytes} are allowed",
                     payload.len()
                 ),
             ));

@@ -9,7 +9,7 @@
 //!  data: {"cursor":…,"skipped":0,"more":false,"unavailable":[]}
 //! ```
 //!
-//! The stream is pulled: the next batch is read when the socket has taken the last one.
+//! The next batch is read only after the previous one has been written to the socket.
 
 use std::convert::Infallible;
 use std::fmt::Write as _;
@@ -31,7 +31,7 @@ use crate::{headers, metrics};
 
 /// The idle time after which the position is sent: proxies drop silent connections.
 const KEEP_ALIVE_INTERVAL: Duration = Duration::from_secs(15);
-/// The most records of one piece of a stream.
+/// The maximum number of records per batch.
 const BATCH_RECORDS: usize = 500;
 
 /// A reader whose records are JSON documents.
@@ -91,13 +91,13 @@ fn event_stream<R: Records>(call: &Call, mut reader: R) -> HttpResponse {
 
 async fn next_events<R: Records>(reader: &mut R, caller: &Caller) -> Result<String, ApiError> {
     let read = caller.within_token(reader.read(BATCH_RECORDS, KEEP_ALIVE_INTERVAL));
-    // The credential was accepted once, so the caller may know why that is over.
+    // The caller was authenticated earlier, so it may learn why its credential is no longer valid.
     let batch = read
         .await
         .map_err(|refusal| ApiError::new(refusal.code(), refusal.to_string()))??;
     let mut text = String::new();
     for (json, cursor) in &batch.entries {
-        // Writing to a String can't fail. Compact JSON has no line break, so one `data` line does.
+        // Writing to a String can't fail. Compact JSON has no line break, so one `data` line is enough.
         let _ = write!(text, "id: {cursor}\ndata: {json}\n\n");
     }
     Ok(text + &position_event(&batch.position))

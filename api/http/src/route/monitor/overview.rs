@@ -1,4 +1,4 @@
-//! `/admin/overview`: the numbers of a hub from all nodes.
+//! `/admin/overview`: the statistics of a hub from all nodes.
 
 use roost_admin::monitor::Overview;
 

@@ -25,7 +25,7 @@ pub(super) struct Parameters {
     pub(super) text: Option<String>,
     pub(super) start: Start,
     pub(super) rate: Option<NonZeroU32>,
-    /// The most records of a page.
+    /// The maximum number of records per page.
     pub(super) max: usize,
     /// How long a page waits for its first record.
     pub(super) wait: Duration,
@@ -99,9 +99,9 @@ fn start(query: &Query) -> Result<Start, ApiError> {
     }
 }
 
-/// The value that has this name, in any case.
+/// Finds a value by its name, case-insensitively.
 ///
-/// Errors: ArgumentInvalid, with the names that there are.
+/// Errors: ArgumentInvalid, listing the valid names.
 pub(super) fn named<T: Copy>(
     parameter: &str,
     given: &str,

@@ -29,7 +29,7 @@ pub(crate) struct MergedEventPage {
 /// Reads the events of all partitions as one stream, filtered at the server. Roost's own.
 ///
 /// A request with `Accept: text/event-stream` gets server-sent events instead of a page. The id of each is a cursor,
-/// and an event named `position` follows each batch. Without `rate` no event that is kept is left out or repeated.
+/// and an event named `position` follows each batch. Without `rate` no retained event is skipped or repeated.
 #[cfg_attr(test, utoipa::path(get, path = "/messages/events/merged", tag = "events", operation_id = "readMergedEvents",
     params(
         ("device" = Option<Vec<String>>, Query, description = "Only this device and its modules; may be repeated"),
@@ -42,16 +42,16 @@ pub(crate) struct MergedEventPage {
         ("from" = Option<String>, Query,
             description = "Where to begin: `latest` (the default), `earliest`, or after a time in ISO 8601"),
         ("last" = Option<u64>, Query, minimum = 1, maximum = 1000,
-            description = "Begin with so many of the newest events that match, among the last 5,000 of each \
+            description = "Begin with this many of the newest events that match, among the last 5,000 of each \
                 partition"),
-        ("cursor" = Option<String>, Query, description = "Go on from an earlier page or event, at any node"),
+        ("cursor" = Option<String>, Query, description = "Resume from an earlier page or event, at any node"),
         ("rate" = Option<u64>, Query, minimum = 1, maximum = 10000,
-            description = "At most so many events a second, the newest; the others are counted in `skipped`"),
+            description = "At most this many events per second (the newest); the others are counted in `skipped`"),
         ("max" = Option<u64>, Query, minimum = 1, maximum = 1000,
-            description = "At most so many events in a page; `last` or 100 by default"),
+            description = "At most this many events in a page; `last` or 100 by default"),
         ("wait" = Option<u64>, Query, maximum = 60,
             description = "Seconds that a page waits for an event when there is none; 0 by default"),
-        ("Last-Event-ID" = Option<String>, Header, description = "A cursor that wins over the query's")),
+        ("Last-Event-ID" = Option<String>, Header, description = "A cursor that overrides the one in the query")),
     responses(
         (status = 200, content((MergedEventPage = "application/json"), (EventDocument = "text/event-stream"))),
         (status = 400, body = ErrorBody), (status = 401, body = ErrorBody),

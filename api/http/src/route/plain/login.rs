@@ -34,7 +34,7 @@ pub(crate) struct LoginUpdate {
     secondary_password_hash: Option<String>,
 }
 
-/// Tells null from an absent field.
+/// Distinguishes an explicit `null` from an absent field.
 fn present<'de, D: Deserializer<'de>>(deserializer: D) -> Result<Option<Option<String>>, D::Error> {
     Option::deserialize(deserializer).map(Some)
 }
@@ -51,14 +51,14 @@ pub(crate) async fn get(call: Call) -> Answer {
     respond::document(&MqttLogin::from(view.login))
 }
 
-/// Sets a device's profile and passwords for plain MQTT. Connections that rely on what has changed are cut when the
-/// answer comes. A profile with `children` makes the device an Edge device. Roost's own.
+/// Sets a device's profile and passwords for plain MQTT. Connections that rely on what has changed are closed before
+/// the response. A profile with `children` makes the device an Edge device. Roost's own.
 #[cfg_attr(test, utoipa::path(put, path = "/devices/{id}/mqtt", tag = "registry", operation_id = "putMqttLogin",
     params(("id" = String, Path, description = "The device's id")),
     request_body = LoginUpdate,
     responses(
         (status = 200, body = MqttLogin),
-        (status = 400, description = "An unknown profile, an invalid password, or an id that cannot stand in the \
+        (status = 400, description = "An unknown profile, an invalid password, or an id that cannot be used in the \
             profile's topics", body = ErrorBody),
         (status = 401, body = ErrorBody), (status = 404, body = ErrorBody),
         (status = 503, body = ErrorBody))))]

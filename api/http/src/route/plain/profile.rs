@@ -77,7 +77,7 @@ pub(crate) async fn get(call: Call) -> Answer {
 #[cfg_attr(test, utoipa::path(put, path = "/admin/profiles/{name}", tag = "admin", operation_id = "putProfile",
     params(
         ("name" = String, Path, description = "1 to 64 letters, digits, `-`, `.` or `_`"),
-        ("If-Match" = Option<String>, Header, description = "`*` or the tag of the version")),
+        ("If-Match" = Option<String>, Header, description = "`*` or an ETag")),
     request_body(content = Object, description = "The profile's fields. `name`, `builtIn` and `etag` are ignored"),
     responses(
         (status = 200, description = "Replaced", body = ProfileDocument, headers(("ETag" = String))),
@@ -101,7 +101,7 @@ pub(crate) async fn put(mut call: Call) -> Answer {
 #[cfg_attr(test, utoipa::path(delete, path = "/admin/profiles/{name}", tag = "admin", operation_id = "deleteProfile",
     params(
         ("name" = String, Path, description = "Name of the profile, case-sensitive"),
-        ("If-Match" = Option<String>, Header, description = "`*` or the tag of the version")),
+        ("If-Match" = Option<String>, Header, description = "`*` or an ETag")),
     responses(
         (status = 204),
         (status = 400, description = "The profile is built in, or a device has it", body = ErrorBody),
@@ -113,7 +113,7 @@ pub(crate) async fn delete(call: Call) -> Answer {
     respond::nothing()
 }
 
-/// Takes what [`get`] returns, too.
+/// Parses a profile, ignoring the read-only fields that [`get`] adds.
 fn parse(mut json: Value) -> Result<Profile, ApiError> {
     if let Some(fields) = json.as_object_mut() {
         fields.retain(|name, _| !matches!(name.as_str(), "name" | "builtIn" | "etag"));

@@ -12,7 +12,7 @@ use crate::dto::ErrorBody;
 use crate::error::{ApiError, Code};
 use crate::respond::{self, Answer};
 
-/// A page ends with the message that passes this many bytes of payloads.
+/// A page ends once its payloads reach this size.
 const PAGE_BYTES: usize = 1 << 20;
 
 /// Retained messages in the order of their topics.
@@ -101,7 +101,7 @@ async fn read_page(mut scan: RetainedScan, max: usize) -> Result<Page, ApiError>
     Ok(page)
 }
 
-/// Deletes the retained message of a topic. Subscribers are not told. Roost's own.
+/// Deletes the retained message of a topic. Subscribers are not notified. Roost's own.
 #[cfg_attr(test, utoipa::path(delete, path = "/messages/retained", tag = "service", operation_id = "deleteRetained",
     params(("topic" = String, Query, description = "The topic, percent-encoded")),
     responses(

@@ -1,4 +1,4 @@
-//! `/enrollments`: the devices that may register, one by one.
+//! `/enrollments`: individual enrollments.
 
 use actix_web::http::StatusCode;
 #[cfg(test)]
@@ -16,7 +16,7 @@ use crate::respond::{self, Answer};
 /// Lists individual enrollments.
 #[cfg_attr(test, utoipa::path(post, path = "/enrollments/query", tag = "registry", operation_id = "queryEnrollments",
     params(("x-ms-max-item-count" = Option<u32>, Header, minimum = 1, description = "100 by default, 1,000 at most"),
-        ("x-ms-continuation" = Option<String>, Header, description = "From the answer before"),
+        ("x-ms-continuation" = Option<String>, Header, description = "From the previous response"),
         ("includeKeys" = Option<bool>, Query, description = "Roost's own: with keys and certificates; needs RegistryWrite")),
     request_body = EnrollmentQuery,
     responses(
@@ -38,7 +38,7 @@ pub(crate) async fn bulk(call: Call) -> Answer {
 
 /// Reads an individual enrollment, without its keys.
 #[cfg_attr(test, utoipa::path(get, path = "/enrollments/{id}", tag = "registry", operation_id = "getEnrollment",
-    params(("id" = String, Path, description = "Registration id, in any case")),
+    params(("id" = String, Path, description = "Registration id, ignoring case")),
     responses(
         (status = 200, body = Enrollment, headers(("ETag" = String))), (status = 400, body = ErrorBody),
         (status = 401, body = ErrorBody), (status = 404, body = ErrorBody), (status = 503, body = ErrorBody))))]
@@ -52,7 +52,7 @@ pub(crate) async fn get(call: Call) -> Answer {
 
 /// Creates or replaces an individual enrollment. An initial twin needs ServiceConnect too, and a webhook all permissions.
 #[cfg_attr(test, utoipa::path(put, path = "/enrollments/{id}", tag = "registry", operation_id = "putEnrollment",
-    params(("id" = String, Path, description = "Registration id, in any case"), ("If-Match" = Option<String>, Header)),
+    params(("id" = String, Path, description = "Registration id, ignoring case"), ("If-Match" = Option<String>, Header)),
     request_body = Enrollment,
     responses(
         (status = 200, body = Enrollment, headers(("ETag" = String))), (status = 400, body = ErrorBody),
@@ -64,7 +64,7 @@ pub(crate) async fn put(call: Call) -> Answer {
 
 /// Deletes an individual enrollment. Identities and registrations stay.
 #[cfg_attr(test, utoipa::path(delete, path = "/enrollments/{id}", tag = "registry", operation_id = "deleteEnrollment",
-    params(("id" = String, Path, description = "Registration id, in any case"), ("If-Match" = Option<String>, Header)),
+    params(("id" = String, Path, description = "Registration id, ignoring case"), ("If-Match" = Option<String>, Header)),
     responses(
         (status = 204), (status = 400, body = ErrorBody), (status = 401, body = ErrorBody),
         (status = 404, body = ErrorBody), (status = 412, body = ErrorBody), (status = 503, body = ErrorBody))))]
@@ -82,7 +82,7 @@ pub(crate) async fn delete(call: Call) -> Answer {
 /// Reads the keys or certificates of an individual enrollment.
 #[cfg_attr(test, utoipa::path(post, path = "/enrollments/{id}/attestationmechanism", tag = "registry",
     operation_id = "getEnrollmentAttestation",
-    params(("id" = String, Path, description = "Registration id, in any case")),
+    params(("id" = String, Path, description = "Registration id, ignoring case")),
     responses(
         (status = 200, body = Attestation), (status = 400, body = ErrorBody), (status = 401, body = ErrorBody),
         (status = 404, body = ErrorBody), (status = 503, body = ErrorBody))))]

@@ -16,7 +16,7 @@ use crate::respond::{self, Answer};
 /// Lists enrollment groups.
 #[cfg_attr(test, utoipa::path(post, path = "/enrollmentGroups/query", tag = "registry", operation_id = "queryEnrollmentGroups",
     params(("x-ms-max-item-count" = Option<u32>, Header, minimum = 1, description = "100 by default, 1,000 at most"),
-        ("x-ms-continuation" = Option<String>, Header, description = "From the answer before"),
+        ("x-ms-continuation" = Option<String>, Header, description = "From the previous response"),
         ("includeKeys" = Option<bool>, Query, description = "Roost's own: with keys and certificates; needs RegistryWrite")),
     request_body = EnrollmentQuery,
     responses(
@@ -38,7 +38,7 @@ pub(crate) async fn bulk(call: Call) -> Answer {
 
 /// Reads an enrollment group, without its keys.
 #[cfg_attr(test, utoipa::path(get, path = "/enrollmentGroups/{id}", tag = "registry", operation_id = "getEnrollmentGroup",
-    params(("id" = String, Path, description = "Group id, in any case")),
+    params(("id" = String, Path, description = "Group id, ignoring case")),
     responses(
         (status = 200, body = Enrollment, headers(("ETag" = String))), (status = 400, body = ErrorBody),
         (status = 401, body = ErrorBody), (status = 404, body = ErrorBody), (status = 503, body = ErrorBody))))]
@@ -52,7 +52,7 @@ pub(crate) async fn get(call: Call) -> Answer {
 
 /// Creates or replaces an enrollment group. An initial twin needs ServiceConnect too, and a webhook all permissions.
 #[cfg_attr(test, utoipa::path(put, path = "/enrollmentGroups/{id}", tag = "registry", operation_id = "putEnrollmentGroup",
-    params(("id" = String, Path, description = "Group id, in any case"), ("If-Match" = Option<String>, Header)),
+    params(("id" = String, Path, description = "Group id, ignoring case"), ("If-Match" = Option<String>, Header)),
     request_body = Enrollment,
     responses(
         (status = 200, body = Enrollment, headers(("ETag" = String))), (status = 400, body = ErrorBody),
@@ -64,7 +64,7 @@ pub(crate) async fn put(call: Call) -> Answer {
 
 /// Deletes an enrollment group. Identities and registrations stay.
 #[cfg_attr(test, utoipa::path(delete, path = "/enrollmentGroups/{id}", tag = "registry", operation_id = "deleteEnrollmentGroup",
-    params(("id" = String, Path, description = "Group id, in any case"), ("If-Match" = Option<String>, Header)),
+    params(("id" = String, Path, description = "Group id, ignoring case"), ("If-Match" = Option<String>, Header)),
     responses(
         (status = 204), (status = 400, body = ErrorBody), (status = 401, body = ErrorBody),
         (status = 404, body = ErrorBody), (status = 412, body = ErrorBody), (status = 503, body = ErrorBody))))]
@@ -82,7 +82,7 @@ pub(crate) async fn delete(call: Call) -> Answer {
 /// Reads the keys or certificates of an enrollment group.
 #[cfg_attr(test, utoipa::path(post, path = "/enrollmentGroups/{id}/attestationmechanism", tag = "registry",
     operation_id = "getEnrollmentGroupAttestation",
-    params(("id" = String, Path, description = "Group id, in any case")),
+    params(("id" = String, Path, description = "Group id, ignoring case")),
     responses(
         (status = 200, body = Attestation), (status = 400, body = ErrorBody), (status = 401, body = ErrorBody),
         (status = 404, body = ErrorBody), (status = 503, body = ErrorBody))))]

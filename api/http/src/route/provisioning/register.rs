@@ -78,7 +78,7 @@ fn applicant(call: &mut Call) -> Result<Applicant, ApiError> {
         scope: call.params.get("scope"),
         registration_id: call.params.get("id"),
     };
-    // Unusable certificates are refused as none are.
+    // An unusable certificate is treated as no credential.
     let credential = certificate::credential(&call.request).unwrap_or(Credential::None);
     let applicant = Applicant::new(call.edge(), address, credential)?;
     call.set_edge(applicant.edge().clone());

@@ -13,7 +13,7 @@ use crate::respond::{self, Answer};
 
 /// Reads the state of a registration.
 #[cfg_attr(test, utoipa::path(get, path = "/registrations/{id}", tag = "registry", operation_id = "getRegistration",
-    params(("id" = String, Path, description = "Registration id, in any case")),
+    params(("id" = String, Path, description = "Registration id, ignoring case")),
     responses(
         (status = 200, body = RegistrationState, headers(("ETag" = String))), (status = 400, body = ErrorBody),
         (status = 401, body = ErrorBody), (status = 404, body = ErrorBody), (status = 503, body = ErrorBody))))]
@@ -28,7 +28,7 @@ pub(crate) async fn get(call: Call) -> Answer {
 
 /// Deletes the state of a registration. The identity stays.
 #[cfg_attr(test, utoipa::path(delete, path = "/registrations/{id}", tag = "registry", operation_id = "deleteRegistration",
-    params(("id" = String, Path, description = "Registration id, in any case"), ("If-Match" = Option<String>, Header)),
+    params(("id" = String, Path, description = "Registration id, ignoring case"), ("If-Match" = Option<String>, Header)),
     responses(
         (status = 204), (status = 400, body = ErrorBody), (status = 401, body = ErrorBody), (status = 404, body = ErrorBody),
         (status = 409, body = ErrorBody), (status = 412, body = ErrorBody), (status = 503, body = ErrorBody))))]
@@ -41,16 +41,16 @@ pub(crate) async fn delete(call: Call) -> Answer {
 
 /// Lists the registrations of an enrollment group.
 #[cfg_attr(test, utoipa::path(post, path = "/registrations/{id}/query", tag = "registry", operation_id = "queryRegistrations",
-    params(("id" = String, Path, description = "Group id, in any case"),
+    params(("id" = String, Path, description = "Group id, ignoring case"),
         ("x-ms-max-item-count" = Option<u32>, Header, minimum = 1, description = "100 by default, 1,000 at most"),
-        ("x-ms-continuation" = Option<String>, Header, description = "From the answer before")),
+        ("x-ms-continuation" = Option<String>, Header, description = "From the previous response")),
     responses(
         (status = 200, body = Vec<RegistrationState>,
             headers(("x-ms-continuation" = String, description = "If there may be more"))),
         (status = 400, body = ErrorBody), (status = 401, body = ErrorBody), (status = 503, body = ErrorBody))))]
 pub(crate) async fn query(mut call: Call) -> Answer {
     let (continuation, size) = paging(&call)?;
-    // Clients send a query or nothing, and always mean all.
+    // Ignore the body: with or without a query, clients want all registrations.
     call.body().await?;
     let group = Some(call.params.get("id"));
     page(
@@ -64,7 +64,7 @@ pub(crate) async fn query(mut call: Call) -> Answer {
 /// Lists registrations, partition by partition. Roost's own.
 #[cfg_attr(test, utoipa::path(get, path = "/admin/provisioning/registrations", tag = "registry", operation_id = "listRegistrations",
     params(("group" = Option<String>, Query, description = "Only those of this enrollment group"),
-        ("after" = Option<String>, Query, description = "`next` of the page before"),
+        ("after" = Option<String>, Query, description = "`next` of the previous page"),
         ("max" = Option<u64>, Query, description = "100 by default, 1,000 at most")),
     responses(
         (status = 200, body = RegistrationPage), (status = 400, body = ErrorBody), (status = 401, body = ErrorBody),

@@ -15,19 +15,19 @@ pub(super) struct DeadLettersArgs {
     #[arg(value_name = "DEVICE", value_parser = device_id)]
     device: DeviceId,
 
-    /// Print the dead letters as JSON, one a line
+    /// Print the dead letters as JSON, one per line
     #[arg(long)]
     json: bool,
 
-    /// Put this one back into the queue
+    /// Put this dead letter back into the queue
     #[arg(long, value_name = "NUMBER", conflicts_with_all = ["delete", "clear"])]
     resubmit: Option<u64>,
 
-    /// Delete this one
+    /// Delete this dead letter
     #[arg(long, value_name = "NUMBER", conflicts_with = "clear")]
     delete: Option<u64>,
 
-    /// Delete all of them
+    /// Delete all dead letters
     #[arg(long)]
     clear: bool,
 

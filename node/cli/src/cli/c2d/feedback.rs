@@ -11,14 +11,14 @@ use crate::service::{ServiceClient, TargetArgs};
 /// The interval of polls while there is no feedback.
 const POLL_INTERVAL: Duration = Duration::from_secs(1);
 
-/// Print what became of messages that were sent with --ack; printed records are completed
+/// Print the outcomes of messages that were sent with --ack; printed records are completed
 #[derive(Debug, Args)]
 pub(super) struct FeedbackArgs {
     /// How long to wait for more; feedback is ready 15 seconds after the outcome
     #[arg(long, value_name = "TIME", value_parser = duration, default_value = "0s")]
     wait: Duration,
 
-    /// Print the records as JSON, one a line
+    /// Print the records as JSON, one per line
     #[arg(long)]
     json: bool,
 

@@ -8,14 +8,14 @@ use super::show;
 use crate::cli::input::device_id;
 use crate::service::{ServiceClient, TargetArgs};
 
-/// List the messages that wait for a device; they stay where they are
+/// List a device's queued messages without removing them
 #[derive(Debug, Args)]
 pub(super) struct ListArgs {
     /// The device
     #[arg(value_name = "DEVICE", value_parser = device_id)]
     device: DeviceId,
 
-    /// Print the messages as JSON, one a line
+    /// Print the messages as JSON, one per line
     #[arg(long)]
     json: bool,
 

@@ -7,7 +7,7 @@ use roost_model::DeviceId;
 use crate::cli::input::device_id;
 use crate::service::{ServiceClient, TargetArgs};
 
-/// Remove the messages that wait for a device; those that it holds stay
+/// Remove a device's queued messages, except those that are locked
 #[derive(Debug, Args)]
 pub(super) struct PurgeArgs {
     /// The device

@@ -12,7 +12,7 @@ use crate::cli::duration;
 use crate::cli::input::device_id;
 use crate::service::{MessageDraft, ServiceClient, TargetArgs};
 
-/// Send a message to a device; it waits until the device receives it
+/// Send a message to a device; it stays queued until the device receives it
 #[derive(Debug, Args)]
 pub(super) struct SendArgs {
     /// The device
@@ -27,7 +27,7 @@ pub(super) struct SendArgs {
     )]
     text: Option<String>,
 
-    /// Send what is in a file instead; `-` is standard input
+    /// Send the contents of a file instead; `-` is standard input
     #[arg(long, value_name = "FILE")]
     file: Option<PathBuf>,
 
@@ -35,7 +35,7 @@ pub(super) struct SendArgs {
     #[arg(long, value_name = "TOPIC")]
     topic: Option<String>,
 
-    /// A property of the application; may be given again
+    /// An application property; may be repeated
     #[arg(long, value_name = "NAME=VALUE", value_parser = property)]
     property: Vec<(String, String)>,
 
@@ -43,7 +43,7 @@ pub(super) struct SendArgs {
     #[arg(long, value_name = "ID")]
     message_id: Option<String>,
 
-    /// The message that this one belongs to
+    /// The correlation id, such as the id of a related message
     #[arg(long, value_name = "ID")]
     correlation_id: Option<String>,
 
@@ -51,7 +51,7 @@ pub(super) struct SendArgs {
     #[arg(long, value_name = "TYPE")]
     content_type: Option<String>,
 
-    /// How the body is written, for instance utf-8
+    /// The body's encoding, such as utf-8
     #[arg(long, value_name = "ENCODING")]
     content_encoding: Option<String>,
 
@@ -59,7 +59,7 @@ pub(super) struct SendArgs {
     #[arg(long, value_enum)]
     ack: Option<Ack>,
 
-    /// How long the message waits at most; an hour unless the hub is configured otherwise
+    /// Time until the message expires; an hour unless the hub is configured otherwise
     #[arg(long, value_name = "TIME", value_parser = duration)]
     expires_in: Option<Duration>,
 

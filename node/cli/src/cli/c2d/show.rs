@@ -2,31 +2,31 @@
 
 use serde_json::Value;
 
-/// The body on one line, or its size.
+/// Returns the body on one line, or its size.
 pub(super) fn body(document: &Value) -> String {
-    const MOST: usize = 60;
+    const MAX_CHARS: usize = 60;
     let Some(body) = document.get("bodyText").and_then(Value::as_str) else {
         let encoded = document.get("body").and_then(Value::as_str);
         return format!("({} bytes)", encoded.map_or(0, |text| text.len() / 4 * 3));
     };
     let mut line: String = body
         .chars()
-        .take(MOST)
+        .take(MAX_CHARS)
         .map(|c| if c.is_control() { ' ' } else { c })
         .collect();
-    if body.chars().count() > MOST {
+    if body.chars().count() > MAX_CHARS {
         line.push('…');
     }
     line
 }
 
-/// The message's own id.
+/// Returns the message's own id.
 pub(super) fn message_id(document: &Value) -> String {
     let id = document.pointer("/systemProperties/message-id");
     id.and_then(Value::as_str).unwrap_or_default().to_owned()
 }
 
-/// Where the next page begins.
+/// Returns where the next page begins.
 pub(super) fn last_sequence(page: &[Value]) -> Option<u64> {
     page.last()?.get("sequenceNumber")?.as_u64()
 }

@@ -13,16 +13,16 @@ use roost_admin::CertificateAuthority;
 use crate::pki::Authority;
 use crate::service::{ServiceClient, TargetArgs};
 
-/// A proof is used at once.
+/// Short, because a proof is used immediately.
 const PROOF_LIFETIME: Duration = Duration::from_secs(24 * 3600);
 
-/// Prove possession of a CA's key; without --pki and --proof, print the code to prove it for
+/// Prove possession of a CA's key; without --pki or --proof, print the verification code
 #[derive(Debug, Args)]
 pub(super) struct VerifyArgs {
     /// The CA
     name: String,
 
-    /// Folder of the CA, with its key: signs the proof right here
+    /// Folder of the CA and its key, to sign the proof locally
     #[arg(long, value_name = "DIR", conflicts_with = "proof")]
     pki: Option<PathBuf>,
 

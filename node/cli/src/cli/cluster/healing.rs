@@ -64,7 +64,7 @@ impl HealingArgs {
             say!("{}", healing_line(*healing));
         }
         if self.state.is_none() && self.after.is_some() && !healing.enabled {
-            eprintln!("note: the delay counts once `roost cluster healing on` has turned it on");
+            eprintln!("note: the delay applies once `roost cluster healing on` has turned it on");
         }
         Ok(())
     }

@@ -13,13 +13,13 @@ use serde_json::json;
 
 use crate::service::{ServiceClient, TargetArgs};
 
-/// Make the cluster key, which takes the rights over nodes and hubs from the hub's owner
+/// Create the cluster key, which replaces the hub owner's key for managing nodes and hubs
 ///
-/// From then on `roost cluster …` and `roost hub create|list|delete` need its connection string. It opens no hub. A
-/// cluster needs it before it gets a second hub.
+/// From then on `roost cluster …` and `roost hub create|list|delete` need its connection string. It grants no access to
+/// a hub's data. A cluster needs it before it gets a second hub.
 #[derive(Debug, Args)]
 pub(super) struct KeyArgs {
-    /// Write its connection string to this file, for its owner only; `-` is standard output
+    /// Write its connection string to this file, readable only by its owner; `-` is standard output
     #[arg(long, value_name = "FILE", default_value = "-")]
     out: PathBuf,
 
@@ -61,7 +61,7 @@ impl KeyArgs {
         Ok(())
     }
 
-    /// Tries the file's folder before the caller's own key loses its rights.
+    /// Checks that the output file can be written, before the caller's current key loses its rights.
     fn check_writable(&self) -> std::io::Result<()> {
         match files::target(&self.out)? {
             Target::File(file) => PartFile::of(file).create().map(drop),

@@ -16,7 +16,7 @@ use crate::service::{Received, ServiceClient, ServiceError, TargetArgs};
 use findings::{problems, reason_to_keep};
 use report::{PartitionReport, Report};
 
-/// How often a command that waits looks again.
+/// The polling interval of `--wait`.
 const POLL_INTERVAL: Duration = Duration::from_millis(500);
 
 /// Show the nodes, the hubs, and the cluster's health
@@ -25,7 +25,7 @@ const POLL_INTERVAL: Duration = Duration::from_millis(500);
 /// disk is full, or a certificate of a node has expired.
 #[derive(Debug, Args)]
 pub(super) struct StatusArgs {
-    /// Print what the node answers as JSON
+    /// Print the node's response as JSON
     #[arg(long)]
     json: bool,
 
@@ -82,7 +82,7 @@ impl StatusArgs {
         }
     }
 
-    /// The reason to end with status 1, if there is one.
+    /// Returns the reason to exit with status 1, if any.
     fn objection(&self, status: &ClusterStatus) -> Option<String> {
         if let Some(id) = self.may_stop {
             return reason_to_keep(status, id);
@@ -91,7 +91,7 @@ impl StatusArgs {
         (!problems.is_empty()).then(|| format!("the cluster is not healthy: {problems}"))
     }
 
-    /// Asks until the answer is yes, or the time is over. A node that is being restarted does not answer meanwhile.
+    /// Polls until the check passes or `limit` elapses. Errors are retried, since the node may be restarting.
     async fn wait(
         &self,
         client: &mut ServiceClient,
@@ -108,7 +108,7 @@ impl StatusArgs {
                 .and_then(anyhow::Error::downcast_ref::<ServiceError>);
             let lacks_rights = error.is_some_and(ServiceError::lacks_rights);
             if lacks_rights && self.target.connection_string.is_none() {
-                // A development cluster tells its cluster key only once a node runs.
+                // A development cluster provides its cluster key only once a node runs.
                 *client = ServiceClient::new(&self.target.resolve_cluster()?)?;
             } else if lacks_rights {
                 return answer;

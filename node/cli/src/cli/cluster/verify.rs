@@ -34,7 +34,7 @@ impl VerifyArgs {
             None => list_partitions(&client, hub).await?,
         };
         let paint = Paint::stdout();
-        let mut odd = 0;
+        let mut failed = 0;
         for (hub, partition) in &partitions {
             let label = match hub {
                 Some(hub) => format!("{} partition {partition}", one_line(hub)),
@@ -61,14 +61,14 @@ impl VerifyArgs {
             match verdict {
                 Ok(text) => say!("{label}: {}", paint.good(text)),
                 Err(text) => {
-                    odd += 1;
+                    failed += 1;
                     say!("{label}: {}", paint.bad(text));
                 }
             }
         }
-        if odd > 0 {
+        if failed > 0 {
             bail!(
-                "{odd} of {} partitions differ or could not be compared",
+                "{failed} of {} partitions differ or could not be compared",
                 partitions.len()
             );
         }
@@ -76,7 +76,7 @@ impl VerifyArgs {
     }
 }
 
-/// The partitions of one hub or of all, each with its hub's name unless the cluster has only that hub.
+/// Returns the partitions of one hub or of all, each with its hub's name unless the cluster has only that hub.
 async fn list_partitions(
     client: &ServiceClient,
     hub: Option<String>,
@@ -100,7 +100,7 @@ async fn list_partitions(
         .collect())
 }
 
-/// A sentence on the replicas; `Err` if one differs or has not answered.
+/// Describes the result of a comparison; `Err` if a replica differs or did not respond.
 fn verdict(checksums: &ReplicaChecksums) -> Result<String, String> {
     let mut by_checksum: BTreeMap<&str, Vec<String>> = BTreeMap::new();
     let mut silent = Vec::new();
@@ -141,12 +141,12 @@ mod tests {
     }
 
     #[test]
-    fn a_copy_that_differs_or_is_not_there_is_named() {
+    fn a_differing_or_missing_replica_is_named() {
         let same = verdict(json!({"1": "a", "2": "a", "3": "a"}));
         assert_eq!(same, Ok("the same at nodes 1, 2, 3, entry 7".to_owned()));
-        let odd = verdict(json!({"1": "a", "2": "b", "3": "a"}));
+        let failed = verdict(json!({"1": "a", "2": "b", "3": "a"}));
         let text = "replicas differ at entry 7: a at 1, 3; b at 2";
-        assert_eq!(odd, Err(text.to_owned()));
+        assert_eq!(failed, Err(text.to_owned()));
         let away = verdict(json!({"1": "a", "2": null, "3": "a"}));
         let text = "the same at nodes 1, 3, entry 7; no answer from 2";
         assert_eq!(away, Err(text.to_owned()));

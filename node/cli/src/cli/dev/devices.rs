@@ -19,7 +19,7 @@ pub(super) struct DeviceFile {
 }
 
 impl DeviceFile {
-    /// Reads the whole file, so that it may lie in the folder that `--fresh` deletes.
+    /// Reads the whole file up front, because it may be in the folder that `--fresh` deletes.
     ///
     /// # Errors
     /// The file cannot be read, or has a syntax error.
@@ -59,7 +59,7 @@ fn check_syntax(text: &str) -> anyhow::Result<()> {
 
 async fn import(path: &Path, text: String, manifest: &Manifest) -> anyhow::Result<()> {
     let client = owner::client(manifest)?;
-    // The error below has the causes, and the file's folder may be read-only.
+    // Write no error file: the error below lists the causes, and the folder may be read-only.
     let import = Import::of_lines(client, text.into_bytes(), path, Path::new("/dev/null"))?;
     let imported = import.run().await?;
     let (failed, all) = (imported.failed + imported.unlisted, imported.all);

@@ -14,7 +14,7 @@ pub(super) struct ConnectionStringArgs {
     #[command(flatten)]
     identity: IdentityArgs,
 
-    /// With which of its keys
+    /// The key to use
     #[arg(long, value_enum, default_value_t = KeyKind::Primary)]
     key: KeyKind,
 
@@ -34,7 +34,7 @@ impl ConnectionStringArgs {
         let host = self.host.as_ref().unwrap_or(client.host());
         let own = device
             .connection_string(host, &identity, self.key)
-            .context("the hub's answer holds an invalid key")?
+            .context("the hub's response contains an invalid key")?
             .ok_or_else(|| anyhow!("{identity} has no key: it uses {}", device.authentication()))?;
         say!("{own}");
         Ok(())

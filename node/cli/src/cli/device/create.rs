@@ -10,7 +10,7 @@ use super::login::LoginArgs;
 use crate::cli::input::{self, device_id};
 use crate::service::{DeviceDraft, KeyKind, ServiceClient, TargetArgs};
 
-/// Create devices; the hub makes their keys unless they are given
+/// Create devices; the hub generates their keys unless they are given
 #[derive(Debug, Args)]
 pub(super) struct CreateArgs {
     /// The new devices
@@ -26,7 +26,7 @@ pub(super) struct CreateArgs {
     reason: Option<String>,
 
     /// Their primary key, 16 to 64 bytes as base64, or a file with it; `-` is standard input. Other users of this
-    /// machine can read what stands on a command line
+    /// machine can read command lines
     #[arg(long, value_name = "KEY", requires = "secondary_key")]
     primary_key: Option<String>,
 
@@ -34,19 +34,19 @@ pub(super) struct CreateArgs {
     #[arg(long, value_name = "KEY", requires = "primary_key")]
     secondary_key: Option<String>,
 
-    /// They present a certificate of their own with this SHA-1 or SHA-256, hexadecimal
+    /// Authenticate them by a certificate with this SHA-1 or SHA-256 thumbprint, in hexadecimal
     #[arg(long, value_name = "HEX", conflicts_with = "primary_key", value_parser = tidy_thumbprint)]
     thumbprint: Option<String>,
 
-    /// Another certificate that they may present
+    /// The thumbprint of a second accepted certificate
     #[arg(long, value_name = "HEX", requires = "thumbprint", value_parser = tidy_thumbprint)]
     secondary_thumbprint: Option<String>,
 
-    /// They present a certificate from one of the hub's CAs (`roost ca`)
+    /// Authenticate them by a certificate from one of the hub's CAs (`roost ca`)
     #[arg(long, conflicts_with_all = ["primary_key", "thumbprint"])]
     x509_ca: bool,
 
-    /// They are IoT Edge devices
+    /// Create IoT Edge devices
     #[arg(long)]
     edge: bool,
 
@@ -57,7 +57,7 @@ pub(super) struct CreateArgs {
     #[command(flatten)]
     login: LoginArgs,
 
-    /// Print the identities as JSON, one a line
+    /// Print the identities as JSON, one per line
     #[arg(long)]
     json: bool,
 
@@ -113,7 +113,7 @@ impl CreateArgs {
         Ok(())
     }
 
-    /// How they prove who they are; none for keys that the hub makes.
+    /// Returns the `authentication` field, or `None` to let the hub generate keys.
     fn authentication(&self) -> anyhow::Result<Option<Value>> {
         Ok(match (&self.primary_key, &self.secondary_key) {
             (Some(primary), Some(secondary)) => {
@@ -135,7 +135,7 @@ impl CreateArgs {
     }
 }
 
-/// The scope by which children name an IoT Edge device.
+/// Returns the scope by which children name an IoT Edge device.
 async fn scope_of(client: &ServiceClient, parent: &DeviceId) -> anyhow::Result<Value> {
     let found = client.identity(&Identity::device(parent.clone())).await;
     let mut document = found

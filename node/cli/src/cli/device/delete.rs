@@ -7,7 +7,7 @@ use roost_model::DeviceId;
 use crate::cli::input::device_id;
 use crate::service::{ServiceClient, TargetArgs};
 
-/// Delete devices with their modules; live connections are cut
+/// Delete devices with their modules; live connections are closed
 #[derive(Debug, Args)]
 pub(super) struct DeleteArgs {
     /// The devices

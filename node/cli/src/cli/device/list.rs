@@ -5,17 +5,17 @@ use roost::output::{Table, json, say, tell};
 
 use crate::service::{ServiceClient, TargetArgs};
 
-/// Most devices that one call of the service gives (identity registry, "List identities").
-const MOST: u16 = 1000;
+/// The maximum number of devices per request (identity registry, "List identities").
+const MAX_TOP: u16 = 1000;
 
 /// List devices
 #[derive(Debug, Args)]
 pub(super) struct ListArgs {
-    /// At most so many
-    #[arg(long, default_value_t = MOST, value_parser = clap::value_parser!(u16).range(1..=i64::from(MOST)))]
+    /// Maximum number of devices
+    #[arg(long, default_value_t = MAX_TOP, value_parser = clap::value_parser!(u16).range(1..=i64::from(MAX_TOP)))]
     top: u16,
 
-    /// Print the identities as JSON, one a line
+    /// Print the identities as JSON, one per line
     #[arg(long)]
     json: bool,
 

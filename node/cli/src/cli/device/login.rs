@@ -18,13 +18,13 @@ use crate::cli::input::device_id;
 use crate::cli::profile;
 use crate::service::{KeyKind, ServiceClient, TargetArgs};
 
-/// Letters and digits of a generated password: it fits the fields of common firmware.
+/// The length of a generated password, chosen to fit the fields of common firmware.
 const DEFAULT_LENGTH: u8 = 24;
 
 /// The options of `roost device create`.
 #[derive(Debug, Args)]
 pub(super) struct LoginArgs {
-    /// They speak plain MQTT, with the topics of this profile (`roost profile list`)
+    /// Let them use plain MQTT, with the topics of this profile (`roost profile list`)
     #[arg(long, value_name = "NAME")]
     profile: Option<String>,
 
@@ -41,7 +41,7 @@ pub(super) struct NewLogin {
     generates: bool,
 }
 
-/// Give a device a profile for plain MQTT, or take it away; its connections are cut
+/// Set or remove a device's profile for plain MQTT; its connections are closed
 #[derive(Debug, Args)]
 pub(super) struct SetProfileArgs {
     /// The device
@@ -56,14 +56,14 @@ pub(super) struct SetProfileArgs {
     target: TargetArgs,
 }
 
-/// Replace one of a device's two MQTT passwords; connections that used it are cut
+/// Replace one of a device's two MQTT passwords; connections that used it are closed
 #[derive(Debug, Args)]
 pub(super) struct PasswordArgs {
     /// The device
     #[arg(value_name = "DEVICE", value_parser = device_id)]
     device: DeviceId,
 
-    /// Which of the two
+    /// The password to replace
     #[arg(long, value_enum, default_value = "primary")]
     key: KeyKind,
 
@@ -71,7 +71,7 @@ pub(super) struct PasswordArgs {
     #[arg(long, value_name = "@FILE")]
     set: Option<String>,
 
-    /// Characters of the random password, 15 to 64
+    /// Length of the random password, 15 to 64
     #[arg(long, value_name = "N", default_value_t = DEFAULT_LENGTH, conflicts_with = "set",
         value_parser = clap::value_parser!(u8).range(15..=64))]
     length: u8,

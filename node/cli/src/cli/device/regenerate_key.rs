@@ -9,7 +9,7 @@ use serde_json::{Value, json};
 use crate::cli::identity::IdentityArgs;
 use crate::service::{ServiceClient, TargetArgs};
 
-/// Replace a device's keys, or swap the two; connections that use a replaced key are cut
+/// Replace a device's keys, or swap the two; connections that use a replaced key are closed
 #[derive(Debug, Args)]
 pub(super) struct RegenerateKeyArgs {
     #[command(flatten)]
@@ -32,7 +32,7 @@ enum Which {
     Primary,
     Secondary,
     Both,
-    /// No new key: the primary one becomes the secondary one
+    /// Exchange the primary and secondary keys
     Swap,
 }
 
@@ -49,9 +49,10 @@ impl RegenerateKeyArgs {
         say!("{} {}", paint.good("regenerated"), paint.name(&identity));
         for (label, member) in [("primary", "primaryKey"), ("secondary", "secondaryKey")] {
             let Some(key) = keys.get(member).and_then(Value::as_str) else {
-                bail!("the hub's answer lacks {member}");
+                bail!("the hub's response lacks {member}");
             };
-            let key = SymmetricKey::from_base64(key).context("the hub's answer holds no key")?;
+            let key =
+                SymmetricKey::from_base64(key).context("the hub's response contains no key")?;
             let own = roost_model::ConnectionString::identity(
                 client.host().clone(),
                 identity.clone(),
@@ -64,7 +65,7 @@ impl RegenerateKeyArgs {
 }
 
 impl Which {
-    /// As the service writes it.
+    /// Returns the value of the `policyKey` field.
     fn policy(self) -> Value {
         json!(match self {
             Self::Primary => "primaryKey",

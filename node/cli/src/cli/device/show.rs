@@ -45,7 +45,7 @@ impl ShowArgs {
             return Ok(());
         }
         let connection: Connection = serde_json::from_value(connection)
-            .context("the hub's answer cannot be understood; try --json")?;
+            .context("the hub's response cannot be parsed; try --json")?;
         let connected = connection_line(&connection);
         let ended = ending_line(&connection);
         let troubles = Vec::from_iter(connection.trouble.iter().map(trouble_line));
@@ -87,7 +87,7 @@ impl ShowArgs {
     }
 }
 
-/// None for a module, for a device without a profile or password, and at a node of an earlier release.
+/// Reads the MQTT login. `None` for a module, a device without one, or a node of an earlier release.
 async fn mqtt_login(
     client: &ServiceClient,
     identity: &Identity,

@@ -6,7 +6,7 @@ use roost_admin::EndpointDeadLetters;
 
 use crate::service::{Received, ServiceClient, TargetArgs};
 
-/// Dead-letter one event that waits for an endpoint, so that those after it go on
+/// Dead-letter one pending event, to unblock the events after it
 #[derive(Debug, Args)]
 pub(super) struct SkipArgs {
     /// The endpoint
@@ -30,7 +30,7 @@ pub(super) struct ListArgs {
     target: TargetArgs,
 }
 
-/// Send an endpoint's dead letters again; each leaves the list when it is taken
+/// Resend an endpoint's dead letters; each is removed from the list once it is delivered
 #[derive(Debug, Args)]
 pub(super) struct ResendArgs {
     /// The endpoint

@@ -9,7 +9,7 @@ use serde_json::json;
 use crate::service::{Received, ServiceClient, TargetArgs, endpoint_named};
 
 /// How many of the latest dead letters are shown.
-const SHOWN: usize = 20;
+const MAX_SHOWN_DEAD_LETTERS: usize = 20;
 
 /// List the endpoints with their health
 #[derive(Debug, Args)]
@@ -177,7 +177,7 @@ fn print_dead_letters(endpoint: &EndpointHealth) {
         return;
     };
     let mut table = Table::new(["dead letter", "at", "reason"]);
-    for one in &letters[letters.len().saturating_sub(SHOWN)..] {
+    for one in &letters[letters.len().saturating_sub(MAX_SHOWN_DEAD_LETTERS)..] {
         table.row([one.event.clone(), one.time.clone(), one.reason.clone()]);
     }
     tell!("\n{table}");

@@ -1,4 +1,4 @@
-//! The options of `roost endpoint create` and `update`. The hub says which of them a kind takes.
+//! The options of `roost endpoint create` and `update`. The hub checks which of them apply to each kind.
 
 use std::path::PathBuf;
 
@@ -12,7 +12,7 @@ pub(super) struct Members {
     /// Its address; docs/guides/endpoints.md has the form for each kind
     #[arg(long, help_heading = "Where")]
     url: Option<String>,
-    /// Of Azure Storage, Event Hubs or Service Bus; a secret
+    /// The connection string of Azure Storage, Event Hubs or Service Bus; a secret
     #[arg(long, value_name = "STRING", help_heading = "Where")]
     endpoint_connection_string: Option<String>,
     /// The event hub, queue or topic, if the connection string has none
@@ -21,47 +21,47 @@ pub(super) struct Members {
     /// The container in Azure Storage
     #[arg(long, value_name = "NAME", help_heading = "Where")]
     container_name: Option<String>,
-    /// Of Kafka; or of MQTT, where it may have {deviceId}, {moduleId} and {source}
+    /// The Kafka or MQTT topic; for MQTT it may contain {deviceId}, {moduleId} and {source}
     #[arg(long, help_heading = "Where")]
     topic: Option<String>,
-    /// Of NATS, with the same placeholders
+    /// The NATS subject, with the same placeholders as an MQTT topic
     #[arg(long, help_heading = "Where")]
     subject: Option<String>,
     /// The target of the AMQP link, such as /queues/alarms
     #[arg(long, help_heading = "Where")]
     address: Option<String>,
-    /// In PostgreSQL; it must exist
+    /// The PostgreSQL table, which must exist
     #[arg(long, help_heading = "Where")]
     table: Option<String>,
-    /// In InfluxDB [default: telemetry]
+    /// The InfluxDB measurement [default: telemetry]
     #[arg(long, help_heading = "Where")]
     measurement: Option<String>,
-    /// Of a store other than Amazon's or Google's, such as https://minio:9000
+    /// The URL of an object store other than Amazon's or Google's, such as https://minio:9000
     #[arg(long, value_name = "URL", help_heading = "Where")]
     service_url: Option<String>,
-    /// Of S3 [default: us-east-1]
+    /// The S3 region [default: us-east-1]
     #[arg(long, help_heading = "Where")]
     region: Option<String>,
 
-    /// For S3, the id of the access key
+    /// The user name; for S3, the access key id
     #[arg(long, value_name = "NAME", help_heading = "Signing in")]
     username: Option<String>,
-    /// For S3, the secret of the access key
+    /// The password; for S3, the secret access key
     #[arg(long, value_name = "SECRET", help_heading = "Signing in")]
     password: Option<String>,
-    /// Kafka's PLAIN (the default), SCRAM-SHA-256 or SCRAM-SHA-512
+    /// Kafka's SASL mechanism: PLAIN (the default), SCRAM-SHA-256 or SCRAM-SHA-512
     #[arg(long, help_heading = "Signing in")]
     mechanism: Option<String>,
-    /// For a webhook, InfluxDB or NATS
+    /// The token for a webhook, InfluxDB or NATS
     #[arg(long, value_name = "SECRET", help_heading = "Signing in")]
     token: Option<String>,
     /// A .creds file of NATS, or the JSON key of a Google service account
     #[arg(long, value_name = "FILE", help_heading = "Signing in")]
     credentials: Option<PathBuf>,
-    /// Signs a webhook's requests as Standard Webhooks does
+    /// The key that signs a webhook's requests, as specified by Standard Webhooks
     #[arg(long, value_name = "SECRET", help_heading = "Signing in")]
     signing_key: Option<String>,
-    /// A further header for a webhook; together they replace those that it had
+    /// An extra webhook header; may be repeated, and replaces all previous headers
     #[arg(long, value_name = "NAME:SECRET", help_heading = "Signing in")]
     header: Vec<String>,
     /// The CA of its server [default: those of the nodes' machines]
@@ -70,20 +70,20 @@ pub(super) struct Members {
     /// The certificate that the hub presents
     #[arg(long, value_name = "FILE", help_heading = "Signing in")]
     client_certificate: Option<PathBuf>,
-    /// Its key
+    /// The private key of the client certificate
     #[arg(long, value_name = "FILE", help_heading = "Signing in")]
     client_key: Option<PathBuf>,
 
-    /// Of files: Avro (the default), AvroDeflate or JSON. For MQTT, JSON sends records with properties
+    /// The file format: Avro (the default), AvroDeflate or JSON. For MQTT, JSON sends records with properties
     #[arg(long, help_heading = "Sending")]
     encoding: Option<String>,
-    /// [default: {iothub}/{partition}/{YYYY}/{MM}/{DD}/{HH}/{mm}]
+    /// The pattern of file names [default: {iothub}/{partition}/{YYYY}/{MM}/{DD}/{HH}/{mm}]
     #[arg(long, value_name = "FORMAT", help_heading = "Sending")]
     file_name_format: Option<String>,
-    /// The span of a file, 1 to 720 [default: 300]
+    /// The time span of each file, 1 to 720 [default: 300]
     #[arg(long, value_name = "SECONDS", help_heading = "Sending")]
     batch_frequency: Option<u32>,
-    /// The size at which a file ends, 1 to 500 [default: 300]
+    /// The size at which a file is closed, 1 to 500 [default: 300]
     #[arg(long, value_name = "MIB", help_heading = "Sending")]
     chunk_size: Option<u32>,
     /// Events in one request to a webhook [default: 1]
@@ -92,13 +92,13 @@ pub(super) struct Members {
     /// Larger messages are dead-lettered
     #[arg(long, value_name = "BYTES", help_heading = "Sending")]
     max_message_size: Option<u32>,
-    /// `earliest`, or a time [default: when its first route is made]
+    /// Where delivery starts: `earliest`, or a time [default: when its first route is created]
     #[arg(long, value_name = "TIME", help_heading = "Sending")]
     start_at: Option<String>,
 }
 
 impl Members {
-    /// The fields that were given, with the content of files.
+    /// Returns the fields that were given, with the content of files.
     pub(super) fn read(&self) -> anyhow::Result<Map<String, Value>> {
         let secret = |given: &Option<String>| given.as_deref().map(read_secret).transpose();
         let file = |path: &Option<PathBuf>| path.as_deref().map(files::read).transpose();

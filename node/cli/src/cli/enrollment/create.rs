@@ -38,7 +38,7 @@ pub(super) struct CreateArgs {
     /// A key in base64, or a file with it
     #[arg(long, value_name = "KEY")]
     primary_key: Option<String>,
-    /// A second key, likewise
+    /// The secondary key in base64, or a file with it
     #[arg(long, value_name = "KEY")]
     secondary_key: Option<String>,
     /// The device's id [default: the registration id]
@@ -56,7 +56,7 @@ pub(super) struct CreateArgs {
     /// The webhook that chooses the hub
     #[arg(long, value_name = "URL")]
     webhook: Option<String>,
-    /// What happens when a device that registers again is due to another hub
+    /// What happens when a device that registers again is allocated to another hub
     #[arg(long, value_enum, default_value_t = Reprovision::Migrate)]
     reprovision: Reprovision,
     #[command(flatten)]
@@ -65,15 +65,15 @@ pub(super) struct CreateArgs {
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq, ValueEnum)]
 enum Reprovision {
-    /// It moves with its twin and modules
+    /// Move it with its twin and modules
     Migrate,
-    /// It moves, and gets the initial twin
+    /// Move it, and reset it to the initial twin
     Reset,
-    /// It stays
+    /// Keep it in its current hub
     Never,
 }
 
-/// Stricter than the service API, where a misspelt field is ignored.
+/// The value of `--twin`. Unlike the service API, it rejects unknown fields.
 #[derive(Deserialize)]
 #[serde(deny_unknown_fields)]
 struct Twin {
@@ -214,7 +214,7 @@ impl CreateArgs {
     }
 }
 
-/// The first certificate of a file, which may also hold its chain and its private key. Those are not sent.
+/// Returns the first certificate of a file, which may also hold its chain and its private key. Those are not sent.
 fn read_certificate(file: &Path) -> anyhow::Result<api::EnrolledCertificate> {
     let found = certificates_from(&files::read_bytes(file)?);
     let found =

@@ -16,20 +16,20 @@ use tokio::time::{Instant, sleep, timeout};
 
 use crate::service::{ServiceClient, TargetArgs};
 
-/// How long a download may be silent before it is resumed on a new connection.
-const SILENCE_TIMEOUT: Duration = Duration::from_secs(30);
-/// How long a download that has broken off is tried again without getting a byte.
+/// How long a download may be idle before it is resumed on a new connection.
+const IDLE_TIMEOUT: Duration = Duration::from_secs(30);
+/// How long an interrupted download is retried without progress.
 const RESUME_TIMEOUT: Duration = Duration::from_secs(60);
 const RESUME_BACKOFF: Duration = Duration::from_millis(500);
 
-/// Download a file; a download that breaks off is resumed
+/// Download a file, resuming if the connection is interrupted
 #[derive(Debug, Args)]
 pub(super) struct GetArgs {
     /// The file's name, as `roost files list` prints it
     name: FileName,
 
-    /// Where to write it; a file that is there is replaced, and `-` is standard output. By default the name's last
-    /// part, unless such a file exists
+    /// Where to write it; an existing file is replaced, and `-` is standard output. By default the name's last part,
+    /// unless such a file exists
     #[arg(value_name = "FILE")]
     file: Option<PathBuf>,
 
@@ -74,14 +74,14 @@ fn destination(name: &FileName, given: Option<PathBuf>) -> anyhow::Result<PathBu
     let path = Path::new(".").join(last.unwrap_or_default());
     if path.symlink_metadata().is_ok() {
         bail!(
-            "{} exists: name it after the file's name to replace it, or name another file",
+            "{} exists: pass it as the FILE argument to replace it, or choose another file",
             path.display()
         );
     }
     Ok(path)
 }
 
-/// Writes the whole file, asking for the rest of the same version whenever an answer breaks off. Returns its size.
+/// Writes the whole file, resuming the same version after each interruption. Returns its size.
 async fn copy(
     client: &ServiceClient,
     name: &FileName,
@@ -102,22 +102,18 @@ async fn copy(
         .to_owned();
     let (bar, mut written, mut progressed) = (Bar::bytes(Some(size)), 0, Instant::now());
     while written < size {
-        if let Ok(Ok(Some(bytes))) = timeout(SILENCE_TIMEOUT, response.chunk()).await {
+        if let Ok(Ok(Some(bytes))) = timeout(IDLE_TIMEOUT, response.chunk()).await {
             output.write_all(&bytes).map_err(cannot_write)?;
             (written, progressed) = (written + bytes.len() as u64, Instant::now());
             bar.at(written);
             continue;
         }
-        let broken = || format!("the download of {name} broke off after {written} of {size} bytes");
+        let broken =
+            || format!("the download of {name} was interrupted after {written} of {size} bytes");
         response = loop {
             sleep(RESUME_BACKOFF).await;
             let may_retry = progressed.elapsed() < RESUME_TIMEOUT;
-            match timeout(
-                SILENCE_TIMEOUT,
-                client.read_file(name, Some((&etag, written))),
-            )
-            .await
-            {
+            match timeout(IDLE_TIMEOUT, client.read_file(name, Some((&etag, written)))).await {
                 Ok(Err(error)) if !may_retry || !error.is_transient() => {
                     return Err(error).with_context(broken);
                 }

@@ -13,7 +13,7 @@ pub(super) struct ListArgs {
     #[arg(default_value = "", hide_default_value = true)]
     prefix: String,
 
-    /// Print the files as JSON, one a line
+    /// Print the files as JSON, one per line
     #[arg(long)]
     json: bool,
 

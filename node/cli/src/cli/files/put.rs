@@ -118,7 +118,7 @@ impl PutArgs {
     }
 }
 
-/// Reads the input to its end, or to `length` if it grows meanwhile. A failure breaks the body off as well.
+/// Sends the input in chunks, stopping at `length` if the file grows. A read error also aborts the request body.
 fn send_chunks(
     input: impl Read,
     length: Option<u64>,

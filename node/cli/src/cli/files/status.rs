@@ -42,11 +42,11 @@ impl StatusArgs {
 
 fn print(status: &FileStatus) {
     say!("files          {}", status.files);
-    let (used, most) = (
+    let (used, limit) = (
         HumanBytes(status.local_bytes),
         HumanBytes(status.max_local_bytes),
     );
-    say!("on the nodes   {used} of {most}");
+    say!("on the nodes   {used} of {limit}");
     say!("open uploads   {}", status.open_uploads);
     say!("notifications  {}", status.notifications);
     if let Some(store) = &status.object_store {

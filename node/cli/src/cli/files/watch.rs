@@ -18,7 +18,7 @@ pub(super) struct WatchArgs {
     #[arg(long, value_name = "N")]
     count: Option<u64>,
 
-    /// Print the notifications as JSON, one a line
+    /// Print the notifications as JSON, one per line
     #[arg(long)]
     json: bool,
 

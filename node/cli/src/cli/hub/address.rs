@@ -120,7 +120,7 @@ impl OneArgs {
         );
         let path = ["admin", "hubs", self.name.as_str(), "addresses", &ip];
         let answer = client.send_bytes(Method::PUT, &path, Vec::new()).await?;
-        self.tell_holder("added", answer.json().await?)?;
+        self.report_holder("added", answer.json().await?)?;
         say!(
             "Let {} resolve to it. Clients that dial the address itself need it in the nodes' certificate.",
             self.name
@@ -160,10 +160,10 @@ impl OneArgs {
         let answer = client
             .send_json(Method::POST, &path, &AddressMove { to })
             .await;
-        self.tell_holder("moved", answer.map_err(with_advice)?.json().await?)
+        self.report_holder("moved", answer.map_err(with_advice)?.json().await?)
     }
 
-    fn tell_holder(&self, done: &str, all: Vec<AddressStatus>) -> anyhow::Result<()> {
+    fn report_holder(&self, done: &str, all: Vec<AddressStatus>) -> anyhow::Result<()> {
         let ip = self.address;
         let status = all.into_iter().find(|status| status.address == ip);
         let status = status.with_context(|| format!("{ip} was removed meanwhile"))?;
@@ -183,7 +183,7 @@ impl OneArgs {
     }
 }
 
-/// A command that moves the address over which it came loses its own connection.
+/// Adds a hint to a transient error: moving the address that the command uses closes its own connection.
 fn with_advice(error: ServiceError) -> anyhow::Error {
     match error.is_transient() {
         true => anyhow::Error::from(error)

@@ -15,7 +15,7 @@ pub(super) struct AliasArgs {
 
 #[derive(Debug, Subcommand)]
 enum AliasCommand {
-    /// Free a name for another hub; clients that write it are refused from then on
+    /// Free a name for another hub; clients that use it are refused from then on
     ///
     /// If it is the hub's name, the hub's first alias takes its place.
     Remove {

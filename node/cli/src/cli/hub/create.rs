@@ -9,13 +9,13 @@ use roost_model::limits::{DEFAULT_PARTITIONS, MAX_PARTITIONS, MAX_REPLICATION};
 
 use crate::service::{Received, ServiceClient, Target, TargetArgs};
 
-/// Create a further hub and print its connection strings; needs the cluster key
+/// Create another hub and print its connection strings; needs the cluster key
 #[derive(Debug, Args)]
 pub(super) struct CreateArgs {
     /// The host name in its connection strings
     name: HubName,
 
-    /// A further name or address that clients may write; may be given several times
+    /// Another name or address that clients may use; may be repeated
     #[arg(long, value_name = "NAME", value_delimiter = ',')]
     alias: Vec<HubName>,
 
@@ -27,7 +27,7 @@ pub(super) struct CreateArgs {
     #[arg(long, value_name = "REPLICAS", value_parser = clap::value_parser!(u8).range(1..=i64::from(MAX_REPLICATION)))]
     replication: Option<u8>,
 
-    /// The nodes on which it is to live, such as 4,5,6 [default: any]
+    /// The nodes that may host it, such as 4,5,6 [default: any]
     #[arg(long, value_name = "IDS", value_delimiter = ',')]
     nodes: Vec<u64>,
 

@@ -9,13 +9,13 @@ use roost_model::HubName;
 use crate::cli::input::confirm_name;
 use crate::service::{ServiceClient, TargetArgs};
 
-/// Delete a hub with its devices, twins, messages and events, for good; needs the cluster key
+/// Permanently delete a hub with its devices, twins, messages and events; needs the cluster key
 #[derive(Debug, Args)]
 pub(super) struct DeleteArgs {
     /// The hub's name
     name: HubName,
 
-    /// Do not ask for the name again
+    /// Do not ask for confirmation
     #[arg(long)]
     yes: bool,
 

@@ -19,7 +19,7 @@ const EXAMPLES: &str = "\
 Examples:
   roost hub move b.example.com --to 4,5,6
   roost hub move b.example.com --to 4,5,6 --rate 200MB --no-wait
-  roost hub move b.example.com             follow a move that is under way
+  roost hub move b.example.com             follow a move that is in progress
   roost hub move b.example.com --to 4,5,6 --rate 1GB       again while it moves: changes the rate
   roost hub move b.example.com --abort     until it has switched to the new nodes
   roost hub move b.example.com --to all    spread it over all nodes again
@@ -29,7 +29,7 @@ follow, and the old nodes free their disks. Ctrl-C leaves the move running. With
 which it lives already, the hub is only confined to them. See docs/operations/moving-a-hub.md.";
 
 const POLL_INTERVAL: Duration = Duration::from_millis(500);
-/// The node that is asked may die, or the address that leads to it may move.
+/// How long polling errors are retried, since the polled node may die or its address may move.
 const RETRY_TIMEOUT: Duration = Duration::from_secs(60);
 
 /// Move a hub with its floating IPs to other nodes; needs the cluster key, if there is one
@@ -39,11 +39,11 @@ pub(super) struct MoveArgs {
     /// The hub's name
     name: HubName,
 
-    /// Its future nodes, such as 4,5,6; or `all`
+    /// The destination nodes, such as 4,5,6; or `all`
     #[arg(long, value_name = "IDS", value_parser = parse_nodes)]
     to: Option<BTreeSet<u64>>,
 
-    /// Most bytes a second that each new node receives [default: 50MB]
+    /// Maximum bytes per second that each new node receives [default: 50MB]
     #[arg(long, value_name = "SIZE", requires = "to")]
     rate: Option<ByteSize>,
 
@@ -51,7 +51,7 @@ pub(super) struct MoveArgs {
     #[arg(long, requires = "to")]
     no_wait: bool,
 
-    /// Abort the move; the new nodes drop what they have
+    /// Abort the move; the new nodes discard the copied data
     #[arg(long, conflicts_with = "to")]
     abort: bool,
 
@@ -59,7 +59,7 @@ pub(super) struct MoveArgs {
     target: TargetArgs,
 }
 
-/// Empty for all nodes.
+/// Parses node ids. `all` becomes the empty set.
 fn parse_nodes(text: &str) -> Result<BTreeSet<u64>, String> {
     if text.trim().eq_ignore_ascii_case("all") {
         return Ok(BTreeSet::new());
@@ -125,7 +125,7 @@ impl MoveArgs {
     }
 }
 
-/// Shows the progress until the move has ended, and notes where it goes. Each step gets a line, for logs.
+/// Shows progress until the move ends, and stores its destination in `to`. Prints a line per step, for logs.
 async fn follow(
     client: &ServiceClient,
     path: &[&str],
@@ -148,9 +148,8 @@ async fn follow(
             Err(error) if error.is_not_found() => return Ok(()),
             Err(error) if error.is_transient() && answered.elapsed() < RETRY_TIMEOUT => {}
             Err(error) => {
-                return Err(
-                    anyhow::Error::from(error).context("the move goes on, but cannot be followed")
-                );
+                return Err(anyhow::Error::from(error)
+                    .context("the move continues, but cannot be followed"));
             }
         }
         sleep(POLL_INTERVAL).await;

@@ -14,7 +14,7 @@ use crate::service::{ServiceClient, TargetArgs};
 const EXAMPLES: &str = "\
 Examples:
   roost hub rescue b.example.com                   what has survived; changes nothing
-  roost hub rescue b.example.com --lost 11,12      go on without nodes 11 and 12; asks first
+  roost hub rescue b.example.com --lost 11,12      continue without nodes 11 and 12; asks first
 
 Only for a hub whose partitions have lost their quorum for good: while a lost node can be brought
 back, that loses nothing, and a rescue may. The other hubs serve meanwhile. If most nodes of the
@@ -23,22 +23,22 @@ cluster are gone, use `roost rescue`. See docs/operations/disaster-recovery.md."
 /// Each partition's log is applied and its twins are rewritten, one partition after the other.
 const RESCUE_TIMEOUT: Duration = Duration::from_secs(3600);
 
-/// Rescue a hub that has lost its quorum for good, while the others serve; needs the cluster key, if there is one
+/// Rescue a hub that has lost its quorum permanently, while the others serve; needs the cluster key, if there is one
 #[derive(Debug, Args)]
 #[command(after_help = EXAMPLES)]
 pub(super) struct RescueArgs {
     /// The hub's name
     name: HubName,
 
-    /// The nodes whose data is gone for good; they are removed. Without it nothing is changed
+    /// The nodes whose data is permanently lost; they are removed. Without it nothing is changed
     #[arg(long, value_name = "IDS", value_delimiter = ',', num_args = 1..)]
     lost: Vec<u64>,
 
-    /// Partitions that go on although no complete replica of them has survived
+    /// Partitions to resume even though no complete replica has survived
     #[arg(long, value_name = "PARTITIONS", value_delimiter = ',', num_args = 1.., requires = "lost")]
     accept_loss: Vec<u16>,
 
-    /// Do not ask for the name again
+    /// Do not ask for confirmation
     #[arg(long, requires = "lost")]
     yes: bool,
 
@@ -73,8 +73,8 @@ impl RescueArgs {
         let lost = Vec::from_iter(self.lost.iter().map(u64::to_string)).join(",");
         if !self.yes {
             let warning = format!(
-                "Switch the lost nodes ({lost}) off and wipe their disks: the cluster will never take them in again.\n\
-                 Writes that only they have are given up."
+                "Switch the lost nodes ({lost}) off and wipe their disks: the cluster will never readmit them.\n\
+                 Writes that only they have are lost."
             );
             confirm_name(name.as_str(), &warning, "--yes")?;
         }

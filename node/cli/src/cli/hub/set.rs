@@ -11,10 +11,10 @@ use serde_json::{Map, Value};
 use super::{notation, read_settings};
 use crate::service::{ServiceClient, TargetArgs};
 
-/// Change settings of the hub, all given ones or none
+/// Change settings of the hub atomically
 #[derive(Debug, Args)]
 pub(super) struct SetArgs {
-    /// A setting as `roost hub show` names it, and its new value; `default` for the one of a new hub
+    /// A setting as `roost hub show` names it, and its new value; `default` resets it
     #[arg(value_name = "SETTING=VALUE", required = true, value_parser = assignment)]
     assignments: Vec<(String, String)>,
 
@@ -44,7 +44,7 @@ impl SetArgs {
         if changed {
             tell!("{table}");
         } else {
-            say!("it is so already");
+            say!("nothing changed");
         }
         if let Some(name) = replacement_host(&now, client.host()) {
             let uses_dev_key = target.is_development && self.target.connection_string.is_none();
@@ -54,7 +54,7 @@ impl SetArgs {
     }
 }
 
-/// The hub's name, if `host` is neither that nor one of its aliases.
+/// Returns the hub's name, if `host` is neither that nor one of its aliases.
 fn replacement_host<'a>(settings: &'a Settings, host: &HubName) -> Option<&'a str> {
     let name = settings.get("name")?.as_str()?;
     let aliases = settings.get("aliases")?.as_array()?;
@@ -83,7 +83,7 @@ pub(super) fn assignment(text: &str) -> Result<(String, String), String> {
     }
 }
 
-/// The JSON object that says so; each value has the kind that the setting has now.
+/// Builds the JSON patch for `assignments`. Each value gets the type of the setting's current value.
 fn changes(
     now: &Settings,
     assignments: Vec<(String, String)>,
@@ -110,7 +110,7 @@ fn changes(
                 "false" => false.into(),
                 _ => bail!("{name} must be true or false, not {text:?}"),
             },
-            // Hubs of release 0.1 take `30M` for 30 months.
+            // Validate here, because hubs of release 0.1 read `30M` as 30 months.
             Value::String(now) if duration::parse(now).is_ok() => {
                 duration::parse(&text).with_context(|| name.clone())?;
                 Value::String(text)
@@ -175,7 +175,7 @@ mod tests {
     }
 
     #[test]
-    fn what_is_no_setting_or_no_number_is_refused_before_the_hub_is_asked() {
+    fn unknown_settings_and_invalid_numbers_are_refused_locally() {
         for word in [
             "limits.max_twin_dept=1",
             "limits=1",

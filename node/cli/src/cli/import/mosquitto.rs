@@ -17,7 +17,7 @@ use crate::cli::profile;
 use crate::service::{DeviceDraft, ServiceClient};
 
 const CONCURRENCY: usize = 16;
-/// Faulty lines that an error lists.
+/// The maximum number of invalid lines that an error lists.
 const MAX_LISTED: usize = 20;
 
 /// Imports all users, or none if a line is faulty. Devices that exist keep all but their profile and primary password.
@@ -111,7 +111,7 @@ fn parse_line(line: &str) -> anyhow::Result<(DeviceId, PasswordHash)> {
     let (user, hash) = line.split_once(':').context("expected USER:HASH")?;
     let invalid = || {
         format!(
-            "the user {:?} is no device id",
+            "the user {:?} is not a valid device id",
             user.chars().take(130).collect::<String>()
         )
     };

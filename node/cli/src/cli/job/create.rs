@@ -25,7 +25,7 @@ pub(super) struct CreateArgs {
     /// The devices that meet this condition of a query; `*` for all
     #[arg(long = "where", value_name = "CONDITION")]
     condition: Option<String>,
-    /// The devices in this file, one id a line
+    /// The devices in this file, one id per line
     #[arg(long, value_name = "FILE")]
     devices: Option<PathBuf>,
 
@@ -52,16 +52,16 @@ pub(super) struct CreateArgs {
     #[arg(long = "for", value_name = "TIME", value_parser = duration)]
     limit: Option<Duration>,
 
-    /// Devices that start in a minute
+    /// Devices to start per minute
     #[arg(long, value_name = "COUNT", help_heading = "Rollout")]
     rate: Option<u32>,
-    /// Running totals, such as 10,10%,100%
+    /// Cumulative wave sizes, such as 10,10%,100%
     #[arg(long, value_delimiter = ',', help_heading = "Rollout")]
     waves: Option<Vec<String>>,
     /// The pause between two waves
     #[arg(long, value_name = "TIME", value_parser = duration, help_heading = "Rollout")]
     soak: Option<Duration>,
-    /// Pause when more than this share of the ended devices have failed, such as 5%
+    /// Pause when more than this share of the finished devices have failed, such as 5%
     #[arg(long, value_name = "PERCENT", value_parser = percent, help_heading = "Rollout")]
     abort_at: Option<f64>,
     /// A device is running until its twin meets this condition
@@ -70,7 +70,7 @@ pub(super) struct CreateArgs {
     /// A device has failed when its twin meets this condition
     #[arg(long, value_name = "CONDITION", help_heading = "Rollout")]
     fail_when: Option<String>,
-    /// All of the field `rollout`: JSON, or a file with it. The options above win over it
+    /// The whole `rollout` field: JSON, or a file with it. The options above override it
     #[arg(long, value_name = "JSON", help_heading = "Rollout")]
     rollout: Option<String>,
 
@@ -87,7 +87,7 @@ pub(super) struct CreateArgs {
 
 type Raw = Option<Box<RawValue>>;
 
-/// Users' JSON is passed on as it was written.
+/// The request body. The user's JSON is forwarded verbatim.
 #[derive(Serialize)]
 #[serde(rename_all = "camelCase")]
 struct Body {

@@ -10,7 +10,7 @@ use serde_json::Value;
 use crate::service::ServiceClient;
 
 const POLL_INTERVAL: Duration = Duration::from_millis(250);
-/// A node or a leader may be away this long while a job is followed.
+/// A node or a leader may be unavailable this long while a job is followed.
 const OUTAGE_TIMEOUT: Duration = Duration::from_secs(60);
 
 pub(in crate::cli) fn print_preview(preview: &Value, as_json: bool) -> anyhow::Result<()> {
@@ -151,7 +151,7 @@ pub(super) async fn watch(client: &ServiceClient, id: &JobId, as_json: bool) -> 
     print(&job, as_json)?;
     ensure!(
         job["endTime"].is_string(),
-        "the job is paused: `roost job resume` lets it go on"
+        "the job is paused: `roost job resume` continues it"
     );
     if count(&job, "device") == 0 {
         eprintln!("warning: the job has found no device");

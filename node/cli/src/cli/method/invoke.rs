@@ -23,7 +23,7 @@ Examples:
 A device is called at most once. The exit code is 1 when it is not online within the connect timeout
 or does not answer within the response timeout; whatever status the device answers with is printed.";
 
-/// Have a device do something, and print its answer
+/// Invoke a direct method on a device, and print its response
 #[derive(Debug, Args)]
 #[command(after_help = EXAMPLES)]
 pub(super) struct InvokeArgs {
@@ -33,8 +33,8 @@ pub(super) struct InvokeArgs {
     /// Name of the method, as the device knows it
     method: String,
 
-    /// JSON for the device, or a file with it; `-` is standard input. Text has quotes of its own: '"text"'.
-    /// Without it the device gets an empty body
+    /// JSON for the device, or a file with it; `-` is standard input. A string needs its own quotes: '"text"'. Without
+    /// it the device gets an empty body
     #[arg(long, value_name = "JSON")]
     payload: Option<String>,
 
@@ -46,7 +46,7 @@ pub(super) struct InvokeArgs {
     #[arg(long, value_name = "TIME", value_parser = duration, default_value = "30s")]
     response_timeout: Duration,
 
-    /// Print the answer as JSON
+    /// Print the response as JSON
     #[arg(long)]
     json: bool,
 
@@ -85,9 +85,9 @@ impl InvokeArgs {
         let identity = self.identity.identity();
         let path = self.identity.twin_path(&["methods"]);
         let began = Instant::now();
-        let longest = self.connect_timeout + self.response_timeout + Duration::from_secs(15);
+        let timeout = self.connect_timeout + self.response_timeout + Duration::from_secs(15);
         let answer = client
-            .send_json_within(Method::POST, &path, &request, longest)
+            .send_json_within(Method::POST, &path, &request, timeout)
             .await?;
         let answer: Answer = answer.json().await?;
         if self.json {

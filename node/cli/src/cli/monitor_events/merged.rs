@@ -12,10 +12,10 @@ use crate::service::{Follower, ServiceError};
 pub(super) const PATH: &[&str] = &["messages", "events", "merged"];
 
 /// Passes events on until the node cannot serve the merged stream: it runs an older release, or has too many readers.
-/// Then `starts` say where each partition goes on.
+/// `starts` then holds each partition's resume position.
 ///
 /// # Errors
-/// The hub refuses for good.
+/// The hub returns a permanent error.
 pub(super) async fn follow(
     mut follower: Follower,
     starts: &mut [(u16, Start)],
@@ -58,7 +58,7 @@ fn is_unserved(error: &ServiceError) -> bool {
     error.is_not_found() || error.is(ErrorCode::ThrottlingException)
 }
 
-/// The cursor at which the partitions begin.
+/// Returns the cursor at which the partitions begin.
 pub(super) fn cursor(starts: &[(u16, Start)]) -> String {
     let positions = starts.iter().map(|(partition, start)| match start {
         Start::Earliest => format!("{partition}:0"),
@@ -85,7 +85,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn partitions_go_on_where_the_merged_stream_stopped() {
+    fn partitions_resume_where_the_merged_stream_stopped() {
         let mut starts = [
             (0, Start::Earliest),
             (1, Start::After(4)),

@@ -1,4 +1,4 @@
-//! Reads one partition for as long as it takes.
+//! Follows one partition, reconnecting as needed.
 
 use std::time::Duration;
 
@@ -19,7 +19,7 @@ const RETRY_INTERVAL: Duration = Duration::from_secs(1);
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) enum Start {
     Earliest,
-    /// Behind this sequence number.
+    /// After this sequence number.
     After(u64),
 }
 
@@ -34,7 +34,7 @@ pub(super) struct PartitionReader {
 
 /// Why one stream ended.
 enum End {
-    /// It broke; another one may do better.
+    /// A transient failure; reconnecting may help.
     Broken,
     /// The receiver of the events has ended.
     Unwanted,
@@ -56,8 +56,7 @@ impl PartitionReader {
         }
     }
 
-    /// Reads until the hub refuses for good; gives the reason. While nobody wants events it waits to
-    /// be dropped.
+    /// Reads until a permanent error, and returns it. If the receiver has closed, waits to be dropped.
     pub(super) async fn run(mut self) -> anyhow::Error {
         loop {
             match self.follow().await {

@@ -1,4 +1,4 @@
-//! One event, for people.
+//! Formats an event as text.
 
 use std::fmt::Write;
 
@@ -7,7 +7,7 @@ use base64::engine::general_purpose::STANDARD;
 use roost::output::{Paint, one_line};
 use serde_json::Value;
 
-/// System properties that every event has; their values stand in the headline.
+/// System properties that are already shown in the event's first line.
 const IN_HEADLINE: [&str; 2] = ["iothub-connection-device-id", "iothub-connection-module-id"];
 
 /// Writes events as text, coloured or not.
@@ -17,17 +17,17 @@ pub(super) struct Renderer {
     verbose: bool,
 }
 
-/// The device that an event comes from.
+/// Returns the device that an event comes from.
 pub(super) fn device_of(event: &Value) -> &str {
     system_property(event, "iothub-connection-device-id")
 }
 
-/// The kind of an event, such as `Telemetry`.
+/// Returns the kind of an event, such as `Telemetry`.
 pub(super) fn source_of(event: &Value) -> &str {
     system_property(event, "iothub-message-source")
 }
 
-/// The body and a line for each application property, in lower case, as a node searches them.
+/// Returns the body and a line for each application property, in lower case, as a node searches them.
 pub(super) fn searchable(event: &Value) -> String {
     let body = STANDARD.decode(event["body"].as_str().unwrap_or_default());
     let mut text = String::from_utf8_lossy(&body.unwrap_or_default()).into_owned();
@@ -154,7 +154,7 @@ mod tests {
     }
 
     #[test]
-    fn what_a_device_sends_cannot_steer_the_terminal() {
+    fn device_input_is_escaped() {
         let mut event = event();
         event["bodyText"] = json!("a\u{1b}[2Jb\nc");
         let text = Renderer::new(Paint::never(), false).render(&event);
@@ -165,7 +165,7 @@ mod tests {
     }
 
     #[test]
-    fn a_body_that_is_no_text_is_shown_as_base64() {
+    fn a_binary_body_is_shown_as_base64() {
         let mut event = event();
         event.as_object_mut().unwrap().remove("bodyText");
         let text = Renderer::new(Paint::never(), false).render(&event);

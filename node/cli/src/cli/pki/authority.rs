@@ -17,7 +17,7 @@ pub(super) struct AuthorityArgs {
     #[arg(long, value_name = "FILE", requires = "ca_key", conflicts_with = "pki")]
     ca: Option<PathBuf>,
 
-    /// Its key
+    /// The private key of that CA
     #[arg(long, value_name = "FILE", requires = "ca")]
     ca_key: Option<PathBuf>,
 }
@@ -25,7 +25,7 @@ pub(super) struct AuthorityArgs {
 /// The kind of a new key.
 #[derive(Debug, Args)]
 pub(super) struct KeyArgs {
-    /// Make an RSA key, for clients that support no other: 2048 (without BITS), 3072 or 4096 bits
+    /// Generate an RSA key, for clients that support no other: 2048 (without BITS), 3072 or 4096 bits
     #[arg(long, value_name = "BITS", num_args = 0..=1, default_missing_value = "2048", value_parser = bits)]
     rsa: Option<usize>,
 }
@@ -38,7 +38,7 @@ impl AuthorityArgs {
         }
     }
 
-    /// Where its files are, and new ones go.
+    /// Returns the CA's folder, which is also the default for new files.
     pub(super) fn folder(&self) -> &Path {
         match &self.ca {
             Some(certificate) => certificate.parent().unwrap_or(Path::new("")),

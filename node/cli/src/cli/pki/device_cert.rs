@@ -10,7 +10,7 @@ use super::authority::{AuthorityArgs, KeyArgs};
 use super::{print_files, thumbprint};
 use crate::pki::self_signed;
 
-/// Make a certificate for a device or module
+/// Create a certificate for a device or module
 #[derive(Debug, Args)]
 pub(super) struct DeviceCertArgs {
     /// The device
@@ -21,7 +21,7 @@ pub(super) struct DeviceCertArgs {
     #[arg(long, value_name = "ID", value_parser = ModuleId::parse)]
     module: Option<ModuleId>,
 
-    /// Without a CA: the hub gets to know it by its thumbprint
+    /// Self-sign it; the hub then identifies it by its thumbprint
     #[arg(long)]
     self_signed: bool,
 
@@ -55,7 +55,7 @@ impl DeviceCertArgs {
         };
         let folder = self.out.as_deref();
         let folder = folder.unwrap_or_else(|| self.authority.folder());
-        // A module's id is the only place where a slash can stand.
+        // A module's name is `device/module`, and a file name cannot contain the slash.
         print_files(&issued.write(folder, &common_name.replace('/', "-"))?);
         if self.self_signed {
             thumbprint::print(&issued.thumbprints()?);

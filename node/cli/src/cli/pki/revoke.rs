@@ -12,7 +12,7 @@ use crate::pki::{Authority, Revoked};
 /// Revoke certificates of devices, and sign the list for `roost ca crl`
 #[derive(Debug, Args)]
 pub(super) struct RevokeArgs {
-    /// Certificates to revoke; without any, the list is only signed anew
+    /// Certificates to revoke; without any, the list is only signed again
     #[arg(value_name = "FILE")]
     certificates: Vec<PathBuf>,
 
@@ -20,7 +20,7 @@ pub(super) struct RevokeArgs {
     #[arg(long, value_name = "DIR", default_value = "device-pki")]
     pki: PathBuf,
 
-    /// By when the list is to be replaced; it stays in force until then and afterwards
+    /// Time until the list's next update is due; it remains in effect after that
     #[arg(long, value_name = "DURATION", default_value = "30days", value_parser = super::super::duration)]
     lifetime: Duration,
 }
@@ -38,7 +38,7 @@ impl RevokeArgs {
         }
         let (number, serials) = revoked.next();
         let list = authority.revocation_list(number, &serials, self.lifetime)?;
-        // The count first: a list must not be signed twice under one number.
+        // Save the counter first, so that two lists are never signed with the same number.
         revoked.save(&self.pki)?;
         let path = self.pki.join("crl.pem");
         files::write(&path, &list, Access::Everyone)?;

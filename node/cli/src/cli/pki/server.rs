@@ -16,15 +16,15 @@ use crate::pki::{Authority, KeyKind, ServerName};
 /// The certificate that devices and back ends see; one may serve all nodes
 #[derive(Debug, Args)]
 pub(super) struct ServerArgs {
-    /// A DNS name that clients dial; may be given again
+    /// A DNS name that clients dial; may be repeated
     #[arg(long, value_name = "NAME", required_unless_present = "ip")]
     dns: Vec<ServerName>,
 
-    /// An IP address that clients dial; may be given again
+    /// An IP address that clients dial; may be repeated
     #[arg(long, value_name = "ADDRESS")]
     ip: Vec<std::net::IpAddr>,
 
-    /// Certify the key of the certificate that this one replaces, for devices that pin the server's key
+    /// Reuse the key of the previous certificate, for devices that pin the server's key
     #[arg(long)]
     keep_key: bool,
 
@@ -43,7 +43,7 @@ impl ServerArgs {
         let names: Vec<ServerName> = self.dns.iter().cloned().chain(addresses).collect();
         let name = match kind {
             KeyKind::P256 => "server",
-            // Beside the other: a node shows each client the one that it can read.
+            // A separate file, because a node keeps both and presents the one that each client supports.
             KeyKind::Rsa(_) => "server-rsa",
         };
         let issued = if self.keep_key {

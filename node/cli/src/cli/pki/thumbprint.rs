@@ -36,7 +36,6 @@ impl ThumbprintArgs {
     }
 }
 
-/// SHA-1 and SHA-256.
 pub(super) fn print([sha1, sha256]: &[String; 2]) {
     say!("SHA-256      {sha256}");
     say!("SHA-1        {sha1}");

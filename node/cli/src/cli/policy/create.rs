@@ -7,7 +7,7 @@ use roost_model::Permissions;
 use super::{list, print, put};
 use crate::service::{ServiceClient, TargetArgs};
 
-/// Create a policy; the hub makes its keys
+/// Create a policy; the hub generates its keys
 #[derive(Debug, Args)]
 pub(super) struct CreateArgs {
     #[command(flatten)]
@@ -26,7 +26,7 @@ struct Rights {
     /// The policy: letters, digits, `-`, `.` and `_`
     name: String,
 
-    /// Its rights, with commas between
+    /// Its rights, comma-separated
     #[arg(long, value_name = "RIGHTS", required = true, value_delimiter = ',', value_parser = right)]
     rights: Vec<String>,
 
@@ -47,11 +47,11 @@ impl UpdateArgs {
 }
 
 impl Rights {
-    async fn execute(self, there_already: bool) -> anyhow::Result<()> {
+    async fn execute(self, must_exist: bool) -> anyhow::Result<()> {
         let client = ServiceClient::new(&self.target.resolve()?)?;
         let policies = list(&client).await?;
         let found = policies.iter().any(|policy| policy.key_name == self.name);
-        match (found, there_already) {
+        match (found, must_exist) {
             (true, false) => bail!("there is a policy named {} already", self.name),
             (false, true) => bail!("there is no policy named {}", self.name),
             _ => {}

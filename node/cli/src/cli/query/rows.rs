@@ -4,7 +4,7 @@ use roost::output::Table;
 use roost_model::query::{Query, Source};
 use serde_json::Value;
 
-/// Characters of a cell; what is cut off ends in three dots.
+/// The maximum characters per cell. Longer values are truncated with an ellipsis.
 const MAX_CELL: usize = 60;
 
 /// Columns in the order of the query. Whole twins are shown by their main fields.
@@ -66,7 +66,7 @@ mod tests {
     }
 
     #[test]
-    fn whole_twins_show_what_tells_most() {
+    fn whole_twins_show_their_main_fields() {
         let twin = json!({"deviceId": "d", "moduleId": "m", "status": "enabled",
             "connectionState": "Disconnected", "version": 2, "tags": {"a": 1}});
         let text = printed("SELECT * FROM devices.modules", &[twin]);

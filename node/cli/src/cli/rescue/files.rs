@@ -1,4 +1,4 @@
-//! Gathers the uploaded files of other survivors. Their names stand for their content, so none is replaced.
+//! Gathers the uploaded files of other survivors. Their names identify their content, so none is replaced.
 
 use std::fs::{self, File};
 use std::io;
@@ -7,7 +7,7 @@ use std::path::{Path, PathBuf};
 use anyhow::Context as _;
 use roost::daemon::config::DEFAULT_FILES_FOLDER;
 
-/// Adds to `own` what the folders of files in the data folders `others` have.
+/// Copies the uploaded files of the data folders `others` into `own`.
 pub(super) fn gather(own: &Path, others: &[PathBuf]) -> anyhow::Result<()> {
     let sources = others.iter().map(|other| other.join(DEFAULT_FILES_FOLDER));
     for source in sources.filter(|source| source.is_dir()) {

@@ -28,7 +28,7 @@ pub(super) async fn restore(
         let mut copy = BufWriter::with_capacity(CHUNK_BYTES, Chunks(chunks));
         let read = input.read_and_copy(&mut copy, |_| Ok(()));
         let read = read.and_then(|backup| Ok(copy.flush().map(|()| backup)?));
-        // The backup's own fault says more than the node, which only sees it end too early.
+        // Prefer a local read error to the node's error, since the node only sees a truncated backup.
         let is_own_fault =
             read.is_err() && closed.upgrade().is_some_and(|chunks| !chunks.is_closed());
         (read, is_own_fault)
@@ -56,7 +56,7 @@ pub(super) async fn restore(
     let restored: RestoredHub = answer
         .json()
         .await
-        .context("the hub was restored, but the answer broke off")?;
+        .context("the hub was restored, but the response was truncated")?;
     adjust(&mut backup.hub, &options);
     say!(
         "{} into the cluster\n{backup}",
@@ -87,7 +87,7 @@ fn query(options: &RestoreOptions) -> Vec<(&'static str, String)> {
     query
 }
 
-/// The body of the request, as a thread writes it.
+/// A blocking writer of the request body.
 struct Chunks(mpsc::Sender<Bytes>);
 
 impl Write for Chunks {

@@ -11,7 +11,7 @@ use super::check_condition;
 use crate::cli::input;
 use crate::service::{Received, ServiceClient, TargetArgs, route_position};
 
-/// Try routes on a message of the stream, or on one that is made up; nothing is sent
+/// Test routes on a stored event or a sample message; nothing is sent
 #[derive(Debug, Args)]
 pub(super) struct TestArgs {
     /// The route [default: all that are enabled]
@@ -19,10 +19,10 @@ pub(super) struct TestArgs {
     /// A condition to try instead
     #[arg(long, conflicts_with = "name", allow_hyphen_values = true)]
     condition: Option<String>,
-    /// `latest`, or partition and sequence number as in 2-1041 [default: latest, unless a message is made up]
+    /// `latest`, or partition and sequence number as in 2-1041 [default: latest, unless a sample message is given]
     #[arg(long, value_name = "ID", conflicts_with_all = ["body", "app_properties", "system_properties", "twin"])]
     event: Option<String>,
-    /// The body of a made-up message
+    /// The body of a sample message
     #[arg(long)]
     body: Option<String>,
     /// Its application properties, as JSON or a file
@@ -34,7 +34,7 @@ pub(super) struct TestArgs {
     /// Its sender's twin, with `tags` and `properties`
     #[arg(long, value_name = "JSON")]
     twin: Option<String>,
-    /// The source of the made-up message, and of --condition
+    /// The source of the sample message, and of --condition
     #[arg(
         long,
         visible_alias = "source",
@@ -42,7 +42,7 @@ pub(super) struct TestArgs {
         default_value = "DeviceMessages"
     )]
     source_type: RouteSource,
-    /// Print the hub's answer as JSON
+    /// Print the hub's response as JSON
     #[arg(long)]
     json: bool,
     #[command(flatten)]
@@ -106,7 +106,7 @@ impl TestArgs {
                 .map(|given| input::json(option, given))
                 .transpose()
         };
-        let usual = json!({"contentType": "application/json", "contentEncoding": "utf-8"});
+        let defaults = json!({"contentType": "application/json", "contentEncoding": "utf-8"});
         let system = read("--system-properties", &self.system_properties)?;
         Ok(json!({
             "routingSource": self.source_type,
@@ -114,7 +114,7 @@ impl TestArgs {
             "message": {
                 "body": self.body,
                 "appProperties": read("--app-properties", &self.app_properties)?,
-                "systemProperties": system.map_or(usual, |given| json!(given)),
+                "systemProperties": system.map_or(defaults, |given| json!(given)),
             },
         }))
     }

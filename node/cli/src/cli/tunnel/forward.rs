@@ -19,7 +19,7 @@ use super::port::PortForward;
 use crate::cli::duration;
 use crate::service::{ServiceClient, TargetArgs};
 
-/// The backoff when a connection cannot be accepted, as when the process has no file left.
+/// The backoff when a connection cannot be accepted, as when the process is out of file descriptors.
 const ACCEPT_BACKOFF: Duration = Duration::from_millis(200);
 
 #[derive(Debug, Args)]
@@ -41,7 +41,7 @@ pub(super) struct ForwardArgs {
     #[arg(long, value_name = "TARGET", conflicts_with = "port", value_parser = clap::builder::NonEmptyStringValueParser::new())]
     stdio: Option<String>,
 
-    /// Ask this module [default: roost-agent, else the device itself]
+    /// Connect to this module [default: roost-agent, else the device itself]
     #[arg(long, value_name = "ID")]
     module: Option<ModuleId>,
 
@@ -130,7 +130,7 @@ impl Device {
         self.forwarder.connect(target, request).await
     }
 
-    /// Asks the named module; or the agent, and the device if there is no agent online.
+    /// Requests a stream from the given module. By default tries the agent, then the device if no agent is online.
     async fn request_stream(&self, name: &str) -> anyhow::Result<DeviceStream> {
         let module = self
             .module

@@ -1,4 +1,4 @@
-//! A twin for people.
+//! Prints a twin as text.
 
 use roost::output::{Paint, pretty_json, say, value_text};
 use roost_model::Identity;
@@ -31,7 +31,7 @@ pub(super) fn twin(identity: &Identity, twin: &Value) -> anyhow::Result<()> {
     Ok(())
 }
 
-/// A section without what the hub adds.
+/// Returns a section without `$metadata` and `$version`.
 fn plain(section: &Value) -> Value {
     let mut plain = section.clone();
     if let Some(object) = plain.as_object_mut() {

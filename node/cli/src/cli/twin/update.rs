@@ -41,11 +41,11 @@ pub(super) struct UpdateArgs {
     #[arg(long, value_name = "JSON")]
     desired: Option<String>,
 
-    /// Replace what is there instead of merging into it
+    /// Replace the given sections instead of merging into them
     #[arg(long)]
     replace: bool,
 
-    /// Only if this is the twin's etag
+    /// Update only if the twin has this etag
     #[arg(long, value_name = "ETAG")]
     if_match: Option<String>,
 
@@ -92,7 +92,7 @@ impl UpdateArgs {
     }
 }
 
-/// The sections as they were written.
+/// The request body, with the user's JSON kept verbatim.
 #[derive(Debug, Serialize)]
 struct Body {
     #[serde(skip_serializing_if = "Option::is_none")]

@@ -12,24 +12,24 @@ pub(crate) struct QueryPage {
     pub(crate) rows: Vec<Value>,
     /// The continuation token of the next page.
     pub(crate) continuation: Option<String>,
-    /// How rows were found, as the hub tells it.
+    /// The query plan that the hub reports.
     pub(crate) plan: Option<String>,
 }
 
 impl ServiceClient {
-    /// A page of at most so many rows.
+    /// Fetches a page of at most `limit` rows.
     ///
     /// # Errors
     /// The hub cannot be reached or refuses.
     pub(crate) async fn query(
         &self,
         query: &str,
-        most: usize,
+        limit: usize,
         continuation: Option<&str>,
     ) -> Result<QueryPage, ServiceError> {
         let mut request = self
             .request(Method::POST, &["devices", "query"], &[])
-            .header("x-ms-max-item-count", most)
+            .header("x-ms-max-item-count", limit)
             .json(&json!({ "query": query }))
             .timeout(REQUEST_TIMEOUT);
         if let Some(token) = continuation {

@@ -14,7 +14,7 @@ use crate::service::error::{Refusal, ServiceError};
 const RESPONSE_SECONDS: u64 = 30;
 
 impl ServiceClient {
-    /// Opens a stream to a device or module; none if it rejects the stream.
+    /// Opens a stream to a device or module; `None` if it rejects the stream.
     ///
     /// # Errors
     /// The hub cannot be reached or refuses.

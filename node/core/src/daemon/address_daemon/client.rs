@@ -18,7 +18,7 @@ use crate::daemon::config::AddressesConfig;
 
 const ORDER_TIMEOUT: Duration = Duration::from_secs(2);
 
-/// Gives orders to `roost addresses`.
+/// Sends requests to `roost addresses`.
 #[derive(Debug)]
 pub(crate) struct AddressDaemonClient {
     /// None if the configuration allows no address.
@@ -37,7 +37,7 @@ impl AddressDaemonClient {
         }
     }
 
-    /// The session with the daemon; none with a daemon of release 0.2, or without one.
+    /// Returns the session, connecting if needed. `None` if the daemon is absent or of release 0.2.
     async fn session(&self, socket: &Path) -> Option<Session> {
         let mut session = self.session.lock().await;
         if session.as_ref().is_none_or(Session::has_ended) {
@@ -54,7 +54,7 @@ impl AddressDaemonClient {
             return Ok(answer);
         }
         let mut stream = UnixStream::connect(socket).await?;
-        // The answer to a refused user is there all the same.
+        // Ignore a failed send: the daemon responds to an unauthorized user without reading the request.
         let _ = order::send(&mut stream, &order).await;
         order::receive(&mut stream).await
     }
@@ -82,7 +82,7 @@ impl AddressDaemonClient {
 /// Refuses an address at which one of the listeners would take no connections.
 fn check_listeners(listeners: &[Vec<SocketAddr>], ip: IpAddr) -> Result<(), KeeperError> {
     for bound in listeners.iter().filter(|bound| !bound.is_empty()) {
-        // An IPv6 socket takes IPv4, too, unless an IPv4 socket stands beside it.
+        // An IPv6 socket also accepts IPv4, unless the listener has a separate IPv4 socket.
         let is_dual = bound.iter().all(SocketAddr::is_ipv6);
         let takes =
             |at: &SocketAddr| at.ip().is_unspecified() && (at.is_ipv4() == ip.is_ipv4() || is_dual);

@@ -1,6 +1,6 @@
-//! The addresses that this machine has, and those that it is letting go.
+//! The floating IPs that this machine holds or is releasing.
 //!
-//! An address that leaves goes to `lo` first. There it answers no ARP, but clients that still send to this machine are
+//! A released address moves to `lo` first. There it answers no ARP, but clients that still send to this machine are
 //! served or refused at once, and its connections can be reset. Without the address their packets would vanish.
 
 use std::collections::BTreeMap;
@@ -21,9 +21,9 @@ use super::netlink::{LOOPBACK, Netlink};
 use super::sockets;
 
 /// The kernel removes an address up to this much after its lifetime, which is in whole seconds.
-const KERNEL_LATE: Duration = Duration::from_millis(300);
-/// Pauses between the first announcements. Linux ignores some within a second of a change, and a former holder that was
-/// not heard may have answered until its lease ended.
+const KERNEL_EXPIRY_SLACK: Duration = Duration::from_millis(300);
+/// Delays between the first announcements. Linux ignores some within a second of a change, and an unreachable former
+/// holder may have answered ARP until its lease expired.
 const INITIAL_ANNOUNCE_DELAYS: [Duration; 3] = [
     Duration::from_millis(1100),
     Duration::from_millis(1100),
@@ -31,10 +31,10 @@ const INITIAL_ANNOUNCE_DELAYS: [Duration; 3] = [
 ];
 /// Switches forget after five minutes, while routers remember for twenty.
 const ANNOUNCE_INTERVAL: Duration = Duration::from_secs(60);
-/// Connections stay until the next holder has announced itself and answers that were under way have left...
-const BEFORE_RESETS: Duration = Duration::from_millis(500);
-/// ...and the address stays on `lo` this long after the last reset.
-const AFTER_RESETS: Duration = Duration::from_secs(1);
+/// Gives the next holder time to announce itself, and in-flight responses time to be sent.
+const DELAY_BEFORE_RESETS: Duration = Duration::from_millis(500);
+/// How long the address stays on `lo` after the last reset.
+const DELAY_AFTER_RESETS: Duration = Duration::from_secs(1);
 /// The longest pause between two resets.
 const MAX_RESET_INTERVAL: Duration = Duration::from_millis(20);
 
@@ -50,7 +50,7 @@ pub(super) struct Holdings {
 #[derive(Debug)]
 struct Held {
     interface: u32,
-    /// The machine's uptime at which it must be gone.
+    /// When the lease expires, as machine uptime.
     until: Duration,
     _announcer: AbortOnDropHandle<()>,
 }
@@ -75,13 +75,13 @@ impl Holdings {
         self.held.contains_key(&ip)
     }
 
-    /// The interface for an address, made ready for it.
+    /// Finds the interface for an address and prepares it.
     pub(super) fn check(&self, ip: IpAddr) -> anyhow::Result<Link> {
         let is_draining = self
             .draining
             .get(&ip)
             .is_some_and(|task| !task.is_finished());
-        // One that a killed daemon has left ends by itself.
+        // An address left behind by a killed daemon expires by itself.
         ensure!(
             self.is_held(ip) || is_draining || !is_on_machine(ip)?,
             "the machine has the address by other means"
@@ -91,11 +91,11 @@ impl Holdings {
         Ok(link)
     }
 
-    /// Sets the address anew each time: network managers remove addresses that they do not know.
+    /// Acquires or renews an address. It is set every time, because network managers remove unknown addresses.
     pub(super) async fn hold(&mut self, ip: IpAddr, until: Duration) -> anyhow::Result<()> {
         let now = SystemClock.uptime();
         let until = until.min(now + ADDRESS_RIGHT);
-        let lifetime = until.saturating_sub(now + KERNEL_LATE).as_secs();
+        let lifetime = until.saturating_sub(now + KERNEL_EXPIRY_SLACK).as_secs();
         ensure!(lifetime > 0, "its lease expired before it was set");
         let link = self.check(ip)?;
         if self
@@ -135,18 +135,18 @@ impl Holdings {
         Ok(())
     }
 
-    /// False if it was not held.
+    /// Releases an address and starts draining its connections. Returns false if it was not held.
     pub(super) async fn release(&mut self, ip: IpAddr, why: &str) -> anyhow::Result<bool> {
         let Some(held) = self.held.remove(&ip) else {
             return Ok(false);
         };
-        let lifetime = BEFORE_RESETS + 2 * self.drain + 2 * AFTER_RESETS;
+        let lifetime = DELAY_BEFORE_RESETS + 2 * self.drain + 2 * DELAY_AFTER_RESETS;
         let parked = self.netlink.set(LOOPBACK, ip, lifetime).await;
         self.netlink.remove(held.interface, ip).await?;
         tracing::info!(address = %ip, "removed: {why}");
-        let (netlink, longest) = (self.netlink.clone(), self.drain);
+        let (netlink, drain) = (self.netlink.clone(), self.drain);
         let draining = tokio::spawn(async move {
-            let drained = async { parked.and(reset_connections(ip, longest).await) };
+            let drained = async { parked.and(reset_connections(ip, drain).await) };
             if let Err(error) = drained.await.and(netlink.remove(LOOPBACK, ip).await) {
                 tracing::warn!(address = %ip, %error, "idle clients may not have been told that the address has left");
             }
@@ -156,7 +156,7 @@ impl Holdings {
         Ok(true)
     }
 
-    /// How long it is until the first lease expires.
+    /// Returns how long it is until the first lease expires.
     pub(super) fn next_expiry(&self) -> Duration {
         let first = self.held.values().map(|held| held.until).min();
         first.map_or(ANNOUNCE_INTERVAL, |until| {
@@ -189,26 +189,26 @@ impl Holdings {
 }
 
 async fn announce_again(neighbours: Arc<Neighbours>, link: Link, ip: IpAddr) {
-    for pause in INITIAL_ANNOUNCE_DELAYS
+    for delay in INITIAL_ANNOUNCE_DELAYS
         .into_iter()
         .chain(std::iter::repeat(ANNOUNCE_INTERVAL))
     {
-        sleep(pause).await;
+        sleep(delay).await;
         neighbours.announce(&link, ip);
     }
 }
 
-/// One after the other, so that the devices do not wait for each other's handshakes. A device that sends something
-/// meanwhile is reset by the next holder, and is there sooner.
-async fn reset_connections(ip: IpAddr, longest: Duration) -> io::Result<()> {
-    sleep(BEFORE_RESETS).await;
+/// Resets the connections to `ip` gradually, so that the devices' new handshakes do not pile up. A device that sends in
+/// the meantime is reset by the next holder, and reconnects sooner.
+async fn reset_connections(ip: IpAddr, drain: Duration) -> io::Result<()> {
+    sleep(DELAY_BEFORE_RESETS).await;
     let list = async || spawn_blocking(move || sockets::list(ip)).await?;
     let connections = list().await?;
-    let steps = (longest.as_millis() / MAX_RESET_INTERVAL.as_millis()).max(1) as usize;
+    let steps = (drain.as_millis() / MAX_RESET_INTERVAL.as_millis()).max(1) as usize;
     for step in connections.chunks(connections.len().div_ceil(steps).max(1)) {
         sockets::reset(step)?;
         sleep(MAX_RESET_INTERVAL).await;
     }
-    sleep(AFTER_RESETS).await;
+    sleep(DELAY_AFTER_RESETS).await;
     sockets::reset(&list().await?)
 }

@@ -31,10 +31,10 @@ struct Subnet {
 // === impl Link ===
 
 impl Link {
-    /// The interface with the smallest network around the address.
+    /// Returns the interface with the smallest network around the address.
     ///
     /// # Errors
-    /// There is none, or it is down; the address is not one that a further machine could have there.
+    /// No such interface is up, or the address is not a valid host address on its network.
     pub(super) fn for_address(ip: IpAddr) -> anyhow::Result<Link> {
         let all = interface_addresses()?;
         let around = all
@@ -60,7 +60,7 @@ impl Link {
         let address = address.filter(|address| address.halen() == 6);
         let (address, mac) = address
             .and_then(|at| Some((at, at.addr()?)))
-            .with_context(|| format!("{name} is no Ethernet interface"))?;
+            .with_context(|| format!("{name} is not an Ethernet interface"))?;
         Ok(Link {
             name: name.to_owned(),
             index: address.ifindex() as u32,
@@ -77,7 +77,7 @@ impl Link {
         if ip.is_ipv6() {
             return Ok(());
         }
-        for (setting, least) in [("arp_ignore", 1), ("arp_announce", 2)] {
+        for (setting, minimum) in [("arp_ignore", 1), ("arp_announce", 2)] {
             let path = |interface: &str| format!("/proc/sys/net/ipv4/conf/{interface}/{setting}");
             let read = |interface: &str| {
                 fs::read_to_string(path(interface))
@@ -86,12 +86,12 @@ impl Link {
                     .parse::<u8>()
                     .ok()
             };
-            // The higher of the two counts. Modes of `arp_ignore` above 2 answer for `lo`, or for nothing.
+            // The kernel uses the higher value. Modes of `arp_ignore` above 2 answer for `lo`, or not at all.
             let mode = read("all").max(read(&self.name));
             ensure!(mode <= Some(2), "{setting} of {} is above 2", self.name);
-            if mode < Some(least) {
-                let name = format!("net.ipv4.conf.{}.{setting}={least}", self.name);
-                fs::write(path(&self.name), least.to_string())
+            if mode < Some(minimum) {
+                let name = format!("net.ipv4.conf.{}.{setting}={minimum}", self.name);
+                fs::write(path(&self.name), minimum.to_string())
                     .with_context(|| format!("cannot set {name}"))?;
                 tracing::info!("set {name}");
             }
@@ -103,7 +103,7 @@ impl Link {
 // === impl Subnet ===
 
 impl Subnet {
-    /// None for `lo`, and for single addresses, as those of hubs are.
+    /// Returns `None` for `lo`, and for single-address networks such as floating IPs.
     fn of(entry: &InterfaceAddress) -> Option<Subnet> {
         let subnet = Subnet {
             own: ip_of(entry.address.as_ref()?)?,
@@ -124,14 +124,14 @@ impl Subnet {
         ip.is_ipv4() == self.own.is_ipv4() && (bits(ip) ^ bits(self.own)) & !self.host_bits() == 0
     }
 
-    /// The network's own address, and its broadcast address. A network of two has neither (RFC 3021).
+    /// Returns whether `ip` is the network or broadcast address. A two-address network has neither (RFC 3021).
     fn reserves(self, ip: IpAddr) -> bool {
         let host = bits(ip) & self.host_bits();
         self.host_bits() > 1 && (host == 0 || (ip.is_ipv4() && host == self.host_bits()))
     }
 }
 
-/// Whether any interface of this machine has the address.
+/// Returns whether any interface of this machine has the address.
 pub(super) fn is_on_machine(ip: IpAddr) -> anyhow::Result<bool> {
     let all = interface_addresses()?;
     Ok(all

@@ -1,4 +1,4 @@
-//! Tells the link who has an address, and asks it: ARP (RFC 5227) and neighbour discovery (RFC 4861).
+//! Announces and probes addresses with ARP (RFC 5227) and neighbour discovery (RFC 4861).
 
 use std::io::{self, Read as _};
 use std::net::{IpAddr, Ipv4Addr, Ipv6Addr, SocketAddrV6};
@@ -41,7 +41,7 @@ impl Neighbours {
         Ok(Neighbours { frames })
     }
 
-    /// Makes the machines on the link send to this one. It is repeated, so a failure is only logged.
+    /// Announces that this machine holds `ip`. Announcements are repeated, so a failure is only logged.
     pub(super) fn announce(&self, link: &Link, ip: IpAddr) {
         let sent = match ip {
             // A request, because Linux ignores replies for a second after a change.
@@ -56,7 +56,7 @@ impl Neighbours {
         }
     }
 
-    /// The hardware address of another machine that answers for an address. Blocks for 150 ms if there is none.
+    /// Returns the hardware address of another machine that answers for an address. Blocks for 150 ms if there is none.
     pub(super) fn probe(&self, link: &Link, ip: IpAddr) -> io::Result<Option<String>> {
         let mut packet = [0; 128];
         match ip {
@@ -108,7 +108,7 @@ fn ask_until_answered(
         ask()?;
         let end = Instant::now() + PROBE_WAIT;
         while let Some(left) = end.checked_duration_since(Instant::now()) {
-            // A timeout of zero means none.
+            // A zero timeout would block forever.
             socket.set_read_timeout(Some(left.max(Duration::from_millis(1))))?;
             match receive() {
                 Ok(None) => {}
@@ -137,7 +137,7 @@ fn arp_request(mac: Mac, sender: Ipv4Addr, target: Ipv4Addr) -> Vec<u8> {
     .concat()
 }
 
-/// The sender of an ARP frame, if it says that it has this address.
+/// Returns the sender of an ARP frame, if it says that it has this address.
 fn arp_owner(frame: &[u8], ip: Ipv4Addr) -> Option<Mac> {
     let (mac, rest) = frame.get(ARP_SENDER..)?.split_first_chunk()?;
     rest.starts_with(&ip.octets()).then_some(*mac)
@@ -145,13 +145,13 @@ fn arp_owner(frame: &[u8], ip: Ipv4Addr) -> Option<Mac> {
 
 fn discovery_socket() -> io::Result<Socket> {
     let socket = Socket::new(Domain::IPV6, Type::RAW, Some(Protocol::ICMPV6))?;
-    // Receivers take nothing that a router could have passed on.
+    // Receivers drop messages with a lower hop limit, which a router might have forwarded.
     socket.set_multicast_hops_v6(255)?;
     socket.set_multicast_loop_v6(false)?;
     Ok(socket)
 }
 
-/// The kernel fills in the checksum.
+/// Builds a neighbour discovery message. The kernel fills in the checksum.
 fn discovery(kind: u8, flags: u8, target: Ipv6Addr, option: u8, mac: Mac) -> Vec<u8> {
     [
         &[kind, 0, 0, 0, flags, 0, 0, 0][..],
@@ -168,7 +168,7 @@ fn send_discovery(socket: &Socket, link: &Link, group: Ipv6Addr, message: &[u8])
         .map(drop)
 }
 
-/// The sender of an advertisement for this address.
+/// Returns the sender of an advertisement for this address.
 fn advertised_owner(message: &[u8], ip: Ipv6Addr) -> Option<String> {
     let options = message.get(8..)?.strip_prefix(&ip.octets())?;
     let mac = options

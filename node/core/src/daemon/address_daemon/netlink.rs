@@ -1,4 +1,4 @@
-//! Sets and removes addresses that the kernel takes away by itself.
+//! Sets and removes addresses with a lifetime, after which the kernel expires them.
 
 use std::io;
 use std::net::{IpAddr, Ipv4Addr};
@@ -35,7 +35,7 @@ impl Netlink {
         // Never preferred, so that the machine's own connections do not come from it.
         let mut lifetimes = CacheInfo::default();
         lifetimes.ifa_valid = u32::try_from(lifetime.as_secs()).unwrap_or(u32::MAX);
-        // Duplicate detection takes seconds, and fails for good if the former holder is a moment late.
+        // Duplicate detection takes seconds, and fails permanently if the former holder is a moment late.
         let flags = AddressFlags::Nodad | AddressFlags::Noprefixroute;
         let attributes = [
             AddressAttribute::CacheInfo(lifetimes),
@@ -45,7 +45,7 @@ impl Netlink {
         request.execute().await.map_err(to_io)
     }
 
-    /// An address that is not there, or whose interface is not, counts as removed.
+    /// Removes an address. Succeeds if the address or its interface no longer exists.
     pub(super) async fn remove(&self, interface: u32, ip: IpAddr) -> io::Result<()> {
         let message = self.request(interface, ip).message_mut().clone();
         let is_gone = |error: &io::Error| {
@@ -58,7 +58,8 @@ impl Netlink {
         }
     }
 
-    /// The address stands alone. With its network's prefix it would be a secondary one, and go with the machine's own.
+    /// Builds a request with a host prefix. With its network's prefix the address would be a secondary one, and be
+    /// removed along with the machine's primary address.
     fn request(&self, interface: u32, ip: IpAddr) -> AddressAddRequest {
         self.0
             .address()

@@ -1,7 +1,7 @@
-//! What the node asks of the daemon.
+//! The requests that the node sends to the address daemon.
 //!
-//! Orders travel in a [session](super::session). Release 0.2 has none: there each order has a connection of its own, and
-//! ends with the sender's half of it. Node and daemon still speak that way with a partner of that release.
+//! Requests are sent over a [session](super::session). Release 0.2 has no sessions: each request has its own connection
+//! and ends with a half-close. Node and daemon still use that protocol with a peer of that release.
 
 use std::io;
 use std::net::IpAddr;
@@ -13,11 +13,11 @@ use roost_model::codec;
 use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
 use tokio::net::UnixStream;
 
-/// Node and daemon are restarted one after the other, so a later release must go on reading this version.
+/// Node and daemon are restarted one after the other, so a later release must still read this version.
 const VERSION: u8 = 1;
 pub(super) const MAX_BYTES: u64 = codec::DECODE_LIMIT as u64;
 
-/// The methods of [`roost_cluster::AddressKeeper`]. It is sent after its address, and is answered with their result.
+/// A call of a [`roost_cluster::AddressKeeper`] method. It is encoded after its address; the response is the result.
 #[derive(Debug, Encode, Decode)]
 pub(super) enum Order {
     Check,

@@ -1,4 +1,4 @@
-//! The daemon's process: takes the node's orders, one after the other.
+//! The address daemon's main loop, which executes the node's requests in order.
 
 use std::fs::{self, Permissions};
 use std::net::IpAddr;
@@ -26,7 +26,7 @@ use crate::daemon::config::AddressesConfig;
 use crate::output::reasons;
 use crate::signals::Signals;
 
-/// A node that stands still in the middle of an order holds up nothing for longer.
+/// Limits how long a node that stalls in mid-request can block the daemon.
 const READ_TIMEOUT: Duration = Duration::from_millis(250);
 
 struct Daemon {
@@ -34,11 +34,11 @@ struct Daemon {
     uid: u32,
     holdings: Holdings,
     /// The process that holds the addresses. Its descriptor is readable once the kernel has closed all its sockets, so
-    /// the devices have been told before the addresses go.
+    /// the devices see their connections close before the addresses are removed.
     node: Option<(Pid, pipe::Receiver)>,
 }
 
-/// Runs until it is told to stop. Connections to an address that leaves are ended within `drain`.
+/// Runs until it is signalled to stop. Connections to a released address are reset within `drain`.
 ///
 /// # Errors
 /// No network is allowed, the user is unknown, a capability is missing, or the socket cannot be made.
@@ -61,7 +61,7 @@ pub async fn serve(config: AddressesConfig, drain: Duration) -> anyhow::Result<(
         .with_context(|| format!("cannot listen at {}", beside.display()))?;
     let (ordered, mut orders) = mpsc::channel::<(Pid, Request)>(1);
     let networks: Vec<String> = config.networks.iter().map(ToString::to_string).collect();
-    tracing::info!(socket = %config.socket.display(), networks = networks.join(", "), "waiting for the node's orders");
+    tracing::info!(socket = %config.socket.display(), networks = networks.join(", "), "waiting for requests");
     let mut daemon = Daemon {
         config,
         uid: user.uid.as_raw(),
@@ -78,8 +78,8 @@ pub async fn serve(config: AddressesConfig, drain: Duration) -> anyhow::Result<(
                 daemon.holdings.release_all("the node has exited").await;
             }
             () = sleep(next_expiry) => daemon.holdings.release_expired().await,
-            Some((pid, request)) = orders.recv() => daemon.obey(pid, request).await,
-            stream = accept(&listener) => daemon.obey_single(stream).await,
+            Some((pid, request)) = orders.recv() => daemon.execute(pid, request).await,
+            stream = accept(&listener) => daemon.execute_single(stream).await,
             stream = accept(&sessions) => daemon.start_session(stream, ordered.clone()),
         }
     }
@@ -130,7 +130,8 @@ async fn ended(node: Option<&(Pid, pipe::Receiver)>) {
 }
 
 impl Daemon {
-    /// Another user's connection is closed; its node then sends a single order, whose answer names the cause.
+    /// Starts a session. Another user's connection is closed; that node then falls back to a single request, whose
+    /// response explains the refusal.
     fn start_session(&self, stream: UnixStream, ordered: mpsc::Sender<(Pid, Request)>) {
         let Ok(pid) = self.authorize(&stream) else {
             return;
@@ -141,13 +142,13 @@ impl Daemon {
         }));
     }
 
-    /// Obeys an order that has a connection of its own.
-    async fn obey_single(&mut self, mut stream: UnixStream) {
+    /// Executes a request that has its own connection.
+    async fn execute_single(&mut self, mut stream: UnixStream) {
         let (reply, answered) = oneshot::channel();
         match self.authorize(&stream) {
             Ok(pid) => {
                 if let Ok(Ok(order)) = timeout(READ_TIMEOUT, order::receive(&mut stream)).await {
-                    self.obey(pid, (order, reply)).await;
+                    self.execute(pid, (order, reply)).await;
                 }
             }
             Err(error) => answer(reply, async { Err::<(), _>(error) }),
@@ -159,8 +160,8 @@ impl Daemon {
         });
     }
 
-    /// Changes of addresses are made before the next order is read; all else runs beside them.
-    async fn obey(&mut self, pid: Pid, (order, reply): Request) {
+    /// Executes a request. Address changes finish before the next request is read; other work runs concurrently.
+    async fn execute(&mut self, pid: Pid, (order, reply): Request) {
         let Ok((ip, order)) = order::decode::<Addressed>(&order) else {
             return;
         };
@@ -243,7 +244,7 @@ fn answer<T: Encode + Send + Sync>(
 ) {
     tokio::spawn(async move {
         let result = work.await.map_err(|error| KeeperError(reasons(&error)));
-        // A node that no longer waits asks again.
+        // A node that has stopped waiting will retry.
         let _ = reply.send(order::encode(&result));
     });
 }

@@ -1,7 +1,7 @@
-//! A lasting connection between node and daemon, so that a node without free files still renews its addresses.
+//! A persistent connection to the daemon, so that a node that is out of file descriptors can renew its addresses.
 //!
-//! A frame is an order's number, a length and an encoded [order](super::order) or its answer. Orders are obeyed in the
-//! order in which they are sent; answers come as they are ready.
+//! A frame is a request number, a length, and an encoded [request](super::order) or response. Requests are executed in
+//! order, and responses are sent as they become ready.
 
 use std::collections::HashMap;
 use std::io;
@@ -15,17 +15,17 @@ use tokio::sync::{mpsc, oneshot};
 
 use super::order::MAX_BYTES;
 
-/// Orders or answers that wait to be written; senders wait when it is full.
+/// The capacity of the write queue. Senders wait when it is full.
 const QUEUE: usize = 64;
 
-/// An encoded order, and the way back for its encoded answer.
+/// An encoded request, and the channel for its encoded response.
 pub(super) type Request = (Vec<u8>, oneshot::Sender<Vec<u8>>);
 
 /// The node's end. Clones share it; the connection closes with the last one.
 #[derive(Debug, Clone)]
 pub(super) struct Session(mpsc::Sender<Request>);
 
-/// The socket for sessions, beside the one for single orders.
+/// Returns the path of the session socket, next to the socket for single requests.
 pub(super) fn socket_beside(socket: &Path) -> PathBuf {
     socket.with_added_extension("2")
 }
@@ -39,7 +39,7 @@ impl Session {
             let write = async {
                 let mut number = 0;
                 while let Some((order, reply)) = requests.recv().await {
-                    // An order that has timed out in the queue is out of date.
+                    // Skip a request that timed out in the queue.
                     if !reply.is_closed() {
                         number += 1;
                         waiting.lock().insert(number, reply);
@@ -55,7 +55,7 @@ impl Session {
                     }
                 }
             };
-            // Whoever waits for an answer learns of the end by not getting one.
+            // When either half ends, dropping the reply channels wakes the waiting callers.
             tokio::select! {
                 _ = write => {}
                 () = read => {}
@@ -68,7 +68,7 @@ impl Session {
         self.0.is_closed()
     }
 
-    /// The answer to an order; none if the session ends first.
+    /// Sends a request and returns its response, or `None` if the session ends first.
     pub(super) async fn ask(&self, order: Vec<u8>) -> Option<Vec<u8>> {
         let (reply, answer) = oneshot::channel();
         self.0.send((order, reply)).await.ok()?;
@@ -76,8 +76,8 @@ impl Session {
     }
 }
 
-/// The daemon's end: hands the orders of a connection to `obey` one after the other, until it closes.
-pub(super) async fn serve<F>(mut stream: UnixStream, obey: impl Fn(Request) -> F)
+/// The daemon's end: passes a connection's requests to `execute` in order, until it closes.
+pub(super) async fn serve<F>(mut stream: UnixStream, execute: impl Fn(Request) -> F)
 where
     F: Future<Output = ()>,
 {
@@ -86,10 +86,10 @@ where
     let read = async {
         while let Ok((number, order)) = read_frame(&mut reader).await {
             let (reply, answer) = oneshot::channel();
-            obey((order, reply)).await;
+            execute((order, reply)).await;
             let answered = answered.clone();
             tokio::spawn(async move {
-                // An order that the daemon cannot read gets an empty answer.
+                // A request that cannot be decoded gets an empty response.
                 let _ = answered
                     .send((number, answer.await.unwrap_or_default()))
                     .await;
@@ -129,7 +129,7 @@ mod tests {
     use super::*;
 
     #[tokio::test]
-    async fn a_slow_order_holds_up_no_other_and_gets_its_own_answer() {
+    async fn a_slow_request_blocks_no_other_and_gets_its_own_response() {
         let (near, far) = UnixStream::pair().unwrap();
         let (obeyed, mut orders) = mpsc::channel(QUEUE);
         let daemon = tokio::spawn(serve(far, move |request| {

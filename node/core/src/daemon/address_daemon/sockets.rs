@@ -14,7 +14,7 @@ const SOCK_DESTROY: u16 = 21;
 const ESTABLISHED: u32 = 1 << 1;
 /// `struct nlmsghdr`.
 const HEADER: usize = 16;
-/// The kernel puts no more into one datagram.
+/// The largest datagram that the kernel sends.
 const DATAGRAM: usize = 32 << 10;
 
 /// One socket of this machine.
@@ -64,7 +64,7 @@ impl TcpSocket {
     }
 }
 
-/// The established connections whose local address this is. Blocks.
+/// Lists the established connections whose local address is `ip`. Blocks.
 pub(super) fn list(ip: IpAddr) -> io::Result<Vec<TcpSocket>> {
     let (netlink, mut found) = (open()?, Vec::new());
     // An IPv6 socket may have IPv4 clients.
@@ -93,7 +93,7 @@ pub(super) fn reset(sockets: &[TcpSocket]) -> io::Result<()> {
     let netlink = open()?;
     for socket in sockets {
         match exchange(&netlink, &socket.request(SOCK_DESTROY, NLM_F_ACK), |_| {}) {
-            // It has ended meanwhile, and another one may have its ports.
+            // The connection has already closed, and its ports may have been reused.
             Err(error)
                 if matches!(
                     error.kind(),
@@ -113,7 +113,7 @@ fn open() -> io::Result<Socket> {
     )
 }
 
-/// Hands the body of each answer to `each`, up to the message that ends them with an error number or 0.
+/// Sends `request` and passes each response body to `each`, until the final message with an error number or 0.
 fn exchange(mut netlink: &Socket, request: &[u8], mut each: impl FnMut(&[u8])) -> io::Result<()> {
     netlink.send(request)?;
     let mut datagram = [0; DATAGRAM];

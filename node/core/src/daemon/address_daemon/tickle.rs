@@ -46,7 +46,7 @@ fn bare_ack(own: IpAddr, ClientConnection { peer, port }: ClientConnection) -> V
     const CHECKSUM: usize = 16;
     let ports = [port.to_be_bytes(), peer.port().to_be_bytes()].concat();
     let mut header = [&ports[..], &[0; 8], &FIVE_WORDS_AND_ACK, &WINDOW, &[0; 4]].concat();
-    // The pseudo headers of both families add up to the addresses, the protocol and the length.
+    // The pseudo headers of both families reduce to the addresses, the protocol and the length.
     let summed = [
         octets(own),
         octets(peer.ip()),

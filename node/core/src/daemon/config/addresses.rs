@@ -10,9 +10,9 @@ use serde::{Deserialize, Serialize};
 pub(crate) struct AddressesConfig {
     /// Addresses outside of these are refused. With none, the node holds no address.
     pub networks: Vec<Network>,
-    /// Where `roost addresses` takes the node's orders. It makes a second socket beside it, with `.2` appended.
+    /// The socket on which `roost addresses` listens for the node. It creates a second one with `.2` appended.
     pub socket: PathBuf,
-    /// The account that the node runs as; orders of any other are refused.
+    /// The account that the node runs as. Requests from any other are refused.
     pub user: String,
 }
 

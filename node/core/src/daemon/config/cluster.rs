@@ -14,7 +14,7 @@ pub(super) fn complete(config: &mut ClusterSettings) {
     }
 }
 
-/// Whether the node is one of those that form the cluster.
+/// Returns whether the node is one of those that form the cluster.
 pub(super) fn is_founder(config: &ClusterSettings) -> bool {
     config.peers.iter().any(|peer| peer.id == config.node_id)
 }

@@ -11,7 +11,7 @@ use roost_sinks::InvalidOtlpConfig;
 pub enum ConfigError {
     #[error("there is no configuration file {}; `roost config example` prints one to start from", .0.display())]
     Missing(PathBuf),
-    /// The place is a file or a variable.
+    /// `place` is a file or an environment variable.
     #[error("{place}: {problem}")]
     Unreadable { place: String, problem: String },
     #[error("{key} {problem}")]
@@ -38,7 +38,7 @@ impl ConfigError {
     }
 }
 
-/// In a file limits have a section of their own; everything else of a hub is in `[hub]`.
+/// Returns the key prefix for an error: limits have their own section, and other hub settings are in `[hub]`.
 fn section(error: &InvalidConfiguration) -> &'static str {
     match error {
         InvalidConfiguration::Limit(_) => "",

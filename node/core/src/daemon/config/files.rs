@@ -16,7 +16,7 @@ pub(crate) struct FilesConfig {
     /// `storage.dir`. One node process at a time.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub dir: Option<PathBuf>,
-    /// The node stores no further bytes of files while that disk has less free space.
+    /// The node stops storing file data while that disk has less free space than this.
     pub(crate) min_free_space: ByteSize,
 }
 

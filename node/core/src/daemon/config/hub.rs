@@ -15,13 +15,13 @@ use super::ConfigError;
 pub struct HubConfig {
     /// The name in `HostName=` of connection strings; letter case does not matter.
     pub name: HubName,
-    /// Further names and addresses that clients may write instead of `name`.
+    /// Additional names and addresses that clients may write instead of `name`.
     #[serde(default)]
     pub aliases: Vec<HubName>,
     /// Number of partitions of the event stream, 1 to 128; fixed once the hub exists.
     #[serde(default = "default_partitions")]
     pub partitions: u16,
-    /// Replicas of each partition, 1 to 7, on as many nodes; with fewer nodes there are fewer.
+    /// Replicas per partition, 1 to 7, each on its own node. Capped at the number of nodes.
     #[serde(default = "default_replication")]
     pub replication: u8,
     /// The shared access policies and their keys, given to the hub when it is created
@@ -32,7 +32,7 @@ pub struct HubConfig {
     /// `deviceLifecycleEvents` and `deviceConnectionStateEvents`.
     #[serde(default)]
     pub events: EventSources,
-    /// How long events stay readable; what comes first counts.
+    /// How long events stay readable. Whichever limit is reached first applies.
     #[serde(default)]
     pub retention: Retention,
 }

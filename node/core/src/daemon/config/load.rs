@@ -1,4 +1,4 @@
-//! Reads a configuration: the file, then the environment over it.
+//! Loads a configuration from its file and environment overrides.
 
 use std::io::ErrorKind;
 use std::path::Path;
@@ -23,14 +23,14 @@ pub(super) fn load(file: &Path) -> Result<NodeConfig, ConfigError> {
     Ok(config)
 }
 
-/// How the log is to look, as far as a configuration says so that cannot be used otherwise.
+/// Reads only the log format, which may work even if the rest of the configuration is invalid.
 pub(super) fn log_format(file: &Path) -> LogFormat {
     let toml = read(file).unwrap_or_default();
     let format = sources(&toml).extract_inner("log.format");
     format.unwrap_or(LogFormat::Text)
 }
 
-/// The environment over what the file says.
+/// Merges the file with the environment, which takes precedence.
 fn sources(toml: &str) -> Figment {
     let environment = Env::prefixed(variables::PREFIX)
         .filter(|key| key.as_str().contains(variables::SEPARATOR))
@@ -38,7 +38,7 @@ fn sources(toml: &str) -> Figment {
     Figment::new().merge(Toml::string(toml)).merge(environment)
 }
 
-/// The text of the file, which is TOML.
+/// Reads the file and checks that it is valid TOML.
 fn read(file: &Path) -> Result<String, ConfigError> {
     let unreadable = |problem: String| ConfigError::Unreadable {
         place: file.display().to_string(),
@@ -71,7 +71,7 @@ fn read(file: &Path) -> Result<String, ConfigError> {
     }
 }
 
-/// Deserializes the merged values. One value is taken where a list of them may stand.
+/// Deserializes the merged values. A single value is accepted where a list is expected.
 fn extract(mut figment: Figment, file: &Path) -> Result<(Figment, NodeConfig), ConfigError> {
     loop {
         let error = match figment.extract() {
@@ -102,7 +102,7 @@ fn extract(mut figment: Figment, file: &Path) -> Result<(Figment, NodeConfig), C
     }
 }
 
-/// The text of an environment variable that was taken for a number or a boolean where a string is required.
+/// Returns the text of an environment variable that was taken for a number or a boolean where a string is required.
 fn text_of_variable(problem: &Problem) -> Option<String> {
     let wants_text = matches!(&problem.kind, Kind::InvalidType(_, wanted) if wanted == "a string");
     if !wants_text || !matches!(problem.value, Some(Value::Num(..) | Value::Bool(..))) {

@@ -10,7 +10,7 @@ use super::ConfigError;
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(default, deny_unknown_fields)]
 pub struct LogConfig {
-    /// `text` for people, or `json` with one object a line.
+    /// `text` for people, or `json` with one object per line.
     pub format: LogFormat,
     /// Directives as in `RUST_LOG`: `info`, `warn,roost_mqtt=debug`.
     pub filter: String,
@@ -27,12 +27,12 @@ pub(crate) enum LogFormat {
 }
 
 /// The default filter, which silences libraries whose lines do not help an operator. The HTTPS listener logs bad
-/// requests with their peer in place of `actix_http`. `openraft::raft` and the sink of `ntex_mqtt` tell
-/// as an error, message by message, that a replica was stopped and that a device has gone. `rustls::msgs` warns of
-/// each client that dials an address and not a name. `krafka` opens a span for each record.
+/// requests with their peer in place of `actix_http`. `openraft::raft` and the sink of `ntex_mqtt` log an error for
+/// every message after a replica stops or a device disconnects. `rustls::msgs` warns of each client that dials an
+/// address and not a name. `krafka` opens a span for each record.
 const FILTER: &str = "info,openraft=error,openraft::raft=off,actix_server=warn,actix_http=off,ntex_rt=warn,ntex_server=warn,ntex_io=warn,ntex_mqtt::v3::sink=off,rustls::msgs=error,krafka=warn";
 
-/// Levels as people write them, and as `EnvFilter` does.
+/// Accepted level names, each with its `EnvFilter` spelling.
 const LEVELS: [(&str, &str); 11] = [
     ("off", "off"),
     ("none", "off"),
@@ -47,8 +47,8 @@ const LEVELS: [(&str, &str); 11] = [
     ("verbose", "trace"),
 ];
 
-/// Parts of the program that write to the log under their own names.
-const PARTS: [&str; 19] = [
+/// The crates that are valid log targets.
+const TARGETS: [&str; 19] = [
     "roost",
     "roost_cli",
     "roost_model",
@@ -80,7 +80,7 @@ impl Default for LogConfig {
 }
 
 impl LogConfig {
-    /// Brings the filter into the form that the log has.
+    /// Validates and normalizes the filter.
     pub(super) fn complete(&mut self) -> Result<(), ConfigError> {
         self.filter = directives(&self.filter)
             .map_err(|problem| ConfigError::invalid("log.filter", problem))?;
@@ -88,16 +88,16 @@ impl LogConfig {
     }
 }
 
-/// The directives of a filter, levels as `EnvFilter` knows them.
+/// Normalizes the directives of a filter to the level names of `EnvFilter`.
 ///
-/// To that, a word that is no level is the name of a part of the program, and everything else is switched off:
-/// here it has to be a part that there is.
+/// `EnvFilter` treats any other bare word as a target and turns everything else off, so such a word must be a known
+/// target.
 ///
 /// # Errors
-/// A directive is neither a level nor such a name.
+/// A directive is neither a level nor a known target.
 pub(crate) fn directives(filter: &str) -> Result<String, String> {
     // Spans have commas and punctuation of their own.
-    let told = if filter.contains('[') {
+    let normalized = if filter.contains('[') {
         filter.to_owned()
     } else {
         let parts = filter
@@ -109,8 +109,8 @@ pub(crate) fn directives(filter: &str) -> Result<String, String> {
             .collect::<Result<Vec<_>, _>>()?
             .join(",")
     };
-    match EnvFilter::try_new(&told) {
-        Ok(_) => Ok(told),
+    match EnvFilter::try_new(&normalized) {
+        Ok(_) => Ok(normalized),
         Err(error) => Err(format!(
             "is `{filter}`, which is not a valid filter: {error}"
         )),
@@ -128,15 +128,15 @@ fn directive(text: &str) -> Result<String, String> {
     let Some((target, word)) = text.split_once('=') else {
         return match level(text) {
             Some(level) => Ok(level.to_owned()),
-            None if PARTS.contains(&part(text)) || text.contains("::") => Ok(text.to_owned()),
+            None if TARGETS.contains(&part(text)) || text.contains("::") => Ok(text.to_owned()),
             None => Err(no_level(text, " or a part of Roost")),
         };
     };
     let (target, word) = (target.trim(), word.trim());
     let level = level(word).ok_or_else(|| no_level(word, ""))?;
     let part = part(target);
-    if part.starts_with("roost") && !PARTS.contains(&part) {
-        let meant = nearest(part, PARTS, Reach::Related).unwrap_or("roost");
+    if part.starts_with("roost") && !TARGETS.contains(&part) {
+        let meant = nearest(part, TARGETS, Reach::Related).unwrap_or("roost");
         return Err(format!(
             "has `{part}`, which is not a part of Roost; did you mean `{meant}`?"
         ));
@@ -144,7 +144,7 @@ fn directive(text: &str) -> Result<String, String> {
     Ok(format!("{target}={level}"))
 }
 
-/// The crate in the name of a module.
+/// Returns the crate name of a module path.
 fn part(target: &str) -> &str {
     target.split_once("::").map_or(target, |(part, _)| part)
 }

@@ -1,4 +1,4 @@
-//! `30M` is 30 months to the reader of most durations, and minutes to everybody else.
+//! Rejects durations such as `30M`, which the parser of most settings reads as months but users mean as minutes.
 
 use std::path::Path;
 
@@ -31,7 +31,7 @@ pub(super) fn refuse(
     })
 }
 
-/// A text with an `M` after a number that was read as a duration: the configuration has it in other words.
+/// Finds a string with the unit `M` that was parsed as a duration, as shown by its different serialized form.
 fn find<'a>(written: &'a Value, read: &toml::Value) -> Option<(Vec<&'a str>, &'a str)> {
     match (written, read) {
         (Value::Dict(_, members), toml::Value::Table(read)) => {

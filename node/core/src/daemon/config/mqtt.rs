@@ -34,7 +34,7 @@ pub struct MqttSection {
 }
 
 impl MqttSection {
-    /// The settings as the listener takes them.
+    /// Returns the settings as the listener takes them.
     pub(crate) fn for_listener(&self) -> (MqttConfig, ServeOptions) {
         let config = MqttConfig {
             listen: self.listen.clone(),

@@ -12,7 +12,7 @@ use super::{ConfigError, variables};
 
 /// An error with the value that it is about.
 pub(super) struct Problem {
-    /// The names down to the value.
+    /// The key path of the value.
     pub(super) path: Vec<String>,
     pub(super) kind: Kind,
     pub(super) value: Option<Value>,
@@ -48,9 +48,9 @@ impl Problem {
         }
     }
 
-    /// The error for who started the program: which key in which file or variable, and what is wrong.
+    /// Builds the user-facing error: the key, its file or variable, and the problem.
     pub(super) fn into_error(self, file: &Path) -> ConfigError {
-        // The number of an element of a list says nothing that its value does not say.
+        // Omit list indexes, since the value already identifies the element.
         let names = self
             .path
             .iter()
@@ -120,7 +120,7 @@ impl Problem {
     }
 }
 
-/// A text or number as it stands in the file.
+/// Returns a string or number as it is written in the file.
 fn written(found: &Actual) -> Option<String> {
     match found {
         Actual::Str(text) => Some(text.clone()),
@@ -131,7 +131,7 @@ fn written(found: &Actual) -> Option<String> {
     }
 }
 
-/// A value, without the names that programmers have for it.
+/// Describes a value without Rust type names.
 fn actual(found: &Actual) -> String {
     match found {
         Actual::Bool(value) => value.to_string(),
@@ -139,7 +139,7 @@ fn actual(found: &Actual) -> String {
         Actual::Signed(value) => format!("the number {value}"),
         Actual::Float(value) => format!("the number {value}"),
         Actual::Char(value) => format!("`{value}`"),
-        Actual::Str(_) | Actual::Bytes(_) => "a text".to_owned(),
+        Actual::Str(_) | Actual::Bytes(_) => "a string".to_owned(),
         Actual::Seq => "a list".to_owned(),
         Actual::Map => "a table".to_owned(),
         _ => "something else".to_owned(),

@@ -1,6 +1,6 @@
 //! The components' configurations, written as a program of release 0.1 writes them.
 //!
-//! These literals must go on compiling: a new setting does not belong in them.
+//! These literals must keep compiling: a new setting does not belong in them.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;

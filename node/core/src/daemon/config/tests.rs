@@ -21,7 +21,7 @@ fn with_file(toml: &str, check: impl FnOnce(&mut Jail, &Path)) {
     });
 }
 
-/// The example with every commented-out setting switched on.
+/// Returns the example with every commented-out setting switched on.
 fn example_with_defaults_spelt_out() -> String {
     let is_setting = |line: &str| {
         line.strip_prefix("# ").is_some_and(|rest| {
@@ -246,7 +246,7 @@ fn addresses_are_host_and_port() {
     }
 }
 
-/// The error for the example with one text in the place of another.
+/// Returns the error for the example with `from` replaced by `to`.
 fn complaint(from: &str, to: &str) -> String {
     assert!(EXAMPLE.contains(from), "{from}");
     let mut told = String::new();
@@ -301,7 +301,7 @@ fn errors_are_in_the_words_of_the_file() {
 }
 
 #[test]
-fn one_value_is_taken_where_a_list_may_stand() {
+fn a_single_value_is_accepted_for_a_list() {
     let file = EXAMPLE.replacen("# listen = [\"0.0.0.0:443\"]", "listen = \"[::]:443\"", 1);
     with_file(&file, |jail, file| {
         jail.set_env("ROOST_MQTT__LISTEN", "0.0.0.0:18883, [::]:18883");
@@ -371,7 +371,7 @@ fn a_duration_needs_a_unit_that_cannot_be_mistaken() {
         let complaint = complaint(from, to);
         assert!(complaint.contains(told), "{to}: {complaint}");
     }
-    // A size is no duration.
+    // A size is not a duration.
     let size = EXAMPLE.replacen(
         "# partition_size = \"4 GiB\"",
         "partition_size = \"30 MiB\"",
@@ -421,7 +421,7 @@ fn a_file_is_read_as_editors_save_it() {
 }
 
 #[test]
-fn a_variable_that_means_nothing_is_told_with_the_likely_one() {
+fn an_unknown_variable_is_reported_with_a_suggestion() {
     with_file(EXAMPLE, |jail, file| {
         jail.set_env("ROOST_LOG_FORMAT", "json");
         jail.set_env("ROOST_CONFIGURATION", "/etc/node.toml");
@@ -441,7 +441,7 @@ fn a_variable_that_means_nothing_is_told_with_the_likely_one() {
 }
 
 #[test]
-fn a_configuration_that_does_not_load_still_says_how_its_error_is_to_look() {
+fn the_log_format_is_read_from_an_invalid_configuration() {
     let format = |text: &str| {
         let mut found = None;
         with_file(text, |_, file| {

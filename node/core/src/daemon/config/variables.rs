@@ -1,6 +1,6 @@
-//! Environment variables that override a key: `ROOST_SECTION__KEY`, for example
-//! `ROOST_MQTT__LISTEN=0.0.0.0:18883`. Variables without the double underscore (such as
-//! `ROOST_CONNECTION_STRING`) belong to the commands and are no configuration keys.
+//! Environment variables that override a key: `ROOST_SECTION__KEY`, for example `ROOST_MQTT__LISTEN=0.0.0.0:18883`.
+//! Variables without the double underscore (such as `ROOST_CONNECTION_STRING`) belong to the commands and are not
+//! configuration keys.
 
 use roost_model::nearest::{Reach, nearest};
 
@@ -21,12 +21,12 @@ const SCRIPTS: [&str; 8] = [
     "ROOST_BENCH",
 ];
 
-/// The variable that sets a key, if there is one: its value counts and not the file's.
+/// Returns the environment variable that overrides `key`, if one is set.
 pub(super) fn of(key: &str) -> Option<String> {
     let name = name(key);
     let mut variables = std::env::vars_os().filter_map(|(name, _)| name.into_string().ok());
     variables.find(|variable| {
-        // One for a whole table has its fields' errors, too.
+        // A variable that sets a whole table is also the source of its fields' errors.
         let variable = variable.to_ascii_uppercase();
         variable.contains(SEPARATOR) && variable == name
     })
@@ -37,8 +37,7 @@ fn name(key: &str) -> String {
     format!("{PREFIX}{}", key.to_ascii_uppercase())
 }
 
-/// Warnings about variables that look as if they were for Roost and mean nothing to it.
-/// `commands` are those that commands read.
+/// Returns warnings about unknown `ROOST_` variables. `commands` lists the variables that commands read.
 pub fn unknown(config: &NodeConfig, commands: &[String]) -> Vec<String> {
     let mut keys = Vec::new();
     if let Ok(settings) = toml::Value::try_from(config) {
@@ -53,7 +52,7 @@ pub fn unknown(config: &NodeConfig, commands: &[String]) -> Vec<String> {
             && !SCRIPTS.contains(&variable.as_str())
             && !known().any(|known| known == variable)
     });
-    let mut told: Vec<String> = unknown
+    let mut warnings: Vec<String> = unknown
         .map(|variable| {
             let all = names.iter().map(String::as_str).chain(known());
             match nearest(&variable, all, Reach::Related) {
@@ -64,11 +63,11 @@ pub fn unknown(config: &NodeConfig, commands: &[String]) -> Vec<String> {
             }
         })
         .collect();
-    told.sort_unstable();
-    told
+    warnings.sort_unstable();
+    warnings
 }
 
-/// The settings below a table, by their whole names.
+/// Collects the dotted names of all settings below a table.
 fn collect(settings: &toml::Value, above: &str, keys: &mut Vec<String>) {
     match settings {
         toml::Value::Table(members) => members.iter().for_each(|(name, value)| {

@@ -1,4 +1,4 @@
-//! The cause of a line: what it says, apart from the client that it is about.
+//! Groups log lines by cause: their content, without client-specific details.
 
 use std::cell::Cell;
 use std::fmt::{self, Debug, Write};
@@ -9,9 +9,9 @@ use tracing::field::Field;
 
 /// Fields whose whole value tells causes apart.
 const EXACT_FIELDS: [&str; 4] = ["hub", "code", "condition", "cause"];
-/// Fields with sentences. Their words with a digit or in quotes are ids, addresses and amounts, and do not count.
+/// Free-text fields. Words with a digit or in quotes are ids, addresses or amounts, and are ignored.
 const PROSE_FIELDS: [&str; 3] = ["message", "reason", "error"];
-/// Bytes of a field that are looked at.
+/// Only this many bytes of each field are considered.
 const MAX_FIELD_BYTES: usize = 256;
 
 /// The cause of one line.
@@ -23,7 +23,7 @@ pub(super) struct Cause<'a> {
     pub(super) text: &'a str,
 }
 
-/// Appends to a text until it has `limit` bytes.
+/// Appends to a string, up to `limit` bytes.
 struct Truncating<'a> {
     text: &'a mut String,
     limit: usize,
@@ -112,7 +112,7 @@ mod tests {
     }
 
     #[test]
-    fn clients_and_amounts_make_no_other_cause() {
+    fn clients_and_amounts_do_not_change_the_cause() {
         let (key, text) = cause("a1", "x", 401, "d17 of `kitchen` is late by 3s");
         assert_eq!(
             text,
@@ -122,7 +122,7 @@ mod tests {
     }
 
     #[test]
-    fn hubs_codes_and_words_do() {
+    fn hubs_codes_and_words_change_the_cause() {
         let key = cause("a1", "x", 401, "expired").0;
         assert_ne!(cause("a2", "x", 401, "expired").0, key);
         assert_ne!(cause("a1", "x", 403, "expired").0, key);

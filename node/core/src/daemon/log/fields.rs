@@ -20,7 +20,7 @@ impl<'w> FormatFields<'w> for OneLineFields {
     ) -> std::fmt::Result {
         let (mut written, mut gap) = (Ok(()), "");
         fields.record(&mut |field: &Field, value: &dyn Debug| {
-            // Where a line of the `log` crate comes from; it stands in front already.
+            // Skip the source fields of the `log` crate, since the line's prefix already shows the source.
             if !field.name().starts_with("log.") {
                 written = written
                     .and_then(|()| writer.write_str(gap))
@@ -52,7 +52,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn what_a_client_chose_stays_on_the_line_of_its_event() {
+    fn client_input_cannot_inject_log_lines() {
         let file = Arc::new(tempfile::tempfile().unwrap());
         let subscriber = tracing_subscriber::fmt::Subscriber::builder()
             .fmt_fields(OneLineFields)

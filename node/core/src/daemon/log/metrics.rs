@@ -1,4 +1,4 @@
-//! The numbers of the log.
+//! Metrics of the log.
 
 use metrics::{Unit, counter, describe_counter, describe_gauge, gauge};
 
@@ -6,7 +6,7 @@ const QUEUED: &str = "roost_log_queued_bytes";
 const DROPPED: &str = "roost_log_lines_dropped_total";
 const SUPPRESSED: &str = "roost_log_lines_suppressed_total";
 
-/// Tells the recorder what every name means.
+/// Registers the units and descriptions of the metrics.
 pub fn describe() {
     describe_gauge!(QUEUED, Unit::Bytes, "log lines that wait for the output");
     describe_counter!(

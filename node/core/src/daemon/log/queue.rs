@@ -6,11 +6,11 @@ use std::time::{Duration, Instant};
 
 use parking_lot::{Condvar, Mutex};
 
-/// Lines other than audit lines are dropped while so many bytes wait.
+/// Lines other than audit lines are dropped while this many bytes wait.
 const DROP_LIMIT: usize = 2 << 20;
-/// Requests that write audit lines are refused while so many bytes wait.
+/// Requests that write audit lines are refused while this many bytes wait.
 const AUDIT_LIMIT: usize = 4 << 20;
-/// Bytes of one write, unless a line is longer. A pipe does not mix so many with those of other writers (`PIPE_BUF`).
+/// The maximum size of a write, unless one line is longer. Pipe writes up to this size are atomic (`PIPE_BUF`).
 const MAX_WRITE: usize = 4096;
 /// How long a flush waits for the output.
 const FLUSH_TIMEOUT: Duration = Duration::from_secs(2);
@@ -23,7 +23,7 @@ pub(super) struct Queue {
     state: Mutex<State>,
     filled: Condvar,
     written: Condvar,
-    /// Hears when [`AUDIT_LIMIT`] is reached, and when there is room again.
+    /// Called when [`AUDIT_LIMIT`] is reached, and when there is room again.
     on_full: fn(bool),
 }
 
@@ -77,7 +77,7 @@ impl Queue {
         self.filled.notify_one();
     }
 
-    /// Waits for lines and writes the oldest. What the output refuses stays in the queue.
+    /// Waits for lines and writes the oldest. Bytes that fail to be written stay in the queue.
     pub(super) fn write_next(&self, output: &mut impl Write) {
         let lines = {
             let mut state = self.state.lock();
@@ -103,7 +103,7 @@ impl Queue {
         }
     }
 
-    /// Waits until the lines that are queued now are written. False if the output does not take them in time.
+    /// Waits until the currently queued lines are written. Returns false on timeout.
     pub(super) fn flush(&self) -> bool {
         let deadline = Instant::now() + FLUSH_TIMEOUT;
         // A panic may come from code that holds the lock.
@@ -124,7 +124,7 @@ impl Queue {
         self.state.lock().bytes.iter().copied().collect()
     }
 
-    /// Bytes that wait.
+    /// Returns the number of queued bytes.
     pub(super) fn len(&self) -> usize {
         self.state.lock().bytes.len()
     }
@@ -150,7 +150,7 @@ impl Queue {
 }
 
 impl State {
-    /// The whole lines that fit into one write, or the first one if that is longer.
+    /// Returns the whole lines that fit into one write, or the first one if that is longer.
     fn oldest_lines(&self) -> Vec<u8> {
         let is_end = |byte: &u8| *byte == b'\n';
         let mut fitting = self.bytes.range(..self.bytes.len().min(MAX_WRITE));

@@ -12,13 +12,13 @@ use super::cause::Cause;
 
 /// Lines that one cause may write after a quiet time.
 const BURST: u32 = 1_000;
-/// Lines that a cause regains in an interval, unless it was summed up in it and more frequent than this.
+/// Tokens that a cause regains per interval, unless more lines than this were suppressed in it.
 const REFILL: u32 = 50;
 /// Lines that all causes together may write beyond the first [`REFILL`] of each.
 const SHARED_BURST: u32 = 10_000;
-/// Lines of those that are regained in an interval.
+/// Shared tokens regained per interval.
 const SHARED_REFILL: u32 = 250;
-/// Causes that are told apart at one call site; further ones share a bucket.
+/// Causes that are distinguished at one call site; additional ones share a bucket.
 const MAX_CAUSES: usize = 64;
 
 /// The buckets of all call sites.
@@ -32,13 +32,13 @@ pub(super) struct Summary {
     /// The lines' target.
     pub(super) source: &'static str,
     pub(super) count: u64,
-    /// The cause as the first of them put it.
+    /// The text of the first suppressed line.
     pub(super) example: String,
 }
 
 #[derive(Debug, Default)]
 struct State {
-    /// Buckets by the key of their cause; `None` is that of all further causes.
+    /// Buckets by cause key. `None` is shared by the causes beyond the limit.
     sites: HashMap<Identifier, HashMap<Option<u64>, Bucket>>,
     shared_used: u32,
     suppressed: u64,
@@ -47,13 +47,13 @@ struct State {
 #[derive(Debug, Default)]
 struct Bucket {
     used: u32,
-    /// Whether more than [`REFILL`] lines were counted in the last interval.
+    /// Whether more than [`REFILL`] lines were suppressed in the last interval.
     is_flooded: bool,
     summary: Option<Summary>,
 }
 
 impl Repeats {
-    /// Whether the line is written; otherwise it is counted.
+    /// Returns whether to write the line. If not, counts it as suppressed.
     pub(super) fn admit(&self, site: &'static Metadata<'static>, cause: Cause<'_>) -> bool {
         let state = &mut *self.0.lock();
         let buckets = state.sites.entry(site.callsite()).or_default();
@@ -76,7 +76,7 @@ impl Repeats {
         false
     }
 
-    /// Refills the buckets, forgets those that are full, and returns what was counted.
+    /// Refills the buckets, forgets those that are full, and returns summaries of the suppressed lines.
     pub(super) fn end_interval(&self) -> Vec<Summary> {
         let state = &mut *self.0.lock();
         state.shared_used = state.shared_used.saturating_sub(SHARED_REFILL);
@@ -99,7 +99,7 @@ impl Repeats {
         summaries
     }
 
-    /// Lines that were counted since the process started.
+    /// Returns the number of lines suppressed since the process started.
     pub(super) fn suppressed(&self) -> u64 {
         self.0.lock().suppressed
     }
@@ -119,7 +119,7 @@ mod tests {
         };
     }
 
-    /// Offers so many lines, and returns how many are written.
+    /// Offers this many lines, and returns how many are written.
     fn offer(repeats: &Repeats, site: &'static Metadata<'static>, key: u64, lines: u32) -> u32 {
         let cause = Cause { key, text: "why" };
         (0..lines)

@@ -46,7 +46,7 @@ impl NodeAdmin {
         }
     }
 
-    /// Runs what the cluster does on its own runtime.
+    /// Runs `work` on the cluster's runtime.
     async fn run<T: Send + 'static>(
         &self,
         work: impl Future<Output = T> + Send + 'static,

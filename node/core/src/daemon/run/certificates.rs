@@ -17,9 +17,9 @@ use super::metrics;
 const RELOAD_INTERVAL: Duration = Duration::from_secs(2);
 
 const DAY: Duration = Duration::from_secs(24 * 60 * 60);
-/// How long before its end a certificate is first spoken of.
+/// Warnings start this long before a certificate expires.
 const EXPIRY_WARNING_PERIOD: Duration = Duration::from_secs(30 * 24 * 60 * 60);
-/// How long before its end that becomes an error.
+/// The warnings become errors this long before it expires.
 const EXPIRY_ERROR_PERIOD: Duration = Duration::from_secs(7 * 24 * 60 * 60);
 
 /// The certificates that a node knows of. Clones share them.
@@ -34,7 +34,7 @@ pub(super) struct Certificates {
 pub(super) struct Expiry {
     holder: Holder,
     not_after: Timestamp,
-    /// Whole days; none when it is over.
+    /// Whole days, or `None` if it has expired.
     days_left: Option<u64>,
 }
 
@@ -61,12 +61,12 @@ impl Certificates {
         Self { cluster, server }
     }
 
-    /// The certificates that have expired or will within 30 days, at all nodes that answer.
+    /// Returns the certificates that have expired or will within 30 days, at all nodes that answer.
     pub(super) async fn survey(&self) -> Vec<Expiry> {
         self.expiring(self.cluster.peer_server_certificates().await)
     }
 
-    /// The same among the certificates that this node knows, and the server certificates of other nodes in `shown`.
+    /// Returns the expiring certificates among this node's and the other nodes' server certificates in `shown`.
     fn expiring(&self, mut shown: BTreeMap<NodeId, Vec<(String, Timestamp)>>) -> Vec<Expiry> {
         let now = SystemClock.now();
         let me = self.cluster.me();
@@ -85,10 +85,10 @@ impl Certificates {
             .collect()
     }
 
-    /// Reads the server's certificate again on SIGHUP and when a file has changed, and tells once a day what runs
-    /// out, until the node stops.
+    /// Reloads the server certificate on SIGHUP or a file change, and warns daily of expiring certificates, until
+    /// shutdown.
     ///
-    /// A file that was noticed while it is being written makes no sense yet: the next look tries again.
+    /// A partly written file fails to load, and is retried at the next check.
     pub(super) async fn follow(self, shutdown: CancellationToken) {
         let mut hang_up = match signal(SignalKind::hangup()) {
             Ok(hang_up) => hang_up,
@@ -125,7 +125,7 @@ impl Certificates {
         }
     }
 
-    /// Writes a line for each certificate that expires. Other nodes tell of their own.
+    /// Logs each expiring certificate, except those of other nodes, which log their own.
     fn warn(&self) {
         for expiry in self.expiring(BTreeMap::new()) {
             if matches!(expiry.holder, Holder::Node { is_own: false, .. }) {
@@ -154,7 +154,7 @@ pub(super) async fn measure_hub_certificates(cluster: Cluster) {
     }
 }
 
-/// When the server certificates expire. One that several nodes show comes once.
+/// Returns the expiry of each distinct server certificate, with the nodes that present it.
 fn server_ends(
     shown: BTreeMap<NodeId, Vec<(String, Timestamp)>>,
 ) -> impl Iterator<Item = (Holder, Timestamp)> {
@@ -169,7 +169,7 @@ fn server_ends(
         .map(|((subject, end), nodes)| (Holder::Server { subject, nodes }, end))
 }
 
-/// When the hubs' own certificates expire, by the hubs' names.
+/// Returns the expiry of each hub's own certificate, by hub name.
 fn hub_certificate_ends(meta: &MetaState) -> BTreeMap<String, Timestamp> {
     let ends = meta.certificates.iter().filter_map(|(id, own)| {
         let hub = &meta.units.get(id)?.settings.configuration.name;
@@ -183,7 +183,7 @@ fn hub_certificate_ends(meta: &MetaState) -> BTreeMap<String, Timestamp> {
     ends.collect()
 }
 
-/// When the CAs of all hubs' devices expire.
+/// Returns the expiry of every hub's device CAs.
 fn authority_ends(meta: &MetaState) -> Vec<(Holder, Timestamp)> {
     let mut ends = Vec::new();
     for unit in meta.units.values() {
@@ -213,7 +213,8 @@ impl Expiry {
         })
     }
 
-    /// Whether links between nodes, or connections to them, fail because of it. A hub's own certificates are its owner's.
+    /// Returns whether the expiry breaks links between nodes or connections to them. A hub's own certificates do not
+    /// count, as they are its owner's responsibility.
     pub(super) fn stops_nodes(&self) -> bool {
         self.days_left.is_none()
             && matches!(self.holder, Holder::Node { .. } | Holder::Server { .. })
@@ -246,7 +247,7 @@ impl fmt::Display for Expiry {
         match &self.holder {
             Holder::Node { id, .. } => write!(
                 f,
-                ": `roost pki issue node --id {id}` makes a new one, which counts after a restart"
+                ": `roost pki issue node --id {id}` makes a new one, which takes effect after a restart"
             ),
             Holder::Server { .. } => write!(f, ": `roost pki issue server` makes a new one"),
             Holder::Hub(_) => write!(f, ": `roost hub certificate set` takes a new one"),
@@ -269,7 +270,7 @@ mod tests {
     }
 
     #[test]
-    fn a_certificate_is_spoken_of_in_its_last_month_and_urgent_in_its_last_week() {
+    fn a_certificate_is_reported_in_its_last_month_and_urgent_in_its_last_week() {
         assert_eq!(expiry_in(30), None);
         let month = expiry_in(29).unwrap();
         assert!(
@@ -282,7 +283,7 @@ mod tests {
     }
 
     #[test]
-    fn one_that_is_over_says_so() {
+    fn an_expired_certificate_is_reported_as_expired() {
         let now = Timestamp::parse_iso("2026-01-01T00:00:00Z").unwrap();
         let holder = Holder::Node {
             id: 3,

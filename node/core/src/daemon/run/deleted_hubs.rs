@@ -68,8 +68,8 @@ impl HubLabels {
     }
 }
 
-/// The value of a label in a line of Prometheus' text format; `opening` is its name with `="`. Names of hubs and
-/// endpoints need no escapes.
+/// Returns the value of a label in a line of Prometheus' text format; `opening` is its name with `="`. Names of hubs
+/// and endpoints need no escapes.
 fn label<'l>(line: &'l str, opening: &str) -> Option<&'l str> {
     let mut found = line.match_indices(opening);
     let (at, _) = found.find(|(at, _)| line[..*at].ends_with(['{', ',']))?;

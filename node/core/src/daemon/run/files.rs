@@ -7,8 +7,8 @@
 //!                                   └ listeners, links, routes, databases, the address daemon
 //! ```
 //!
-//! Counting makes the budget follow the number of nodes and routes; the headroom takes what they open after the
-//! connections have used the budget up.
+//! Counting makes the budget follow the number of nodes and routes; the headroom covers files that they open once
+//! connections have exhausted the budget.
 
 use std::time::{Duration, Instant};
 
@@ -17,12 +17,12 @@ use rustix::process::{Resource, getrlimit, setrlimit};
 
 use super::metrics;
 
-/// Fewer than this are worth a warning, as a hub is expected to hold many devices.
-const ENOUGH: usize = 65_536;
+/// A lower limit triggers a warning, as a hub is expected to hold many devices.
+const RECOMMENDED_FILES: usize = 65_536;
 
 /// The shortest time between two counts of the open files.
 const COUNT_INTERVAL: Duration = Duration::from_secs(1);
-/// Counting takes at most one part in this many of the time.
+/// The delay after a count is at least this multiple of its duration.
 const COUNT_DUTY: u32 = 100;
 /// The shortest time between two warnings of rejected connections.
 const WARNING_INTERVAL: Duration = Duration::from_secs(30);
@@ -64,17 +64,17 @@ impl FileLimit {
         (self.0 / 32).clamp(32, 1024)
     }
 
-    /// The files for clients' connections while `others` are open for other purposes.
+    /// Returns the files for clients' connections while `others` are open for other purposes.
     fn connections(self, others: usize) -> usize {
         let databases = roost_engine::max_open_files(Some(self.0 as u64));
         let headroom = databases + self.growth() + self.spare() + self.probes();
         self.0.saturating_sub(others + headroom)
     }
 
-    /// The budget of the listeners. A task keeps it up to date for as long as the runtime runs.
+    /// Returns the budget of the listeners. A task keeps it up to date for as long as the runtime runs.
     pub(super) fn budget(self) -> FileBudget {
         let connections = self.connections(count_open().unwrap_or(self.growth()));
-        if self.0 < ENOUGH {
+        if self.0 < RECOMMENDED_FILES {
             tracing::warn!(
                 files = self.0,
                 connections,
@@ -98,16 +98,16 @@ impl FileLimit {
                 metrics::file_limits(self.0, connections);
             }
             metrics::connection_files(budget.used());
-            // Only a long count takes the time; a short one may have waited for a processor.
-            let pause = match budget.used() > ENOUGH {
+            // Back off only with many connections. With few, a slow count means that it waited for a CPU.
+            let delay = match budget.used() > RECOMMENDED_FILES {
                 true => COUNT_INTERVAL.max(began.elapsed() * COUNT_DUTY),
                 false => COUNT_INTERVAL,
             };
-            tokio::time::sleep(pause).await;
+            tokio::time::sleep(delay).await;
         }
     }
 
-    /// The open files that are no clients' connections; none if too many connections came or went during the count.
+    /// Counts the open files other than client connections. `None` if too many connections changed during the count.
     fn count_others(self, budget: &FileBudget) -> Option<usize> {
         let (before, open, after) = (budget.used(), count_open()?, budget.used());
         (before.abs_diff(after) <= self.growth() / 8).then(|| open.saturating_sub(after))
@@ -132,7 +132,7 @@ impl FileLimit {
     }
 }
 
-/// The number of open files of this process.
+/// Returns the number of open files of this process.
 pub(super) fn count_open() -> Option<usize> {
     // Since Linux 6.2 the folder's size is that number; before, it is 0.
     match std::fs::metadata(DESCRIPTORS).ok()?.len() {

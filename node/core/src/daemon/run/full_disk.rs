@@ -5,11 +5,11 @@ use std::path::Path;
 /// The system's text for `ENOSPC`. RocksDB passes on the text alone.
 const NO_SPACE: &str = "No space left on device";
 
-/// Room that is enough for a start: it rewrites the log's write-ahead files (at most 256 MiB) as tables, and flushes
-/// the state that it replays (128 MiB at a time), before it can delete anything.
+/// The free space that a node needs to start: it rewrites the log's write-ahead files (at most 256 MiB) as tables, and
+/// flushes the state that it replays (128 MiB at a time), before it can delete anything.
 const ROOM_FOR_A_START_MIB: u64 = 512;
 
-/// Adds the free room and the remedy to an error that a full disk has caused.
+/// Adds the free space and the remedy to an error that a full disk has caused.
 pub(super) fn explain(error: anyhow::Error, folder: &Path) -> anyhow::Error {
     if !format!("{error:#}").contains(NO_SPACE) {
         return error;

@@ -1,4 +1,4 @@
-//! Compares what the configuration file says about the hub with what the hub is.
+//! Compares the hub settings in the configuration file with the hub's actual settings.
 
 use std::net::IpAddr;
 
@@ -31,14 +31,14 @@ pub(super) fn warn_of_ignored_settings(cluster: &Cluster, file: HubConfiguration
             let settings = ignored.join(", ");
             tracing::warn!(
                 settings,
-                "the configuration file says something else about the hub, whose own settings count; \
+                "the configuration file differs from the hub's own settings, which take precedence; \
                  `roost hub show` shows them"
             );
         }
     });
 }
 
-/// The hub's floating IPs do not count: each is an alias whatever the file says.
+/// Returns the ignored settings. Floating IPs are excluded, because each is an alias regardless of the file.
 fn ignored_settings(
     mut file: HubConfiguration,
     mut hub: HubConfiguration,
@@ -62,7 +62,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn the_alias_of_a_floating_ip_is_no_difference() {
+    fn the_alias_of_a_floating_ip_is_not_reported() {
         let with = |aliases: &[&str]| HubConfiguration {
             aliases: aliases
                 .iter()

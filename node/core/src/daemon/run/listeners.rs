@@ -26,7 +26,7 @@ pub(super) struct Listeners {
 }
 
 impl Listeners {
-    /// Devices are let in at once: until the hub serves they are told to try again.
+    /// Starts the listeners. They accept devices immediately, and ask them to retry until the hub is ready.
     pub(super) fn start(
         config: &NodeConfig,
         cluster: &Cluster,
@@ -102,7 +102,7 @@ impl Listeners {
         cluster.hold_addresses(Arc::new(daemon));
     }
 
-    /// Resolves when all listeners have ended as they were told to, or one has failed.
+    /// Resolves when all listeners have shut down, or one has failed.
     pub(super) async fn ended(self) -> anyhow::Result<()> {
         let mqtt = async { self.mqtt.stopped().await.context("MQTT") };
         let amqp = async { self.amqp.stopped().await.context("AMQP") };
@@ -156,7 +156,7 @@ fn start_background_tasks(
     Ok(())
 }
 
-/// The sockets to which HTTPS hands WebSockets, by their subprotocols.
+/// Returns the sockets to which HTTPS hands WebSockets, by their subprotocols.
 fn tunnels(config: &NodeConfig) -> WebSocketTunnels {
     let sockets = [
         ("mqtt", &config.mqtt.tunnel_socket),

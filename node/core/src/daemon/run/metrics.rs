@@ -1,4 +1,4 @@
-//! The node's own numbers, and the descriptions of all layers'.
+//! The node's own metrics, and the descriptions of all layers' metrics.
 
 use metrics::{Unit, describe_gauge, gauge};
 use roost_model::Timestamp;
@@ -12,7 +12,7 @@ const CONNECTION_FILES_ALLOWED: &str = "roost_connection_files_allowed";
 const HUB_CERTIFICATE: &str = "roost_hub_certificate_not_after_seconds";
 const READY: &str = "roost_node_ready";
 
-/// Tells the recorder what every name means.
+/// Registers the units and descriptions of the metrics.
 pub(super) fn describe() {
     roost_engine::describe();
     roost_partition::metrics::describe();
@@ -61,29 +61,29 @@ pub(super) fn describe() {
     gauge!(BUILD, "version" => env!("CARGO_PKG_VERSION")).set(1.0);
 }
 
-/// Notes whether the node serves.
+/// Records whether the node serves.
 pub(super) fn ready(ready: bool) {
     gauge!(READY).set(if ready { 1.0 } else { 0.0 });
 }
 
-/// Notes when a hub's own certificate expires, or that it has none any more.
+/// Records when a hub's own certificate expires, or that it has none any more.
 pub(super) fn hub_certificate(hub: &str, not_after: Option<Timestamp>) {
     let seconds = not_after.map_or(0, Timestamp::as_secs);
     gauge!(HUB_CERTIFICATE, "hub" => hub.to_owned()).set(seconds as f64);
 }
 
-/// Notes the process's limit of open files, and the part of it that clients' connections may have.
+/// Records the process's limit of open files, and the part of it that clients' connections may have.
 pub(super) fn file_limits(process: usize, connections: usize) {
     gauge!(MAX_FILES).set(process as f64);
     gauge!(CONNECTION_FILES_ALLOWED).set(connections as f64);
 }
 
-/// Notes the open files of clients' connections.
+/// Records the open files of clients' connections.
 pub(super) fn connection_files(used: usize) {
     gauge!(CONNECTION_FILES).set(used as f64);
 }
 
-/// Looks at the process; called when the metrics are asked for.
+/// Updates the process metrics. Called on each scrape.
 pub(super) fn observe_process(open_files: Option<usize>) {
     if let Some(bytes) = resident_bytes() {
         gauge!(RESIDENT).set(bytes as f64);
@@ -93,7 +93,7 @@ pub(super) fn observe_process(open_files: Option<usize>) {
     }
 }
 
-/// The second field of `statm` counts resident pages (proc(5)).
+/// Returns the resident memory, from the page count in the second field of `statm` (proc(5)).
 fn resident_bytes() -> Option<u64> {
     let statm = std::fs::read_to_string("/proc/self/statm").ok()?;
     let pages: u64 = statm.split(' ').nth(1)?.parse().ok()?;
@@ -110,7 +110,7 @@ mod tests {
         Counter, Gauge, Histogram, Key, KeyName, Metadata, Recorder, SharedString, Unit,
     };
 
-    /// Names with their types, as the page writes them.
+    /// Metric names with their types, as the reference page lists them.
     #[derive(Default)]
     struct Described(RefCell<BTreeSet<(String, String)>>);
 
@@ -149,7 +149,7 @@ mod tests {
         }
     }
 
-    /// The first two cells of rows that have five: name, type, unit, labels, meaning.
+    /// Returns the first two cells of rows that have five: name, type, unit, labels, meaning.
     fn on_the_page() -> BTreeSet<(String, String)> {
         let page = Path::new(env!("CARGO_MANIFEST_DIR")).join("../../docs/reference/metrics.md");
         let text = std::fs::read_to_string(page).unwrap();

@@ -1,4 +1,4 @@
-//! Whether the node serves: told by `/readyz`, a gauge and log lines.
+//! Reports readiness through `/readyz`, a gauge and log lines.
 
 use std::sync::Arc;
 use std::sync::OnceLock;
@@ -14,7 +14,7 @@ use tokio_util::sync::CancellationToken;
 use super::deleted_hubs::HubLabels;
 use super::{files, metrics};
 
-/// How often readiness is looked at for the log, and the histograms are compacted.
+/// How often readiness is checked for the log, and the histograms are compacted.
 const POLL_INTERVAL: Duration = Duration::from_millis(500);
 
 /// The state that the probes report. Clones share it.
@@ -43,20 +43,20 @@ impl State {
         }
     }
 
-    /// The cluster layer runs; readiness is what it says.
+    /// Records that the cluster layer has started. It determines readiness from now on.
     pub(super) fn started(&self, cluster: Cluster) {
         // There is one cluster per node and one call.
         let _ = self.shared.hub_labels.set(HubLabels::follow(&cluster));
         let _ = self.shared.cluster.set(cluster);
     }
 
-    /// Marks the node as not ready, for good.
+    /// Permanently marks the node as not ready.
     pub(super) fn stopping(&self) {
         self.shared.stopping.store(true, Ordering::Relaxed);
         metrics::ready(false);
     }
 
-    /// Why the node should get no traffic; nothing when it should.
+    /// Returns the reasons why the node should get no traffic; empty if it is ready.
     fn not_ready(&self) -> Vec<String> {
         if self.shared.stopping.load(Ordering::Relaxed) {
             return vec!["the node is stopping".to_owned()];
@@ -120,7 +120,7 @@ pub(super) fn serve(
         metrics: Arc::new(move || metrics.render()),
         not_ready: Arc::new(move || readiness.not_ready()),
     };
-    // Detached: it ends with the process, and its end ends nothing.
+    // The handle is dropped, because a failure of this listener must not stop the node.
     serve_probes_within(address, probes, max_connections, shutdown.child_token())?;
     Ok(())
 }

@@ -70,7 +70,7 @@ fn receive(
     input: Upload,
     options: &RestoreOptions,
 ) -> anyhow::Result<(HubRestore, Backup)> {
-    // The nodes erase the files of a restore that is given up.
+    // The nodes erase the files of an aborted restore.
     let (mut restore, mut files) = (None, FileRestore::new(files));
     let visit = |found| {
         match (found, &restore) {
@@ -91,8 +91,8 @@ fn receive(
     Ok((restore.context("the backup holds no hub")?, backup))
 }
 
-/// An owner cannot rename a hub to an address, under which clients of other hubs dial the nodes, and so cannot bring
-/// such a name in a backup either.
+/// Applies the restore options. Rejects a hub that is named after an address, as a rename would, because clients of
+/// other hubs may connect to the nodes by that address.
 fn prepare(hub: &mut HubRecord, options: &RestoreOptions) -> anyhow::Result<()> {
     let name = hub.unit.settings.configuration.name.as_str();
     ensure!(
@@ -103,7 +103,7 @@ fn prepare(hub: &mut HubRecord, options: &RestoreOptions) -> anyhow::Result<()> 
     Ok(())
 }
 
-/// The body of the request, as a thread reads it.
+/// A blocking reader of the request body.
 struct Upload {
     chunks: mpsc::Receiver<Bytes>,
     rest: Bytes,

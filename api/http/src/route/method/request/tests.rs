@@ -25,7 +25,7 @@ fn a_payload_is_passed_on_as_it_was_written() {
 }
 
 #[test]
-fn times_are_taken_at_their_ends_and_refused_one_past() {
+fn timeouts_are_accepted_up_to_their_bounds() {
     for (field, low, high) in [
         ("responseTimeoutInSeconds", 5, 300),
         ("timeoutInSeconds", 5, 300),
@@ -50,7 +50,7 @@ fn a_name_is_needed_and_has_a_limit() {
 }
 
 #[test]
-fn times_are_numbers_or_the_texts_of_numbers() {
+fn timeouts_are_numbers_or_numeric_strings() {
     let given = |value: &str| {
         call(&format!(
             r#"{{"methodName":"m","responseTimeoutInSeconds":{value},"connectTimeoutInSeconds":{value}}}"#

@@ -1,11 +1,11 @@
-//! What is wrong with a cluster, also when a node of release 0.1 answers.
+//! Finds a cluster's problems, even in the response of a node of release 0.1.
 
 use roost_admin::ClusterStatus;
 
-/// Entries that a replica may lack without a word about it: a busy partition gets that many in a moment.
-const FAR_BEHIND: u64 = 2000;
+/// A replica may lag by this many entries without being reported. A busy partition appends that many in a moment.
+const MAX_LAG_ENTRIES: u64 = 2000;
 
-/// The cluster's problems, a sentence each.
+/// Returns the cluster's problems, a sentence each.
 pub(super) fn problems(status: &ClusterStatus) -> Vec<String> {
     status
         .problems
@@ -13,7 +13,7 @@ pub(super) fn problems(status: &ClusterStatus) -> Vec<String> {
         .unwrap_or_else(|| infer_problems(status))
 }
 
-/// Derives problems from the answer of a node of release 0.1, which lists none.
+/// Derives problems from the response of a node of release 0.1, which lists none.
 fn infer_problems(status: &ClusterStatus) -> Vec<String> {
     let down = status.nodes.iter().filter(|node| !node.reachable);
     let mut problems: Vec<String> = down
@@ -30,7 +30,7 @@ fn infer_problems(status: &ClusterStatus) -> Vec<String> {
     }
     for partition in &status.partitions {
         if let Some((node, lacks)) = partition.furthest_behind()
-            && lacks > FAR_BEHIND
+            && lacks > MAX_LAG_ENTRIES
         {
             let id = partition.id;
             problems.push(format!(
@@ -41,7 +41,7 @@ fn infer_problems(status: &ClusterStatus) -> Vec<String> {
     problems
 }
 
-/// Why a node must not be stopped now.
+/// Returns why a node must not be stopped now.
 pub(super) fn reason_to_keep(status: &ClusterStatus, id: u64) -> Option<String> {
     match status.nodes.iter().find(|node| node.id == id) {
         None => Some(format!("there is no node {id}")),

@@ -1,4 +1,4 @@
-//! The answer, for people.
+//! Formats the cluster status as text.
 
 use std::fmt;
 
@@ -11,9 +11,9 @@ use crate::cli::cluster::healing::healing_line;
 use crate::service::hub_table;
 
 /// Seconds by which a clock may be off without being marked.
-const CLOCK_TOLERATED: f64 = 1.0;
+const CLOCK_TOLERANCE_SECONDS: f64 = 1.0;
 
-/// After the address; only where a node names a zone.
+/// The index of the zone column, which is shown only if some node has a zone.
 const ZONE_COLUMN: usize = 2;
 
 /// The output of `roost cluster status`.
@@ -106,7 +106,7 @@ fn nodes(status: &ClusterStatus) -> Table {
     table
 }
 
-/// A node of an earlier release names no versions, but those of its time follow from what it tells.
+/// Returns a node's version. Earlier releases do not report versions, so they are inferred from the levels.
 fn release(status: &ClusterStatus, node: &NodeStatus) -> String {
     let inferred = match node.newest_level {
         Some(1) => "0.1.0",
@@ -122,7 +122,7 @@ fn release(status: &ClusterStatus, node: &NodeStatus) -> String {
 fn clock(node: &NodeStatus) -> String {
     match node.clock_offset_seconds {
         None => "-".to_owned(),
-        Some(offset) if offset.abs() <= CLOCK_TOLERATED => "ok".to_owned(),
+        Some(offset) if offset.abs() <= CLOCK_TOLERANCE_SECONDS => "ok".to_owned(),
         Some(offset) => format!("{offset:+.0} s"),
     }
 }

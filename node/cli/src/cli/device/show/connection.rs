@@ -1,9 +1,9 @@
-//! An identity's connection, errors and history, for people.
+//! Formats an identity's connection, errors and history as text.
 
 use roost::output::Table;
 use roost_admin::monitor::{Connection, ConnectionRecord, ConnectionTrouble};
 
-/// How the service writes a moment that never was.
+/// The prefix of the timestamp that IoT Hub uses for "never".
 const NEVER: &str = "0001-";
 
 /// `Connected since … at node 2 over mqtt (sas of the device)`.
@@ -125,8 +125,8 @@ mod tests {
     const AT: &str = "2026-11-25T08:00:00.0000000Z";
 
     #[test]
-    fn a_connection_is_told_in_one_line() {
-        // As release 0.1 answers, without trouble and history.
+    fn a_connection_is_described_in_one_line() {
+        // A response of release 0.1, which lacks `trouble` and `history`.
         let mut connection: Connection = from_value(json!({
             "deviceId": "d", "connectionState": "Connected", "connectionStateUpdatedTime": AT, "lastActivityTime": AT,
             "session": {"node": 2, "protocol": "mqtt", "authentication": {"scope": "device", "type": "sas"}},
@@ -146,7 +146,7 @@ mod tests {
     }
 
     #[test]
-    fn trouble_is_told_in_words() {
+    fn connection_errors_are_described() {
         let shared = |lately: u32| {
             json!({"kind": "takenOver", "errorCode": 400027, "reason": "another client",
                 "count": 1200, "countLastMinute": lately, "firstTime": AT, "lastTime": AT})
