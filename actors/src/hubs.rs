@@ -1,5 +1,7 @@
 //! The hubs of a node: one [`ActorSystem`] for each, started and stopped as the meta state says.
 
+mod file_health;
+
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
@@ -57,7 +59,7 @@ impl Hubs {
         files: Option<FileStorage>,
     ) -> Hubs {
         if let Some(files) = &files {
-            tokio::spawn(erase_deleted_hubs(cluster.clone(), files.dir.clone()));
+            tokio::spawn(erase_deleted_hubs(cluster.clone(), files.clone()));
         }
         let node = Arc::new(NodeResources::new(connector, files));
         let first = ActorSystem::for_hub(cluster.first_hub(), timings.clone(), Arc::clone(&node));
@@ -68,7 +70,12 @@ impl Hubs {
             first,
             further: RwLock::default(),
         });
+        if let Some(storage) = inner.node.file_storage.clone() {
+            let hubs = Arc::downgrade(&inner);
+            cluster.monitor_store(Box::new(file_health::FileHealth { hubs, storage }));
+        }
         let hubs = Hubs { inner };
+        tokio::spawn(hubs.clone().close_sessions_when_disk_hangs());
         tokio::spawn(hubs.clone().start_new_hubs());
         tokio::spawn(hubs.clone().run_housekeeping());
         hubs
@@ -120,6 +127,17 @@ impl Hubs {
     /// Ends this node's sessions in all hubs; their devices reconnect elsewhere.
     pub fn close_sessions(&self) {
         self.all().iter().for_each(ActorSystem::close_sessions);
+    }
+
+    /// Disconnects all devices, so that they reconnect to a node that can serve them.
+    async fn close_sessions_when_disk_hangs(self) {
+        let mut hung_disk = self.cluster().hung_disk();
+        while hung_disk.changed().await.is_ok() {
+            // A node that leads alone has nowhere to send them.
+            if hung_disk.borrow().is_some() && self.cluster().meta().borrow().nodes.len() > 1 {
+                self.close_sessions();
+            }
+        }
     }
 
     async fn start_new_hubs(self) {

@@ -4,6 +4,8 @@
 //! |---|---|
 //! | `repair` | fetches missing files, and detects corruption |
 //! | `check` | reports whether a replica has all files |
+//! | `health` | reports the replicas that lack files |
+//! | `folder` | keeps the claim on the hub's folder, without which nothing is freed |
 //! | `collect` | frees unreferenced content |
 //! | `hand_off` | frees a partition that has left this node, once its replicas have everything |
 //! | `erase` | frees the folders of deleted hubs |
@@ -11,7 +13,9 @@
 mod check;
 mod collect;
 mod erase;
+mod folder;
 mod hand_off;
+pub(crate) mod health;
 mod repair;
 
 use std::collections::BTreeMap;
@@ -43,8 +47,11 @@ struct Replica {
 
 /// Maintains the files of every replica that this node hosts or has hosted.
 pub(crate) async fn maintain_files(context: Arc<Context>) {
-    if let Ok(store) = context.files.store() {
+    if let Ok(store) = context.files.store()
+        && folder::claim(&context).await
+    {
         tokio::join!(
+            folder::keep_claim(&context),
             follow_replicas(&context, store),
             hand_off::run(&context, store)
         );
@@ -93,6 +100,7 @@ impl Replica {
     async fn follow_rows(&self) {
         let (mut repair, mut collector) = (Repair::default(), Collector::default());
         let mut is_failing = false;
+        let mut requests = self.context.files.requests.subscribe();
         loop {
             let collected = collector.step(self).await;
             let repaired = repair.step(self, &mut collector).await;
@@ -102,7 +110,7 @@ impl Replica {
                 tracing::warn!(%hub, %partition, %error, "cannot maintain the files of a replica");
             }
             is_failing = result.is_err();
-            tokio::time::sleep(POLL_INTERVAL).await;
+            let _ = tokio::time::timeout(POLL_INTERVAL, requests.changed()).await;
         }
     }
 

@@ -22,7 +22,7 @@ use dispatch::{Dispatcher, NodeService};
 /// One hub on one node. Cheap to clone.
 #[derive(Debug, Clone)]
 pub struct ActorSystem {
-    context: Arc<Context>,
+    pub(crate) context: Arc<Context>,
     led: Arc<LedPartitions>,
 }
 

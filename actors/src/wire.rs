@@ -146,6 +146,7 @@ request::requests! {
         ListFiles [27, 4] -> [0] Vec<StoredFile>, AtLeader, Always, 6;
         ReadFileUsage [27, 5] -> [0] files::FileUsage, AtLeader, Always, 6;
         ReadAppliedIndex [27, 6] -> [0] u64, AtLeader, Always, 6;
+        ListLostFiles [27, 7] -> [0] Vec<FileName>, AtLeader, Always, 7;
         CheckFileReplica [20, 0] -> [0] Option<files::MissingFiles>, AtNode, Always, 6;
         HoldFiles [20, 1] -> [0] (), AtNode, Always, 6;
     }

@@ -82,6 +82,11 @@ pub(crate) fn here<T>(work: impl FnOnce() -> T) -> T {
     }
 }
 
+/// Returns whether this thread runs a simulation.
+pub(crate) fn is_simulated() -> bool {
+    IN_PLACE.get().is_some()
+}
+
 // === impl InPlace ===
 
 impl InPlace {

@@ -28,10 +28,10 @@ use tokio_util::sync::CancellationToken;
 
 use crate::blocking;
 use crate::clock::Clock;
-use crate::config::{ClusterSettings, StorageConfig};
+use crate::config::{ClusterSettings, NodeSettings, StorageConfig};
 use crate::control::{
-    addresses, bootstrap, clock_sync, divergence, failover, healing, hosting, maintenance,
-    membership, moves,
+    addresses, bootstrap, clock_sync, disk_probe, divergence, failover, healing, hosting,
+    maintenance, membership, moves, watchdog,
 };
 use crate::ids::{FIRST_UNIT, META_GROUP};
 use crate::inbound::Inbound;
@@ -48,6 +48,7 @@ use crate::replica::storage::Storage;
 use crate::runtime::ConsensusRuntime;
 use crate::shared::{Cluster, Shared, identity};
 use crate::storage_error::StorageError;
+use crate::store::{DiskTimeouts, Stores};
 use crate::time::{Clocks, ClusterClock};
 use crate::zone::Zone;
 
@@ -73,6 +74,7 @@ pub enum StartError {
 pub struct LaunchOptions {
     runtime: Option<ConsensusRuntime>,
     zone: Option<Zone>,
+    disk_timeouts: DiskTimeouts,
 }
 
 // === impl LaunchOptions ===
@@ -89,6 +91,15 @@ impl LaunchOptions {
     #[must_use]
     pub fn zone(mut self, zone: Option<Zone>) -> LaunchOptions {
         self.zone = zone;
+        self
+    }
+
+    /// Takes the timeouts for a hung disk from the node's settings.
+    #[must_use]
+    pub fn disk_timeouts(mut self, settings: &NodeSettings) -> LaunchOptions {
+        let timeouts = &mut self.disk_timeouts;
+        timeouts.stall = settings.disk_stall_timeout.unwrap_or(timeouts.stall);
+        timeouts.exit = settings.disk_exit_timeout.unwrap_or(timeouts.exit);
         self
     }
 }
@@ -210,6 +221,10 @@ impl Cluster {
 
     /// Hands leadership over where a voter can take it, stops the replicas and flushes.
     pub async fn shutdown(&self) {
+        // Each of the steps below would wait for the disk. The next start replays the log.
+        if self.shared.stores.hung.borrow().is_some() {
+            return self.shared.stop.cancel();
+        }
         self.hand_over_addresses().await;
         membership::hand_over(&self.shared).await;
         self.shared.stop.cancel();
@@ -311,6 +326,7 @@ impl Shared {
                 stop: CancellationToken::new(),
                 started: Instant::now(),
                 zone: options.zone,
+                stores: Stores::new(options.disk_timeouts),
                 consensus: options.runtime,
                 lateness: Lateness::default(),
                 serving,
@@ -345,6 +361,8 @@ impl Shared {
         self.spawn(maintenance::run(self.clone()));
         self.spawn(maintenance::watch_storage(self.clone()));
         self.spawn(health::run(self.clone()));
+        disk_probe::monitor_databases(self);
+        self.spawn_watchdog(watchdog::run(self.clone()));
         self.spawn(failover::watch_links(self.clone()));
         self.spawn(addresses::replace_lost_holders(self.clone()));
         self.spawn(healing::report_zone(self.clone()));

@@ -60,6 +60,14 @@ pub struct NodeSettings {
     /// Leave it off where other programs keep all cores busy, since the node then waits for their time slices.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub batch_scheduling: Option<bool>,
+    /// How long one write may hang before the node gives up its leaderships, readiness and floating IPs; 8 s when
+    /// absent, and at least 1 s. It does so only while the disks of a quorum of other nodes work.
+    #[serde(with = "humantime_serde", skip_serializing_if = "Option::is_none")]
+    pub disk_stall_timeout: Option<Duration>,
+    /// How much longer that write may hang before the node exits; 60 s when absent. If the write returns earlier, the
+    /// node rejoins the cluster.
+    #[serde(with = "humantime_serde", skip_serializing_if = "Option::is_none")]
+    pub disk_exit_timeout: Option<Duration>,
 }
 
 /// One entry of the static list of peers.

@@ -4,6 +4,7 @@
 pub(crate) mod addresses;
 pub(crate) mod bootstrap;
 pub(crate) mod clock_sync;
+pub(crate) mod disk_probe;
 pub(crate) mod divergence;
 pub(crate) mod failover;
 pub(crate) mod healing;
@@ -18,5 +19,7 @@ pub(crate) mod quorum_loss;
 pub(crate) mod removal;
 pub(crate) mod report;
 pub(crate) mod server_certificates;
+pub(crate) mod store_reports;
 pub(crate) mod upgrade;
 pub(crate) mod usage;
+pub(crate) mod watchdog;

@@ -14,7 +14,7 @@ use self::hub_queue::HubQueue;
 use crate::backup;
 use crate::control::{
     addresses, bootstrap, clock_sync, divergence, failover, hosting, hub_admin, membership, moves,
-    removal, report, server_certificates, usage,
+    removal, report, server_certificates, store_reports, usage,
 };
 use crate::hub::reading::barrier;
 use crate::net::message_kinds;
@@ -172,6 +172,7 @@ async fn answer_slow_call(
             serve(payload, |call| divergence::answer(shared, from, call)).await
         }
         message_kinds::REPORT => serve(payload, |call| report::answer(shared, call)).await,
+        message_kinds::STORES => serve(payload, |call| store_reports::answer(shared, call)).await,
         message_kinds::SCRUB => serve(payload, |call| scrub::answer(shared, call)).await,
         message_kinds::FORK => serve(payload, |call| hub_rescue::answer(shared, call)).await,
         _ => {

@@ -44,6 +44,7 @@ mod replica;
 mod runtime;
 mod shared;
 mod storage_error;
+mod store;
 mod time;
 mod zone;
 
@@ -85,6 +86,7 @@ pub use replica::storage::Storage;
 pub use runtime::ConsensusRuntime;
 pub use shared::Cluster;
 pub use storage_error::StorageError;
+pub use store::{Check, Defect, Store};
 pub use time::{Clocks, TimeSource};
 pub use zone::{InvalidZone, Zone};
 

@@ -9,6 +9,7 @@ use metrics::{
 use roost_model::{HubName, NodeId, PartitionId, Timestamp};
 
 use crate::local_addresses::AddressState;
+use crate::store::StoreHealth;
 
 pub(crate) fn describe() {
     describe_counter!(
@@ -54,6 +55,7 @@ pub(crate) fn describe() {
     describe_hub();
     describe_moves();
     describe_healing();
+    describe_stores();
     describe_gauge!(
         "roost_clock_offset_seconds",
         Unit::Seconds,
@@ -297,6 +299,38 @@ pub(crate) fn certificate_not_after(at: Timestamp) {
 
 pub(crate) fn storage_free(bytes: u64) {
     gauge!("roost_storage_free_bytes").set(bytes as f64);
+}
+
+fn describe_stores() {
+    describe_gauge!(
+        "roost_store_healthy",
+        "1 if a store accepts writes and lacks nothing"
+    );
+    describe_gauge!(
+        "roost_store_free_bytes",
+        Unit::Bytes,
+        "free space on the disk of a store"
+    );
+    describe_gauge!(
+        "roost_store_stall_seconds",
+        Unit::Seconds,
+        "how long a write to a store has been pending"
+    );
+    describe_gauge!(
+        "roost_store_lost_items",
+        Unit::Count,
+        "items of this node's replicas that no reachable node has"
+    );
+}
+
+pub(crate) fn store_health(store: &StoreHealth) {
+    let labels = [("store", store.name.clone())];
+    let is_healthy = store.accepts_writes() && store.defects.is_empty();
+    let lost: u64 = store.defects.iter().map(|defect| defect.lost).sum();
+    gauge!("roost_store_healthy", &labels).set(u8::from(is_healthy));
+    gauge!("roost_store_free_bytes", &labels).set(store.free_bytes);
+    gauge!("roost_store_stall_seconds", &labels).set(store.stall);
+    gauge!("roost_store_lost_items", &labels).set(lost as f64);
 }
 
 pub(crate) fn entry_proposed(bytes: usize, proposals: usize) {

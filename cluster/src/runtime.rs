@@ -13,7 +13,9 @@ const MIN_DEFAULT_THREADS: usize = 2;
 #[derive(Debug, Clone)]
 pub struct ConsensusRuntime {
     handle: Handle,
-    _owner: Arc<Owner>,
+    /// One more thread, for the disk watchdog: a hung disk can block all threads that use RocksDB.
+    pub(crate) watchdog: Handle,
+    _owners: Arc<[Owner; 2]>,
 }
 
 /// Shuts the runtime down without blocking, so that it can be dropped in a task.
@@ -33,9 +35,15 @@ impl ConsensusRuntime {
             .thread_name("consensus")
             .enable_all()
             .build()?;
+        let watchdog = Builder::new_multi_thread()
+            .worker_threads(1)
+            .thread_name("watchdog")
+            .enable_time()
+            .build()?;
         Ok(ConsensusRuntime {
             handle: runtime.handle().clone(),
-            _owner: Arc::new(Owner(Some(runtime))),
+            watchdog: watchdog.handle().clone(),
+            _owners: Arc::new([Owner(Some(runtime)), Owner(Some(watchdog))]),
         })
     }
 

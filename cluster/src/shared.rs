@@ -29,6 +29,7 @@ use crate::replica::raft::machine::Machine;
 use crate::replica::raft::server::RaftServer;
 use crate::replica::storage::Storage;
 use crate::runtime::ConsensusRuntime;
+use crate::store::Stores;
 use crate::time::ClusterClock;
 use crate::zone::Zone;
 
@@ -55,6 +56,7 @@ pub(crate) struct Shared {
     /// `clock` as a trait object, for the layers above.
     pub(crate) time: Arc<dyn Clock>,
     pub(crate) storage: Storage,
+    pub(crate) stores: Stores,
     pub(crate) network: Network,
     pub(crate) server: RaftServer,
     /// Asks the other nodes whether this one still leads.
@@ -223,6 +225,15 @@ impl Shared {
     pub(crate) fn spawn(self: &Arc<Shared>, task: impl Future<Output = ()> + Send + 'static) {
         let consensus = self.consensus.as_ref().map(ConsensusRuntime::handle);
         self.spawn_on(consensus.unwrap_or(&self.serving), task);
+    }
+
+    /// Like [`Shared::spawn`], on a thread that never waits for a disk.
+    pub(crate) fn spawn_watchdog(
+        self: &Arc<Shared>,
+        task: impl Future<Output = ()> + Send + 'static,
+    ) {
+        let watchdog = self.consensus.as_ref().map(|runtime| &runtime.watchdog);
+        self.spawn_on(watchdog.unwrap_or(&self.serving), task);
     }
 
     /// Like [`Shared::spawn`], on a runtime of the caller's choice.

@@ -11,8 +11,8 @@ use super::{Leadership, ServeAtLeader};
 use crate::node::files::FileMetrics;
 use crate::wire::error::{Refused, damaged};
 use crate::wire::files::{
-    ChangeFiles, FileUsage, FilterOpenUploads, ListFiles, ReadAppliedIndex, ReadFile,
-    ReadFileUsage, ReadUpload, UploadView,
+    ChangeFiles, FileUsage, FilterOpenUploads, ListFiles, ListLostFiles, ReadAppliedIndex,
+    ReadFile, ReadFileUsage, ReadUpload, UploadView,
 };
 use crate::wire::request::Answer;
 
@@ -91,6 +91,27 @@ impl ServeAtLeader for ListFiles {
     }
 }
 
+impl ServeAtLeader for ListLostFiles {
+    async fn serve(self, leadership: &Leadership) -> Answer<Self> {
+        let progress = leadership
+            .context
+            .files
+            .progress
+            .borrow()
+            .get(&leadership.partition())
+            .cloned();
+        let lost = progress.unwrap_or_default().lost;
+        leadership
+            .read(move |reader| {
+                let files = lost
+                    .iter()
+                    .filter_map(|id| reader.local_file(*id).transpose());
+                files.map(|file| Ok(file?.name)).collect()
+            })
+            .await
+    }
+}
+
 impl ServeAtLeader for ReadAppliedIndex {
     async fn serve(self, leadership: &Leadership) -> Answer<Self> {
         leadership.barrier().await?;
@@ -103,7 +124,10 @@ impl ServeAtLeader for ReadFileUsage {
         leadership.barrier().await?;
         Ok(FileUsage {
             totals: leadership.reader().file_totals().map_err(damaged)?,
-            is_disk_full: leadership.context.files.is_disk_full(),
+            is_disk_full: leadership
+                .context
+                .lacks_room_for_files(leadership.partition())
+                .await,
             copy_failure: leadership.state.copy_failure.lock().clone(),
         })
     }

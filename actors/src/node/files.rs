@@ -1,6 +1,7 @@
 //! A node's state for a hub's files: the content store, and the repair progress of its replicas.
 
 mod metrics;
+pub(crate) mod ownership;
 mod peers;
 
 use std::collections::BTreeMap;
@@ -10,8 +11,9 @@ use std::sync::Arc;
 use parking_lot::Mutex;
 use roost_cluster::Hub;
 use roost_cluster::rpc::Stream;
-use roost_files::FileStore;
+use roost_files::{FileStore, HubFolder};
 use roost_model::document::FileStoreSettings;
+use roost_model::file::UploadId;
 use roost_model::routing::{Endpoint, EndpointKind, Failure, FailureKind};
 use roost_model::{ETag, ErrorCode, NodeId, PartitionId, Timestamp, UnitId};
 use roost_partition::NotificationLimits;
@@ -27,6 +29,8 @@ use crate::wire::reply::ReplyPort;
 
 /// Backups of one hub that may hold its files at once.
 const MAX_HOLDS: usize = 64;
+/// The name of the files in health reports.
+pub(crate) const STORE_NAME: &str = "files";
 /// The maximum number of queued file notifications per partition.
 const MAX_WAITING_NOTIFICATIONS: u64 = 1_000_000;
 
@@ -42,7 +46,10 @@ pub struct FileStorage {
 #[derive(Debug)]
 pub(crate) struct Files {
     store: Result<FileStore, HubError>,
+    pub(crate) folder: Option<HubFolder>,
     min_free_bytes: u64,
+    /// What health checks have asked of the replicas' repair tasks.
+    pub(crate) requests: watch::Sender<RepairRequests>,
     last_stamp: Mutex<u64>,
     /// The repair progress of each hosted replica.
     pub(crate) progress: watch::Sender<BTreeMap<PartitionId, RepairProgress>>,
@@ -53,10 +60,25 @@ pub(crate) struct Files {
 }
 
 /// How far a replica has compared its disk with its rows.
-#[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
+#[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub(crate) struct RepairProgress {
     pub(crate) checked: ETag,
     pub(crate) missing: MissingFiles,
+    /// The first of the uploads that no reachable node has.
+    pub(crate) lost: Vec<UploadId>,
+    /// The value of [`RepairRequests::checks`] when the last finished pass began.
+    pub(crate) served_checks: u64,
+}
+
+/// Counters whose increase asks the repair tasks for a pass.
+#[derive(Debug, Clone, Default)]
+pub(crate) struct RepairRequests {
+    /// A pass over new files and failed reads.
+    pub(crate) checks: u64,
+    /// A pass over all files and folders, because the hub's folder was adopted.
+    pub(crate) adoptions: u64,
+    /// A pass over all files of one partition.
+    pub(crate) verifications: BTreeMap<PartitionId, u64>,
 }
 
 impl FileStorage {
@@ -86,6 +108,8 @@ impl Files {
             store,
             min_free_bytes: storage.map_or(0, |storage| storage.options.min_free_bytes),
             progress: watch::Sender::default(),
+            folder: storage.map(|storage| storage.hub_folder(hub.id())),
+            requests: watch::Sender::default(),
             holds: Mutex::default(),
             last_stamp: Mutex::default(),
             usage: Default::default(),
@@ -96,7 +120,7 @@ impl Files {
         self.store.as_ref().map_err(HubError::clone)
     }
 
-    pub(crate) fn is_disk_full(&self) -> bool {
+    fn is_disk_full(&self) -> bool {
         let free = self.store.as_ref().ok().map(FileStore::free_bytes);
         matches!(free, Some(Ok(free)) if free < self.min_free_bytes)
     }
@@ -116,6 +140,20 @@ impl Files {
 }
 
 impl Context {
+    /// Returns whether so many of a partition's replicas have a full disk that no quorum can store a file.
+    ///
+    /// Asks the other nodes only if this one is full. Otherwise it is the write itself that fails.
+    pub(crate) async fn lacks_room_for_files(&self, partition: PartitionId) -> bool {
+        if !self.files.is_disk_full() {
+            return false;
+        }
+        let mut full = self.cluster.nodes_with_full_store(STORE_NAME).await;
+        full.insert(self.cluster.me());
+        let meta = self.meta.borrow();
+        let replicas = meta.replicas(self.hub.id(), partition);
+        replicas.iter().filter(|node| full.contains(node)).count() * 2 >= replicas.len()
+    }
+
     /// Opens the object store of one of the hub's endpoints.
     pub(crate) async fn object_store(&self, name: &str) -> Result<Arc<dyn ObjectStore>, Failure> {
         let absent = |reason: String| Failure::new(FailureKind::NotFound, reason);

@@ -6,6 +6,7 @@ use std::time::Duration;
 use roost_cluster::PartitionHandle;
 use tokio::time::{sleep, timeout};
 
+use super::health::after_next_pass;
 use crate::ask;
 use crate::node::{Context, ServeAtNode};
 use crate::wire::files::{CheckFileReplica, ReadAppliedIndex};
@@ -38,11 +39,8 @@ impl ServeAtNode for CheckFileReplica {
             let replica = node.hub.partition(partition)?;
             catch_up(&node, &replica).await?;
             let newest = replica.reader().file_marks().ok()?.last_etag;
-            let mut progress = node.files.progress.subscribe();
-            let reached = progress
-                .wait_for(|all| all.get(&partition).is_some_and(|one| one.checked >= newest));
-            let all = timeout(CHECK_TIMEOUT, reached).await.ok()?.ok()?;
-            Some(all.get(&partition)?.missing)
+            let progress = after_next_pass(&node, partition, CHECK_TIMEOUT).await;
+            (progress.checked >= newest).then_some(progress.missing)
         };
         context.spawn(async move { reply.send(check.await) });
     }

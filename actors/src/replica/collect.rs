@@ -8,8 +8,8 @@ use roost_model::file::{FileContent, UploadId};
 use roost_partition::{PartitionError, Reader};
 use tokio::time::Instant;
 
-use super::Replica;
 use super::check::catch_up;
+use super::{Replica, folder};
 
 /// Between scans of all folders, wait this multiple of the time that the last scan took.
 const WALK_DUTY_CYCLE: u32 = 30;
@@ -23,6 +23,8 @@ pub(super) struct Collector {
     /// Committed uploads that may still have unused blocks.
     untrimmed: BTreeSet<UploadId>,
     last_trim: Option<Instant>,
+    /// How often the hub's folder had been adopted before the last walk.
+    adoptions: u64,
 }
 
 #[derive(Clone, Copy)]
@@ -57,6 +59,10 @@ impl Collector {
             .file_marks()
             .map_err(io::Error::other)?
             .releases;
+        let adoptions = replica.context.files.requests.borrow().adoptions;
+        if std::mem::replace(&mut self.adoptions, adoptions) != adoptions {
+            self.last_walk = None;
+        }
         let is_due = self
             .last_walk
             .is_none_or(|last| match last.releases == releases {
@@ -108,20 +114,30 @@ impl Collector {
         let uploads = replica.store.uploads(partition).await?;
         let mut took = begun.elapsed();
         if !uploads.is_empty() {
+            let uploads = Vec::from_iter(uploads.into_iter().map(|(upload, _)| upload));
+            if self.last_walk.is_none() {
+                // Before catching up, the rows may still name files that were deleted while this node was down.
+                classify(replica, uploads.clone()).await?;
+            }
             if catch_up(&replica.context, &replica.handle).await.is_none() {
                 return Ok(());
             }
             let begun = Instant::now();
-            let uploads = uploads.into_iter().map(|(upload, _)| upload).collect();
-            let needs = replica.read(move |reader| needs(reader, uploads)).await?;
+            let (unneeded, inherited) = classify(replica, uploads).await?;
             took += begun.elapsed();
-            for (upload, need) in needs {
+            if let Some(folder) = &replica.context.files.folder
+                && inherited > 0
+                && self.last_walk.is_none()
+            {
+                let list = folder.inherited_list(partition);
+                tracing::warn!(uploads = inherited, list = %list.display(),
+"keeping uploads that were in the folder before and that this hub does not know; delete the list to free them");
+            }
+            for upload in unneeded {
                 if replica.context.files.is_held() {
                     return Ok(());
                 }
-                if let Need::Nothing = need {
-                    replica.store.remove_upload(partition, upload).await?;
-                }
+                replica.store.remove_upload(partition, upload).await?;
             }
         }
         let ended = Instant::now();
@@ -132,6 +148,23 @@ impl Collector {
         });
         Ok(())
     }
+}
+
+/// Takes ownership of the uploads that a row names. Returns those that may be freed, and how many are kept as inherited.
+async fn classify(replica: &Replica, uploads: Vec<UploadId>) -> io::Result<(Vec<UploadId>, usize)> {
+    let mut named = Vec::new();
+    let mut unnamed = Vec::new();
+    for (upload, need) in replica.read(move |reader| needs(reader, uploads)).await? {
+        match need {
+            Need::Nothing => unnamed.push(upload),
+            Need::Everything | Need::Only(_) => named.push(upload),
+        }
+    }
+    let inherited = folder::inherited(&replica.context, replica.handle.id(), named).await?;
+    let kept = unnamed
+        .extract_if(.., |upload| inherited.contains(upload))
+        .count();
+    Ok((unnamed, kept))
 }
 
 /// Returns what to keep of each upload. Reads the upload before its file, as only an open upload can become a file.

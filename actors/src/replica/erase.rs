@@ -1,40 +1,62 @@
-//! Removes the files of deleted hubs and abandoned restores.
+//! Removes the files of deleted hubs and of abandoned restores.
 
+use std::collections::BTreeMap;
 use std::io;
-use std::path::{Path, PathBuf};
 use std::time::Duration;
 
-use roost_cluster::{Cluster, MetaState, blocking};
+use roost_cluster::{Cluster, blocking};
 use roost_model::UnitId;
 
-/// The check repeats because a write in flight may recreate a folder.
+use crate::node::files::FileStorage;
+
+/// A write that was in flight may create a folder again.
 const RECHECK_INTERVAL: Duration = Duration::from_secs(60);
 
-pub(crate) async fn erase_deleted_hubs(cluster: Cluster, dir: PathBuf) {
+/// For each deleted hub that had a folder, whether this process has removed it.
+type Removed = BTreeMap<UnitId, bool>;
+
+pub(crate) async fn erase_deleted_hubs(cluster: Cluster, storage: FileStorage) {
     let mut meta = cluster.meta();
+    let mut removed = Removed::new();
     loop {
-        let (state, folder) = (meta.borrow_and_update().clone(), dir.clone());
-        if let Ok(Err(error)) = blocking::run(move || erase(&folder, &state)).await {
-            tracing::warn!(dir = %dir.display(), %error, "cannot erase the files of a deleted hub");
-        }
+        meta.mark_unchanged();
+        let cluster = cluster.clone();
+        let storage = storage.clone();
+        let erasing = blocking::run(move || {
+            if let Err(error) = erase(&cluster, &storage, &mut removed) {
+                tracing::warn!(dir = %storage.dir.display(), %error, "cannot erase the files of a deleted hub");
+            }
+            removed
+        });
+        removed = erasing.await.unwrap_or_default();
         if let Ok(Err(_)) = tokio::time::timeout(RECHECK_INTERVAL, meta.changed()).await {
             return;
         }
     }
 }
 
-fn erase(dir: &Path, meta: &MetaState) -> io::Result<()> {
-    if !dir.exists() {
-        return Ok(());
-    }
-    for entry in std::fs::read_dir(dir)? {
-        let entry = entry?;
-        let hub = entry
-            .file_name()
-            .to_str()
-            .and_then(|name| name.parse().ok());
-        if hub.is_some_and(|hub| meta.is_deleted(UnitId(hub))) {
-            std::fs::remove_dir_all(entry.path())?;
+fn erase(cluster: &Cluster, storage: &FileStorage, removed: &mut Removed) -> io::Result<()> {
+    let meta = cluster.meta().borrow().clone();
+    for hub in storage
+        .hubs()?
+        .into_iter()
+        .filter(|hub| meta.is_deleted(*hub))
+    {
+        let folder = storage.hub_folder(hub);
+        let is_own = match (removed.get(&hub), folder.owner()?) {
+            (Some(false), _) => continue,
+            (_, Some(owner)) => {
+                Some(owner.cluster) == meta.cluster
+                    && owner.hub == hub
+                    && owner.node == cluster.me()
+            }
+            (was_removed, None) => was_removed.is_some(),
+        };
+        let is_gone = is_own && folder.erase()?;
+        removed.insert(hub, is_gone);
+        if !is_gone {
+            let folder = FileStorage::folder_of(&storage.dir, hub);
+            tracing::warn!(folder = %folder.display(), "keeping files that may not be the deleted hub's; remove the folder if they are");
         }
     }
     Ok(())

@@ -7,6 +7,7 @@ use futures::future::join_all;
 use roost_files::FileStore;
 use roost_model::{NodeId, PartitionId};
 
+use super::folder;
 use crate::ask;
 use crate::node::Context;
 use crate::wire::files::{CheckFileReplica, FilterOpenUploads, MissingFiles, ReadFileUsage};
@@ -47,13 +48,19 @@ fn placed(context: &Context, partition: PartitionId) -> Vec<NodeId> {
 async fn hand_off(context: &Arc<Context>, store: &FileStore, partition: PartitionId) -> Option<()> {
     let uploads = store.uploads(partition).await.ok()?;
     let uploads = Vec::from_iter(uploads.into_iter().map(|(upload, _)| upload));
+    let inherited = folder::inherited(context, partition, Vec::new())
+        .await
+        .ok()?;
     let mut closed = Vec::new();
     for page in uploads.chunks(UPLOADS_PER_REQUEST) {
         let request = FilterOpenUploads(page.to_vec());
         let open = ask::leader(context, partition, request, LEADER_TIMEOUT)
             .await
             .ok()?;
-        closed.extend(page.iter().filter(|upload| !open.contains(upload)));
+        closed.extend(
+            page.iter()
+                .filter(|upload| !open.contains(upload) && !inherited.contains(upload)),
+        );
     }
     for node in placed(context, partition) {
         let missing = check(context, partition, node).await?;

@@ -11,10 +11,12 @@ use tokio::time::{Instant, sleep};
 
 use super::Replica;
 use super::collect::Collector;
-use crate::node::files::RepairProgress;
+use crate::node::files::{RepairProgress, RepairRequests};
 use crate::wire::files::MissingFiles;
 
-const PAGE_FILES: usize = 256;
+pub(super) const PAGE_FILES: usize = 256;
+/// Lost files of one partition that are listed by name.
+const MAX_LOST_LISTED: usize = 1000;
 const CONCURRENT_FETCHES: usize = 4;
 const RETRY_INTERVAL: Duration = Duration::from_secs(2);
 /// Between retries, wait at least this multiple of the time that the last retry took.
@@ -32,7 +34,12 @@ const SCRUB_INTERVAL: Duration = Duration::from_secs(24 * 3600);
 /// Checks files in commit order, starting from the first after every restart.
 #[derive(Default)]
 pub(super) struct Repair {
+    /// The newest commit that the replica has looked for.
     checked: ETag,
+    /// The position of the current pass. It is behind `checked` while all files are checked again.
+    cursor: ETag,
+    /// The requests that had been made when the last finished pass began.
+    served: RepairRequests,
     /// Each missing content, and whether a reachable node has it.
     missing: BTreeMap<FileContent, bool>,
     next_retry: Option<Instant>,
@@ -45,19 +52,29 @@ impl Repair {
         replica: &Replica,
         collector: &mut Collector,
     ) -> io::Result<()> {
+        let requests = replica.context.files.requests.borrow().clone();
         let marks = replica
             .handle
             .reader()
             .file_marks()
             .map_err(io::Error::other)?;
-        if self.next_recheck.is_none_or(|due| due <= Instant::now())
-            || self.has_lost_folder(replica).await?
-        {
-            (self.checked, self.next_recheck) = (ETag(0), Some(Instant::now() + RECHECK_INTERVAL));
+        let is_new_folder =
+            self.has_lost_folder(replica).await? || requests.adoptions != self.served.adoptions;
+        if is_new_folder {
+            self.checked = ETag(0);
             self.publish(replica);
         }
-        while self.checked < marks.last_etag {
-            let after = self.checked;
+        let partition = replica.handle.id();
+        if is_new_folder
+            || requests.verifications.get(&partition) != self.served.verifications.get(&partition)
+            || self.next_recheck.is_none_or(|due| due <= Instant::now())
+        {
+            self.cursor = ETag(0);
+            self.next_recheck = Some(Instant::now() + RECHECK_INTERVAL);
+        }
+        self.repair_failed_reads(replica).await?;
+        while self.cursor < marks.last_etag {
+            let after = self.cursor;
             let page = replica
                 .read(move |reader| reader.files_after(after, PAGE_FILES))
                 .await?;
@@ -65,12 +82,20 @@ impl Repair {
             let contents = Vec::from_iter(local.map(|file| file.content));
             self.fetch(replica, &contents).await;
             collector.trim_later(replica, contents).await?;
-            self.checked = page.last().map_or(marks.last_etag, |file| file.etag);
+            self.cursor = page.last().map_or(marks.last_etag, |file| file.etag);
+            self.checked = self.checked.max(self.cursor);
             self.publish(replica);
         }
+        if requests.checks != self.served.checks {
+            self.forget_deleted(replica).await?;
+        }
+        self.served = requests;
+        self.publish(replica);
         if !self.missing.is_empty() && self.next_retry.is_none_or(|due| due <= Instant::now()) {
             let begun = Instant::now();
-            self.retry(replica).await?;
+            self.forget_deleted(replica).await?;
+            self.fetch(replica, &Vec::from_iter(self.missing.keys().copied()))
+                .await;
             let backoff = RETRY_INTERVAL.max(begun.elapsed() * RETRY_DUTY_CYCLE);
             self.next_retry = Some(Instant::now() + backoff);
         }
@@ -95,7 +120,31 @@ impl Repair {
             .contains(&replica.handle.id()))
     }
 
-    async fn retry(&mut self, replica: &Replica) -> io::Result<()> {
+    /// Fetches the files that a read has found damaged or absent, so that they count as missing at once if that fails.
+    async fn repair_failed_reads(&mut self, replica: &Replica) -> io::Result<()> {
+        let uploads = replica.store.take_failed_reads(replica.handle.id());
+        if uploads.is_empty() {
+            return Ok(());
+        }
+        let mut contents: Vec<FileContent> = replica
+            .read(move |reader| {
+                let files = uploads
+                    .iter()
+                    .filter_map(|id| reader.local_file(*id).transpose());
+                files.map(|file| Ok(file?.content)).collect()
+            })
+            .await?;
+        // A fetch causes failed reads at the peers, so a lost file would otherwise be fetched in an endless cycle.
+        contents.retain(|content| !self.missing.contains_key(content));
+        self.fetch(replica, &contents).await;
+        Ok(())
+    }
+
+    /// Drops the missing contents that are no longer files.
+    async fn forget_deleted(&mut self, replica: &Replica) -> io::Result<()> {
+        if self.missing.is_empty() {
+            return Ok(());
+        }
         let missing = Vec::from_iter(self.missing.keys().copied());
         let wanted = replica.read(move |reader| {
             let mut wanted = Vec::new();
@@ -108,7 +157,6 @@ impl Repair {
         let wanted = wanted.await?;
         self.missing
             .retain(|content, _| wanted.binary_search(content).is_ok());
-        self.fetch(replica, &wanted).await;
         Ok(())
     }
 
@@ -133,18 +181,29 @@ impl Repair {
 
     fn publish(&self, replica: &Replica) {
         let repairable = self.missing.values().filter(|is_held| **is_held).count() as u64;
+        let missing = MissingFiles {
+            repairable,
+            unavailable: self.missing.len() as u64 - repairable,
+        };
+        let lost = self
+            .missing
+            .iter()
+            .filter(|(_, is_repairable)| !**is_repairable);
         let progress = RepairProgress {
             checked: self.checked,
-            missing: MissingFiles {
-                repairable,
-                unavailable: self.missing.len() as u64 - repairable,
-            },
+            missing,
+            lost: lost
+                .map(|(content, _)| content.upload)
+                .take(MAX_LOST_LISTED)
+                .collect(),
+            served_checks: self.served.checks,
         };
         let all = &replica.context.files.progress;
-        let has_changed =
-            all.send_if_modified(|all| all.insert(replica.handle.id(), progress) != Some(progress));
+        let has_changed = all.send_if_modified(|all| {
+            all.insert(replica.handle.id(), progress.clone()) != Some(progress)
+        });
         if has_changed && self.checked != ETag(0) {
-            replica.metrics().set_missing(progress.missing);
+            replica.metrics().set_missing(missing);
         }
     }
 }

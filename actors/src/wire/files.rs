@@ -40,6 +40,10 @@ pub(crate) struct ListFiles {
 #[derive(Debug, Clone, Encode, Decode)]
 pub(crate) struct ReadFileUsage;
 
+/// Asks for the names of the files that no reachable node has.
+#[derive(Debug, Clone, Encode, Decode)]
+pub(crate) struct ListLostFiles;
+
 /// Asks for the index of the last entry that the leader has applied, behind a read barrier.
 #[derive(Debug, Clone, Encode, Decode)]
 pub(crate) struct ReadAppliedIndex;

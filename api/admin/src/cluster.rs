@@ -70,3 +70,24 @@ impl fmt::Debug for ClusterKey {
         f.debug_struct("ClusterKey").finish_non_exhaustive()
     }
 }
+
+/// The result of verifying all replicas of a partition.
+#[derive(Debug, Clone, Serialize, Deserialize, ToSchema)]
+#[non_exhaustive]
+pub struct Verification {
+    #[serde(flatten)]
+    pub checksums: ReplicaChecksums,
+    /// What is wrong with the data outside the tables, such as missing files.
+    #[serde(default)]
+    pub problems: Vec<String>,
+}
+
+impl Verification {
+    /// Combines the checksums of the tables with the problems of the other stores.
+    pub fn new(checksums: ReplicaChecksums, problems: Vec<String>) -> Self {
+        Self {
+            checksums,
+            problems,
+        }
+    }
+}

@@ -104,3 +104,22 @@ pub struct FileReplicaStatus {
     /// Missing files that no reachable node has; null likewise.
     pub unavailable_files: Option<u64>,
 }
+
+/// A [`FileStatus`] with the names of lost files.
+#[derive(Debug, Clone, Serialize, Deserialize, ToSchema)]
+#[serde(rename_all = "camelCase")]
+#[non_exhaustive]
+pub struct FileReport {
+    #[serde(flatten)]
+    pub status: FileStatus,
+    /// The files that no reachable node has, at most 1,000 for each partition.
+    #[serde(default)]
+    pub lost_files: Vec<String>,
+}
+
+impl FileReport {
+    /// Combines the totals with the names of lost files.
+    pub fn new(status: FileStatus, lost_files: Vec<String>) -> Self {
+        Self { status, lost_files }
+    }
+}

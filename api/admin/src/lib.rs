@@ -30,8 +30,10 @@ mod stream;
 
 pub use address::{AddressMove, AddressStatus};
 pub use certificate::{CertificateAuthority, HubCertificate, NewHubCertificate, RevocationList};
-pub use cluster::{ClusterKey, ClusterLevel, Healing, HealingChange, JoinNode, ReplicaChecksums};
-pub use file::{File, FileObjectStoreStatus, FilePage, FileReplicaStatus, FileStatus};
+pub use cluster::{
+    ClusterKey, ClusterLevel, Healing, HealingChange, JoinNode, ReplicaChecksums, Verification,
+};
+pub use file::{File, FileObjectStoreStatus, FilePage, FileReplicaStatus, FileReport, FileStatus};
 pub use hub::{Ceiling, CeilingChanges, Ceilings, CreatedHub, HubStatus, NewHub};
 pub use hub_move::{AcceptedMove, HubMove, MovePhase, MoveProgress};
 pub use login::MqttLogin;

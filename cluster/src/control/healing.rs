@@ -28,6 +28,7 @@ use crate::meta::{Healing, MetaCommand, MetaOutcome, MetaState, TopologyCommand}
 use crate::metrics;
 use crate::replica::group::Group;
 use crate::shared::{Cluster, Shared};
+use crate::store::Check;
 
 const CHECK_INTERVAL: Duration = Duration::from_secs(1);
 /// How often replicas that no node could take are tried again.
@@ -169,6 +170,8 @@ async fn evacuate(
     let mut copies = new_replicas(meta, command(&no_room));
     if !copies.is_empty() {
         let usage = shared.ask_usage(None).await;
+        no_room = shared.ask_stores(Check::Known).await.unwritable_nodes();
+        copies = new_replicas(meta, command(&no_room));
         while let Some(node) = overfilled(&copies, &usage) {
             no_room.insert(node);
             copies = new_replicas(meta, command(&no_room));

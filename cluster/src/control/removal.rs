@@ -17,7 +17,7 @@ use bytes::Bytes;
 use futures::future::join_all;
 use openraft::async_runtime::watch::WatchReceiver as _;
 use roost_engine::GroupId;
-use roost_model::{NodeId, PartitionId, codec};
+use roost_model::{NodeId, codec};
 use tokio::time::{Instant, sleep, timeout};
 
 use crate::control::membership;
@@ -29,6 +29,7 @@ use crate::meta::{MetaCommand, MetaOutcome, MetaRejection, MetaState};
 use crate::net::message_kinds;
 use crate::replica::group::Group;
 use crate::shared::{Cluster, Shared};
+use crate::store::Check;
 
 const VERSION: u8 = 1;
 /// How long a removal waits for ongoing elections and membership changes.
@@ -73,9 +74,9 @@ pub enum RemovalError {
         hub: String,
         down: String,
     },
-    /// The node may have the last copy of files.
+    /// The node may have the last copy of files, or too few other replicas have healthy stores.
     #[error(
-        "{0}, which the node that is to go may have: try again when `roost files status` shows all replicas complete"
+        "{0}; the node is still needed: try again when `roost cluster status` no longer shows that problem"
     )]
     FilesIncomplete(String),
 }
@@ -136,7 +137,16 @@ impl Shared {
             let led = led.into_iter().flat_map(|(_, led)| led);
             let led = led.map(|led| (led.group, led)).collect();
             check_dispensable(node, &staying, &meta, &led, &reports)?;
-            self.check_files(node, &meta).await?;
+            // A node that is down has no data to give, so its stores hold up nothing.
+            if self.reaches(node) {
+                let stores = self.ask_stores(Check::Current).await;
+                if let Some(reason) = stores
+                    .lag_of_others(node)
+                    .or_else(|| stores.reason_to_keep(node, &meta))
+                {
+                    return Err(RemovalError::FilesIncomplete(reason));
+                }
+            }
         }
         let command = MetaCommand::Remove { node, after };
         match self.propose_meta(command).await {
@@ -144,26 +154,6 @@ impl Shared {
             Ok(_) => Ok(()),
             Err(unavailable) => Err(RemovalError::Unavailable(unavailable)),
         }
-    }
-
-    /// Checks that the remaining replicas have all files, whose contents are not in the log. Skipped if `node` is down,
-    /// since nothing can be copied from it.
-    async fn check_files(&self, node: NodeId, meta: &MetaState) -> Result<(), RemovalError> {
-        for (id, unit) in meta.units.iter().filter(|_| self.reaches(node)) {
-            let partitions = (0..).map(PartitionId).zip(&unit.placement);
-            let replicas =
-                partitions.flat_map(|(id, nodes)| nodes.iter().map(move |node| (id, *node)));
-            let staying = replicas
-                .filter(|(_, other)| *other != node && self.reaches(*other))
-                .collect();
-            let service = self.unit(*id).and_then(|unit| unit.service());
-            if let Some(service) = service
-                && let Some(reason) = service.describe_incomplete(staying).await
-            {
-                return Err(RemovalError::FilesIncomplete(reason));
-            }
-        }
-        Ok(())
     }
 
     /// The nodes' reports on the groups that they lead; empty for a node that does not answer.

@@ -97,7 +97,7 @@ impl Shared {
         )
     }
 
-    async fn ask_report(&self, node: NodeId) -> Option<NodeReport> {
+    pub(crate) async fn ask_report(&self, node: NodeId) -> Option<NodeReport> {
         match node == self.me {
             true => answer(self, AskForReport).await.ok(),
             false => peer_call::ask(&self.network, node, &AskForReport)

@@ -19,6 +19,7 @@ use crate::net::rpc::Refused;
 use crate::replica::group::Group;
 use crate::replica::partition::PartitionHandle;
 use crate::shared::Shared;
+use crate::store::Check;
 
 const VERSION: u8 = 1;
 const QUERY_TIMEOUT: Duration = Duration::from_secs(2);
@@ -88,7 +89,9 @@ impl Shared {
         if self.meta_state().level < Level::MOVES {
             return;
         }
-        let usage = summarize(&self.ask_usage(None).await);
+        let (nodes, stores) = tokio::join!(self.ask_usage(None), self.ask_stores(Check::Known));
+        let mut usage = summarize(&nodes);
+        usage.full.extend(stores.unwritable_nodes());
         if usage != self.meta_state().usage {
             // Without a quorum, the placement command that follows fails too and reports the error.
             let _ = self

@@ -48,6 +48,8 @@ pub(crate) const REPORT: u8 = 22;
 pub(crate) const SCRUB: u8 = 23;
 /// Call: tells the peer to rescue a partition by forking its replica.
 pub(crate) const FORK: u8 = 24;
+/// Call: the health of the peer's stores.
+pub(crate) const STORES: u8 = 25;
 
 /// Stream: append requests of a group and their answers, in order.
 pub(crate) const APPEND_STREAM: u8 = 1;
@@ -77,5 +79,6 @@ pub(crate) fn is_urgent_call(kind: u8) -> bool {
             | CLOCK
             | ADDRESSES
             | HISTORY
+            | STORES
     )
 }

@@ -77,6 +77,10 @@ impl Cluster {
         if let Some(reason) = &*shared.failed.borrow() {
             waiting_for.push(reason.clone());
         }
+        if let Some(disk) = &*shared.stores.hung.borrow() {
+            waiting_for.push(format!("{disk}, which hangs"));
+            return Readiness { waiting_for };
+        }
         if !meta.is_formed() && shared.needs_join() {
             let id = shared.me;
             waiting_for.push(format!("`roost cluster join --id {id}`"));
@@ -252,7 +256,7 @@ fn measure_hub(shared: &Shared, unit: &HostedUnit, record: &UnitRecord) {
     let mut led = unit.replicas();
     led.retain(|partition| {
         let group = &partition.inner.group;
-        leads(group) && shared.reaches_majority(group)
+        leads(group) && shared.reaches_majority(group) && shared.stores.hung.borrow().is_none()
     });
     let behind = led.iter().map(|partition| {
         let wanted = record.placement.get(usize::from(partition.id().0));

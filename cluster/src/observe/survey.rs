@@ -14,6 +14,7 @@ use crate::ids::partition_group;
 use crate::meta::MetaState;
 use crate::observe::redundancy::Findings;
 use crate::observe::status::{ClusterStatus, NodeStatus};
+use crate::store::Check;
 
 /// Clock skew above this is reported.
 const MAX_SKEW_SECONDS: f64 = 1.0;
@@ -30,12 +31,15 @@ impl Hub {
         let meta = shared.meta_state();
         let reachable = |node: &NodeId| shared.reaches(*node);
         let there: BTreeSet<NodeId> = meta.nodes.keys().copied().filter(reachable).collect();
-        let (mut leaders, mut led) = (BTreeMap::new(), BTreeMap::new());
+        let mut leaders = BTreeMap::new();
+        let mut led = BTreeMap::new();
         let (answers, addresses, reports) = tokio::join!(
             shared.ask_leaders(&there),
             self.cluster().addresses(),
             shared.ask_reports()
         );
+        // Asked afterwards, so that the stores are checked against all rows that the leaders vouch for.
+        let stores = shared.ask_stores(Check::Current).await;
         for (node, groups) in answers {
             leaders.extend(groups.iter().map(|led| (led.group, node.get())));
             led.extend(groups.into_iter().map(|led| (led.group, led)));
@@ -50,9 +54,18 @@ impl Hub {
         }
         for node in status.nodes.iter_mut().filter(|node| node.reachable) {
             let checked = check_dispensable(NodeId(node.id), &there, &meta, &led, &reports);
-            node.needed = checked.err().map(|error| error.to_string());
+            node.needed = checked
+                .err()
+                .map(|error| error.to_string())
+                .or_else(|| stores.reason_to_keep(NodeId(node.id), &meta));
+            if !stores.0.contains_key(&NodeId(node.id)) {
+                status
+                    .problems
+                    .push(format!("node {} does not report its health", node.id));
+            }
         }
-        status.problems = problems(&status, &meta, &led);
+        status.problems.extend(problems(&status, &meta, &led));
+        status.problems.extend(stores.problems(&meta));
         status
             .problems
             .extend(addresses.into_iter().filter_map(|status| {
@@ -66,6 +79,7 @@ impl Hub {
         let findings = Findings::at(shared, &meta);
         status.problems.extend(findings.problems);
         status.notes.extend(findings.notes);
+        status.notes.extend(stores.warnings());
         nodes::add_reports(&mut status, &meta, &reports);
         status
     }

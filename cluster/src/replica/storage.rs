@@ -22,6 +22,7 @@ const NODE_ROW: &[u8] = b"node";
 const DIVERGED_ROW: &[u8] = b"diverged";
 pub(crate) const LOG: &str = "log";
 pub(crate) const STATE: &str = "state";
+const STAGING: &str = "staging";
 
 /// Everything on this node's disk. Cheap to clone.
 #[derive(Debug, Clone)]
@@ -53,6 +54,8 @@ impl Storage {
         let largest = LogOptions::default().write_buffer_bytes;
         let log = LogOptions {
             write_buffer_bytes: largest - node_jitter::offset(me, largest as u64 / 3) as usize,
+            // Raft's appends wait asynchronously instead. Blocking would let a hung disk stop the links' threads.
+            queue_bytes: usize::MAX,
             ..LogOptions::default()
         };
         let open = |path: &Path| Ok((LogStore::open(path, log)?, ()));
@@ -113,11 +116,6 @@ impl Storage {
         let dir = &config.dir;
         make_dir(dir)?;
         switch::before_start(dir).map_err(|error| io_error(dir, error))?;
-        let staging = dir.join("staging");
-        if staging.exists() {
-            std::fs::remove_dir_all(&staging).map_err(|error| io_error(&staging, error))?;
-        }
-        make_dir(&staging)?;
         let (log, rest) = open_log(&dir.join(LOG))?;
         let options = StateOptions {
             cache_bytes: config.cache_bytes,
@@ -131,6 +129,12 @@ impl Storage {
         check_not_diverged(&state)?;
         let incarnation = next_incarnation(&state, dir, me)?;
         let start = Start::next(&state, incarnation)?;
+        // Cleared only now that the folder is known to be this node's.
+        let staging = dir.join(STAGING);
+        if staging.exists() {
+            std::fs::remove_dir_all(&staging).map_err(|error| io_error(&staging, error))?;
+        }
+        make_dir(&staging)?;
         let storage = Storage {
             log,
             state,

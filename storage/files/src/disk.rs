@@ -11,7 +11,7 @@
 
 mod block_file;
 mod contents;
-mod folders;
+pub(crate) mod folders;
 mod ledger;
 mod names;
 mod removal;

@@ -21,6 +21,9 @@ pub(crate) async fn manifest(
     let read = shared
         .on_disk(move |disk| disk.manifest(partition, content))
         .await;
+    if read.is_err() {
+        shared.record_failed_read(UploadKey::new(partition, content.upload));
+    }
     if matches!(read, Err(Refusal::Damaged)) {
         let (key, own) = (UploadKey::new(partition, content.upload), shared.clone());
         shared.runtime.spawn(async move {
@@ -40,6 +43,9 @@ pub(crate) async fn chunks(
     let read = shared
         .on_disk(move |disk: &Disk| disk.read(key, &wanted, indexes))
         .await;
+    if read.is_err() {
+        shared.record_failed_read(key);
+    }
     if matches!(read, Err(Refusal::Damaged)) {
         let (damaged, own) = (Arc::new(Manifest::new(vec![block.clone()])), shared.clone());
         shared.runtime.spawn(async move {

@@ -57,6 +57,12 @@ pub(crate) enum Request {
         block: BlockRef,
         indexes: Range<u64>,
     },
+    /// Like a `Read` of one chunk, but also from a damaged block. Since level 7.
+    Salvage {
+        key: UploadKey,
+        block: BlockRef,
+        index: u64,
+    },
 }
 
 #[derive(Debug, Encode, Decode)]

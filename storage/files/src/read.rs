@@ -16,10 +16,10 @@ use roost_model::file::FileContent;
 use crate::block::UploadKey;
 use crate::chunk::{CHUNK_BYTES, chunk_count, chunk_span};
 use crate::error::{ReadError, Refusal};
-use crate::local;
 use crate::manifest::Manifest;
 use crate::remote::Remote;
 use crate::shared::Shared;
+use crate::{local, repair};
 
 /// Chunks per read from the local disk.
 const LOCAL_CHUNKS: u64 = 2;
@@ -113,7 +113,23 @@ impl Reader {
         let read = match local::chunks(&self.shared, self.key, block, indexes(LOCAL_CHUNKS)).await {
             Ok(read) => read,
             Err(own) => {
-                let read = self.remote.chunks(block, indexes(REMOTE_CHUNKS)).await;
+                let mut read = self.remote.chunks(block, indexes(REMOTE_CHUNKS)).await;
+                if matches!(read, Err(ReadError::Missing))
+                    || (read.is_err() && own == Refusal::Damaged)
+                {
+                    // No replica has the whole block, but together they may have all its chunks.
+                    let damaged = Arc::new(Manifest::new(vec![block.clone()]));
+                    if Box::pin(repair::fetch_missing(&self.shared, self.key, &damaged))
+                        .await
+                        .is_ok()
+                    {
+                        read =
+                            Ok(
+                                local::chunks(&self.shared, self.key, block, indexes(LOCAL_CHUNKS))
+                                    .await?,
+                            );
+                    }
+                }
                 read.map_err(|others| combine(own, others))?
             }
         };

@@ -6,8 +6,8 @@ use std::time::Duration;
 
 use futures::StreamExt;
 use futures::stream::FuturesUnordered;
-use roost_model::NodeId;
 use roost_model::file::FileContent;
+use roost_model::{Level, NodeId};
 use tokio::time::timeout;
 
 use crate::block::{BlockRef, UploadKey};
@@ -58,16 +58,40 @@ impl Remote {
         block: &BlockRef,
         indexes: Range<u64>,
     ) -> Result<Chunks, ReadError> {
-        let (size, first, end) = (
-            block.size,
-            indexes.start,
-            indexes.end.min(chunk_count(block.size)),
-        );
+        let indexes = indexes.start..indexes.end.min(chunk_count(block.size));
         let request = Request::Read {
             key: self.key,
             block: block.clone(),
-            indexes: first..end,
+            indexes: indexes.clone(),
         };
+        self.request_chunks(request, block.size, indexes).await
+    }
+
+    /// Fetches one chunk from any node that has it intact, even in a damaged block.
+    pub(crate) async fn salvage(
+        &mut self,
+        block: &BlockRef,
+        index: u64,
+    ) -> Result<Chunks, ReadError> {
+        if self.shared.peers.level() < Level::HEALTH {
+            return self.chunks(block, index..index + 1).await;
+        }
+        let request = Request::Salvage {
+            key: self.key,
+            block: block.clone(),
+            index,
+        };
+        self.request_chunks(request, block.size, index..index + 1)
+            .await
+    }
+
+    async fn request_chunks(
+        &mut self,
+        request: Request,
+        size: u64,
+        indexes: Range<u64>,
+    ) -> Result<Chunks, ReadError> {
+        let Range { start: first, end } = indexes;
         let receive = move |mut pipe: Pipe| async move {
             let Reply::Chunks { stamp } = protocol::receive_reply(&mut pipe.receiver).await? else {
                 return Err(Refusal::unexpected());

@@ -11,7 +11,7 @@ use tokio::time::{Instant, sleep};
 
 use crate::block::{BlockRef, UploadKey, finish_digest, new_hasher};
 use crate::chunk::chunk_count;
-use crate::disk::Disk;
+use crate::disk::{Chunks, Disk};
 use crate::error::{ReadError, Refusal};
 use crate::incoming::Incoming;
 use crate::manifest::Manifest;
@@ -121,9 +121,10 @@ async fn fetch_block(
     let mut incoming = Incoming::new(shared, key, block.id.clone(), None);
     let (mut hasher, mut stamp) = (new_hasher(), 0);
     for first in batches(&block) {
-        let read = remote
-            .chunks(&block, first..first + MAX_READ_CHUNKS)
-            .await?;
+        let read = match remote.chunks(&block, first..first + MAX_READ_CHUNKS).await {
+            Ok(read) => read,
+            Err(_) => Box::pin(salvage(shared, remote, key, &block, first)).await?,
+        };
         stamp = stamp.max(read.stamp);
         read.chunks
             .iter()
@@ -139,6 +140,33 @@ async fn fetch_block(
     incoming.finish(block, stamp).await?;
     metrics::repaired(size);
     Ok(())
+}
+
+/// Collects one read's chunks, starting at `first`, from replicas that are each damaged in different places.
+async fn salvage(
+    shared: &Arc<Shared>,
+    remote: &mut Remote,
+    key: UploadKey,
+    block: &BlockRef,
+    first: u64,
+) -> Result<Chunks, ReadError> {
+    let mut salvaged = Chunks {
+        stamp: 0,
+        chunks: Vec::new(),
+    };
+    for index in first..chunk_count(block.size).min(first + MAX_READ_CHUNKS) {
+        let local = block.clone();
+        let read = match shared
+            .on_disk(move |disk| disk.salvage(key, &local, index))
+            .await
+        {
+            Ok(read) => read,
+            Err(_) => remote.salvage(block, index).await?,
+        };
+        salvaged.stamp = salvaged.stamp.max(read.stamp);
+        salvaged.chunks.extend(read.chunks);
+    }
+    Ok(salvaged)
 }
 
 pub(crate) async fn verify(

@@ -10,7 +10,7 @@ use tokio::time::timeout;
 
 use crate::block::{BlockId, UploadKey};
 use crate::chunk::Chunk;
-use crate::disk::{Disk, Quota};
+use crate::disk::{Chunks, Disk, Quota};
 use crate::error::Refusal;
 use crate::incoming::Incoming;
 use crate::manifest::Manifest;
@@ -105,14 +105,30 @@ async fn answer(
             }
             let _turn = shared.served_reads.acquire().await;
             let read = local::chunks(shared, key, &block, indexes).await?;
-            let mut messages = protocol::encode(&Reply::Chunks { stamp: read.stamp });
-            messages.extend(read.chunks.into_iter().map(Chunk::into_message));
-            let sent = protocol::send_messages(&mut pipe.sender, &messages);
-            shared.within_peer_timeout(from, sent).await?;
-            return Ok(None);
+            return send_chunks(shared, from, pipe, read).await.map(|()| None);
+        }
+        Request::Salvage { key, block, index } => {
+            let _permit = shared.served_reads.acquire().await;
+            let read = shared
+                .on_disk(move |disk| disk.salvage(key, &block, index))
+                .await?;
+            return send_chunks(shared, from, pipe, read).await.map(|()| None);
         }
     };
     Ok(Some(reply))
+}
+
+async fn send_chunks(
+    shared: &Shared,
+    to: NodeId,
+    pipe: &mut Pipe,
+    read: Chunks,
+) -> Result<(), Refusal> {
+    let mut messages = protocol::encode(&Reply::Chunks { stamp: read.stamp });
+    messages.extend(read.chunks.into_iter().map(Chunk::into_message));
+    shared
+        .within_peer_timeout(to, protocol::send_messages(&mut pipe.sender, &messages))
+        .await
 }
 
 /// Writes whatever chunks have arrived, and never waits for more with a chunk in memory.

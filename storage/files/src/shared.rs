@@ -1,13 +1,14 @@
 //! The state that all operations of a store share: its disk, and the bounds on memory, threads and open files.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::io;
 use std::sync::atomic::AtomicU64;
 use std::sync::{Arc, Weak};
 use std::time::Duration;
 
 use parking_lot::Mutex;
-use roost_model::NodeId;
+use roost_model::file::UploadId;
+use roost_model::{NodeId, PartitionId};
 use tokio::runtime::Handle;
 use tokio::sync::{OwnedSemaphorePermit, Semaphore, oneshot};
 use tokio::time::{Instant, timeout};
@@ -28,6 +29,8 @@ const MAX_FETCHES: usize = 8;
 const MAX_SERVED_READS: usize = 32;
 /// Maximum manifests completed concurrently. Further requests are refused.
 const MAX_SEALS: usize = 4096;
+/// Failed reads that are remembered for one partition. The periodic check finds any others.
+const MAX_FAILED_READS: usize = 1024;
 /// How long a replica that was slow or silent is not waited for.
 const SUSPECT_PERIOD: Duration = Duration::from_secs(5);
 
@@ -44,6 +47,8 @@ pub(crate) struct Shared {
     writes: Arc<Semaphore>,
     replicas: Mutex<BTreeMap<NodeId, Arc<Replica>>>,
     activities: Mutex<Activities>,
+    /// The uploads that this node could not read from its disk.
+    pub(crate) failed_reads: Mutex<BTreeMap<PartitionId, BTreeSet<UploadId>>>,
 }
 
 /// Buffer and health state of a node that this one writes to or reads from, including itself.
@@ -95,6 +100,7 @@ impl Shared {
             seals: Semaphore::new(MAX_SEALS),
             replicas: Mutex::default(),
             activities: Mutex::default(),
+            failed_reads: Mutex::default(),
             disk,
             peers,
             options,
@@ -157,6 +163,14 @@ impl Shared {
             _permits: permits.ok().flatten().ok_or(WriteError::Busy)?,
             _activity: activity,
         })
+    }
+
+    pub(crate) fn record_failed_read(&self, key: UploadKey) {
+        let mut failed_reads = self.failed_reads.lock();
+        let uploads = failed_reads.entry(key.partition).or_default();
+        if uploads.len() < MAX_FAILED_READS {
+            uploads.insert(key.upload);
+        }
     }
 
     pub(crate) fn replica(&self, node: NodeId) -> Arc<Replica> {

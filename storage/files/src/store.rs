@@ -142,7 +142,23 @@ impl FileStore {
         partition: PartitionId,
         content: FileContent,
     ) -> io::Result<Verified> {
-        repair::verify(&self.shared, partition, content).await
+        let verified = repair::verify(&self.shared, partition, content).await;
+        if !matches!(verified, Ok(Verified::Intact)) {
+            self.shared
+                .record_failed_read(UploadKey::new(partition, content.upload));
+        }
+        verified
+    }
+
+    /// Returns the uploads that this node has found missing or damaged on its disk since the last call.
+    pub fn take_failed_reads(&self, partition: PartitionId) -> Vec<UploadId> {
+        Vec::from_iter(
+            self.shared
+                .failed_reads
+                .lock()
+                .remove(&partition)
+                .unwrap_or_default(),
+        )
     }
 
     /// The reachable nodes that hold all of a content, in ascending order.

@@ -5,6 +5,7 @@ mod bounds;
 mod faults;
 mod lists;
 mod network;
+mod ownership;
 mod space;
 mod writes;
 

@@ -3,14 +3,14 @@
 use std::time::Duration;
 
 use futures::future::{join_all, try_join_all};
-use roost_model::file::FileTotals;
-use roost_model::{NodeId, PartitionId, Timestamp};
+use roost_model::file::{FileName, FileTotals};
+use roost_model::{Level, NodeId, PartitionId, Timestamp};
 use tokio::time::Instant;
 
 use crate::ask;
 use crate::client::HubClient;
 use crate::wire::error::HubError;
-use crate::wire::files::{CheckFileReplica, FileUsage, MissingFiles, ReadFileUsage};
+use crate::wire::files::{CheckFileReplica, FileUsage, ListLostFiles, MissingFiles, ReadFileUsage};
 
 const USAGE_LIFETIME: Duration = Duration::from_secs(1);
 /// After this timeout a partition's cached usage is used, so that it does not delay uploads to other partitions.
@@ -24,7 +24,7 @@ pub struct FileStatus {
     pub copy_failure: Option<(Timestamp, String)>,
     /// Whether the object store's endpoint is paused.
     pub is_copy_paused: bool,
-    /// Whether a partition refuses new uploads because its leader's disk is nearly full.
+    /// Whether a partition refuses new uploads because too few of its replicas have disk space.
     pub is_disk_full: bool,
     /// The replicas that are not known to have every file.
     pub incomplete: Vec<FileReplicaStatus>,
@@ -43,6 +43,21 @@ pub struct FileReplicaStatus {
 pub(super) struct HubUsage(Vec<FileUsage>);
 
 impl HubClient {
+    /// Returns the names of the files that no reachable node has, sorted, and at most 1,000 for each partition.
+    ///
+    /// # Errors
+    /// 503001 when a partition has no leader.
+    pub async fn lost_files(&self) -> Result<Vec<FileName>, HubError> {
+        if self.context.meta.borrow().level < Level::HEALTH {
+            return Ok(Vec::new());
+        }
+        let mut names = try_join_all(self.all_partitions().map(|id| self.ask(id, ListLostFiles)))
+            .await?
+            .concat();
+        names.sort_unstable();
+        Ok(names)
+    }
+
     /// Collects the file status from all leaders and replicas.
     ///
     /// # Errors

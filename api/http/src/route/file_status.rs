@@ -1,6 +1,6 @@
 //! `/admin/files-status`: the size and replication state of the hub's files.
 
-use roost_admin::{FileObjectStoreStatus, FileReplicaStatus, FileStatus};
+use roost_admin::{FileObjectStoreStatus, FileReplicaStatus, FileReport, FileStatus};
 
 use crate::call::Call;
 #[cfg(test)]
@@ -10,7 +10,7 @@ use crate::respond::{self, Answer};
 /// Reads the totals of the hub's files, and the health of their replicas and of the object store. Roost's own.
 #[cfg_attr(test, utoipa::path(get, path = "/admin/files-status", tag = "service", operation_id = "getFileStatus",
     responses(
-        (status = 200, body = FileStatus), (status = 400, body = ErrorBody), (status = 401, body = ErrorBody),
+        (status = 200, body = FileReport), (status = 400, body = ErrorBody), (status = 401, body = ErrorBody),
         (status = 503, body = ErrorBody))))]
 pub(crate) async fn get(call: Call) -> Answer {
     let (status, settings) = (call.hub().file_status().await?, call.hub().file_settings());
@@ -30,7 +30,7 @@ pub(crate) async fn get(call: Call) -> Answer {
         repairable_files: replica.missing.map(|missing| missing.repairable),
         unavailable_files: replica.missing.map(|missing| missing.unavailable),
     };
-    respond::document(&FileStatus {
+    let status = FileStatus {
         files: totals.files,
         local_bytes: totals.local_bytes,
         max_local_bytes: settings.max_total_size.bytes(),
@@ -39,5 +39,10 @@ pub(crate) async fn get(call: Call) -> Answer {
         is_disk_full: status.is_disk_full,
         object_store: Some(object_store).filter(|store| !store.endpoint.is_empty()),
         incomplete_replicas: status.incomplete.iter().map(replica).collect(),
-    })
+    };
+    let lost = call.hub().lost_files().await?;
+    respond::document(&FileReport::new(
+        status,
+        lost.iter().map(ToString::to_string).collect(),
+    ))
 }

@@ -40,6 +40,8 @@ pub(crate) struct Core {
     pub(crate) removed: RwLock<BTreeSet<NodeId>>,
     /// A peer has said that this node was removed.
     pub(crate) expelled: watch::Sender<bool>,
+    /// While set, connections are neither dialed nor accepted.
+    pub(crate) suspended: watch::Sender<bool>,
     pub(crate) tasks: TaskTracker,
     pub(crate) stop: CancellationToken,
     next_link: AtomicU64,
@@ -74,6 +76,7 @@ impl Core {
             certificates: Mutex::default(),
             removed: RwLock::default(),
             expelled: watch::Sender::new(false),
+            suspended: watch::Sender::new(false),
             tasks: TaskTracker::new(),
             stop: CancellationToken::new(),
             next_link: AtomicU64::new(1),

@@ -138,6 +138,13 @@ impl Link {
         core.board.down(self.to, self.id);
     }
 
+    /// Closes the current connection. The link dials again.
+    pub(crate) fn disconnect(&self) {
+        if let State::Up(connection) = &*self.state.borrow() {
+            connection.close();
+        }
+    }
+
     async fn keep_up(&self, core: &Arc<Core>) {
         let options = &core.options;
         let seed = options
@@ -151,6 +158,15 @@ impl Link {
         loop {
             if self.lane != LinkLane::Control && !self.wait_until_wanted().await {
                 return;
+            }
+            if *core.suspended.borrow() {
+                self.set(State::Down);
+                // The sender is part of `core`, so this cannot fail.
+                let _ = core
+                    .suspended
+                    .subscribe()
+                    .wait_for(|suspended| !suspended)
+                    .await;
             }
             match core.greet(self.to, address, self.lane).await {
                 Ok(greeted) => {

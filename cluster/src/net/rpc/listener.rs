@@ -32,6 +32,7 @@ async fn accept_all(core: Arc<Core>) {
             return;
         };
         match core.transport.accept_from().await {
+            Ok(_) if *core.suspended.borrow() => {}
             Ok((peer, incoming)) => {
                 let (task_core, stop) = (core.clone(), core.stop.clone());
                 core.tasks.spawn(async move {

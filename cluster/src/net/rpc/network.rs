@@ -116,6 +116,21 @@ impl Network {
         self.inner.core.turn_away(nodes);
     }
 
+    /// Closes all connections and allows no new ones, or allows them again.
+    pub(crate) fn set_suspended(&self, is_suspended: bool) {
+        let core = &self.inner.core;
+        core.suspended.send_replace(is_suspended);
+        if is_suspended {
+            let accepted = Vec::from_iter(core.accepted.lock().values().cloned());
+            accepted.iter().for_each(|connection| connection.close());
+            for peer in core.peers.read().values() {
+                for link in [&peer.control, &peer.bulk, &peer.tunnel] {
+                    link.disconnect();
+                }
+            }
+        }
+    }
+
     /// Sets the cluster identity that later handshakes carry.
     pub fn identify(&self, identity: Option<ClusterIdentity>) {
         *self.inner.core.identity.write() = identity;

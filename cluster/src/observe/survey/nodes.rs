@@ -7,17 +7,10 @@ use roost_engine::GroupId;
 use roost_model::{Level, NodeId, UnitId};
 
 use crate::control::quorum_loss::QuorumLoss;
-use crate::control::report::{NodeReport, Reports};
+use crate::control::report::Reports;
 use crate::ids::list_nodes;
 use crate::meta::MetaState;
 use crate::observe::status::{ClusterStatus, describe_difference};
-
-/// A disk is full below both of these: the next flush of a database may not fit.
-const FULL_BYTES: f64 = (128u64 << 20) as f64;
-const FULL_SHARE: f64 = 0.05;
-/// A disk is nearly full when its free space is below both of these.
-const NEARLY_FULL_BYTES: f64 = (1u64 << 30) as f64;
-const NEARLY_FULL_SHARE: f64 = 0.15;
 
 pub(super) fn add_reports(status: &mut ClusterStatus, meta: &MetaState, reports: &Reports) {
     for node in &mut status.nodes {
@@ -32,17 +25,6 @@ pub(super) fn add_reports(status: &mut ClusterStatus, meta: &MetaState, reports:
         }
     }
     for (node, report) in &reports.0 {
-        let free = format!("{:.0} MB are free", report.free_bytes / 1e6);
-        if is_below(report, FULL_BYTES, FULL_SHARE) {
-            let problem = format!(
-                "the disk of node {node} is full: {free}, and a node that cannot write exits"
-            );
-            status.problems.push(problem);
-        } else if is_below(report, NEARLY_FULL_BYTES, NEARLY_FULL_SHARE) {
-            status
-                .notes
-                .push(format!("the disk of node {node} is nearly full: {free}"));
-        }
         for (group, replica) in &report.replicas {
             let name = || meta.group_name(GroupId(*group));
             if !replica.difference.is_empty() {
@@ -75,10 +57,6 @@ fn earlier_release(newest_level: u8) -> Option<&'static str> {
     }
 }
 
-fn is_below(report: &NodeReport, bytes: f64, share: f64) -> bool {
-    report.free_bytes < bytes.min(report.disk_bytes * share)
-}
-
 fn rescue_advice(meta: &MetaState, reports: &Reports) -> impl Iterator<Item = String> {
     let mut hubs = BTreeMap::<UnitId, BTreeSet<NodeId>>::new();
     for loss in QuorumLoss::find(meta, reports) {
@@ -99,13 +77,13 @@ fn rescue_advice(meta: &MetaState, reports: &Reports) -> impl Iterator<Item = St
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::control::report::ReplicaReport;
+    use crate::control::report::{NodeReport, ReplicaReport};
     use crate::ids::partition_group;
     use crate::meta::samples::with_hubs;
     use crate::observe::survey::tests::status;
 
     #[test]
-    fn full_disks_and_differences_are_problems_and_earlier_releases_are_named() {
+    fn differences_are_problems_and_earlier_releases_are_named() {
         let disk = |free_bytes| NodeReport {
             release: "9.9.9".to_owned(),
             free_bytes,
@@ -123,15 +101,9 @@ mod tests {
         let reports = Reports([(NodeId(1), leader), (NodeId(2), disk(5e8))].into());
         let mut status = status();
         add_reports(&mut status, &with_hubs(&[1]), &reports);
-        let expected = [
-            "the disk of node 1 is full: 0 MB are free, and a node that cannot write exits",
-            "the replicas of partition 0 differ (nodes 1, 3 against node 2): replace node 2",
-        ];
+        let expected =
+            ["the replicas of partition 0 differ (nodes 1, 3 against node 2): replace node 2"];
         assert_eq!(status.problems, expected);
-        assert_eq!(
-            status.notes,
-            ["the disk of node 2 is nearly full: 500 MB are free"]
-        );
         let releases = status
             .nodes
             .iter()

@@ -23,6 +23,8 @@ use super::types::{Entry, LogId, Membership, TypeConfig, Vote};
 
 /// One read hands at most this much to a replication stream or to apply.
 const READ_BYTES: usize = 4 << 20;
+/// Appends wait while this many bytes of all groups are not on disk yet.
+const MAX_QUEUED_BYTES: usize = 64 << 20;
 
 /// The log of one group. Appends return at once; the shared flusher thread completes them.
 #[derive(Clone, Debug)]
@@ -126,6 +128,11 @@ impl LogStore {
         self.save_vote(&Vote::new_committed(fork.term, me.get()))
             .await?;
         self.purge(log_id(fork.term, fork.index)).await
+    }
+
+    /// Waits until the log's next write has returned, unless nothing is queued.
+    pub(crate) async fn next_write(&self) -> Result<(), io::Error> {
+        self.flushed(GroupLog::after_next_write).await
     }
 
     pub(crate) fn last_index(&self) -> Option<u64> {
@@ -254,6 +261,9 @@ impl RaftLogStorage<TypeConfig> for LogStore {
         I: IntoIterator<Item = Entry> + OptionalSend,
         I::IntoIter: OptionalSend,
     {
+        while self.log.queued_bytes() > MAX_QUEUED_BYTES {
+            self.next_write().await?;
+        }
         let mut first = None;
         let mut encoded: Vec<Bytes> = Vec::new();
         for entry in entries {

@@ -11,7 +11,7 @@ use std::fs::{self, File};
 use std::io;
 use std::path::Path;
 
-use super::{LOG, STATE};
+use super::{LOG, STAGING, STATE};
 
 /// Where new databases are put together.
 pub(crate) const UNFINISHED: &str = "replacement.part";
@@ -28,6 +28,7 @@ pub(crate) fn commit(dir: &Path) -> io::Result<()> {
 
 /// Finishes a commit that has begun, if any.
 pub(crate) fn complete(dir: &Path) -> io::Result<()> {
+    refuse_foreign_content(dir)?;
     let finished = dir.join(FINISHED);
     if !finished.try_exists()? {
         return Ok(());
@@ -52,6 +53,29 @@ pub(super) fn before_start(dir: &Path) -> io::Result<()> {
         return Err(io::Error::other(
             "a restore into it was interrupted: run `roost restore` again, or empty it",
         ));
+    }
+    Ok(())
+}
+
+/// Refuses a folder that has no database yet, but has content under a name that a node would clean up.
+fn refuse_foreign_content(dir: &Path) -> io::Result<()> {
+    // RocksDB creates `LOG` first, and a copy of a database has `CURRENT`.
+    let is_database = |folder: &Path| {
+        ["LOG", "CURRENT"]
+            .iter()
+            .any(|name| folder.join(name).exists())
+    };
+    if is_database(&dir.join(STATE)) || is_database(&dir.join(FINISHED).join(STATE)) {
+        return Ok(());
+    }
+    for folder in [LOG, STATE, STAGING, FINISHED].map(|name| dir.join(name)) {
+        let mut entries = fs::read_dir(&folder).into_iter().flatten().flatten();
+        if !is_database(&folder) && entries.any(|entry| entry.file_name() != "lost+found") {
+            return Err(io::Error::other(format!(
+                "{} has content that belongs to no node; choose an empty folder for storage.dir",
+                folder.display()
+            )));
+        }
     }
     Ok(())
 }

@@ -13,6 +13,7 @@ use clap::Args;
 use roost::clock;
 use roost::daemon::config::NodeConfig;
 use roost::daemon::instance::Instance;
+use roost::daemon::run;
 use roost::output::{Paint, Table, say};
 use roost_cluster::recovery::{Completeness, RecoveryError, Rescue};
 use roost_cluster::transport::tcp::TcpTransport;
@@ -106,7 +107,12 @@ impl RescueArgs {
         self.check_losses(&rescue)?;
         refuse_living(&rescue, &config).await?;
         self.confirm_by_name(&rescue, &lost)?;
+        let _files_instance = run::claim_files(&config).await?;
         files::gather(&config.file_storage().dir, &self.with).context("nothing was rescued")?;
+        config
+            .file_storage()
+            .release()
+            .context("nothing was rescued")?;
         let before = rescue
             .commit(clock::after(Duration::ZERO))
             .await

@@ -12,6 +12,7 @@ use roost::backup::{Backup, FileRestore, Found, InputArgs, adjust};
 use roost::clock;
 use roost::daemon::config::NodeConfig;
 use roost::daemon::instance::Instance;
+use roost::daemon::run;
 use roost::output::{Paint, say};
 use roost_actors::client::ExportedIdentity;
 use roost_cluster::recovery::Restore;
@@ -119,6 +120,12 @@ impl RestoreArgs {
 
     async fn restore_hubs(&self, config: &NodeConfig) -> anyhow::Result<()> {
         let _instance = Instance::claim_for_repair(&config.storage.dir).await?;
+        // A new folder is left uncreated, so that a failed restore leaves nothing behind.
+        let _files_instance = if config.file_storage().dir.exists() {
+            run::claim_files(config).await?
+        } else {
+            None
+        };
         let mut files = FileRestore::new(config.file_storage());
         let restored = self.write_hubs(config, &mut files).await;
         restored.inspect_err(|_| files.discard())
@@ -133,6 +140,9 @@ impl RestoreArgs {
         for (file, hub) in inputs.zip((0..).map(UnitId)) {
             let backup = self.input.with_file(file).read(|found| {
                 Ok(match found {
+                    Found::Hub(record) if hub == UnitId(0) => {
+                        return check_file_owners(config, record.cluster);
+                    }
                     Found::Hub(_) => Ok(()),
                     Found::Rows(id, rows) => restore.write(hub, id, &rows),
                     Found::Discard(id) => restore.discard(hub, id),
@@ -145,6 +155,7 @@ impl RestoreArgs {
             summaries.push(backup.to_string());
             hubs.push((backup.hub, backup.partitions));
         }
+        config.file_storage().release().with_context(failed)?;
         let now = clock::after(Duration::ZERO);
         restore
             .commit(hubs, &config.cluster, now)
@@ -266,5 +277,22 @@ fn check_nodes(backup: &Backup, config: &NodeConfig, has_other_hubs: bool) -> an
         "the hub's name {name} is the address of a node, so it would take over clients of the other hubs: restore it \
          afterwards with --cluster --name"
     );
+    Ok(())
+}
+
+/// Refuses a folder that holds files of another cluster than the one that was backed up.
+fn check_file_owners(config: &NodeConfig, cluster: u128) -> anyhow::Result<()> {
+    let storage = config.file_storage();
+    for hub in storage.hubs()? {
+        if let Err(error) = storage
+            .hub_folder(hub)
+            .check(|owner| owner.is_none_or(|owner| owner.cluster == cluster))
+        {
+            bail!(
+                "{error}, but the backup is of cluster {cluster:032x}; check files.dir. To adopt the folder and keep \
+                 all its files, delete the file `owner` in it"
+            );
+        }
+    }
     Ok(())
 }

@@ -184,6 +184,16 @@ impl NodeConfig {
 
     fn validate(&self) -> Result<(), ConfigError> {
         cluster::validate(&self.cluster)?;
+        if let Some(timeout) = self
+            .node
+            .disk_stall_timeout
+            .filter(|timeout| timeout.as_secs() == 0)
+        {
+            return Err(ConfigError::invalid(
+                "node.disk_stall_timeout",
+                format!("is {timeout:?}, and must be at least 1s"),
+            ));
+        }
         OtlpExporter::new(&self.otlp)?;
         self.hub
             .validate(self.is_among_peers() && !self.has_data())?;

@@ -15,6 +15,7 @@ mod full_disk;
 mod hub;
 mod listeners;
 mod metrics;
+mod missing_data;
 mod probes;
 mod restore;
 
@@ -54,6 +55,7 @@ async fn run_until_stopped(config: NodeConfig) -> anyhow::Result<()> {
         .without_hang_up();
     // All keys will be in the node's files, and the folder may have been made by somebody else.
     rustix::process::umask(Mode::RWXG | Mode::RWXO);
+    missing_data::check(&config)?;
     // The locks last until the process exits: it holds its ports and databases for a moment after this has returned.
     let instance = ManuallyDrop::new(Instance::claim(&config.storage.dir).await?);
     let _files_instance = ManuallyDrop::new(claim_files(&config).await?);
@@ -127,7 +129,7 @@ async fn run_until_stopped(config: NodeConfig) -> anyhow::Result<()> {
 }
 
 /// Locks a separate files folder. Two nodes sharing one would count as two replicas and delete each other's data.
-async fn claim_files(config: &NodeConfig) -> anyhow::Result<Option<Instance>> {
+pub async fn claim_files(config: &NodeConfig) -> anyhow::Result<Option<Instance>> {
     Ok(match &config.files.dir {
         Some(dir) if *dir != config.storage.dir => Some(Instance::claim(dir).await?),
         _ => None,
@@ -155,6 +157,7 @@ async fn start_cluster(config: &NodeConfig) -> anyhow::Result<Cluster> {
         config.new_unit(policies),
         LaunchOptions::default()
             .runtime(runtime)
+            .disk_timeouts(&config.node)
             .zone(config.node.zone.clone()),
     );
     Ok(cluster.await?)

@@ -97,6 +97,16 @@ impl GroupLog {
         self.submit(done, |tail| tail.append(first_index, entries));
     }
 
+    /// Returns the bytes of all groups' changes that have not been written yet.
+    pub fn queued_bytes(&self) -> usize {
+        self.store.queue.bytes()
+    }
+
+    /// Runs `done` when the log's next write has returned, or at once if no group has queued a change. Never blocks.
+    pub fn after_next_write(&self, done: Completion) {
+        self.store.queue.after_next_write(done);
+    }
+
     /// Saves a vote; durable when `done` gets `Ok`.
     pub fn save_vote(&self, vote: Bytes, done: Completion) {
         self.submit(done, |tail| tail.save_vote(vote));

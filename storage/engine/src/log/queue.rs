@@ -39,6 +39,8 @@ struct State {
     /// Bytes of the queued operations and of those being written.
     bytes: usize,
     closed: bool,
+    /// Run when the next batch has been written.
+    watchers: Vec<Completion>,
 }
 
 // === impl Operation ===
@@ -163,8 +165,27 @@ impl Queue {
 
     /// Frees the capacity of operations that have been written.
     pub(super) fn release(&self, bytes: usize) {
-        self.state.lock().bytes -= bytes;
+        let mut state = self.state.lock();
+        state.bytes -= bytes;
+        let watchers = std::mem::take(&mut state.watchers);
+        drop(state);
         self.freed.notify_all();
+        watchers.into_iter().for_each(|done| done(Ok(())));
+    }
+
+    /// Returns the bytes that are queued or being written.
+    pub(super) fn bytes(&self) -> usize {
+        self.state.lock().bytes
+    }
+
+    /// Runs `done` when the next batch has been written, or at once if nothing is queued.
+    pub(super) fn after_next_write(&self, done: Completion) {
+        let mut state = self.state.lock();
+        if state.bytes > 0 {
+            return state.watchers.push(done);
+        }
+        drop(state);
+        done(Ok(()));
     }
 
     /// Refuses further operations. Queued ones are still written.

@@ -65,6 +65,18 @@ pub(super) fn read(path: &Path, block: &BlockRef, indexes: Range<u64>) -> Result
     Ok(Chunks { stamp, chunks })
 }
 
+/// Reads and checks one chunk, whatever the state of the rest of the file.
+pub(super) fn salvage(path: &Path, block: &BlockRef, index: u64) -> Result<Chunks, Refusal> {
+    let file = folders::optional(File::open(path))?.ok_or(Refusal::Missing)?;
+    if index >= chunk_count(block.size) {
+        return Err(Refusal::unexpected());
+    }
+    Ok(Chunks {
+        stamp: read(path, block, 0..0).map_or(0, |header| header.stamp),
+        chunks: vec![read_chunk(&file, block.size, index)?],
+    })
+}
+
 fn read_chunk(file: &File, size: u64, index: u64) -> Result<Chunk, Refusal> {
     let span = chunk_span(size, index);
     let mut message =

@@ -26,7 +26,9 @@ impl Disk {
         let path = folder.join(names::manifest(&content.manifest));
         let Some(bytes) = folders::optional(fs::read(&path))? else {
             let blocks = folders::names(&folder)?.into_iter();
-            let singles = blocks.filter_map(|name| names::parse_block(&name, content.size));
+            let singles = blocks.filter_map(|name| {
+                names::parse_block(name.trim_end_matches(names::DAMAGED_SUFFIX), content.size)
+            });
             let candidates = singles.map(|block| vec![block]).chain([Vec::new()]);
             let found = candidates
                 .map(Manifest::new)
@@ -91,6 +93,20 @@ impl Disk {
             Err(_) => {}
         }
         read
+    }
+
+    /// Reads one chunk of a block that may be quarantined. Only the digest of the whole block proves the chunk right.
+    pub(crate) fn salvage(
+        &self,
+        key: UploadKey,
+        block: &BlockRef,
+        index: u64,
+    ) -> Result<Chunks, Refusal> {
+        let read = |name| block_file::salvage(&self.upload_folder(key).join(name), block, index);
+        // A repair that finishes in between publishes the block, and then deletes the quarantined file.
+        read(names::block(block))
+            .or_else(|_| read(names::damaged(block)))
+            .or_else(|_| read(names::block(block)))
     }
 
     /// Renames a damaged block, so that it counts as absent.

@@ -6,6 +6,7 @@ use crate::block::{BlockId, BlockRef, Digest};
 
 const BLOCK_SUFFIX: &str = ".block";
 const MANIFEST_SUFFIX: &str = ".manifest";
+pub(super) const DAMAGED_SUFFIX: &str = ".damaged";
 
 pub(super) fn block(block: &BlockRef) -> String {
     format!(
@@ -17,7 +18,7 @@ pub(super) fn block(block: &BlockRef) -> String {
 
 /// Returns the name of a quarantined block. It is kept until repair, since it may hold the last copy of intact chunks.
 pub(super) fn damaged(block: &BlockRef) -> String {
-    format!("{}.damaged", self::block(block))
+    self::block(block) + DAMAGED_SUFFIX
 }
 
 pub(super) fn manifest(digest: &Digest) -> String {

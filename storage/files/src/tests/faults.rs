@@ -241,3 +241,27 @@ async fn a_broken_pipe_fails_every_send() {
         assert!(pipe.sender.send(Bytes::new()).await.is_err());
     }
 }
+
+#[tokio::test]
+async fn a_block_that_is_damaged_everywhere_is_rebuilt_from_its_intact_chunks() {
+    let chunk = |index: u64| index * CHUNK_BYTES as u64 + 1000;
+    for (offsets, is_recoverable) in [
+        ([chunk(0), chunk(1), chunk(2)], true),
+        ([3, chunk(1), chunk(1)], true),
+        ([chunk(1); 3], false),
+    ] {
+        let network = Network::new();
+        let bytes = data(1, 300_000);
+        let content = put_whole(&network.store(1), 1, &bytes).await.unwrap();
+        network.wait_for_holders(content, &[1, 2, 3]).await;
+        for (node, offset) in (1..).zip(offsets) {
+            flip_byte(&network.files(node, ".block")[0], offset);
+        }
+        let read = read_range(&network.store(1), content, 0..content.size).await;
+        assert!(read.ok() == is_recoverable.then_some(bytes), "{offsets:?}");
+        assert_eq!(
+            network.store(1).take_failed_reads(PARTITION),
+            [content.upload]
+        );
+    }
+}

@@ -159,6 +159,10 @@ impl Peers for View {
         NodeId(self.me)
     }
 
+    fn level(&self) -> roost_model::Level {
+        roost_model::Level::NEWEST
+    }
+
     fn replicas(&self, _: PartitionId) -> Replicas {
         let network = self.network.upgrade();
         network

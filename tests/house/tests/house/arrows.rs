@@ -56,6 +56,7 @@ const CLUSTER: Floors = &[
         "lateness",
         "runtime",
         "storage_error",
+        "store",
         "zone",
     ],
     &["local_addresses", "time"],

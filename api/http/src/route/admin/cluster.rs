@@ -2,7 +2,7 @@
 
 use roost_admin::{ClusterKey, JoinNode};
 #[cfg(test)]
-use roost_admin::{ClusterLevel, ClusterStatus, ReplicaChecksums};
+use roost_admin::{ClusterLevel, ClusterStatus, Verification};
 use roost_cluster::new_cluster_key;
 use roost_model::NodeId;
 
@@ -41,7 +41,7 @@ pub(crate) async fn status(mut call: Call) -> Answer {
     params(("p" = u16, Path, description = "Number of the partition, from 0"),
         ("hub" = Option<String>, Query, description = "Name or alias of a hub; the first hub when absent")),
     responses(
-        (status = 200, body = ReplicaChecksums), (status = 400, body = ErrorBody),
+        (status = 200, body = Verification), (status = 400, body = ErrorBody),
         (status = 401, body = ErrorBody), (status = 404, body = ErrorBody),
         (status = 503, body = ErrorBody))))]
 pub(crate) async fn compare(mut call: Call) -> Answer {

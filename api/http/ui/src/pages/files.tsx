@@ -8,13 +8,18 @@ import { Empty, Heading, Notice, Stat } from "../parts/layout";
 import { dangerousAction, remove } from "../parts/overlay";
 import { Table } from "../parts/table";
 import { ago, device, meter } from "../parts/values";
-import type { File, FilePage, FileStatus } from "../schemas";
+import type { File, FilePage, FileReport } from "../schemas";
 
 const route = (file: File): string => `/admin/files/${file.name.split("/").map(encode).join("/")}`;
 
-const Totals = ({ objectStore, incompleteReplicas, ...status }: FileStatus): VNode => (
+const Totals = ({ objectStore, incompleteReplicas, lostFiles = [], ...status }: FileReport): VNode => (
   <>
-    {status.isDiskFull && <Notice tone="bad" title="New uploads are refused: the disk of a leader is nearly full" />}
+    {status.isDiskFull && <Notice tone="bad" title="New uploads are refused: too many disks are full" />}
+    {lostFiles.length > 0 && (
+      <Notice tone="bad" title={`No reachable node has ${plural(lostFiles.length, "file")}`}>
+        {lostFiles.slice(0, PAGE_SIZE).join(", ")}
+      </Notice>
+    )}
     {objectStore?.failure && (
       <Notice tone="bad" title={`Copies to ${objectStore.endpoint} fail`}>
         {objectStore.failure}
@@ -35,7 +40,7 @@ const Totals = ({ objectStore, incompleteReplicas, ...status }: FileStatus): VNo
 );
 
 export function Files({ params: { prefix = "" } }: Place): VNode {
-  const status = useApi<FileStatus>("/admin/files-status", 5000).data;
+  const status = useApi<FileReport>("/admin/files-status", 5000).data;
   const rows = usePages(`/${prefix}`, async (after) => {
     const { value, next } = await api<FilePage>(withParams("/admin/files", { prefix, after, max: PAGE_SIZE }));
     return { rows: value, next };

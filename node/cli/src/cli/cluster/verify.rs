@@ -6,7 +6,7 @@ use std::time::Duration;
 use anyhow::bail;
 use clap::Args;
 use roost::output::{Paint, one_line, say};
-use roost_admin::{ClusterStatus, ReplicaChecksums};
+use roost_admin::{ClusterStatus, ReplicaChecksums, Verification};
 
 use super::hub_query;
 use crate::service::{ServiceClient, ServiceError, TargetArgs};
@@ -15,6 +15,8 @@ use crate::service::{ServiceClient, ServiceError, TargetArgs};
 const SCAN_TIMEOUT: Duration = Duration::from_secs(30 * 60);
 
 /// Compare all replicas of each partition, row by row: of all hubs, or of the one in --hub
+///
+/// Each replica also reads its uploaded files, for up to ten minutes per partition, and repairs what it can.
 #[derive(Debug, Args)]
 pub(super) struct VerifyArgs {
     /// Only this partition, of the first hub or of the one in --hub
@@ -47,11 +49,18 @@ impl VerifyArgs {
                 client
                     .get_within(&path, &query, SCAN_TIMEOUT)
                     .await?
-                    .json::<ReplicaChecksums>()
+                    .json::<Verification>()
                     .await
             };
             let verdict = match compared.await {
-                Ok(compared) => verdict(&compared),
+                Ok(compared) if compared.problems.is_empty() => verdict(&compared.checksums),
+                Ok(compared) => {
+                    let (Ok(rows) | Err(rows)) = verdict(&compared.checksums);
+                    Err(format!(
+                        "{}; rows: {rows}",
+                        one_line(&compared.problems.join("; "))
+                    ))
+                }
                 // A partition that cannot be compared must not hide a difference in the next one.
                 Err(error @ ServiceError::Refused(_)) if error.is_transient() => {
                     Err(format!("not compared: {error}"))

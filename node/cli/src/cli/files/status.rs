@@ -4,7 +4,7 @@ use anyhow::bail;
 use clap::Args;
 use indicatif::HumanBytes;
 use roost::output::{Table, one_line, pretty_json, say, tell};
-use roost_admin::FileStatus;
+use roost_admin::{FileReport, FileStatus};
 
 use crate::service::{Received, ServiceClient, TargetArgs};
 
@@ -22,17 +22,20 @@ pub(super) struct StatusArgs {
 impl StatusArgs {
     pub(super) async fn execute(self) -> anyhow::Result<()> {
         let client = ServiceClient::new(&self.target.resolve()?)?;
-        let status: Received<FileStatus> = client
+        let report: Received<FileReport> = client
             .get(&["admin", "files-status"], &[])
             .await?
             .json()
             .await?;
         if self.json {
-            say!("{}", pretty_json(&status)?);
+            say!("{}", pretty_json(&report)?);
         } else {
-            print(&status);
+            print(&report.status);
+            for name in &report.lost_files {
+                say!("lost           {}", one_line(name));
+            }
         }
-        let problems = problems(&status);
+        let problems = problems(&report.status);
         if !problems.is_empty() {
             bail!(problems.join("; "));
         }

@@ -6,7 +6,7 @@ use bytes::Bytes;
 use futures::FutureExt;
 use futures::future::BoxFuture;
 use roost_actors::FileStorage;
-use roost_admin::{ClusterLevel, ReplicaChecksums};
+use roost_admin::{ClusterLevel, ReplicaChecksums, Verification};
 use roost_cluster::{
     BackupPart, BackupUnavailable, Cluster, Hub, JoinError, MetaRejection, RemovalError,
     UpgradeError,
@@ -56,15 +56,21 @@ impl NodeAdmin {
 
     async fn comparison(&self, partition: PartitionId) -> Result<Value, AdminError> {
         let hub = self.hub.clone();
-        let compared = self
-            .run(async move { hub.compare_replicas(partition).await })
+        let (compared, problems) = self
+            .run(async move {
+                tokio::join!(
+                    hub.compare_replicas(partition),
+                    hub.cluster().verify_stores(hub.id(), partition)
+                )
+            })
             .await?;
         let compared = compared.map_err(|error| AdminError::Unavailable(error.to_string()))?;
-        to_json(ReplicaChecksums {
+        let checksums = ReplicaChecksums {
             partition: compared.partition,
             applied_index: compared.applied_index,
             replicas: compared.replicas,
-        })
+        };
+        to_json(Verification::new(checksums, problems))
     }
 
     async fn document(&self) -> Result<Value, AdminError> {

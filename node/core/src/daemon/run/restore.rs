@@ -71,13 +71,17 @@ fn receive(
     options: &RestoreOptions,
 ) -> anyhow::Result<(HubRestore, Backup)> {
     // The nodes erase the files of an aborted restore.
-    let (mut restore, mut files) = (None, FileRestore::new(files));
+    let mut restore = None;
+    let storage = files.clone();
+    let mut files = FileRestore::new(files);
     let visit = |found| {
         match (found, &restore) {
             (Found::Hub(mut hub), _) => {
                 prepare(&mut hub, options)?;
                 let begun = runtime.block_on(HubRestore::begin(cluster, &hub));
-                restore = Some(begun.map_err(RecoveryError::from)?);
+                let begun = begun.map_err(RecoveryError::from)?;
+                storage.claim(cluster, begun.unit())?;
+                restore = Some(begun);
             }
             (Found::Rows(id, rows), Some(restore)) => restore.write(id, &rows)?,
             (Found::Discard(id), Some(restore)) => restore.discard(id)?,

@@ -1,0 +1,135 @@
+//! Writes to each store's folder at intervals, and records how long that takes.
+
+use std::fs::File;
+use std::io::{self, ErrorKind, Write as _};
+use std::path::{Path, PathBuf};
+use std::pin::pin;
+use std::sync::Arc;
+use std::time::Duration;
+
+use futures::future::BoxFuture;
+use tokio::time::{sleep, timeout};
+
+use crate::blocking;
+use crate::replica::raft::log_store::LogStore;
+use crate::replica::storage::{LOG, STATE};
+use crate::shared::{Cluster, Shared};
+use crate::store::{MonitoredStore, Store};
+
+const PROBE_FILE: &str = "roost.probe";
+const MAX_PROBE_INTERVAL: Duration = Duration::from_secs(2);
+/// A stall is counted in steps, so that the time for which the process was paused does not count.
+const STALL_STEP: Duration = Duration::from_millis(250);
+
+/// One of the two RocksDB databases. Neither reports defects: leaders know which replicas lag or differ, and a node
+/// that reads damaged data exits.
+struct Database {
+    name: &'static str,
+    folder: PathBuf,
+    log: Option<LogStore>,
+}
+
+impl Store for Database {
+    fn name(&self) -> &'static str {
+        self.name
+    }
+
+    fn folder(&self) -> &Path {
+        &self.folder
+    }
+
+    fn current_write(&self) -> BoxFuture<'_, ()> {
+        Box::pin(async {
+            if let Some(log) = &self.log {
+                // A failed write ends the node through `watch_storage`.
+                let _ = log.next_write().await;
+            }
+        })
+    }
+}
+
+impl Cluster {
+    /// Includes a store in this node's health. The store must not hold a strong reference to the cluster.
+    pub fn monitor_store(&self, store: Box<dyn Store>) {
+        monitor(self.shared(), store);
+    }
+}
+
+pub(crate) fn monitor_databases(shared: &Arc<Shared>) {
+    let log = shared.meta_group().map(|group| group.log.clone());
+    for (name, folder, log) in [("log", LOG, log), ("tables", STATE, None)] {
+        let folder = shared.storage.staging.with_file_name(folder);
+        monitor(shared, Box::new(Database { name, folder, log }));
+    }
+}
+
+fn monitor(shared: &Arc<Shared>, store: Box<dyn Store>) {
+    let store = shared.stores.add(store);
+    let stall_timeout = shared.stores.timeouts.stall;
+    shared.spawn_watchdog(async move {
+        loop {
+            timed(&store, stall_timeout, store.store.current_write()).await;
+            // A simulation must not depend on the real disk.
+            if !blocking::is_simulated() {
+                probe(&store, stall_timeout).await;
+            }
+            // If all disks hang at once, each node reports a stall before any reaches its timeout.
+            sleep(MAX_PROBE_INTERVAL.min(stall_timeout / 4)).await;
+        }
+    });
+}
+
+async fn probe(store: &Arc<MonitoredStore>, stall_timeout: Duration) {
+    let probed = store.clone();
+    let probing = blocking::run(move || {
+        probed.measure_space()?;
+        write_and_sync(&probed.store.folder().join(PROBE_FILE))
+    });
+    let error = timed(store, stall_timeout, probing).await.flatten().err();
+    // A full disk is reported as such, and a new node creates some folders only later.
+    let error =
+        error.filter(|error| !matches!(error.kind(), ErrorKind::StorageFull | ErrorKind::NotFound));
+    let error = error.map(|error| {
+        format!(
+            "cannot write to {}: {error}",
+            store.store.folder().display()
+        )
+    });
+    let previous = std::mem::replace(&mut store.health.lock().error, error.clone());
+    if let Some(error) = error.filter(|_| previous.is_none()) {
+        tracing::warn!("{error}");
+    }
+}
+
+/// Overwrites the file in place, which needs neither free space nor a journal commit.
+fn write_and_sync(path: &Path) -> io::Result<()> {
+    let mut file = File::options()
+        .write(true)
+        .create(true)
+        .truncate(false)
+        .open(path)?;
+    file.write_all(b"\n")?;
+    file.sync_data()
+}
+
+/// Awaits a disk operation, and publishes its duration while it is pending.
+async fn timed<T>(
+    store: &MonitoredStore,
+    stall_timeout: Duration,
+    operation: impl Future<Output = T>,
+) -> T {
+    let mut operation = pin!(operation);
+    loop {
+        let result = timeout(STALL_STEP, &mut operation).await;
+        let mut health = store.health.lock();
+        health.stall = if result.is_ok() {
+            Duration::ZERO
+        } else {
+            health.stall + STALL_STEP
+        };
+        health.is_stalled = health.stall >= stall_timeout / 2;
+        if let Ok(result) = result {
+            return result;
+        }
+    }
+}

@@ -1,0 +1,170 @@
+//! Asks all nodes for the health of their stores, and draws the conclusions that operators and placement use.
+
+mod findings;
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::time::Duration;
+
+use bincode::{Decode, Encode};
+use futures::future::{BoxFuture, join_all};
+use roost_model::{Level, NodeId, PartitionId, UnitId};
+use tokio::time::timeout;
+
+use crate::net::message_kinds;
+use crate::net::peer_call::{self, AskError, PeerCall};
+use crate::net::rpc::Refused;
+use crate::shared::{Cluster, Shared};
+use crate::store::{Check, Defect, Space, StoreHealth};
+
+const REPORT_TIMEOUT: Duration = Duration::from_secs(3);
+
+#[derive(Debug, Encode, Decode)]
+pub(crate) struct CheckStores(Check);
+
+impl PeerCall for CheckStores {
+    const KIND: u8 = message_kinds::STORES;
+    const LEVEL: Level = Level::HEALTH;
+    const TIMEOUT: Duration = Duration::from_secs(20 * 60);
+    type Answer = Vec<StoreHealth>;
+}
+
+/// The stores of each node that has responded.
+#[derive(Debug, Default)]
+pub(crate) struct StoreReports(pub(crate) BTreeMap<NodeId, Vec<StoreHealth>>);
+
+impl StoreReports {
+    pub(crate) fn is_responsive(&self, node: NodeId) -> bool {
+        self.0
+            .get(&node)
+            .is_some_and(|stores| stores.iter().all(|store| !store.is_stalled))
+    }
+
+    /// Returns the nodes that must not be given more replicas.
+    pub(crate) fn unwritable_nodes(&self) -> BTreeSet<NodeId> {
+        self.all()
+            .filter(|(_, store)| !store.accepts_writes())
+            .map(|(node, _)| node)
+            .collect()
+    }
+
+    fn all(&self) -> impl Iterator<Item = (NodeId, &StoreHealth)> {
+        self.0
+            .iter()
+            .flat_map(|(node, stores)| stores.iter().map(|store| (*node, store)))
+    }
+}
+
+impl Cluster {
+    /// Returns the nodes that report too little free space for the store with this name.
+    pub async fn nodes_with_full_store(&self, name: &str) -> BTreeSet<NodeId> {
+        let reports = self.shared().ask_stores(Check::Known).await;
+        let is_full =
+            |store: &StoreHealth| matches!(store.space, Space::Full | Space::FullButUnused);
+        reports
+            .all()
+            .filter(|(_, store)| store.name == name && is_full(store))
+            .map(|(node, _)| node)
+            .collect()
+    }
+
+    /// Has every replica of a partition read the data that it keeps outside the tables. Returns what is wrong with it.
+    pub async fn verify_stores(&self, hub: UnitId, partition: PartitionId) -> Vec<String> {
+        let reports = self
+            .shared()
+            .ask_stores(Check::Verify(hub, partition))
+            .await;
+        let meta = self.shared().meta_state();
+        let silent = meta
+            .replicas(hub, partition)
+            .iter()
+            .filter(|node| !reports.0.contains_key(node));
+        let silent = silent.map(|node| format!("node {node} has not verified its stores"));
+        reports
+            .describe_defects(&meta)
+            .into_iter()
+            .chain(silent)
+            .collect()
+    }
+}
+
+impl Shared {
+    pub(crate) fn ask_stores(&self, check: Check) -> BoxFuture<'_, StoreReports> {
+        Box::pin(async move {
+            let nodes = Vec::from_iter(self.meta_state().nodes.keys().copied());
+            let reports = join_all(nodes.iter().map(|node| self.ask_stores_of(*node, check))).await;
+            StoreReports(
+                nodes
+                    .into_iter()
+                    .zip(reports)
+                    .filter_map(|(node, stores)| Some((node, stores?)))
+                    .collect(),
+            )
+        })
+    }
+
+    async fn ask_stores_of(&self, node: NodeId, check: Check) -> Option<Vec<StoreHealth>> {
+        if node == self.me {
+            return Some(self.stores.health(check).await);
+        }
+        let limit = if let Check::Verify(..) = check {
+            CheckStores::TIMEOUT
+        } else {
+            REPORT_TIMEOUT
+        };
+        match timeout(
+            limit,
+            peer_call::ask(&self.network, node, &CheckStores(check)),
+        )
+        .await
+        .ok()?
+        {
+            Err(AskError::OlderRelease) => Some(self.infer_stores(node, check).await),
+            result => result.ok(),
+        }
+    }
+
+    /// Builds the report of a node below [`Level::HEALTH`] from the calls that it knows.
+    async fn infer_stores(&self, node: NodeId, check: Check) -> Vec<StoreHealth> {
+        if check == Check::Known {
+            return Vec::new();
+        }
+        let log = self.ask_report(node).await.map(|report| StoreHealth {
+            name: "log".to_owned(),
+            is_database: true,
+            is_on_log_disk: true,
+            space: Space::of_database(report.free_bytes, report.disk_bytes),
+            free_bytes: report.free_bytes,
+            ..StoreHealth::default()
+        });
+        let mut checks = Vec::new();
+        for (hub, partition, nodes) in self.meta_state().placements() {
+            if nodes.contains(&node)
+                && [Check::Current, Check::Verify(hub, partition)].contains(&check)
+            {
+                checks.push(async move {
+                    self.unit(hub)?
+                        .service()?
+                        .describe_incomplete(vec![(partition, node)])
+                        .await?;
+                    Some(Defect {
+                        is_catching_up: true,
+                        ..Defect::new(hub, partition)
+                    })
+                });
+            }
+        }
+        let files = StoreHealth {
+            name: "files".to_owned(),
+            defects: join_all(checks).await.into_iter().flatten().collect(),
+            ..StoreHealth::default()
+        };
+        log.into_iter().chain([files]).collect()
+    }
+}
+
+pub(crate) async fn answer(
+    shared: &Shared,
+    CheckStores(check): CheckStores,
+) -> Result<Vec<StoreHealth>, Refused> {
+    Ok(shared.stores.health(check).await)
+}

@@ -1,0 +1,275 @@
+//! Turns the stores' reports into problems, warnings, and reasons not to stop a node.
+
+use std::collections::BTreeMap;
+
+use roost_model::{NodeId, PartitionId, UnitId};
+
+use super::StoreReports;
+use crate::ids::partition_group;
+use crate::meta::MetaState;
+use crate::store::{Defect, Space, StoreHealth};
+
+impl StoreReports {
+    /// Returns everything that makes a store unhealthy.
+    pub(crate) fn problems(&self, meta: &MetaState) -> Vec<String> {
+        let mut problems = Vec::from_iter(
+            self.all()
+                .filter_map(|(node, store)| describe_disk(node, store)),
+        );
+        problems.dedup();
+        problems.extend(self.describe_defects(meta));
+        problems
+    }
+
+    pub(crate) fn warnings(&self) -> Vec<String> {
+        let warning = |(node, store): (NodeId, &StoreHealth)| match store.space {
+            Space::NearlyFull if store.name == "log" || !store.is_on_log_disk => Some(format!(
+                "{} is nearly full: {}",
+                disk_name(node, store),
+                free(store)
+            )),
+            Space::FullButUnused => Some(format!(
+                "node {node} has no room for {}: {}",
+                store.name,
+                free(store)
+            )),
+            _ => None,
+        };
+        self.all().filter_map(warning).collect()
+    }
+
+    pub(super) fn describe_defects(&self, meta: &MetaState) -> Vec<String> {
+        let mut problems = Vec::new();
+        // Every replica of a partition reports the same lost items.
+        let mut lost = BTreeMap::<(&str, UnitId), BTreeMap<PartitionId, u64>>::new();
+        for (node, store) in self.all() {
+            problems.extend(describe_lag(node, store, |_| true));
+            for defect in store.defects.iter().filter(|defect| defect.lost > 0) {
+                let count = lost
+                    .entry((&store.name, defect.hub))
+                    .or_default()
+                    .entry(defect.partition)
+                    .or_default();
+                *count = defect.lost.max(*count);
+            }
+        }
+        problems.extend(lost.into_iter().map(|((name, hub), counts)| {
+            let count: u64 = counts.values().sum();
+            format!(
+                "no reachable node has {count} of the {name}{}: `roost {name} status` lists them",
+                meta.hub_suffix(hub)
+            )
+        }));
+        problems
+    }
+
+    /// Describes a replica on another node that lacks data, of which `node` may have the last copy.
+    pub(crate) fn lag_of_others(&self, node: NodeId) -> Option<String> {
+        let mut others = self.all().filter(|(other, _)| *other != node);
+        others.find_map(|(other, store)| describe_lag(other, store, |_| true))
+    }
+
+    /// Returns why some partition would lack a quorum of healthy replicas without the running node `node`.
+    pub(crate) fn reason_to_keep(&self, node: NodeId, meta: &MetaState) -> Option<String> {
+        meta.placements().find_map(|(hub, partition, replicas)| {
+            let is_here = |defect: &Defect| (defect.hub, defect.partition) == (hub, partition);
+            let fault_of = |other: NodeId| {
+                let Some(stores) = self.0.get(&other) else {
+                    return Some(format!("node {other} does not report its health"));
+                };
+                stores.iter().find_map(|store| {
+                    // A node that cannot write to a store either is no help there.
+                    let helps = self.all().any(|(id, own)| {
+                        id == node && own.name == store.name && own.accepts_writes()
+                    });
+                    describe_lag(other, store, is_here)
+                        .or(describe_disk(other, store).filter(|_| helps))
+                })
+            };
+            let others = Vec::from_iter(replicas.iter().copied().filter(|other| *other != node));
+            let faults = Vec::from_iter(others.iter().copied().filter_map(fault_of));
+            let healthy = others.len() - faults.len();
+            let is_needed = if replicas.contains(&node) {
+                healthy * 2 <= replicas.len() && !faults.is_empty()
+            } else {
+                // A former replica keeps its data until the new ones have it.
+                let mut defects = self.all().flat_map(|(_, store)| &store.defects);
+                healthy == 0 && defects.any(|defect| is_here(defect) && defect.is_behind())
+            };
+            is_needed.then(|| {
+                let group = meta.group_name(partition_group(hub, partition));
+                format!(
+                    "without node {node}, {group} would have no quorum of healthy replicas: {}",
+                    faults.join("; ")
+                )
+            })
+        })
+    }
+}
+
+/// Returns why a store does not accept writes.
+fn describe_disk(node: NodeId, store: &StoreHealth) -> Option<String> {
+    let disk = disk_name(node, store);
+    if store.is_stalled {
+        return Some(format!("{disk} does not respond"));
+    }
+    if let Some(error) = &store.error {
+        return Some(format!("node {node} {error}"));
+    }
+    let name = &store.name;
+    let effect = match store.space {
+        Space::Full if !store.is_database => format!("which is less than {name}.min_free_space"),
+        Space::Full if name == "log" || !store.is_on_log_disk => {
+            "and a node that cannot write exits".to_owned()
+        }
+        _ => return None,
+    };
+    Some(format!("{disk} is full: {}, {effect}", free(store)))
+}
+
+fn describe_lag(
+    node: NodeId,
+    store: &StoreHealth,
+    is_relevant: impl Fn(&Defect) -> bool,
+) -> Option<String> {
+    let behind = Vec::from_iter(
+        store
+            .defects
+            .iter()
+            .filter(|defect| defect.is_behind() && is_relevant(defect)),
+    );
+    let name = &store.name;
+    match behind.iter().map(|defect| defect.repairable).sum::<u64>() {
+        _ if behind.is_empty() => None,
+        0 => Some(format!("node {node} has not fetched all {name} yet")),
+        count => Some(format!("node {node} lacks {count} of its {name}")),
+    }
+}
+
+fn disk_name(node: NodeId, store: &StoreHealth) -> String {
+    if store.is_on_log_disk {
+        format!("the disk of node {node}")
+    } else {
+        format!("the disk for the {} of node {node}", store.name)
+    }
+}
+
+fn free(store: &StoreHealth) -> String {
+    format!("{:.0} MB are free", store.free_bytes / 1e6)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::meta::samples::with_hubs;
+
+    fn files(change: impl Fn(&mut StoreHealth)) -> StoreHealth {
+        let mut store = StoreHealth {
+            name: "files".to_owned(),
+            ..StoreHealth::default()
+        };
+        change(&mut store);
+        store
+    }
+
+    fn reports(stores: [&StoreHealth; 3]) -> StoreReports {
+        StoreReports(
+            (1..)
+                .map(NodeId)
+                .zip(stores.map(|store| vec![store.clone()]))
+                .collect(),
+        )
+    }
+
+    fn needed(stores: [&StoreHealth; 3]) -> Vec<u64> {
+        (1..=3)
+            .filter(|node| {
+                reports(stores)
+                    .reason_to_keep(NodeId(*node), &with_hubs(&[1]))
+                    .is_some()
+            })
+            .collect()
+    }
+
+    #[test]
+    fn each_kind_of_fault_is_a_problem_and_makes_the_other_nodes_needed() {
+        let healthy = files(|_| {});
+        let defect = Defect::new(UnitId(0), PartitionId(0));
+        for (faulty, problem) in [
+            (
+                files(|store| store.is_stalled = true),
+                "files of node 3 does not respond",
+            ),
+            (
+                files(|store| store.space = Space::Full),
+                "less than files.min_free_space",
+            ),
+            (
+                files(|store| store.error = Some("cannot write".into())),
+                "node 3 cannot write",
+            ),
+            (
+                files(|store| {
+                    store.defects = vec![Defect {
+                        repairable: 2,
+                        ..defect
+                    }]
+                }),
+                "lacks 2 of its files",
+            ),
+            (
+                files(|store| {
+                    store.defects = vec![Defect {
+                        is_catching_up: true,
+                        ..defect
+                    }]
+                }),
+                "not fetched all",
+            ),
+        ] {
+            let stores = [&healthy, &healthy, &faulty];
+            let problems = reports(stores).problems(&with_hubs(&[1]));
+            assert!(
+                matches!(&problems[..], [only] if only.contains(problem)),
+                "{problems:?}"
+            );
+            assert_eq!(needed(stores), [1, 2], "{problem}");
+        }
+    }
+
+    #[test]
+    fn faults_that_no_node_can_remedy_do_not_block_a_rolling_restart() {
+        let full = files(|store| store.space = Space::Full);
+        assert_eq!(needed([&full; 3]), [0; 0]);
+        let lost = files(|store| {
+            store.defects = vec![Defect {
+                lost: 4,
+                ..Defect::new(UnitId(0), PartitionId(0))
+            }]
+        });
+        assert_eq!(needed([&lost; 3]), [0; 0]);
+        let expected = "no reachable node has 4 of the files: `roost files status` lists them";
+        assert_eq!(reports([&lost; 3]).problems(&with_hubs(&[1])), [expected]);
+    }
+
+    #[test]
+    fn a_full_data_disk_is_a_problem_and_a_nearly_full_one_a_warning() {
+        let log = |free_bytes| StoreHealth {
+            name: "log".to_owned(),
+            is_database: true,
+            is_on_log_disk: true,
+            space: Space::of_database(free_bytes, 1e10),
+            free_bytes,
+            ..StoreHealth::default()
+        };
+        let reports = reports([&log(0.0), &log(5e8), &log(5e9)]);
+        let expected =
+            "the disk of node 1 is full: 0 MB are free, and a node that cannot write exits";
+        assert_eq!(reports.problems(&with_hubs(&[1])), [expected]);
+        assert_eq!(
+            reports.warnings(),
+            ["the disk of node 2 is nearly full: 500 MB are free"]
+        );
+        assert_eq!(reports.unwritable_nodes(), [NodeId(1)].into());
+    }
+}

@@ -1,0 +1,57 @@
+//! Adoption of folders, and what an owner may delete.
+
+use roost_model::{Incarnation, NodeId, UnitId};
+
+use super::network::{Network, options};
+use super::{PARTITION, data, put_whole, upload};
+use crate::{HubFolder, Owner};
+
+#[tokio::test]
+async fn an_owner_deletes_only_what_it_has_written_or_its_rows_have_named() {
+    let network = Network::new();
+    let put = async |number| {
+        let content = put_whole(&network.store(1), number, &data(1, 100))
+            .await
+            .unwrap();
+        network.wait_for_holders(content, &[1, 2, 3]).await;
+    };
+    let owner = |start| Owner::new(0xabc, UnitId(0), NodeId(1), Incarnation(start));
+    let folder = || HubFolder::new(network.folder(1), options());
+    folder()
+        .check(|_| false)
+        .expect("anyone may use an empty folder");
+    put(1).await;
+    put(2).await;
+    assert!(folder().claim(owner(5)).unwrap());
+    put(3).await;
+    assert!(
+        !folder().claim(owner(6)).unwrap(),
+        "a restart adopts nothing"
+    );
+    assert_eq!(
+        folder().inherited(PARTITION, &[upload(1)]).unwrap(),
+        [upload(2)].into()
+    );
+
+    let refusal = folder().check(|_| false).unwrap_err().to_string();
+    assert!(
+        refusal.contains("hub 0 on node 1 of cluster 0") && refusal.ends_with("abc"),
+        "{refusal}"
+    );
+    assert!(!folder().erase().unwrap());
+    assert_eq!(network.files(1, ".block").len(), 1);
+
+    put(4).await;
+    assert!(
+        folder().claim(owner(6)).unwrap(),
+        "the node runs on an old copy of its data"
+    );
+    assert_eq!(
+        folder().inherited(PARTITION, &[]).unwrap(),
+        [upload(2), upload(4)].into()
+    );
+    std::fs::write(folder().inherited_list(PARTITION), "version 1\n??\n").unwrap();
+    assert!(folder().erase().is_err(), "a damaged list frees nothing");
+    std::fs::remove_file(folder().inherited_list(PARTITION)).unwrap();
+    assert!(folder().erase().unwrap());
+}
