@@ -22,7 +22,7 @@ pub struct ClusterSettings {
     pub node_id: u64,
     /// Where peers connect to.
     pub listen: SocketAddr,
-    /// The address that peers dial, `host:port`; the listen address when absent.
+    /// The address that peers dial, `host:port`. Without it and without an entry in `peers`, the listen address.
     #[serde(default)]
     pub advertise: Option<String>,
     /// The initial nodes, including this one. A node that joins later lists any reachable members.

@@ -5,7 +5,8 @@ use std::time::Duration;
 use super::Fault;
 
 /// The faults that devices at other nodes should hardly notice, and the longest that one of them may wait.
-const GOALS: [(Fault, Duration); 4] = [
+const GOALS: [(Fault, Duration); 5] = [
+    (Fault::SlowDisk, Duration::from_secs(15)),
     (Fault::Kill, Duration::from_millis(500)),
     (Fault::Pause, Duration::from_secs(2)),
     (Fault::IsolatedLeader, Duration::from_secs(2)),

@@ -31,6 +31,8 @@ pub(super) struct Disk {
     full: bool,
     /// It takes writes and does not come to an end with them.
     hangs: bool,
+    /// Like `hangs`, but it outlasts a restart.
+    is_frozen: bool,
     /// When the fsync under way ends.
     busy_until: Option<u64>,
     /// While a process runs.
@@ -115,6 +117,7 @@ impl Disk {
             failing: None,
             full: false,
             hangs: false,
+            is_frozen: false,
             busy_until: None,
             log: None,
             damaged: false,
@@ -141,6 +144,11 @@ impl Disk {
         self.hangs = true;
     }
 
+    /// Holds back all writes of the log, or lets them continue.
+    pub(super) fn freeze(&mut self, is_frozen: bool) {
+        self.is_frozen = is_frozen;
+    }
+
     pub(super) fn is_full(&self) -> bool {
         self.full
     }
@@ -160,6 +168,7 @@ impl Disk {
         self.longest_sync = USUAL_SYNC;
         self.failing = None;
         self.full = false;
+        self.is_frozen = false;
         self.hangs = false;
     }
 
@@ -194,7 +203,7 @@ impl Disk {
             self.failing = None;
             state.fail(REFUSED);
         }
-        if drive.is_idle() || self.hangs {
+        if drive.is_idle() || self.hangs || self.is_frozen {
             return;
         }
         let random = &mut self.random;

@@ -21,6 +21,8 @@ const SHORTEST: u64 = 50;
 const LONGEST: u64 = 5_000;
 /// The same for a wrong clock: nobody notices.
 const LONGEST_WRONG: u64 = 20_000;
+/// The same for a hung disk, so that most hangs outlast the stall timeout.
+const LONGEST_HANG: u64 = 25_000;
 /// How far a clock is off, in milliseconds: from a second up to ten years, ...
 const SMALLEST: u64 = 1_000;
 const LARGEST: u64 = 10 * 365 * 24 * 60 * 60 * 1000;
@@ -64,6 +66,7 @@ impl Nemesis {
             if let Some(fault) = self.draw(world) {
                 let longest = match fault {
                     Fault::WrongClock { .. } => LONGEST_WRONG,
+                    Fault::HungDisk { .. } => LONGEST_HANG,
                     _ => LONGEST,
                 };
                 let until = now + self.random.between(SHORTEST, longest);
@@ -163,6 +166,7 @@ impl Nemesis {
                 to: other,
                 longest: self.random.between(20, 800),
             },
+            41.. => Fault::HungDisk { node },
             _ => Fault::SlowDisk {
                 node,
                 longest: self.random.between(10, 1_500),

@@ -5,6 +5,7 @@ mod divergence;
 mod drain;
 mod healing;
 mod hubs;
+mod hung_disk;
 mod lateness;
 mod leadership;
 mod local_reads;

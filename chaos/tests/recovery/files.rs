@@ -1,24 +1,30 @@
 use std::fs;
-use std::path::Path;
+use std::path::{Path, PathBuf};
 
 use roost_chaos::harness::until;
 
 use crate::hub::{Hub, PATIENCE};
 
-fn count_blocks(folder: &Path) -> usize {
-    let paths = fs::read_dir(folder)
+/// Returns the block files below a folder, sorted.
+pub(crate) fn blocks(folder: &Path) -> Vec<PathBuf> {
+    let mut found = Vec::new();
+    for path in fs::read_dir(folder)
         .into_iter()
         .flatten()
         .flatten()
-        .map(|entry| entry.path());
-    let is_block = |path: &Path| path.extension().is_some_and(|end| end == "block");
-    paths
-        .map(|path| count_blocks(&path) + usize::from(is_block(&path)))
-        .sum()
+        .map(|entry| entry.path())
+    {
+        found.extend(blocks(&path));
+        if path.extension().is_some_and(|end| end == "block") {
+            found.push(path);
+        }
+    }
+    found.sort();
+    found
 }
 
-async fn until_blocks(folder: &Path, expected: usize) -> anyhow::Result<()> {
-    let has_them = async || match count_blocks(folder) {
+pub(crate) async fn until_blocks(folder: &Path, expected: usize) -> anyhow::Result<()> {
+    let has_them = async || match blocks(folder).len() {
         found if found == expected => Ok(()),
         found => Err(format!("{found} of {expected} in {}", folder.display())),
     };
@@ -34,7 +40,7 @@ async fn files_move_with_their_hub_and_come_back_to_a_folder_that_is_wiped() -> 
     tokio::time::timeout(PATIENCE.limit, moved).await??;
     let [left, wiped, kept] = [1, 2, 3].map(|id| hub.fleet.data(id).join("files"));
     until_blocks(&left, 0).await?;
-    let blocks = count_blocks(&kept);
+    let blocks = blocks(&kept).len();
     assert!(blocks > 20, "{blocks}");
     fs::rename(&wiped, hub.file("wiped"))?;
     until_blocks(&wiped, blocks).await?;

@@ -115,6 +115,48 @@ impl Hub {
         })
     }
 
+    /// Overrides settings for a node's next start, each as `SECTION__KEY=value`.
+    pub(crate) fn set(&mut self, id: u64, settings: &[&str]) -> anyhow::Result<()> {
+        let variables = settings.iter().map(|setting| format!("ROOST_{setting}"));
+        let launcher = ["env".to_owned()].into_iter().chain(variables).collect();
+        self.fleet.place(
+            id,
+            Place {
+                launcher,
+                ..self.place(id)?
+            },
+        );
+        Ok(())
+    }
+
+    /// Waits for a node to exit with an error that contains `cause`.
+    pub(crate) async fn until_failed(&mut self, id: u64, cause: &str) -> anyhow::Result<()> {
+        let fleet = &mut self.fleet;
+        let exited = || std::future::ready(fleet.ended(id).ok().flatten().ok_or("it is running"));
+        let status = until("the node's exit", PATIENCE, exited).await?;
+        let log = self.fleet.log(id);
+        let error = log.rsplit("error: ").next().unwrap_or_default();
+        ensure!(
+            !status.success() && error.contains(cause),
+            "{status}, expected `{cause}`:\n{log}"
+        );
+        Ok(())
+    }
+
+    /// Uploads a file through a node, and returns the HTTP status.
+    pub(crate) async fn upload(
+        &self,
+        node: u64,
+        name: &str,
+        bytes: usize,
+    ) -> anyhow::Result<reqwest::StatusCode> {
+        let put = self
+            .fleet
+            .service(node)?
+            .authorized(Method::PUT, &format!("/admin/files/{name}"));
+        Ok(put.body(vec![7; bytes]).send().await?.status())
+    }
+
     /// A path in the fleet's folder.
     pub(crate) fn file(&self, name: &str) -> String {
         self.fleet.folder().join(name).display().to_string()

@@ -2,7 +2,9 @@
 
 mod backup;
 mod files;
+mod health;
 mod hub;
 mod one_hub;
+mod ownership;
 mod rescue;
 mod rollback;

@@ -182,7 +182,9 @@ fn parse_fraction(text: &str) -> Result<(u16, &str), InvalidTimestamp> {
 
 fn parse_offset(text: &str) -> Result<UtcOffset, InvalidTimestamp> {
     let (sign, rest) = match text.split_at_checked(1) {
-        None => return Ok(UtcOffset::UTC),
+        None if text.is_empty() => return Ok(UtcOffset::UTC),
+        // ISO 8601 specifies the minus sign U+2212.
+        None => (-1, text.strip_prefix('−').ok_or(InvalidTimestamp)?),
         Some(("Z" | "z", "")) => return Ok(UtcOffset::UTC),
         Some(("+", rest)) => (1, rest),
         Some(("-", rest)) => (-1, rest),
@@ -213,6 +215,12 @@ mod tests {
     use proptest::prelude::*;
 
     use super::*;
+
+    #[test]
+    fn an_offset_that_is_not_ascii_is_not_read_as_utc() {
+        assert_eq!(parse_offset("−05:00").unwrap().whole_hours(), -5);
+        assert!(parse_offset("–05:00").is_err());
+    }
 
     /// 2026-11-21T08:00:00Z
     const MOMENT: Timestamp = Timestamp::from_secs(1_795_248_000);

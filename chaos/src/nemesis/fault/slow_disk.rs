@@ -12,7 +12,7 @@ const STILL: Duration = Duration::from_millis(200);
 /// this often.
 const EVERY: Duration = Duration::from_millis(300);
 
-/// The disk of the node that leads the most stands still again and again.
+/// Freezes the busiest leader's disk briefly many times, and then until the other nodes have taken over.
 pub(super) async fn strike(scene: &mut Scene) -> anyhow::Result<Hit> {
     let (place, _) = scene.busiest().await?;
     let disks = match scene.ground.disks() {
@@ -33,15 +33,24 @@ pub(super) async fn strike(scene: &mut Scene) -> anyhow::Result<Hit> {
         drop(frozen);
         slowest = slowest.max(probe.await??);
     }
-    let ended = Instant::now();
     scene.gets_on(&[]).await?;
+
+    let frozen = disks.freeze(place)?;
+    let hang = Instant::now();
+    scene.goes_on_without(place).await?;
+    let takeover = hang.elapsed().as_millis();
+    let readiness = scene.fleet.probes(scene.id(place)?)?.readiness().await?;
+    anyhow::ensure!(!readiness.ready, "a node whose disk hangs is ready");
+    drop(frozen);
+    let ended = Instant::now();
     Ok(Hit {
         places: vec![place],
         begun,
         ended,
         hold: Hold::seen(slowest >= STILL / 2, "no write was held up"),
         note: format!(
-            "{times} times {STILL:?} without a write; one beside the data took {} ms",
+            "{times} times {STILL:?} without a write; one beside the data took {} ms; then it hung, and the \
+             others took over after {takeover} ms",
             slowest.as_millis()
         ),
     })

@@ -39,6 +39,8 @@ pub(in crate::sim) enum Fault {
     BreakLink { from: NodeId, to: NodeId },
     /// A node's writes and flushes take up to `longest` milliseconds.
     SlowDisk { node: NodeId, longest: u64 },
+    /// A node's log writes neither succeed nor fail.
+    HungDisk { node: NodeId },
     /// A node's next write to one of its databases fails.
     FailDisk { node: NodeId, database: Database },
     /// Nothing more fits on a node's disk.
@@ -77,6 +79,7 @@ impl Fault {
             | Fault::OneWay { .. }
             | Fault::SlowPath { .. }
             | Fault::SlowDisk { .. }
+            | Fault::HungDisk { .. }
             | Fault::FullDisk { .. }
             | Fault::WrongClock { .. }
             | Fault::WrongClocks { .. } => self.set(world, true),
@@ -108,6 +111,7 @@ impl Fault {
             | Fault::OneWay { .. }
             | Fault::SlowPath { .. }
             | Fault::SlowDisk { .. }
+            | Fault::HungDisk { .. }
             | Fault::FullDisk { .. }
             | Fault::WrongClock { .. }
             | Fault::WrongClocks { .. } => {
@@ -148,6 +152,7 @@ impl Fault {
                 let longest = holds.then_some(longest);
                 at(world, node, |node| node.disk().slow_down(longest));
             }
+            Fault::HungDisk { node } => at(world, node, |node| node.disk().freeze(holds)),
             Fault::FullDisk { node } => at(world, node, |node| node.disk().fill(holds)),
             Fault::WrongClock { node, ahead } => {
                 let ahead = if holds { ahead } else { 0 };
@@ -187,6 +192,7 @@ impl fmt::Display for Fault {
             Fault::BreakLink { from, to } => write!(f, "broken link from n{from} to n{to}"),
             Fault::SlowDisk { node, longest } => write!(f, "slow disk at n{node}, {longest} ms"),
             Fault::FailDisk { node, database } => write!(f, "failing {database} at n{node}"),
+            Fault::HungDisk { node } => write!(f, "hung disk at n{node}"),
             Fault::FullDisk { node } => write!(f, "full disk at n{node}"),
             Fault::WrongClock { node, ahead } => write!(f, "clock of n{node} off by {ahead} ms"),
             Fault::WrongClocks { spared, ahead } => {

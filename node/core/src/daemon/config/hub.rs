@@ -29,7 +29,8 @@ pub struct HubConfig {
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub policies_file: Option<PathBuf>,
     /// The events that the hub itself writes to the stream, beside telemetry: `twinChangeEvents`,
-    /// `deviceLifecycleEvents` and `deviceConnectionStateEvents`.
+    /// `deviceLifecycleEvents`, `deviceConnectionStateEvents`, `deviceJobLifecycleEvents`, `deviceStreamEvents` and
+    /// `digitalTwinChangeEvents`.
     #[serde(default)]
     pub events: EventSources,
     /// How long events stay readable. Whichever limit is reached first applies.
