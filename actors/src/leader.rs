@@ -41,6 +41,7 @@ use std::sync::{Arc, OnceLock};
 
 use ractor::ActorRef;
 use roost_cluster::{PartitionHandle, blocking};
+use roost_model::document::RestoreGrace;
 use roost_model::{Identity, IdentityRecord, PartitionId, Timestamp};
 use roost_partition::{PartitionError, Reader, SessionState};
 
@@ -123,6 +124,12 @@ impl Leadership {
 
     pub(crate) fn now(&self) -> Timestamp {
         self.context.cluster.clock().now()
+    }
+
+    /// Whether data may be deleted by age: the cluster's clock has settled, and no restore's grace period is running.
+    fn may_drop_by_age(&self) -> bool {
+        self.context.cluster.may_drop_by_age()
+            && self.context.stored::<RestoreGrace>().until <= self.now()
     }
 
     /// Whether another node is about to lead.

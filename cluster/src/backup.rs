@@ -7,6 +7,7 @@ mod record;
 
 use std::io;
 use std::ops::Range;
+use std::sync::Arc;
 use std::time::Duration;
 
 use bincode::{Decode, Encode};
@@ -118,6 +119,8 @@ impl Hub {
         let source = match part {
             BackupPart::Hub | BackupPart::HubWithDocuments => {
                 let mut record = self.hub_record().await?;
+                // Release 0.3 cannot read a grace period, and each restore starts its own.
+                Arc::make_mut(&mut record.documents).set_grace(None);
                 if *part == BackupPart::Hub {
                     (record.documents, record.home, record.addresses) = Default::default();
                 }

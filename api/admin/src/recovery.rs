@@ -45,6 +45,6 @@ pub struct HubRescue {
 pub struct RestoredHub {
     /// Its host name.
     pub name: String,
-    /// What could not be restored, such as a floating IP that is in use.
+    /// What could not be restored, such as a floating IP that is in use, and what is about to expire.
     pub warnings: Vec<String>,
 }

@@ -1,5 +1,6 @@
 //! Real nodes that lose their majority or everything, and the commands that bring their hub back.
 
+mod aged_backup;
 mod backup;
 mod files;
 mod health;

@@ -3,8 +3,11 @@
 use std::collections::BTreeMap;
 
 use bincode::{Decode, Encode};
-use roost_model::document::{DocumentKey, DocumentKind, StoredDocument};
+use roost_model::document::{
+    Document as _, DocumentKey, DocumentKind, RestoreGrace, StoredDocument,
+};
 use roost_model::limits::{MAX_DOCUMENT_BYTES, MAX_HUB_DOCUMENTS_BYTES};
+use roost_model::{ETag, codec};
 
 use super::outcome::MetaRejection;
 
@@ -34,6 +37,19 @@ impl Documents {
             .map(|(key, document)| (key.id.as_str(), document))
     }
 
+    /// Replaces or removes the grace period.
+    pub(crate) fn set_grace(&mut self, grace: Option<RestoreGrace>) {
+        self.0
+            .retain(|key, _| key.kind != DocumentKind::RestoreGrace);
+        if let Some(grace) = grace {
+            let document = StoredDocument {
+                etag: ETag::default(),
+                bytes: codec::encode(RestoreGrace::VERSION, &grace).into(),
+            };
+            self.0.insert(DocumentKey::of::<RestoreGrace>(""), document);
+        }
+    }
+
     /// Stores a document, unless it is too large or lets the hub grow past its budget.
     pub(super) fn put(
         &mut self,
@@ -47,7 +63,8 @@ impl Documents {
             self.get(&key).map_or(0, |old| cost(&key, old)),
             cost(&key, &document),
         );
-        if new > old {
+        // A full budget must not fail a restore.
+        if new > old && key.kind != DocumentKind::RestoreGrace {
             if document.bytes.len() > MAX_DOCUMENT_BYTES {
                 return Err(MetaRejection::DocumentTooLarge(document.bytes.len()));
             }

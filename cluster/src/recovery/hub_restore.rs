@@ -9,8 +9,9 @@
 
 use std::sync::Arc;
 
-use roost_model::{Level, NodeId, PartitionId, UnitId};
-use roost_partition::{BackupRow, Partition, PartitionBackup, Position, invariant};
+use roost_model::document::RestoreGrace;
+use roost_model::{Level, NodeId, PartitionId, Timestamp, UnitId};
+use roost_partition::{BackupRow, Partition, PartitionBackup, Position, invariant, suspend_jobs};
 use tokio::runtime::Handle;
 
 use super::RecoveryError;
@@ -101,7 +102,7 @@ impl HubRestore {
     /// was lost while it wrote the commit.
     pub async fn commit(
         self,
-        hub: HubRecord,
+        mut hub: HubRecord,
         partitions: Vec<PartitionBackup>,
     ) -> Result<UnitId, RecoveryError> {
         let (cluster, unit) = (&self.cluster, self.unit);
@@ -109,11 +110,17 @@ impl HubRestore {
         shared.record_usage().await;
         let restored = plan(shared, &hub)?;
         let (node, placement) = (shared.clone(), restored.placement.clone());
-        let forks = blocking::run(move || fork_all(&node, unit, &partitions, &placement)).await??;
+        let backed_up_at = hub.at;
+        let forks =
+            blocking::run(move || fork_all(&node, unit, &partitions, &placement, backed_up_at))
+                .await??;
         for (id, fork) in (0..).map(PartitionId).zip(forks) {
             let mut log = hosting::log_of(shared, partition_group(unit, id))?;
             log.continue_after(fork, shared.me).await?;
         }
+        let grace = RestoreGrace::starting_at(shared.time.now());
+        let has_grace = shared.meta_state().level >= Level::HEALTH;
+        Arc::make_mut(&mut hub.documents).set_grace(has_grace.then_some(grace));
         for (key, document) in hub.documents.iter() {
             let stage = RestoreCommand::Stage(unit, key.clone(), document.clone());
             cluster.change_hubs(MetaCommand::Restore(stage)).await?;
@@ -161,6 +168,7 @@ fn fork_all(
     unit: UnitId,
     partitions: &[PartitionBackup],
     placement: &[Vec<NodeId>],
+    backed_up_at: Timestamp,
 ) -> Result<Vec<Position>, RecoveryError> {
     let (state, now) = (&shared.storage.state, shared.time.now());
     let mut forks = Vec::new();
@@ -171,6 +179,12 @@ fn fork_all(
         partition
             .ok_or_else(|| inconsistent("it is missing".to_owned()))?
             .finish_restore(state, group)?;
+        suspend_jobs(
+            state,
+            group,
+            &(backed_up_at..now),
+            shared.meta_state().level,
+        )?;
         let voters = nodes.iter().chain([&shared.me]).map(|node| node.get());
         forks.push(roost_partition::fork(
             state,

@@ -2,9 +2,11 @@
 
 use std::collections::BTreeSet;
 use std::path::Path;
+use std::sync::Arc;
 
-use roost_model::{NodeId, PartitionId, Timestamp, UnitId};
-use roost_partition::{BackupRow, Partition, PartitionBackup};
+use roost_model::document::RestoreGrace;
+use roost_model::{Level, NodeId, PartitionId, Timestamp, UnitId};
+use roost_partition::{BackupRow, Partition, PartitionBackup, suspend_jobs};
 
 use super::RecoveryError;
 use super::founding::{Founding, Roster};
@@ -84,7 +86,7 @@ impl Restore {
             topology: Topology::with_healing(Some(Healing::ON)),
             ..MetaState::default()
         };
-        for (hub, partitions) in hubs {
+        for (mut hub, partitions) in hubs {
             let replication = hub.unit.replication;
             let unit = Box::new(hub.unit);
             let name = &unit.settings.configuration.name;
@@ -104,9 +106,8 @@ impl Restore {
             state
                 .routing
                 .extend(hub.routing.map(|routing| (id, routing)));
-            if hub.documents.iter().next().is_some() {
-                state.documents.insert(id, hub.documents);
-            }
+            Arc::make_mut(&mut hub.documents).set_grace(Some(RestoreGrace::starting_at(now)));
+            state.documents.insert(id, hub.documents);
             if !hub.home.is_empty() {
                 state.check_home(&hub.home, replication)?;
                 state.homes.insert(id, hub.home);
@@ -119,10 +120,9 @@ impl Restore {
                 ))?;
             }
             for (number, partition) in (0..).zip(partitions.as_ref()) {
-                partition.finish_restore(
-                    &self.founding.state,
-                    partition_group(id, PartitionId(number)),
-                )?;
+                let group = partition_group(id, PartitionId(number));
+                partition.finish_restore(&self.founding.state, group)?;
+                suspend_jobs(&self.founding.state, group, &(hub.at..now), Level::NEWEST)?;
             }
         }
         self.founding.commit(state, roster, now).await

@@ -21,4 +21,4 @@ pub use file_restore::FileRestore;
 pub use frames::{Frame, Kind};
 pub use input::{InputArgs, is_backup, read_frames};
 pub use output::Output;
-pub use restoring::adjust;
+pub use restoring::{adjust, expiry_warnings};

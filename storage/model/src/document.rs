@@ -11,6 +11,7 @@ mod device_configuration;
 mod files;
 mod jobs;
 mod mqtt;
+mod restore_grace;
 mod section;
 mod throttle;
 mod tunnels;
@@ -28,6 +29,7 @@ pub use self::device_configuration::{
 pub use self::files::FileStoreSettings;
 pub use self::jobs::JobSettings;
 pub use self::mqtt::MqttSettings;
+pub use self::restore_grace::RestoreGrace;
 pub use self::section::SettingsSection;
 pub use self::throttle::{ThrottleMode, ThrottleSettings};
 pub use self::tunnels::TunnelSettings;
@@ -162,4 +164,5 @@ kinds! {
     ProvisioningSettings "settings of provisioning" as opaque, since Level::DOCUMENTS;
     EnrollmentGroup "the enrollment group" as opaque, since Level::DOCUMENTS;
     ThrottleSettings "settings of throttling", since Level::DOCUMENTS;
+    RestoreGrace "grace period", since Level::HEALTH;
 }

@@ -11,6 +11,7 @@
 
 mod check;
 mod files;
+mod jobs;
 
 use std::ops::Range;
 
@@ -21,6 +22,7 @@ use roost_model::plain::Login;
 use roost_model::{DeviceId, Identity, IdentityRecord, PartitionId, SequenceNumber, Twin};
 
 pub use self::files::BackupFiles;
+pub use self::jobs::suspend_jobs;
 use crate::chunk::{self, Content, Sequence};
 use crate::error::{PartitionError, SnapshotError};
 use crate::table::mark::{self, Mark};

@@ -16,7 +16,7 @@ use std::sync::Arc;
 
 use bytes::BytesMut;
 use parking_lot::RwLock;
-use roost_model::{Identity, SequenceNumber, Timestamp};
+use roost_model::{Identity, Level, SequenceNumber, Timestamp};
 
 use crate::change_feed::Change;
 use crate::desired_change_buffer::BufferedChange;
@@ -37,6 +37,8 @@ use crate::transaction::Transaction;
 pub(crate) struct Context<'a> {
     /// The envelope's time.
     pub(crate) at: Timestamp,
+    /// The level by whose rules the envelope is applied.
+    pub(crate) level: Level,
     /// The envelope's settings for the hub's own events.
     pub(crate) hub: Option<HubEvents>,
     pub(crate) row: PartitionRow,
@@ -76,6 +78,7 @@ impl<'a> Context<'a> {
     ) -> Self {
         Self {
             at: Timestamp::NEVER,
+            level: Level::FIRST,
             hub: None,
             row,
             tx: Transaction::new(rows),

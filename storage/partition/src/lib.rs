@@ -67,7 +67,7 @@ mod will;
 #[cfg(test)]
 mod tests;
 
-pub use backup::{BackupCounts, BackupFiles, BackupRow, PartitionBackup};
+pub use backup::{BackupCounts, BackupFiles, BackupRow, PartitionBackup, suspend_jobs};
 pub use change_feed::ChangeFeed;
 pub use command::{Command, Envelope};
 pub use desired_change::DesiredChange;

@@ -2,6 +2,8 @@
 
 use std::time::Duration;
 
+use roost_model::PartitionId;
+use roost_model::document::RestoreGrace;
 use roost_partition::{TrimEvents, retention};
 
 use crate::leader::Leadership;
@@ -11,6 +13,11 @@ const MIN_INTERVAL: Duration = Duration::from_secs(1);
 /// Duty: trims the partition's events at the configured interval.
 pub(crate) async fn enforce_retention(leadership: Leadership) {
     let interval = leadership.context.timings.retention_interval;
+    let until = leadership.context.stored::<RestoreGrace>().until;
+    if leadership.partition() == PartitionId(0) && leadership.now() < until {
+        let hub = leadership.context.hub.label();
+        tracing::info!(%hub, %until, "the restored hub deletes nothing by age during its grace period");
+    }
     loop {
         tokio::time::sleep(interval.max(MIN_INTERVAL)).await;
         trim_events(&leadership).await;
@@ -23,8 +30,7 @@ async fn trim_events(leadership: &Leadership) {
         return;
     };
     let kept = &settings.configuration.retention;
-    let may_drop_by_age = leadership.context.cluster.may_drop_by_age();
-    let age = if may_drop_by_age {
+    let age = if leadership.may_drop_by_age() {
         kept.age
     } else {
         Duration::MAX

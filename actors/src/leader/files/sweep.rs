@@ -68,7 +68,7 @@ async fn sweep(
         &mut cursors.expiry,
     )
     .await?;
-    if settings.max_age.is_zero() || !leadership.context.cluster.may_drop_by_age() {
+    if settings.max_age.is_zero() || !leadership.may_drop_by_age() {
         return Ok(());
     }
     let before = leadership.now().saturating_sub(settings.max_age);

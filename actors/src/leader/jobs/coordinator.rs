@@ -1,6 +1,6 @@
 //! The job coordinator: sends directives to the partitions, and advances each job based on their reports.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
 use futures::future::{join_all, try_join_all};
@@ -13,7 +13,7 @@ use tokio::time::Instant;
 use crate::ask;
 use crate::leader::Leadership;
 use crate::node::jobs::{CATALOG, retried, set_active, targets_in};
-use crate::wire::error::Refused;
+use crate::wire::error::{Refused, damaged};
 use crate::wire::jobs::{RemoveShare, SyncShares};
 
 /// The interval between rounds while a job is active.
@@ -27,6 +27,8 @@ struct Coordinator {
     leadership: Leadership,
     /// The specs of the active jobs, by job number.
     specs: BTreeMap<u64, JobSpec>,
+    /// The restored jobs that have not been resumed. Their entries in `specs` have no time limit.
+    suspended: BTreeSet<u64>,
     /// The hub label of the gauges that are currently non-zero.
     published: Option<String>,
 }
@@ -39,6 +41,7 @@ pub(crate) async fn coordinate_jobs(leadership: Leadership) {
     let mut coordinator = Coordinator {
         leadership: leadership.clone(),
         specs: BTreeMap::new(),
+        suspended: BTreeSet::new(),
         published: None,
     };
     let mut history_due = Instant::now() + HISTORY_INTERVAL;
@@ -71,11 +74,7 @@ impl Coordinator {
         self.specs
             .retain(|number, _| jobs.iter().any(|job| job.number == *number));
         for job in &jobs {
-            if !self.specs.contains_key(&job.number) {
-                let id = job.id.clone();
-                let spec = leadership.read(move |reader| reader.job_spec(&id)).await?;
-                self.specs.extend(spec.map(|spec| (job.number, spec)));
-            }
+            self.load_spec(job).await?;
         }
         let known = Vec::from_iter(
             jobs.iter()
@@ -115,6 +114,36 @@ impl Coordinator {
             }
         }
         synced.map(drop)
+    }
+
+    /// Caches a job's spec, and reloads it when the end of a suspension has extended its time limit.
+    async fn load_spec(&mut self, job: &Job) -> Result<(), Refused> {
+        let is_suspended = self
+            .leadership
+            .reader()
+            .is_job_suspended(&job.id)
+            .map_err(damaged)?;
+        if self.specs.contains_key(&job.number)
+            && self.suspended.contains(&job.number) == is_suspended
+        {
+            return Ok(());
+        }
+        let id = job.id.clone();
+        let spec = self
+            .leadership
+            .read(move |reader| reader.job_spec(&id))
+            .await?;
+        let Some(mut spec) = spec else {
+            return Ok(());
+        };
+        if is_suspended {
+            spec.max_duration = None;
+            self.suspended.insert(job.number);
+        } else {
+            self.suspended.remove(&job.number);
+        }
+        self.specs.insert(job.number, spec);
+        Ok(())
     }
 
     /// Sends directives to a partition and returns its report on each job. Sends a spec only if the partition lacks it.
@@ -158,7 +187,7 @@ impl Coordinator {
     /// Removes jobs past the history retention, except those whose failed targets an active job retries.
     async fn forget_history(&self) -> Result<(), Refused> {
         let (leadership, context) = (&self.leadership, &self.leadership.context);
-        if !context.cluster.may_drop_by_age() {
+        if !leadership.may_drop_by_age() {
             return Ok(());
         }
         let kept = Duration::from_secs(context.stored::<JobSettings>().job_history_seconds.into());

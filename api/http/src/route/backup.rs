@@ -11,6 +11,7 @@ use base64::engine::general_purpose::URL_SAFE_NO_PAD;
 use futures::{Stream, StreamExt as _, stream};
 use roost_actors::HubClient;
 use roost_cluster::BackupPart;
+use roost_model::feed::{Category, Operation, Severity};
 use roost_model::file::{FileContent, FilePiece};
 use roost_model::{PartitionId, SequenceNumber};
 
@@ -33,6 +34,13 @@ const MAX_HOLD_SECONDS: u64 = 600;
         (status = 401, body = ErrorBody), (status = 409, body = ErrorBody),
         (status = 503, body = ErrorBody))))]
 pub(crate) async fn hub(call: Call) -> Answer {
+    let reason = "`roost backup` of release 0.2 omits files, configurations, ceilings and all newer settings: \
+                  upgrade the command";
+    let caller = call.caller();
+    tracing::warn!(hub = caller.hub_label(), reason, "a backup is partial");
+    let operation = Operation::new(Category::Administrative, "partialBackup");
+    call.hub()
+        .record(operation.because(Severity::Warning, reason));
     stream_part(&call, BackupPart::Hub).await
 }
 

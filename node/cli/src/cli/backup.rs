@@ -173,10 +173,17 @@ fn verify(input: &InputArgs) -> anyhow::Result<()> {
             .with_context(|| format!("partition {id}")),
         Found::Hub(_) | Found::Discard(_) | Found::File(..) => Ok(()),
     })?;
+    let (_, lacking) = backup.count_files();
+    let verdict = if lacking == 0 {
+        Paint::stdout().good("whole".to_owned())
+    } else {
+        Paint::stdout().bad(format!(
+            "partial: it can be restored, but lacks {lacking} files"
+        ))
+    };
     tell!(
-        "{} is {}\n{backup}",
-        files::shown(&input.file, "input"),
-        Paint::stdout().good("whole")
+        "{} is {verdict}\n{backup}",
+        files::shown(&input.file, "input")
     );
     Ok(())
 }

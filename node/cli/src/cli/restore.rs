@@ -8,7 +8,7 @@ use std::time::Duration;
 
 use anyhow::{Context, bail, ensure};
 use clap::{ArgGroup, Args};
-use roost::backup::{Backup, FileRestore, Found, InputArgs, adjust};
+use roost::backup::{Backup, FileRestore, Found, InputArgs, adjust, expiry_warnings};
 use roost::clock;
 use roost::daemon::config::NodeConfig;
 use roost::daemon::instance::Instance;
@@ -17,8 +17,9 @@ use roost::output::{Paint, say};
 use roost_actors::client::ExportedIdentity;
 use roost_cluster::recovery::Restore;
 use roost_http::RestoreOptions;
+use roost_model::document::RestoreGrace;
 use roost_model::plain::Login;
-use roost_model::{DeviceId, HubName, NodeId, Twin, UnitId, identity_key};
+use roost_model::{DeviceId, HubName, NodeId, Status, Twin, UnitId, identity_key};
 use roost_partition::fork_twin;
 
 use crate::service::{ServiceClient, TargetArgs};
@@ -44,7 +45,11 @@ be free.
 
 A restored hub's routes send to their endpoints at once, unless --pause-routes is given.
 
-A single device gets its keys, status, twin and modules back. Nothing else in the hub changes.";
+For 24 hours a restored hub deletes no events, files or job history by age. Unfinished jobs are
+paused, and `roost job resume` gives them the time that they had left.
+
+A single device gets its keys, status, twin and modules back, and current configurations are
+applied to it again. The command warns if that enables a disabled device.";
 
 /// Restore hubs or single devices from backups
 #[derive(Debug, Args)]
@@ -152,7 +157,9 @@ impl RestoreArgs {
             let mut backup = backup.with_context(failed)?;
             adjust(&mut backup.hub, &self.options());
             check_nodes(&backup, config, !self.further.is_empty()).with_context(failed)?;
-            summaries.push(backup.to_string());
+            let grace = RestoreGrace::starting_at(clock::after(Duration::ZERO));
+            let warnings = expiry_warnings(&backup, grace.until).join("\n");
+            summaries.push(format!("{backup}{warnings}"));
             hubs.push((backup.hub, backup.partitions));
         }
         config.file_storage().release().with_context(failed)?;
@@ -195,6 +202,7 @@ impl RestoreArgs {
             .iter()
             .map(|found| found.record.identity.to_string())
             .collect();
+        warn_of_enabling(&client, &identities).await;
         let lines = roost_http::export_lines_with_logins(identities, logins)?;
         let imported = Import::of_lines(client, lines, &self.input.file, Path::new(ERRORS))?
             .run()
@@ -249,6 +257,27 @@ impl RestoreArgs {
             found.twin = Twin::new(fork_twin(&found.twin, now).into())?;
         }
         Ok((identities.into_values().collect(), logins))
+    }
+}
+
+/// Names the disabled devices that the restore enables. Runs before the import, which may fail halfway.
+async fn warn_of_enabling(client: &ServiceClient, identities: &[ExportedIdentity]) {
+    for ExportedIdentity { record, .. } in identities {
+        if record.identity.is_module() || record.status == Status::Disabled {
+            continue;
+        }
+        let id = record.identity.device.as_str();
+        let current = match client.get(&["devices", id], &[]).await {
+            Ok(response) => response.json::<serde_json::Value>().await,
+            Err(error) => Err(error),
+        };
+        let state = match current {
+            Ok(device) if device["status"] == "disabled" => "is disabled",
+            Err(error) if !error.is_not_found() => "may be disabled",
+            _ => continue,
+        };
+        let warning = Paint::stdout().bad("warning");
+        say!("{warning}: {id} {state}, and the restore enables it, as in the backup");
     }
 }
 

@@ -17,6 +17,9 @@ use roost_partition::{BackupCounts, BackupRow, PartitionBackup};
 
 use super::frames::{Frame, Kind};
 
+/// The summary names at most this many missing files.
+const MAX_LISTED_FILES: usize = 20;
+
 /// The state accumulated from the frames read so far.
 #[derive(Debug, Default)]
 pub struct Contents {
@@ -211,10 +214,17 @@ impl fmt::Display for Backup {
             };
             ("endpoint", format!("{} to {target}{paused}", endpoint.name))
         });
+        let missing = self
+            .partitions
+            .iter()
+            .flat_map(|partition| partition.files().missing_names())
+            .take(MAX_LISTED_FILES)
+            .map(|name| ("left out", name.to_string()));
         let mut further = lists
             .into_iter()
             .filter(|(_, list)| !list.is_empty())
-            .chain(endpoints);
+            .chain(endpoints)
+            .chain(missing);
         further.try_for_each(|(label, value)| line(f, label, &value))
     }
 }

@@ -1,9 +1,17 @@
-//! Applies the options of a restore to the hub's record.
+//! Applies the options of a restore to the hub's record, and describes what will expire.
 
 use std::sync::Arc;
+use std::time::Duration;
 
+use humantime_serde::re::humantime::format_duration;
 use roost_cluster::HubRecord;
 use roost_http::RestoreOptions;
+use roost_model::Timestamp;
+use roost_model::document::{DocumentKey, FileStoreSettings};
+use roost_partition::BackupCounts;
+
+use super::Backup;
+use crate::clock::to_the_second;
 
 /// Applies `options` to the hub record. Home nodes and floating IPs are restored only on request, because the original
 /// hub may still hold the IPs and the nodes may differ.
@@ -23,4 +31,44 @@ pub fn adjust(hub: &mut HubRecord, options: &RestoreOptions) {
     if let Some(routing) = hub.routing.as_mut().filter(|_| options.pause_routes) {
         Arc::make_mut(routing).document.pause_all();
     }
+}
+
+/// Describes the restored data that expires, if deletion by age resumes at `until`.
+pub fn expiry_warnings(backup: &Backup, until: Timestamp) -> Vec<String> {
+    let hub = &backup.hub;
+    let mut counts = BackupCounts::default();
+    for partition in &backup.partitions {
+        partition.count(&mut counts);
+    }
+    let event_age = hub.unit.settings.configuration.retention.age;
+    let file_age = hub
+        .documents
+        .get(&DocumentKey::of::<FileStoreSettings>(""))
+        .and_then(|stored| stored.read::<FileStoreSettings>().ok())
+        .map_or(Duration::ZERO, |settings| settings.max_age);
+    let mut warnings = Vec::new();
+    for (count, kind, setting, age) in [
+        (counts.events, "events", "retention.age", event_age),
+        (backup.count_files().0, "files", "files.max_age", file_age),
+    ] {
+        if count == 0 || age.is_zero() {
+            continue;
+        }
+        let first = to_the_second(until);
+        let last = hub.at.saturating_add(age);
+        let when = if last <= until {
+            format!("at {first}")
+        } else {
+            format!("between {first} and {}", to_the_second(last))
+        };
+        let age = format_duration(age);
+        warnings.push(format!(
+            "{count} {kind} expire {when}: raise {setting} ({age}) to keep them"
+        ));
+    }
+    if counts.messages > 0 {
+        let count = counts.messages;
+        warnings.push(format!("{count} queued messages keep their expiry times: overdue ones are dead-lettered at once"));
+    }
+    warnings
 }

@@ -1,4 +1,4 @@
-//! A job's immutable specification: action, targets and schedule.
+//! A job's specification: action, targets and schedule.
 
 use std::fmt;
 use std::str::FromStr;

@@ -1,6 +1,6 @@
 //! Keeps count of the files whose bytes a backup should hold.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 
 use roost_model::file::{FileContent, FileName};
 
@@ -15,6 +15,7 @@ use crate::transaction::Transaction;
 #[derive(Debug, Default)]
 pub struct BackupFiles {
     missing: BTreeSet<FileContent>,
+    missing_names: BTreeMap<FileContent, FileName>,
     received: u64,
 }
 
@@ -24,6 +25,11 @@ impl BackupFiles {
         &self.missing
     }
 
+    /// Returns the names of the files not yet received.
+    pub fn missing_names(&self) -> impl Iterator<Item = &FileName> {
+        self.missing_names.values()
+    }
+
     /// Returns the number of contents received.
     pub fn received(&self) -> u64 {
         self.received
@@ -31,12 +37,16 @@ impl BackupFiles {
 
     /// Marks `content` as fully received.
     pub fn receive(&mut self, content: &FileContent) {
+        self.missing_names.remove(content);
         self.received += u64::from(self.missing.remove(content));
     }
 
     pub(super) fn note_row(&mut self, tail: &[u8], value: &[u8]) -> Result<(), PartitionError> {
         let local = file::file_in(tail, value)?.filter(|file| file.object.is_none());
-        self.missing.extend(local.map(|file| file.content));
+        if let Some(file) = local {
+            self.missing.insert(file.content);
+            self.missing_names.insert(file.content, file.name);
+        }
         Ok(())
     }
 

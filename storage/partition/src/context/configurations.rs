@@ -1,7 +1,7 @@
 //! The configurations that match each identity, and their counts.
 
 use roost_model::document::{AppliedConfiguration, ConfigurationCounts, ConfigurationStatus};
-use roost_model::{Identity, identity_key};
+use roost_model::{Identity, Level, identity_key};
 
 use super::Context;
 use crate::error::PartitionError;
@@ -31,6 +31,40 @@ impl Context<'_> {
             _ => self.put_job_row(&tail, &after),
         }
         Ok(())
+    }
+
+    /// Makes the leader reapply the configurations of a twin whose desired properties were imported. For a module, that
+    /// includes its device's deployments.
+    pub(crate) fn invalidate_configurations(
+        &mut self,
+        identity: &Identity,
+    ) -> Result<(), PartitionError> {
+        if self.level < Level::HEALTH {
+            return Ok(());
+        }
+        if identity.is_module() {
+            let device = Identity::device(identity.device.clone());
+            self.invalidate_matching(&device, |one| one.is_deployment)?;
+        }
+        self.invalidate_matching(identity, |one| !one.is_deployment)
+    }
+
+    fn invalidate_matching(
+        &mut self,
+        identity: &Identity,
+        is_affected: fn(&AppliedConfiguration) -> bool,
+    ) -> Result<(), PartitionError> {
+        let tail = Kind::Applied.tail(&identity_key(identity));
+        let Some(mut applied) = self.job_row::<Vec<AppliedConfiguration>>(&tail)? else {
+            return Ok(());
+        };
+        for one in &mut applied {
+            if is_affected(one) {
+                one.invalidate();
+            }
+        }
+        self.note_change(identity);
+        self.put_configurations(identity, &applied)
     }
 
     fn count_configuration(

@@ -114,6 +114,7 @@ impl Prepared<'_> {
         });
         if let Some(change) = &change {
             context.remember_desired(&record.identity, self.from, change);
+            context.invalidate_configurations(&record.identity)?;
         }
         Ok(change)
     }

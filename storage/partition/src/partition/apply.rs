@@ -17,7 +17,7 @@ use crate::read_view::ReadView;
 use crate::table::PARTITION;
 use crate::table::membership::{self, Membership};
 use crate::table::partition_row::{self, PartitionRow};
-use roost_model::Identity;
+use roost_model::{Identity, Level, codec};
 
 /// The result of applying entries, before it is written.
 struct Prepared {
@@ -93,6 +93,7 @@ impl Partition {
                 Payload::Command(bytes) => {
                     let envelope = Envelope::decode_up_to(self.settings.newest_level, &bytes)
                         .map_err(|error| PartitionError::Command { position, error })?;
+                    context.level = codec::version(&bytes).map_or(Level::FIRST, Level);
                     apply_envelope(envelope, &mut context)?
                 }
             });

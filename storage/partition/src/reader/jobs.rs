@@ -31,6 +31,12 @@ impl Reader {
         self.job_row(&Kind::Spec.of(id))
     }
 
+    /// Returns whether a restore has suspended the job's time limit. Resuming the job extends the limit in its spec.
+    pub fn is_job_suspended(&self, id: &JobId) -> Result<bool, PartitionError> {
+        let since: Option<Timestamp> = self.job_row(&Kind::Suspended.of(id))?;
+        Ok(since.is_some())
+    }
+
     /// Returns the jobs that have not ended.
     pub fn active_jobs(&self) -> Result<Vec<Job>, PartitionError> {
         self.indexed_rows(Kind::Active.all(), Kind::Job, usize::MAX)

@@ -8,6 +8,7 @@
 //! 6, 3, id                               id: jobs that have not ended
 //! 6, 4, time of the end, id              id
 //! 6, 5, id                               TransferJob
+//! 6, 16, id                              the time at which a restored job was suspended, until it is resumed
 //! in every partition
 //! 6, 6, id                               JobShare
 //! 6, 7, id                               JobSpec, with this partition's devices only
@@ -30,7 +31,7 @@ use roost_model::document::{AppliedConfiguration, ConfigurationCounts};
 use roost_model::job::{
     Job, JobCounts, JobId, JobShare, JobSpec, TargetRecord, TargetState, TransferJob,
 };
-use roost_model::{Generation, Identity, codec};
+use roost_model::{Generation, Identity, Timestamp, codec};
 
 use super::identity;
 use crate::error::PartitionError;
@@ -57,6 +58,7 @@ pub(crate) enum Kind {
     Applied = 13,
     Counts = 14,
     Revision = 15,
+    Suspended = 16,
 }
 
 impl Kind {
@@ -204,6 +206,7 @@ pub(crate) fn check(tail: &[u8], value: &[u8]) -> Result<(), PartitionError> {
             are_small(&[counts.targeted, counts.applied, counts.refused])
         }
         Some(15) => decode::<u64>(value).map(|_| true)?,
+        Some(16) => decode::<Timestamp>(value).map(|_| true)?,
         _ => false,
     };
     is_sound

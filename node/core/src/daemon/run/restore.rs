@@ -9,10 +9,12 @@ use roost_actors::FileStorage;
 use roost_cluster::recovery::{HubRestore, RecoveryError};
 use roost_cluster::{Cluster, HubAdminError, HubRecord};
 use roost_http::{AdminError, RestoreOptions, RestoredHub};
+use roost_model::Level;
+use roost_model::document::RestoreGrace;
 use tokio::runtime::Handle;
 use tokio::sync::mpsc;
 
-use crate::backup::{Backup, FileRestore, Found, adjust, read_frames};
+use crate::backup::{Backup, FileRestore, Found, adjust, expiry_warnings, read_frames};
 
 pub(super) async fn restore(
     cluster: Cluster,
@@ -51,15 +53,28 @@ async fn try_restore(
     let (restore, backup) = receiving.await??;
     let name = backup.hub.unit.settings.configuration.name.to_string();
     let addresses = backup.hub.addresses.clone();
+    let mut warnings = describe_expiry(cluster, &backup);
     let unit = restore.commit(backup.hub, backup.partitions).await?;
     tracing::info!(hub = name, "the hub is restored from a backup");
-    let mut warnings = Vec::new();
     for ip in addresses {
         if let Err(error) = cluster.add_address(unit, ip).await {
             warnings.push(format!("the floating IP {ip} is not restored: {error}"));
         }
     }
     Ok(RestoredHub { name, warnings })
+}
+
+fn describe_expiry(cluster: &Cluster, backup: &Backup) -> Vec<String> {
+    let now = cluster.clock().now();
+    let level = cluster.meta().borrow().level;
+    if level >= Level::HEALTH {
+        return expiry_warnings(backup, RestoreGrace::starting_at(now).until);
+    }
+    let mut warnings = expiry_warnings(backup, now);
+    let advice = "the hub has no grace period, and overdue jobs end: to avoid that, run `roost cluster upgrade` and \
+                  restore it again";
+    warnings.push(advice.to_owned());
+    warnings
 }
 
 /// Writes the rows and files as they arrive. Blocks.

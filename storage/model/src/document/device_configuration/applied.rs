@@ -17,9 +17,27 @@ pub struct AppliedConfiguration {
 /// The order of variants is the encoding: append only.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Encode, Decode, serde::Serialize)]
 pub enum ConfigurationStatus {
-    /// All of its paths are overridden by other configurations.
+    /// All of its paths are overridden by other configurations, or an import has overwritten them.
     Targeted,
     Applied,
     /// Applying it would exceed the twin's limits.
     Refused,
+}
+
+impl AppliedConfiguration {
+    /// Marks it to be applied again. Its paths stay recorded, so that they are removed if it no longer matches.
+    pub fn invalidate(&mut self) {
+        if self.status == ConfigurationStatus::Applied {
+            self.status = ConfigurationStatus::Targeted;
+        }
+    }
+
+    /// Returns whether it was neither refused nor invalidated.
+    pub(super) fn is_settled(&self) -> bool {
+        match self.status {
+            ConfigurationStatus::Targeted => self.paths.is_empty(),
+            ConfigurationStatus::Applied => true,
+            ConfigurationStatus::Refused => false,
+        }
+    }
 }

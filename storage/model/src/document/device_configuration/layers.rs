@@ -79,9 +79,7 @@ impl Layering {
     pub fn is_settled(matches: &[&Layer], applied: &[AppliedConfiguration]) -> bool {
         let before = applied.iter().map(|one| one.instance);
         before.eq(matches.iter().map(|layer| layer.instance))
-            && applied
-                .iter()
-                .all(|one| one.status != ConfigurationStatus::Refused)
+            && applied.iter().all(AppliedConfiguration::is_settled)
     }
 
     /// Returns the merge patch that applies `matches` to the desired properties, and the new statuses.

@@ -203,3 +203,17 @@ fn a_configuration_that_cannot_work_is_refused_with_its_cause() {
         assert!(error.to_string().contains(cause), "{error}");
     }
 }
+
+#[test]
+fn an_invalidated_configuration_is_unsettled_and_can_still_be_withdrawn() {
+    let base = configuration(1, 1, json!({"properties.desired.b": 2}));
+    let layering = Layering::new(vec![("base".to_owned(), base)], Vec::new());
+    let mut device = Device::default();
+    device.meet(&layering, &["base"]);
+    device.applied[0].invalidate();
+    assert!(!Layering::is_settled(
+        &[&layering.layers[0]],
+        &device.applied
+    ));
+    assert_eq!(device.meet(&layering, &[]), json!({}));
+}

@@ -1,8 +1,8 @@
 //! Changes the catalog of a hub's jobs, in partition 0.
 
 use bincode::{Decode, Encode};
-use roost_model::ErrorCode;
 use roost_model::job::{Job, JobCounts, JobId, JobSpec, TransferJob};
+use roost_model::{ErrorCode, Timestamp};
 
 use super::JobOutcome;
 use crate::context::Context;
@@ -14,7 +14,7 @@ use crate::table::job::{self, Kind};
 #[derive(Debug, Clone, PartialEq, Eq, Encode, Decode)]
 pub enum CatalogCommand {
     /// Refused if another job has the id, or `max_active` have not ended. A start time of
-    /// [`NEVER`](roost_model::Timestamp::NEVER) becomes the entry's time.
+    /// [`NEVER`](Timestamp::NEVER) becomes the entry's time.
     Create {
         id: JobId,
         spec: Box<JobSpec>,
@@ -75,6 +75,7 @@ impl CatalogCommand {
                     for tail in [
                         Kind::Job.of(&id),
                         Kind::Spec.of(&id),
+                        Kind::Suspended.of(&id),
                         Kind::Newest.numbered(!number),
                         ended,
                     ] {
@@ -162,8 +163,27 @@ fn control(
     if let Err(ended) = changed {
         return Ok(JobOutcome::Refused(ErrorCode::GenericConflict, ended.0));
     }
+    if matches!(request, JobRequest::Resume(_)) {
+        end_suspension(context, &mut job)?;
+    }
     context.put_job(&job);
     Ok(JobOutcome::Job(Box::new(job)))
+}
+
+/// Gives a restored job the time limit and soak time that it had left in its backup.
+fn end_suspension(context: &mut Context<'_>, job: &mut Job) -> Result<(), PartitionError> {
+    let tail = Kind::Suspended.of(&job.id);
+    let Some(since) = context.job_row::<Timestamp>(&tail)? else {
+        return Ok(());
+    };
+    context.tx.delete(PARTITION, &tail);
+    if let Some(mut spec) = context.job_row::<JobSpec>(&Kind::Spec.of(&job.id))? {
+        let delay = context.at.since(since.max(spec.start_at));
+        spec.max_duration = spec.max_duration.map(|limit| limit.saturating_add(delay));
+        job.soak_until = job.soak_until.map(|until| until.saturating_add(delay));
+        context.put_job_row(&Kind::Spec.of(&job.id), &spec);
+    }
+    Ok(())
 }
 
 /// Stores `job` if its revision is the next one, and returns the stored job.

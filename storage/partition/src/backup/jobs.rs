@@ -1,0 +1,77 @@
+//! Keeps the time between a backup and its restore from counting against jobs.
+
+use std::ops::Range;
+use std::time::Duration;
+
+use roost_engine::{Batch, GroupId, StateStore};
+use roost_model::job::{JobId, TargetRecord, TargetState};
+use roost_model::{Level, Timestamp};
+
+use crate::error::PartitionError;
+use crate::table::PARTITION;
+use crate::table::job::{self, Kind};
+use crate::table::rows::Rows;
+
+/// Suspends the time limits of a closed group's unfinished jobs until they are resumed, and postpones the deadlines of
+/// attempts in progress. `downtime` runs from the backup to the restore. Below [`Level::HEALTH`] no job is suspended.
+///
+/// # Errors
+/// Fails on a database error or corrupt rows.
+pub fn suspend_jobs(
+    store: &StateStore,
+    group: GroupId,
+    downtime: &Range<Timestamp>,
+    level: Level,
+) -> Result<(), PartitionError> {
+    let rows = Rows::current(store, group)?;
+    let mut batch = Batch::default();
+    if level < Level::HEALTH {
+        let all = Kind::Suspended.all();
+        batch.delete_range(
+            PARTITION,
+            &rows.prefix.key(&all.start),
+            &rows.prefix.key(&all.end),
+        );
+    } else {
+        let active = Kind::Active.all();
+        for row in rows.scan(PARTITION, &active.start, &active.end) {
+            let (_, value) = row?;
+            let tail = Kind::Suspended.of(&job::decode::<JobId>(&value)?);
+            // A job may still be suspended by an earlier restore.
+            if rows.get(PARTITION, &tail)?.is_none() {
+                batch.put(
+                    PARTITION,
+                    &rows.prefix.key(&tail),
+                    &job::encode(&downtime.start),
+                );
+            }
+        }
+    }
+    store.write(batch)?;
+    postpone_attempts(&rows, downtime.end.since(downtime.start))
+}
+
+/// Postpones the targets that wait for `succeedWhen`. The leader postpones retries itself while a job is paused.
+fn postpone_attempts(rows: &Rows, delay: Duration) -> Result<(), PartitionError> {
+    let records = Kind::Record.all();
+    for row in rows.scan(PARTITION, &records.start, &records.end) {
+        let (tail, value) = row?;
+        let mut record: TargetRecord = job::decode(&value)?;
+        let before = record.state;
+        let TargetState::Awaiting { deadline, .. } = &mut record.state else {
+            continue;
+        };
+        *deadline = deadline.saturating_add(delay);
+        let (id, key) = job::split_record_key(&tail[records.start.len()..])?;
+        let mut batch = Batch::default();
+        if let Some(index) = job::index_tail(&id, key, before) {
+            batch.delete(PARTITION, &rows.prefix.key(&index));
+        }
+        if let Some(index) = job::index_tail(&id, key, record.state) {
+            batch.put(PARTITION, &rows.prefix.key(&index), &job::encode(&()));
+        }
+        batch.put(PARTITION, &rows.prefix.key(&tail), &job::encode(&record));
+        rows.store.write(batch)?;
+    }
+    Ok(())
+}
