@@ -41,6 +41,9 @@ class System:
 class Roost(System):
     """Three nodes, started as a developer would."""
 
+    nodes = 3
+    first_address = "127.0.30.1"
+
     def __init__(self, binary: Path, partitions: int | None = None):
         self.binary = binary
         self.shape = ["--partitions", str(partitions)] if partitions else []
@@ -65,7 +68,7 @@ class Roost(System):
     def run(self, more: list[str]) -> None:
         DATA.mkdir(parents=True, exist_ok=True)
         self.file.unlink(missing_ok=True)
-        command = [self.binary, "dev", "--nodes", "3", "--first-address", "127.0.30.1"]
+        command = [self.binary, "dev", "--nodes", str(self.nodes), "--first-address", self.first_address]
         command += ["--data", self.folder, "--until-stdin-closes", *more]
         with open(self.log, "wb") as log:
             self.process = subprocess.Popen(
