@@ -7,9 +7,12 @@
 //! All lines have the target `audit`. Routine traffic (telemetry, messages, twins, methods, checkpoints) is not
 //! audited. Reads are audited only if they expose keys: those of a policy, backups and exports.
 
+mod items;
+
 use std::sync::atomic::{AtomicBool, Ordering};
 
 use actix_web::{HttpMessage, HttpRequest, web};
+use roost_actors::client::HubClient;
 use roost_edge::{Edge, Principal};
 use roost_model::ErrorCode;
 use roost_monitor::{Change, Monitor};
@@ -18,6 +21,10 @@ use crate::error::{ApiError, ERROR_CODE_HEADER, REQUEST_ID_HEADER};
 use crate::headers::peer;
 use crate::respond::Answer;
 use crate::state::Shared;
+pub(crate) use items::{ChangedItem, Effect, PendingItems};
+
+/// The action of the records that list the items for which a bulk change's own record has no room.
+const PART_ACTION: &str = "bulk change";
 
 /// Longer names are truncated in the log.
 const MAX_NAME_CHARS: usize = 256;
@@ -41,6 +48,8 @@ pub(crate) struct Record {
     by: Option<String>,
     peer: String,
     counts: Option<Counts>,
+    /// The items of a bulk change, which become its details.
+    items: Vec<ChangedItem>,
     is_operators: bool,
     /// Set by [`Record::take`].
     feed: Option<Feed>,
@@ -53,6 +62,14 @@ struct Feed {
     /// The edge of the changed hub, or of the first hub for a cluster-wide change.
     edge: Edge,
     of_cluster: bool,
+}
+
+/// Creates the audit records of import jobs, which have no request.
+#[derive(Debug, Clone, Default)]
+pub(crate) struct JobAudit {
+    monitor: Monitor,
+    /// The node's edge. Without it, records go only to the log.
+    edge: Option<Edge>,
 }
 
 /// The policy or device whose credential was accepted, kept with every request.
@@ -91,6 +108,40 @@ pub(crate) fn check_room() -> Result<(), ApiError> {
     Err(ApiError::new(ErrorCode::ServiceUnavailable, text))
 }
 
+// === impl JobAudit ===
+
+impl JobAudit {
+    pub(crate) fn new(edge: Edge) -> Self {
+        Self {
+            monitor: Monitor::default(),
+            edge: Some(edge),
+        }
+    }
+
+    /// Lists the items that a job has changed.
+    pub(crate) fn write(&self, hub: &HubClient, job: &str, items: &[ChangedItem]) {
+        let mut edges = self.edge.iter().flat_map(Edge::all_hubs);
+        let edge = edges.find(|edge| edge.unit().id() == hub.unit().id());
+        let record = Record {
+            action: "import job",
+            name: String::new(),
+            details: None,
+            hub: Some(hub.unit().label()),
+            by: Some(format!("job {job}")),
+            peer: String::new(),
+            counts: None,
+            items: Vec::new(),
+            is_operators: false,
+            feed: edge.map(|edge| Feed {
+                monitor: self.monitor.clone(),
+                edge,
+                of_cluster: false,
+            }),
+        };
+        record.write_items(items);
+    }
+}
+
 // === impl Record ===
 
 impl Record {
@@ -104,6 +155,7 @@ impl Record {
             by: None,
             peer: peer(request),
             counts: None,
+            items: Vec::new(),
             is_operators: false,
             feed: None,
         };
@@ -149,6 +201,34 @@ impl Record {
         });
     }
 
+    /// Records the items of a bulk change. Call it before the change too, in case the client disconnects.
+    pub(crate) fn set_items(request: &HttpRequest, items: Vec<ChangedItem>) {
+        update_record(request, |record| record.items = items);
+    }
+
+    /// Sets the items that [`Record::end`] lists.
+    pub(crate) fn with_items(self, items: Vec<ChangedItem>) -> Self {
+        Self { items, ..self }
+    }
+
+    /// Lists the finished items of a change that is still running.
+    pub(crate) fn write_items(&self, items: &[ChangedItem]) {
+        self.write_parts(items::lists(items), "done");
+    }
+
+    fn write_parts(&self, lists: Vec<String>, result: &'static str) {
+        for list in lists {
+            let part = Record {
+                action: PART_ACTION,
+                name: self.action.to_owned(),
+                details: Some(list),
+                counts: None,
+                ..self.clone()
+            };
+            part.write_line(result, None, None);
+        }
+    }
+
     /// Takes the record out of the request, for a task that outlives the handler and writes the line itself.
     pub(crate) fn take(request: &HttpRequest) -> Option<Record> {
         let mut record: Record = request.extensions_mut().remove()?;
@@ -173,11 +253,8 @@ impl Record {
     /// Writes the line for a change with a streamed response. `broken` is the reason if the change was aborted.
     pub(crate) fn end(mut self, succeeded: u64, failed: u64, broken: Option<&str>) {
         self.counts = Some(Counts { succeeded, failed });
-        self.write(
-            broken.map_or_else(|| self.result(), |_| "broken off"),
-            None,
-            broken,
-        );
+        let result = broken.map_or_else(|| self.result(), |_| "broken off");
+        self.write(result, None, broken);
     }
 
     fn result(&self) -> &'static str {
@@ -188,7 +265,16 @@ impl Record {
         }
     }
 
-    fn write(&self, result: &'static str, refused: Option<&Refused>, reason: Option<&str>) {
+    fn write(mut self, result: &'static str, refused: Option<&Refused>, reason: Option<&str>) {
+        let mut lists = items::lists(&std::mem::take(&mut self.items));
+        if let Some(last) = lists.pop() {
+            self.write_parts(lists, result);
+            self.details = Some(last);
+        }
+        self.write_line(result, refused, reason);
+    }
+
+    fn write_line(&self, result: &'static str, refused: Option<&Refused>, reason: Option<&str>) {
         let reason = refused
             .and_then(|refused| refused.reason.as_deref())
             .or(reason);
@@ -234,12 +320,23 @@ impl Record {
 impl Pending {
     /// Writes the line, unless a task has taken the record.
     pub(crate) fn answered(self, answer: &Answer) {
-        let Some(record) = Record::take(&self.0) else {
+        let Some(mut record) = Record::take(&self.0) else {
             return;
         };
         match Refused::of(answer) {
-            None => record.write(record.result(), None, None),
+            None => {
+                let result = record.result();
+                record.write(result, None, None);
+            }
             Some(refused) => {
+                // Without counts, the request failed as a whole and the items are only those requested.
+                if record.counts.is_none() {
+                    let number = refused.number.unwrap_or_default();
+                    let requested = std::mem::take(&mut record.items).into_iter();
+                    record.items = requested
+                        .filter_map(|item| item.after_failure(number))
+                        .collect();
+                }
                 let result = match record.counts {
                     Some(_) => record.result(),
                     None => "refused",

@@ -59,5 +59,5 @@ pub use openapi::openapi;
 pub use probes::{Probes, serve_probes, serve_probes_within};
 pub use server::{ServerHandle, StartError, serve};
 pub use state::HttpState;
-pub use transfer_jobs::run_transfer_jobs;
+pub use transfer_jobs::{run_audited_transfer_jobs, run_transfer_jobs};
 pub use tunnel::WebSocketTunnels;

@@ -12,10 +12,12 @@ use std::time::Duration;
 use futures::{StreamExt as _, stream};
 use roost_actors::Hubs;
 use roost_actors::client::{HubClient, HubError};
+use roost_edge::Edge;
 use roost_model::job::{TransferJob, TransferKind, TransferStatus};
 use roost_model::routing::Secret;
 use tokio_util::task::AbortOnDropHandle;
 
+use crate::audit::JobAudit;
 use crate::dto::Contents;
 use crate::export;
 
@@ -40,6 +42,15 @@ enum Stop {
 
 /// Runs the import and export jobs of all hubs that this node coordinates. Never returns.
 pub async fn run_transfer_jobs(hubs: Hubs) {
+    coordinate_all(hubs, JobAudit::default()).await;
+}
+
+/// Like [`run_transfer_jobs`], and also stores what imports change in their hubs' audit logs. `edge` is the node's.
+pub async fn run_audited_transfer_jobs(hubs: Hubs, edge: Edge) {
+    coordinate_all(hubs, JobAudit::new(edge)).await;
+}
+
+async fn coordinate_all(hubs: Hubs, audit: JobAudit) {
     let mut runners = BTreeMap::new();
     loop {
         let led = hubs.all().into_iter().filter_map(|system| {
@@ -49,15 +60,15 @@ pub async fn run_transfer_jobs(hubs: Hubs) {
         let led = BTreeMap::from_iter(led);
         runners.retain(|term, _| led.contains_key(term));
         for (term, hub) in led {
-            runners
-                .entry(term)
-                .or_insert_with(|| AbortOnDropHandle::new(tokio::spawn(coordinate(hub))));
+            runners.entry(term).or_insert_with(|| {
+                AbortOnDropHandle::new(tokio::spawn(coordinate(hub, audit.clone())))
+            });
         }
         tokio::time::sleep(POLL_INTERVAL).await;
     }
 }
 
-async fn coordinate(hub: HubClient) {
+async fn coordinate(hub: HubClient, audit: JobAudit) {
     let mut failures = 0;
     loop {
         tokio::time::sleep(POLL_INTERVAL * (1 + 4 * failures)).await;
@@ -67,7 +78,7 @@ async fn coordinate(hub: HubClient) {
         };
         let id = job.id.clone();
         let outcome = tokio::select! {
-            outcome = Box::pin(run(&hub, &mut job)) => outcome,
+            outcome = Box::pin(run(&hub, &mut job, &audit)) => outcome,
             () = ended(&hub, &id) => Err(Stop::Fenced),
         };
         let status = match outcome {
@@ -103,13 +114,13 @@ async fn ended(hub: &HubClient, id: &str) {
     }
 }
 
-async fn run(hub: &HubClient, job: &mut TransferJob) -> Result<(), Stop> {
+async fn run(hub: &HubClient, job: &mut TransferJob, audit: &JobAudit) -> Result<(), Stop> {
     job.status = TransferStatus::Running;
     job.started_at
         .get_or_insert(hub.unit().cluster().clock().now());
     save(hub, job).await?;
     match job.spec.kind {
-        TransferKind::Import => import::run(hub, job).await,
+        TransferKind::Import => import::run(hub, job, audit).await,
         TransferKind::Export => export_registry(hub, job).await,
     }
 }

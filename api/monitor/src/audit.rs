@@ -57,17 +57,17 @@ impl Change {
             }
             return None;
         }
-        let mut in_memory = operation.clone();
-        in_memory.code = None;
-        edge.client().record(in_memory);
-        operation.time = edge.now();
-        operation.node = edge.unit().cluster().me().get();
         if let Some(details) = &self.details {
             let details = &details[..details.floor_char_boundary(MAX_DETAILS_BYTES)];
             operation
                 .properties
                 .insert("details".to_owned(), details.to_owned());
         }
+        let mut in_memory = operation.clone();
+        in_memory.code = None;
+        edge.client().record(in_memory);
+        operation.time = edge.now();
+        operation.node = edge.unit().cluster().me().get();
         (!is_private).then(|| (self.log_kind(), operation))
     }
 

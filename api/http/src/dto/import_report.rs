@@ -21,6 +21,9 @@ pub(crate) enum ImportReport {
         line: u64,
         succeeded: u64,
         failed: u64,
+        /// Devices and modules that lines have deleted so far; absent if none.
+        #[serde(skip_serializing_if = "Option::is_none")]
+        deleted: Option<u64>,
     },
     Error {
         /// Counted from 1, or from the request's `firstLine`.
@@ -41,6 +44,9 @@ pub(crate) enum ImportReport {
         unlisted_errors: u64,
         /// Devices and modules that got generated keys because their lines had none. They cannot know these keys yet.
         new_keys: u64,
+        /// Devices and modules that lines have deleted so far; absent if none.
+        #[serde(skip_serializing_if = "Option::is_none")]
+        deleted: Option<u64>,
         /// Whether the whole request was read.
         complete: bool,
         /// Why the import is incomplete.
@@ -54,6 +60,7 @@ impl ImportReport {
             line: progress.line,
             succeeded: progress.succeeded,
             failed: progress.failed,
+            deleted: None,
         }
     }
 
@@ -79,9 +86,17 @@ impl ImportReport {
             failed: progress.failed,
             unlisted_errors,
             new_keys,
+            deleted: None,
             complete: broken.is_none(),
             reason: broken,
         }
+    }
+
+    pub(crate) fn with_deleted(mut self, count: u64) -> Self {
+        if let Self::Progress { deleted, .. } | Self::Result { deleted, .. } = &mut self {
+            *deleted = (count > 0).then_some(count);
+        }
+        self
     }
 
     pub(crate) fn to_line(&self) -> Bytes {

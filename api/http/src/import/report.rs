@@ -9,6 +9,7 @@ use tokio::sync::mpsc;
 
 use super::logins::PendingLogins;
 use super::new_keys::NewKeys;
+use crate::audit::{ChangedItem, Effect, PendingItems};
 use crate::dto::{ImportReport, LineName};
 use crate::error::ApiError;
 
@@ -21,6 +22,8 @@ pub(super) struct Reports {
     lines: mpsc::Sender<Bytes>,
     pub(super) new_keys: NewKeys,
     pub(super) logins: PendingLogins,
+    pub(super) items: PendingItems,
+    deleted: Arc<AtomicU64>,
     unlisted: Arc<AtomicU64>,
 }
 
@@ -31,6 +34,8 @@ impl Reports {
             lines,
             new_keys: NewKeys::default(),
             logins: PendingLogins::default(),
+            items: PendingItems::default(),
+            deleted: Arc::default(),
             unlisted: Arc::default(),
         };
         (reports, receiver)
@@ -45,6 +50,10 @@ impl Reports {
             if new_keys.is_answer(failure.line, &failure.identity, code) {
                 return;
             }
+            let may_be_applied = Effect::of_failure(code.number()).is_some();
+            reports
+                .items
+                .fail(failure.line, &failure.identity, may_be_applied);
             reports.logins.cancel(failure.line, &failure.identity);
             let name = LineName {
                 device: failure.identity.device.to_string(),
@@ -62,10 +71,20 @@ impl Reports {
         }
     }
 
+    /// Returns the items changed up to `line` since the last call, and counts the deletions among them.
+    pub(super) fn finished_items(&self, line: u64) -> Vec<ChangedItem> {
+        let items = self.items.drain(line);
+        let deleted = items.iter().filter(|item| item.effect == Effect::Deleted);
+        self.deleted
+            .fetch_add(deleted.count() as u64, Ordering::Relaxed);
+        items
+    }
+
     /// Reports progress, unless the buffer is full: the next report supersedes this one.
     pub(super) fn progress(&self, progress: ImportProgress) {
         let (progress, _) = self.new_keys.count(progress);
-        let report = ImportReport::progress(progress);
+        let report =
+            ImportReport::progress(progress).with_deleted(self.deleted.load(Ordering::Relaxed));
         let _ = self.lines.try_send(report.to_line());
     }
 
@@ -77,7 +96,8 @@ impl Reports {
     ) -> ImportProgress {
         let unlisted = self.unlisted.load(Ordering::Relaxed);
         let (progress, new_keys) = self.new_keys.count(progress);
-        let report = ImportReport::result(progress, unlisted, new_keys, broken);
+        let report = ImportReport::result(progress, unlisted, new_keys, broken)
+            .with_deleted(self.deleted.load(Ordering::Relaxed));
         // A client that has gone needs no result.
         let _ = self.lines.send(report.to_line()).await;
         progress

@@ -12,7 +12,7 @@ use tokio::sync::mpsc;
 use super::feed::BodyEnd;
 use super::reader::{self, Content, Item, Reader};
 use super::report::Reports;
-use crate::audit::Record;
+use crate::audit::{Record, check_room};
 use crate::call::Caller;
 use crate::dto::{ImportRequest, LineName};
 use crate::error::ApiError;
@@ -87,18 +87,28 @@ pub(super) async fn run(
                 }
                 let progress = work.importer.progress();
                 let progress = store_logins(&work.reports, &work.hub, progress, &mut work.failed_logins).await;
+                let items = work.reports.finished_items(progress.line);
+                if let Some(record) = &order.record {
+                    record.write_items(&items);
+                }
                 work.reports.progress(progress);
+                if check_room().is_err() {
+                    break Some("the audit log of this node cannot be written".to_owned());
+                }
             }
         }
     };
     let reports = work.reports;
     let progress = work.importer.finish().await;
     let progress = store_logins(&reports, &work.hub, progress, &mut work.failed_logins).await;
+    let items = reports.finished_items(u64::MAX);
     let reason = broken.clone();
     let progress = reports.result(progress, broken).await;
     metrics::imported(progress.succeeded, progress.failed);
     if let Some(record) = order.record {
-        record.end(progress.succeeded, progress.failed, reason.as_deref());
+        record
+            .with_items(items)
+            .end(progress.succeeded, progress.failed, reason.as_deref());
     }
 }
 
@@ -168,6 +178,7 @@ impl ImportTask {
         let (name, operation) = read.unwrap_or_else(|error| (LineName::default(), Err(error)));
         match operation.and_then(|parsed| self.reports.logins.register(&self.hub, line, parsed)) {
             Ok(operation) => {
+                self.reports.items.register(line, &operation);
                 if let Some(question) = self.reports.new_keys.question(line, &operation) {
                     self.importer.push(line, question, 0).await;
                 }

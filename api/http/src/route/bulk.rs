@@ -8,7 +8,7 @@ use roost_actors::client::BulkOperation;
 use roost_model::{ErrorCode, Identity, Limits};
 use serde::de::IgnoredAny;
 
-use crate::audit::Record;
+use crate::audit::{ChangedItem, Record};
 use crate::call::Call;
 use crate::dto::{BulkError, BulkResult, ErrorBody, ImportRequest, LineName};
 use crate::error::ApiError;
@@ -104,11 +104,21 @@ impl Operations {
 }
 
 async fn run(call: &Call, operations: Vec<BulkOperation>, names: &[LineName]) -> Vec<BulkError> {
+    let requested = Vec::from_iter(operations.iter().map(ChangedItem::of));
+    Record::set_items(&call.request, requested.clone());
     let outcomes = call.hub().bulk(operations).await;
-    let failed = names.iter().zip(outcomes);
-    failed
-        .filter_map(|(name, error)| Some(BulkError::new(name, &ApiError::from(error?))))
-        .collect()
+    let mut changed = Vec::new();
+    let mut errors = Vec::new();
+    for ((name, item), outcome) in names.iter().zip(requested).zip(outcomes) {
+        if let Some(error) = outcome.map(ApiError::from) {
+            changed.extend(item.after_failure(error.code().number));
+            errors.push(BulkError::new(name, &error));
+        } else {
+            changed.push(item);
+        }
+    }
+    Record::set_items(&call.request, changed);
+    errors
 }
 
 /// Fails with DeviceDefinedMultipleTimes if an identity has more than one operation.

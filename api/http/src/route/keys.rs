@@ -3,7 +3,7 @@
 use actix_web::http::StatusCode;
 use roost_model::ErrorCode;
 
-use crate::audit::Record;
+use crate::audit::{ChangedItem, Effect, Record};
 use crate::call::Call;
 #[cfg(test)]
 use crate::dto::ErrorBody;
@@ -44,10 +44,21 @@ pub(crate) async fn regenerate(mut call: Call) -> Answer {
     if let [identity] = identities.as_slice() {
         Record::set_subject(&call.request, &identity.to_string());
     }
+    let requested = identities
+        .iter()
+        .map(|identity| ChangedItem::new(Effect::KeysChanged, identity));
+    Record::set_items(&call.request, requested.collect());
+    let mut changed = Vec::new();
     let mut result = RegenerateKeysResult::new(which);
     for (identity, outcome) in call.hub().regenerate_keys(identities, which).await {
+        let item = ChangedItem::new(Effect::KeysChanged, &identity);
+        match &outcome {
+            Ok(_) => changed.push(item),
+            Err(error) => changed.extend(item.after_failure(error.code().number())),
+        }
         result.take(&identity, outcome);
     }
+    Record::set_items(&call.request, changed);
     let (rotated, failed) = (result.rotated_keys.len(), result.errors.len());
     Record::set_counts(&call.request, rotated, failed);
     if result.errors.is_empty() {

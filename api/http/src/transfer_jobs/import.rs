@@ -13,7 +13,11 @@ use serde::{Deserialize, Serialize};
 use serde_json::{Value, json};
 use tokio::sync::mpsc;
 
-use super::{DEVICES_BLOB, MAX_LISTED, Stop, configurations, container, failed, save, write_small};
+use super::{
+    DEVICES_BLOB, MAX_LISTED, POLL_INTERVAL, Stop, configurations, container, failed, save,
+    write_small,
+};
+use crate::audit::{JobAudit, PendingItems, check_room};
 use crate::dto::{ImportReport, LineName};
 use crate::error::ApiError;
 use crate::import::{Content, Item, PendingLogins, Reader, operation};
@@ -47,6 +51,7 @@ struct Findings {
 struct Import<'a> {
     hub: &'a HubClient,
     job: &'a mut TransferJob,
+    audit: &'a JobAudit,
     checkpoint: Checkpoint,
     /// The number of items that an earlier runner started.
     repeated_until: u64,
@@ -55,7 +60,11 @@ struct Import<'a> {
     seen: u64,
 }
 
-pub(super) async fn run(hub: &HubClient, job: &mut TransferJob) -> Result<(), Stop> {
+pub(super) async fn run(
+    hub: &HubClient,
+    job: &mut TransferJob,
+    audit: &JobAudit,
+) -> Result<(), Stop> {
     let spec = job.spec.clone();
     let name = spec.input_blob.as_deref().unwrap_or(DEVICES_BLOB);
     let file = hub
@@ -76,6 +85,7 @@ pub(super) async fn run(hub: &HubClient, job: &mut TransferJob) -> Result<(), St
     let mut import = Import {
         hub,
         job,
+        audit,
         checkpoint,
         repeated_until,
         batch: Vec::new(),
@@ -130,6 +140,9 @@ impl Import<'_> {
 
     /// Runs the current batch. A single checkpoint marks the previous batch as done and this one as started.
     async fn run_batch(&mut self) -> Result<(), Stop> {
+        while check_room().is_err() {
+            tokio::time::sleep(POLL_INTERVAL).await;
+        }
         let is_repeated = self.checkpoint.done < self.repeated_until;
         self.checkpoint.begun = self.seen;
         self.save().await?;
@@ -153,18 +166,24 @@ impl Import<'_> {
             .hub
             .importer(Arc::new(move |failure| drop(send.try_send(failure))))?;
         let (mut refused, logins) = (Vec::new(), PendingLogins::default());
+        let items = PendingItems::default();
         for (line, size, (name, operation)) in lines.await.map_err(internal)? {
             match operation.and_then(|parsed| logins.register(self.hub, line, parsed)) {
-                Ok(operation) => importer.push(line, operation, size).await,
+                Ok(operation) => {
+                    items.register(line, &operation);
+                    importer.push(line, operation, size).await;
+                }
                 Err(error) => refused.push((line, name, error, false)),
             }
         }
         let mut succeeded = importer.finish().await.succeeded;
-        while let Ok(ImportFailure {
+        let failures = Vec::from_iter(std::iter::from_fn(|| failures.try_recv().ok()));
+        self.audit_batch(&items, &failures, is_repeated);
+        for ImportFailure {
             line,
             identity,
             error,
-        }) = failures.try_recv()
+        } in failures
         {
             if error.is_transient() {
                 return Err(error.into());
@@ -196,6 +215,16 @@ impl Import<'_> {
         }
         self.checkpoint.done = self.seen;
         Ok(())
+    }
+
+    /// Lists a batch in the audit log. An earlier runner may have applied the failed lines of a repeated batch.
+    fn audit_batch(&self, items: &PendingItems, failures: &[ImportFailure], is_repeated: bool) {
+        for failure in failures {
+            let may_be_applied = is_repeated || failure.error.is_transient();
+            items.fail(failure.line, &failure.identity, may_be_applied);
+        }
+        self.audit
+            .write(self.hub, &self.job.id, &items.drain(u64::MAX));
     }
 
     async fn save(&mut self) -> Result<(), Stop> {

@@ -82,6 +82,12 @@ impl ImportArgs {
             let parts = one_line(&parts);
             eprintln!("the file's {parts} do not describe devices, and were not imported");
         }
+        // Standard output keeps the one line that scripts parse.
+        match imported.deleted {
+            0 => {}
+            1 => eprintln!("deleted 1 device or module"),
+            count => eprintln!("deleted {count} devices and modules"),
+        }
         let keys = match imported.new_keys {
             0 => None,
             1 => Some(

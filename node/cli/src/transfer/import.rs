@@ -50,6 +50,8 @@ pub(crate) struct Imported {
     pub(crate) causes: Causes,
     /// Devices and modules for which the hub made keys, because the file had none.
     pub(crate) new_keys: u64,
+    /// Devices and modules that lines deleted.
+    pub(crate) deleted: u64,
     /// Whether the file had one document per line.
     pub(crate) one_a_line: bool,
     /// Skipped parts of the file that do not describe devices.
@@ -72,6 +74,12 @@ impl Import {
         errors: &Path,
         first_line: u64,
     ) -> anyhow::Result<Self> {
+        if file.is_file() && file.canonicalize().ok() == errors.canonicalize().ok() {
+            bail!(
+                "--errors would replace {}, the file to import",
+                file.display()
+            );
+        }
         Self::of_source(
             client,
             Source::open(file, first_line)?,
@@ -181,6 +189,7 @@ impl Import {
             Err(error) if error.is_transient() => return Ok(End::Broken(error.to_string())),
             Err(error) => return Err(error.into()),
         };
+        let deleted_before = self.imported.deleted;
         let mut parser = Parser::default();
         let mut bytes = response.bytes_stream();
         loop {
@@ -188,7 +197,7 @@ impl Import {
                 Ok(Some(Ok(chunk))) => {
                     let reports = parser.push(&chunk);
                     for report in reports.context("the hub's report cannot be understood")? {
-                        if let Some(end) = self.apply_report(report)? {
+                        if let Some(end) = self.apply_report(report, deleted_before)? {
                             return Ok(end);
                         }
                     }
@@ -203,20 +212,26 @@ impl Import {
         }
     }
 
-    fn apply_report(&mut self, report: Report) -> anyhow::Result<Option<End>> {
+    /// `deleted_before` counts the deletions of earlier connections.
+    fn apply_report(&mut self, report: Report, deleted_before: u64) -> anyhow::Result<Option<End>> {
         match report {
-            Report::Progress { line } => self.done(line)?,
+            Report::Progress { line, deleted } => {
+                self.done(line)?;
+                self.imported.deleted = deleted_before + deleted;
+            }
             Report::Error { line, rest } => self.feed.failed(line, rest),
             Report::Result {
                 line,
                 unlisted_errors,
                 new_keys,
+                deleted,
                 complete,
                 reason,
             } => {
                 self.done(line)?;
                 self.imported.unlisted += unlisted_errors;
                 self.imported.new_keys += new_keys;
+                self.imported.deleted = deleted_before + deleted;
                 return Ok(Some(if complete {
                     End::Complete
                 } else {

@@ -14,6 +14,9 @@ pub(super) enum Report {
     Progress {
         /// Every line up to this one is done.
         line: u64,
+        /// Identities that this request has deleted so far.
+        #[serde(default)]
+        deleted: u64,
     },
     Error {
         line: u64,
@@ -27,6 +30,9 @@ pub(super) enum Report {
         /// Identities that got generated keys because their lines had none. Release 0.1 does not report this.
         #[serde(default)]
         new_keys: u64,
+        /// Identities that this request has deleted so far.
+        #[serde(default)]
+        deleted: u64,
         complete: bool,
         reason: Option<String>,
     },
@@ -77,7 +83,13 @@ mod tests {
         for piece in text.as_bytes().chunks(10) {
             reports.extend(parser.push(piece).unwrap());
         }
-        assert_eq!(reports[0], Report::Progress { line: 7 });
+        assert_eq!(
+            reports[0],
+            Report::Progress {
+                line: 7,
+                deleted: 0
+            }
+        );
         let Report::Error { line: 9, rest } = &reports[1] else {
             panic!("{reports:?}")
         };

@@ -7,7 +7,7 @@ use roost_admin::provisioning::{BulkEnrollmentOperation, Enrollment};
 use roost_provisioning::EnrollmentKind;
 
 use super::{page, paging, precondition, query_text, service};
-use crate::audit::Record;
+use crate::audit::{ChangedItem, Effect, Record};
 use crate::call::Call;
 #[cfg(test)]
 use crate::dto::ErrorBody;
@@ -116,17 +116,55 @@ pub(super) async fn serve_bulk(mut call: Call, kind: EnrollmentKind) -> Answer {
         .iter()
         .chain(&operation.enrollment_groups);
     let count: usize = lists.map(Vec::len).sum();
+    let mut items = requested_items(&operation, kind);
+    Record::set_items(&call.request, items.clone());
     let service = service(&call);
     // On the hub's runtime: parsing a thousand enrollments must not hold up this thread's other requests.
     let result = call
         .on_cluster(|_| async move { service.bulk(kind, operation).await })
         .await??;
+    for error in &result.errors {
+        let id = error
+            .registration_id
+            .as_ref()
+            .or(error.enrollment_group_id.as_ref());
+        if let Some(index) = items.iter().rposition(|item| Some(&item.id) == id) {
+            let failed = items.remove(index);
+            items.extend(failed.after_failure(error.error_code));
+        }
+    }
+    Record::set_items(&call.request, items);
     Record::set_counts(
         &call.request,
         count.saturating_sub(result.errors.len()),
         result.errors.len(),
     );
     respond::document(&result)
+}
+
+/// Returns the changes that a bulk operation asks for.
+fn requested_items(operation: &BulkEnrollmentOperation, kind: EnrollmentKind) -> Vec<ChangedItem> {
+    let mode = operation.mode.as_deref().unwrap_or_default();
+    let effect = match mode.to_ascii_lowercase().as_str() {
+        "create" => Effect::Created,
+        "delete" => Effect::Deleted,
+        _ => Effect::CreatedOrUpdated,
+    };
+    let documents = match kind {
+        EnrollmentKind::Individual => operation.enrollments.as_ref(),
+        EnrollmentKind::Group => operation
+            .enrollment_groups
+            .as_ref()
+            .or(operation.enrollments.as_ref()),
+    };
+    let ids = documents
+        .into_iter()
+        .flatten()
+        .filter_map(|document| match kind {
+            EnrollmentKind::Individual => document.registration_id.clone(),
+            EnrollmentKind::Group => document.enrollment_group_id.clone(),
+        });
+    ids.map(|id| ChangedItem { effect, id }).collect()
 }
 
 pub(super) async fn serve_put(mut call: Call, kind: EnrollmentKind) -> Answer {

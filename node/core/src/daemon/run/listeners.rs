@@ -143,7 +143,7 @@ fn start_background_tasks(
     edge: &Edge,
     shutdown: &CancellationToken,
 ) -> anyhow::Result<()> {
-    let transfer_jobs = roost_http::run_transfer_jobs(hubs.clone());
+    let transfer_jobs = roost_http::run_audited_transfer_jobs(hubs.clone(), edge.clone());
     tokio::spawn(shutdown.clone().run_until_cancelled_owned(transfer_jobs));
     let monitor = Box::pin(roost_monitor::run(edge.clone()));
     tokio::spawn(shutdown.clone().run_until_cancelled_owned(monitor));
