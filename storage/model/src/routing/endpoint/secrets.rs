@@ -28,6 +28,8 @@ const PUBLIC_PARAMETERS: [&str; 10] = [
 /// Masking takes time for each secret and each byte, so both are limited.
 const MAX_MASKED_SECRETS: usize = 100;
 const MAX_MASKED_BYTES: usize = 1024;
+/// Shorter parts of a key file are its labels and field names.
+const MIN_KEY_LINE_BYTES: usize = 32;
 
 impl Endpoint {
     /// Masks this endpoint's secrets in an error from a server or library, and strips URL query strings. Truncates to
@@ -46,17 +48,38 @@ impl Endpoint {
             _ => word,
         });
         let text = words.collect::<Vec<_>>().join(" ") + if rest.is_empty() { "" } else { "…" };
+        let text = secrets
+            .iter()
+            .fold(text, |text, secret| echo::mask(&text, secret));
         shorten(
-            &secrets
-                .iter()
-                .fold(text, |text, secret| echo::mask(&text, secret)),
+            &self
+                .key_lines()
+                .fold(text, |text, line| echo::mask(&text, line)),
         )
     }
 
-    fn secrets(&self) -> impl Iterator<Item = Cow<'_, str>> {
-        let plain = [&self.password, &self.token, &self.signing_key]
+    /// Returns the encoded lines of key files, because an error may quote one line or escape the line breaks.
+    fn key_lines(&self) -> impl Iterator<Item = &str> {
+        let is_separator = |c: char| !c.is_ascii_alphanumeric() && !"+/=-_.".contains(c);
+        [&self.credentials, &self.client_key]
             .into_iter()
-            .flatten();
+            .flatten()
+            .flat_map(|file| file.expose().split("\\n"))
+            .flat_map(move |line| line.split(is_separator))
+            .filter(|part| part.len() >= MIN_KEY_LINE_BYTES)
+            .take(2 * MAX_MASKED_SECRETS)
+    }
+
+    fn secrets(&self) -> impl Iterator<Item = Cow<'_, str>> {
+        let plain = [
+            &self.password,
+            &self.token,
+            &self.signing_key,
+            &self.credentials,
+            &self.client_key,
+        ]
+        .into_iter()
+        .flatten();
         let headers = self.headers.iter().flat_map(|headers| headers.values());
         // What follows the scheme, as in `Bearer …`.
         let credentials = (headers.clone())

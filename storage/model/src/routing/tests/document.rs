@@ -289,3 +289,15 @@ fn the_token_of_a_header_is_masked_without_its_scheme_too() {
         "Bearer realm: **** has expired"
     );
 }
+
+#[test]
+fn key_files_are_masked_whole_and_line_by_line() {
+    let line = "MIGHAgEAMBMGByqGSM49AgEGCCqGSM49AwEHBG0wawIBAQQg";
+    let pem = format!("-----BEGIN KEY-----\n{line}\n-----END KEY-----");
+    let account = json!({"private_key": pem}).to_string();
+    for (field, file) in [("clientKey", &pem), ("credentials", &account)] {
+        let endpoint: Endpoint = serde_json::from_value(json!({field: file})).unwrap();
+        assert_eq!(endpoint.redact(&format!("bad {file}")), "bad ****");
+        assert_eq!(endpoint.redact(&format!("bad {line}")), "bad ****");
+    }
+}
