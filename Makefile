@@ -104,5 +104,4 @@ lint: ## clippy on everything, warnings are errors
 	@$(CARGO) clippy --all-targets -- -D warnings
 
 clean-data: ## delete the development cluster's data (DATA=roost-data)
-	@if [ -f "$(DATA)/dev.toml" ]; then rm -rf "$(DATA)" && echo "deleted $(DATA)"; \
-	elif [ -e "$(DATA)" ]; then echo "$(DATA) was not made by roost dev" >&2; exit 1; fi
+	@scripts/clean-data.sh "$(DATA)"

@@ -16,6 +16,7 @@ mod error;
 mod files;
 mod manifest;
 mod nodes;
+mod ownership;
 mod policies;
 mod ports;
 mod process;
@@ -91,7 +92,7 @@ pub(crate) async fn run(
     if options.fresh {
         settings::wipe(&directory)?;
     }
-    let rollback = Rollback::record(&directory)?;
+    let rollback = Rollback::record(&directory);
     let prepared = settings
         .save(&directory)
         .and_then(|()| files::prepare(&directory, &settings, &nodes, options.key.as_ref()))

@@ -50,7 +50,7 @@ pub(super) struct DevArgs {
     #[arg(long, value_name = "DIR", env = "ROOST_DATA", default_value = DEFAULT_DATA)]
     data: PathBuf,
 
-    /// Delete the cluster in the folder first
+    /// Delete the cluster in the folder first; other files stay
     #[arg(long)]
     fresh: bool,
 

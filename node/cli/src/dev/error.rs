@@ -15,10 +15,15 @@ pub(crate) enum DevError {
     #[error("cannot use the folder {}: {source}", path.display())]
     Folder { path: PathBuf, source: io::Error },
     #[error(
-        "{} holds files that `roost dev` did not make; --fresh would delete them, so give --data another folder",
+        "{} holds files that `roost dev` did not make, and no cluster for --fresh to delete; leave --fresh out, or give --data another folder",
         .0.display()
     )]
     NotOurs(PathBuf),
+    #[error(
+        "`roost dev` did not make {} and would overwrite it; move it away, or give --data another folder",
+        .0.display()
+    )]
+    WouldOverwrite(PathBuf),
     #[error(
         "{} holds a cluster with {option} {kept}, which cannot be changed to {asked}; leave {option} out to start it as it is, or add --fresh to delete it and start over",
         path.display()

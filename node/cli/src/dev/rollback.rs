@@ -1,65 +1,43 @@
 //! Removes what a failed first start has written, so that the next start finds no half-made cluster.
 
-use std::collections::BTreeSet;
+use std::fs;
 use std::path::{Path, PathBuf};
-use std::{fs, io};
 
 use roost::output::note;
 
-use super::{DevError, settings};
+use super::settings;
 
 /// The state of a folder before `roost dev` writes to it.
 #[derive(Debug)]
 pub(super) struct Rollback {
     directory: PathBuf,
-    /// The folder's entries; `None` if it holds a cluster, of which nothing is removed.
-    entries: Option<BTreeSet<PathBuf>>,
+    /// Whether the folder held a cluster, of which nothing is removed.
+    had_cluster: bool,
     /// The folder and those of its parents that do not exist, innermost first.
     missing: Vec<PathBuf>,
 }
 
 impl Rollback {
-    /// # Errors
-    /// The folder cannot be listed.
-    pub(super) fn record(directory: &Path) -> Result<Self, DevError> {
-        let entries = list(directory).map_err(|source| DevError::Folder {
-            path: directory.to_owned(),
-            source,
-        })?;
+    pub(super) fn record(directory: &Path) -> Self {
         let missing = directory.ancestors().take_while(|folder| !folder.exists());
-        Ok(Self {
+        Self {
             directory: directory.to_owned(),
-            entries: (!settings::exist_in(directory)).then_some(entries),
+            had_cluster: settings::exist_in(directory),
             missing: missing.map(Path::to_owned).collect(),
-        })
+        }
     }
 
-    /// Removes everything added since [`Rollback::record`]. All nodes must be stopped.
+    /// Removes the cluster created since [`Rollback::record`]. All nodes must be stopped.
     pub(super) fn undo(&self) {
-        if let Err(error) = self.remove_additions() {
-            note!("cannot clean up {}: {error}\n", self.directory.display());
+        if !self.had_cluster
+            && settings::exist_in(&self.directory)
+            && let Err(error) = settings::wipe(&self.directory)
+        {
+            note!("cannot clean up: {error}\n");
         }
-    }
-
-    fn remove_additions(&self) -> io::Result<()> {
-        let Some(before) = &self.entries else {
-            return Ok(());
-        };
-        for path in list(&self.directory)?.difference(before) {
-            match path.symlink_metadata()?.is_dir() {
-                true => fs::remove_dir_all(path)?,
-                false => fs::remove_file(path)?,
-            }
+        for folder in &self.missing {
+            // Fails for a folder that someone else has written to, which must stay.
+            let _ = fs::remove_dir(folder);
         }
-        let mut created = self.missing.iter().filter(|folder| folder.exists());
-        created.try_for_each(fs::remove_dir)
-    }
-}
-
-fn list(directory: &Path) -> io::Result<BTreeSet<PathBuf>> {
-    match fs::read_dir(directory) {
-        Ok(entries) => entries.map(|entry| Ok(entry?.path())).collect(),
-        Err(error) if error.kind() == io::ErrorKind::NotFound => Ok(BTreeSet::new()),
-        Err(error) => Err(error),
     }
 }

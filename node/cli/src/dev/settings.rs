@@ -10,7 +10,7 @@ use roost_model::HubName;
 use roost_model::limits::DEFAULT_PARTITIONS;
 use serde::{Deserialize, Serialize};
 
-use super::DevError;
+use super::{DevError, ownership};
 
 /// Marks a folder as made by `roost dev`; written before anything else.
 const FILE: &str = "dev.toml";
@@ -98,6 +98,9 @@ impl Settings {
             problem: error.to_string(),
         })?;
         files::create_folder(directory)?;
+        if !exist_in(directory) {
+            ownership::claim(directory)?;
+        }
         Ok(files::write(
             &path,
             &format!("{HEADER}{text}"),
@@ -138,10 +141,12 @@ impl Settings {
 
 /// Returns whether `roost dev` has made a cluster in `directory`.
 pub(super) fn exist_in(directory: &Path) -> bool {
-    directory.join(FILE).is_file()
+    // Other programs also have files of this name.
+    files::read(&directory.join(FILE))
+        .is_ok_and(|text| text.starts_with(HEADER) || toml::from_str::<Settings>(&text).is_ok())
 }
 
-/// Deletes what earlier runs left in `directory`.
+/// Deletes what earlier runs created in `directory`, and nothing else.
 ///
 /// # Errors
 /// The folder holds something else, or cannot be emptied.
@@ -161,22 +166,7 @@ pub(super) fn wipe(directory: &Path) -> Result<(), DevError> {
     if !exist_in(directory) {
         return Err(DevError::NotOurs(directory.to_owned()));
     }
-    // The marker goes last, so that an interrupted deletion can be done again.
-    for entry in fs::read_dir(directory).map_err(failed)? {
-        let entry = entry.map_err(failed)?;
-        if entry.file_name() == FILE {
-            continue;
-        }
-        let path = entry.path();
-        let is_folder = entry.file_type().map_err(failed)?.is_dir();
-        if is_folder {
-            fs::remove_dir_all(&path)
-        } else {
-            fs::remove_file(&path)
-        }
-        .map_err(failed)?;
-    }
-    fs::remove_file(directory.join(FILE)).map_err(failed)
+    ownership::remove_owned(directory, FILE).map_err(failed)
 }
 
 #[cfg(test)]

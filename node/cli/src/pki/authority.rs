@@ -141,10 +141,19 @@ impl Authority {
         if folder.join(CERTIFICATE_FILE).is_file() {
             return Self::load(folder);
         }
-        // A key without its certificate is what an interrupted creation leaves; nothing was signed.
+        // Either a creation was interrupted or the certificate was lost. In the second case the key is irreplaceable.
         let orphan = folder.join(KEY_FILE);
-        if orphan.is_file() {
-            std::fs::remove_file(&orphan).ok();
+        let mut names =
+            (1..=u16::MAX).map(|number| files::beside(&orphan, &format!(".old-{number}")));
+        if orphan.is_file()
+            && let Some(kept) = names.find(|name| !name.exists())
+        {
+            std::fs::rename(&orphan, &kept)
+                .map_err(|error| files::FileError::new("rename", &orphan, error))?;
+            eprintln!(
+                "{CERTIFICATE_FILE} is missing: creating a new CA, and keeping the old key as {}",
+                kept.display()
+            );
         }
         Self::create(folder, name, KeyKind::default())
     }

@@ -39,8 +39,13 @@ impl Issued {
     /// Writes `{name}.pem` and, readable by the owner only, `{name}-key.pem`.
     ///
     /// # Errors
-    /// The folder cannot be written.
+    /// The folder cannot be written, or the files would replace those of its CA.
     pub(crate) fn write(&self, folder: &Path, name: &str) -> Result<IssuedFiles, FileError> {
+        let ca_key = folder.join("ca-key.pem");
+        if matches!(name, "ca" | "ca-key") && ca_key.exists() {
+            let reason = "it is the key of a CA; give --out another folder";
+            return Err(FileError::new("replace", &ca_key, reason));
+        }
         files::create_folder(folder)?;
         let written = IssuedFiles {
             certificate: folder.join(format!("{name}.pem")),

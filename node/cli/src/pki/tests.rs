@@ -141,6 +141,20 @@ fn a_creation_that_was_interrupted_after_the_key_is_done_again() {
     std::fs::write(folder.path().join("ca-key.pem"), "half").unwrap();
     Authority::load_or_create(folder.path(), "test").unwrap();
     Authority::load(folder.path()).unwrap();
+    let kept = std::fs::read(folder.path().join("ca-key.pem.old-1")).unwrap();
+    assert_eq!(kept, b"half");
+}
+
+#[test]
+fn a_certificate_named_like_the_ca_does_not_replace_it() {
+    let folder = tempfile::tempdir().unwrap();
+    let authority = Authority::create(folder.path(), "test", KeyKind::P256).unwrap();
+    let issued = authority
+        .issue_node(1, std::time::Duration::from_secs(60))
+        .unwrap();
+    for name in ["ca", "ca-key"] {
+        assert!(issued.write(folder.path(), name).is_err());
+    }
 }
 
 #[test]

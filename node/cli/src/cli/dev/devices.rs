@@ -19,7 +19,7 @@ pub(super) struct DeviceFile {
 }
 
 impl DeviceFile {
-    /// Reads the whole file up front, because it may be in the folder that `--fresh` deletes.
+    /// Reads the whole file up front, so that a bad one is refused before `--fresh` deletes the cluster.
     ///
     /// # Errors
     /// The file cannot be read, or has a syntax error.
