@@ -242,3 +242,139 @@ tests:
           - exp_labels: { severity: warning, hub: a.example }
             exp_annotations:
               summary: "changes of a.example are missing from its audit log; the nodes' logs have them"
+  - name: one cluster of two is down
+    interval: 1m
+    input_series:
+      - { series: 'up{job="roost-a",instance="n1"}', values: 1 1 0+0x20 }
+      - { series: 'up{job="roost-b",instance="n2"}', values: 0+0x20 }
+      - { series: 'up{job="roost-b",instance="n3"}', values: 1+0x20 }
+      - { series: 'roost_build_info{instance="n3"}', values: 1+0x20 }
+    alert_rule_test:
+      - { alertname: RoostClusterDown, eval_time: 1m }
+      - alertname: RoostClusterDown
+        eval_time: 10m
+        exp_alerts:
+          - exp_labels: { severity: critical, job: roost-a }
+            exp_annotations:
+              summary: "no node of the cluster responds to Prometheus"
+  - name: the only node dies, under any job name
+    interval: 1m
+    input_series:
+      - { series: 'roost_build_info{job="iot"}', values: 1 1 stale }
+    alert_rule_test:
+      - { alertname: RoostClusterDown, eval_time: 1m }
+      - alertname: RoostClusterDown
+        eval_time: 10m
+        exp_alerts:
+          - exp_labels: { severity: critical }
+            exp_annotations:
+              summary: "no node of the cluster responds to Prometheus"
+  - name: a rollout pauses
+    interval: 1m
+    input_series:
+      - { series: 'roost_jobs_paused{hub="a"}', values: 0 1+0x20 }
+      - { series: 'roost_jobs_paused{hub="b"}', values: 0+0x20 }
+    alert_rule_test:
+      - { alertname: RoostRolloutHalted, eval_time: 1m }
+      - alertname: RoostRolloutHalted
+        eval_time: 10m
+        exp_alerts:
+          - exp_labels: { severity: warning, hub: a }
+            exp_annotations:
+              summary: "a job of a has halted; `roost job show` says why"
+  - name: a rollout cancels itself
+    interval: 1m
+    input_series:
+      - { series: 'roost_jobs_halted_total{hub="a"}', values: _ 1+0x20 }
+      - { series: 'roost_jobs_paused{hub="a"}', values: 0+0x20 }
+    alert_rule_test:
+      - { alertname: RoostRolloutHalted, eval_time: 1m }
+      - alertname: RoostRolloutHalted
+        eval_time: 10m
+        exp_alerts:
+          - exp_labels: { severity: warning, hub: a }
+            exp_annotations:
+              summary: "a job of a has halted; `roost job show` says why"
+  - name: the first damaged block creates the series
+    interval: 1m
+    input_series:
+      - { series: 'roost_file_store_damaged_total{instance="n1"}', values: _ _ 1+0x20 }
+    alert_rule_test:
+      - { alertname: RoostBlocksDamaged, eval_time: 1m }
+      - alertname: RoostBlocksDamaged
+        eval_time: 10m
+        exp_alerts:
+          - exp_labels: { severity: warning, instance: n1 }
+            exp_annotations:
+              summary: "n1 found damaged blocks: check its disk and `roost files status`"
+  - name: one node syncs slowly
+    interval: 1m
+    input_series:
+      - { series: 'roost_log_sync_seconds_bucket{instance="n1",le="0.25"}', values: 0+0x20 }
+      - { series: 'roost_log_sync_seconds_bucket{instance="n1",le="1"}', values: 0+60x20 }
+      - { series: 'roost_log_sync_seconds_bucket{instance="n1",le="+Inf"}', values: 0+60x20 }
+      - { series: 'roost_log_sync_seconds_bucket{instance="n2",le="0.25"}', values: 0+60x20 }
+      - { series: 'roost_log_sync_seconds_bucket{instance="n2",le="1"}', values: 0+60x20 }
+      - { series: 'roost_log_sync_seconds_bucket{instance="n2",le="+Inf"}', values: 0+60x20 }
+    alert_rule_test:
+      - { alertname: RoostFsyncSlow, eval_time: 1m }
+      - alertname: RoostFsyncSlow
+        eval_time: 10m
+        exp_alerts:
+          - exp_labels: { severity: warning, instance: n1 }
+            exp_annotations:
+              summary: "fsyncs of n1 are slow: check its disks"
+  - name: only a store that stays unhealthy counts
+    interval: 1m
+    input_series:
+      - { series: 'roost_store_healthy{instance="n1",store="files"}', values: 0+0x20 }
+      - { series: 'roost_store_healthy{instance="n1",store="log"}', values: 1+0x8 0 0 }
+    alert_rule_test:
+      - { alertname: RoostStoreUnhealthy, eval_time: 1m }
+      - alertname: RoostStoreUnhealthy
+        eval_time: 10m
+        exp_alerts:
+          - exp_labels: { severity: warning, instance: n1, store: files }
+            exp_annotations:
+              summary: "the files store of n1 is unhealthy; `roost cluster status` says why"
+  - name: a stall is reported after the node has exited
+    interval: 1m
+    input_series:
+      - { series: 'roost_store_stall_seconds{instance="n1",store="files"}', values: 0+0x7 30 stale }
+      - { series: 'roost_store_stall_seconds{instance="n1",store="log"}', values: 1+0x20 }
+    alert_rule_test:
+      - { alertname: RoostDiskStalled, eval_time: 1m }
+      - alertname: RoostDiskStalled
+        eval_time: 10m
+        exp_alerts:
+          - exp_labels: { severity: critical, instance: n1, store: files }
+            exp_annotations:
+              summary: "a write to the files store of n1 hung: check its disk"
+  - name: files are lost
+    interval: 1m
+    input_series:
+      - { series: 'roost_store_lost_items{instance="n1",store="files"}', values: 0 3+0x20 }
+      - { series: 'roost_store_lost_items{instance="n1",store="log"}', values: 0+0x20 }
+    alert_rule_test:
+      - { alertname: RoostDataLost, eval_time: 1m }
+      - alertname: RoostDataLost
+        eval_time: 10m
+        exp_alerts:
+          - exp_labels: { severity: critical, instance: n1, store: files }
+            exp_annotations:
+              summary: "n1 lacks files that no reachable node has; `roost files status` names them"
+  - name: a full disk is reported unless RoostDiskFull covers its node
+    interval: 1m
+    input_series:
+      - { series: 'roost_store_free_bytes{instance="n1",store="files"}', values: 1000+0x20 }
+      - { series: 'roost_store_free_bytes{instance="n1",store="log"}', values: 9000000000+0x20 }
+      - { series: 'roost_store_free_bytes{instance="n2",store="log"}', values: 1000+0x20 }
+      - { series: 'roost_storage_free_bytes{instance="n2"}', values: 1000+0x20 }
+    alert_rule_test:
+      - { alertname: RoostStoreDiskFull, eval_time: 1m }
+      - alertname: RoostStoreDiskFull
+        eval_time: 10m
+        exp_alerts:
+          - exp_labels: { severity: warning, instance: n1, store: files }
+            exp_annotations:
+              summary: "the disk of the files store of n1 is almost full"

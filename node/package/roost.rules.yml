@@ -149,3 +149,58 @@ groups:
         labels: { severity: warning }
         annotations:
           summary: "changes of {{ $labels.hub }} are missing from its audit log; the nodes' logs have them"
+      - alert: RoostClusterDown
+        expr: >-
+          max by (job) (up{job=~".*roost.*"}) == 0
+          or (absent(roost_build_info) unless on () max(up{job=~".*roost.*"}) == 0)
+        for: 1m
+        labels: { severity: critical }
+        annotations:
+          summary: "no node of the cluster responds to Prometheus"
+      - alert: RoostRolloutHalted
+        expr: >-
+          max by (hub) (roost_jobs_paused > 0 or increase(roost_jobs_halted_total[1h]) > 0
+          or (roost_jobs_halted_total unless roost_jobs_halted_total offset 1h))
+        for: 1m
+        labels: { severity: warning }
+        annotations:
+          summary: "a job of {{ $labels.hub }} has halted; `roost job show` says why"
+      - alert: RoostBlocksDamaged
+        # The series appears with the first damaged block, which `increase` does not see.
+        expr: >-
+          increase(roost_file_store_damaged_total[1h]) > 0
+          or (roost_file_store_damaged_total > 0 unless roost_file_store_damaged_total offset 1h)
+        labels: { severity: warning }
+        annotations:
+          summary: "{{ $labels.instance }} found damaged blocks: check its disk and `roost files status`"
+      - alert: RoostFsyncSlow
+        expr: >-
+          histogram_quantile(0.99, rate(roost_log_sync_seconds_bucket[5m])) > 0.5
+          or histogram_quantile(0.99, rate(roost_file_store_sync_seconds_bucket[5m])) > 2.5
+        for: 5m
+        labels: { severity: warning }
+        annotations:
+          summary: "fsyncs of {{ $labels.instance }} are slow: check its disks"
+      - alert: RoostStoreUnhealthy
+        expr: roost_store_healthy == 0
+        for: 5m
+        labels: { severity: warning }
+        annotations:
+          summary: "the {{ $labels.store }} store of {{ $labels.instance }} is unhealthy; `roost cluster status` says why"
+      - alert: RoostDiskStalled
+        expr: max_over_time(roost_store_stall_seconds[5m]) > 4
+        labels: { severity: critical }
+        annotations:
+          summary: "a write to the {{ $labels.store }} store of {{ $labels.instance }} hung: check its disk"
+      - alert: RoostDataLost
+        expr: roost_store_lost_items > 0
+        for: 1m
+        labels: { severity: critical }
+        annotations:
+          summary: "{{ $labels.instance }} lacks {{ $labels.store }} that no reachable node has; `roost files status` names them"
+      - alert: RoostStoreDiskFull
+        expr: roost_store_free_bytes < 5e9 unless ignoring (store) roost_storage_free_bytes < 5e9
+        for: 5m
+        labels: { severity: warning }
+        annotations:
+          summary: "the disk of the {{ $labels.store }} store of {{ $labels.instance }} is almost full"

@@ -17,6 +17,7 @@ use super::Context;
 
 const ACTIVE: &str = "roost_jobs_active";
 const PAUSED: &str = "roost_jobs_paused";
+const HALTED: &str = "roost_jobs_halted_total";
 const TARGETS: &str = "roost_job_targets_total";
 const RECONCILED: &str = "roost_configuration_updates_total";
 
@@ -33,6 +34,7 @@ pub(super) fn describe_metrics() {
         "jobs that are queued or running, at the coordinator"
     );
     describe_gauge!(PAUSED, Unit::Count, "those of them that are paused");
+    describe_counter!(HALTED, Unit::Count, "rollouts that stopped themselves");
     describe_counter!(
         TARGETS,
         Unit::Count,
@@ -48,6 +50,10 @@ pub(super) fn describe_metrics() {
 pub(crate) fn set_active(hub: String, active: usize, paused: usize) {
     gauge!(ACTIVE, "hub" => hub.clone()).set(active as f64);
     gauge!(PAUSED, "hub" => hub).set(paused as f64);
+}
+
+pub(crate) fn rollout_halted(hub: &str) {
+    counter!(HALTED, "hub" => hub.to_owned()).increment(1);
 }
 
 /// Counts the targets that have ended between two readings of a share.

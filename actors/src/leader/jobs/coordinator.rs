@@ -12,7 +12,7 @@ use tokio::time::Instant;
 
 use crate::ask;
 use crate::leader::Leadership;
-use crate::node::jobs::{CATALOG, retried, set_active, targets_in};
+use crate::node::jobs::{CATALOG, retried, rollout_halted, set_active, targets_in};
 use crate::wire::error::{Refused, damaged};
 use crate::wire::jobs::{RemoveShare, SyncShares};
 
@@ -234,6 +234,7 @@ impl Coordinator {
         let (hub, job, counts) = (self.leadership.context.hub.label(), &after.id, after.counts);
         match &after.reason {
             Some(reason) if before.reason.is_none() => {
+                rollout_halted(&hub);
                 tracing::warn!(%hub, %job, reason, "a rollout has stopped")
             }
             _ if after.has_ended() => {
