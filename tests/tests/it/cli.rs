@@ -1,10 +1,12 @@
 //! The commands of `roost` as an operator types them, against the cluster: what they print, what they
 //! change, and what they say to wrong input.
 
+mod bulk_audit;
 mod c2d;
 mod ca;
 mod cluster;
 mod device;
+mod diagnose;
 mod files;
 mod method;
 mod monitor_events;

@@ -1,5 +1,6 @@
-//! `roost cluster status`, `verify`, `join`, `remove`, `healing`, `upgrade` and `key`
+//! `roost cluster status`, `verify`, `diagnose`, `join`, `remove`, `healing`, `upgrade` and `key`
 
+mod diagnose;
 mod healing;
 mod key;
 mod status;
@@ -19,6 +20,7 @@ Examples:
   roost cluster status                                 status 1 when something is wrong
   roost cluster status --may-stop 2 --wait             before node 2 is restarted
   roost cluster verify                                 are all replicas identical?
+  roost cluster diagnose                               an archive for a bug report
   roost cluster join --id 4 --address 10.0.0.4:7600    after node 4 was started
   roost cluster remove --id 2                          node 2 is dead or being retired
   roost cluster healing on --after 10m                 recreate the replicas of a dead node
@@ -42,6 +44,7 @@ pub(super) struct ClusterArgs {
 enum ClusterCommand {
     Status(status::StatusArgs),
     Verify(verify::VerifyArgs),
+    Diagnose(diagnose::DiagnoseArgs),
     Join(JoinArgs),
     Remove(RemoveArgs),
     Healing(healing::HealingArgs),
@@ -90,6 +93,7 @@ impl ClusterArgs {
         match self.command {
             ClusterCommand::Status(args) => args.execute().await,
             ClusterCommand::Verify(args) => args.execute().await,
+            ClusterCommand::Diagnose(args) => args.execute().await,
             ClusterCommand::Join(args) => args.execute().await,
             ClusterCommand::Remove(args) => args.execute().await,
             ClusterCommand::Healing(args) => args.execute().await,
