@@ -75,6 +75,7 @@ pub struct LaunchOptions {
     runtime: Option<ConsensusRuntime>,
     zone: Option<Zone>,
     disk_timeouts: DiskTimeouts,
+    placement_reserve_bytes: Option<u64>,
 }
 
 // === impl LaunchOptions ===
@@ -100,6 +101,13 @@ impl LaunchOptions {
         let timeouts = &mut self.disk_timeouts;
         timeouts.stall = settings.disk_stall_timeout.unwrap_or(timeouts.stall);
         timeouts.exit = settings.disk_exit_timeout.unwrap_or(timeouts.exit);
+self
+}
+
+    /// Sets [`NodeSettings::placement_reserve_bytes`](crate::NodeSettings::placement_reserve_bytes).
+    #[must_use]
+    pub fn placement_reserve_bytes(mut self, bytes: Option<u64>) -> LaunchOptions {
+        self.placement_reserve_bytes = bytes;
         self
     }
 }
@@ -327,6 +335,7 @@ impl Shared {
                 started: Instant::now(),
                 zone: options.zone,
                 stores: Stores::new(options.disk_timeouts),
+                placement_reserve_bytes: options.placement_reserve_bytes,
                 consensus: options.runtime,
                 lateness: Lateness::default(),
                 serving,

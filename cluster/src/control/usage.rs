@@ -26,7 +26,7 @@ const QUERY_TIMEOUT: Duration = Duration::from_secs(2);
 /// A disk counts as full when less than this share of it is free...
 const MIN_FREE_RATIO: f64 = 0.15;
 /// ...unless it could take all replicas of the fullest node and still have this many bytes free.
-const AMPLE_BYTES: f64 = (10u64 << 30) as f64;
+const DEFAULT_RESERVE_BYTES: u64 = 10 << 30;
 /// Replica size that adds one unit of weight. An idle, empty replica weighs one.
 const BYTES_PER_WEIGHT: f64 = (1u64 << 30) as f64;
 /// Events per second that add one unit of weight.
@@ -90,7 +90,7 @@ impl Shared {
             return;
         }
         let (nodes, stores) = tokio::join!(self.ask_usage(None), self.ask_stores(Check::Known));
-        let mut usage = summarize(&nodes);
+        let mut usage = summarize(&nodes, self.placement_reserve_bytes);
         usage.full.extend(stores.unwritable_nodes());
         if usage != self.meta_state().usage {
             // Without a quorum, the placement command that follows fails too and reports the error.
@@ -102,10 +102,11 @@ impl Shared {
 }
 
 /// Finds the full nodes and each hub's weight, which is that of its heaviest replica.
-fn summarize(nodes: &BTreeMap<NodeId, NodeUsage>) -> Usage {
+fn summarize(nodes: &BTreeMap<NodeId, NodeUsage>, reserve_bytes: Option<u64>) -> Usage {
     let mut usage = Usage::default();
     let held = |node: &NodeUsage| node.replicas.iter().map(|one| one.bytes).sum::<f64>();
-    let ample = AMPLE_BYTES + nodes.values().map(held).fold(0.0, f64::max);
+    let reserve = reserve_bytes.unwrap_or(DEFAULT_RESERVE_BYTES) as f64;
+    let ample = reserve + nodes.values().map(held).fold(0.0, f64::max);
     for (node, report) in nodes {
         if report.free_bytes < ample.min(report.disk_bytes * MIN_FREE_RATIO) {
             usage.full.insert(*node);
@@ -211,13 +212,14 @@ mod tests {
             disk_bytes: 100.0,
             replicas,
         };
-        let usage = summarize(&BTreeMap::from([
+        let nodes = BTreeMap::from([
             (
                 NodeId(1),
                 node(14.0, vec![replica(0, 0.5, 10.0), replica(1, 3.0, 200.0)]),
             ),
             (NodeId(2), node(16.0, vec![replica(1, 1.0, 0.0)])),
-        ]));
+        ]);
+        let usage = summarize(&nodes, None);
         assert_eq!(usage.weights, [(UnitId(1), 6)].into());
         assert_eq!(usage.full, [NodeId(1)].into());
 
@@ -226,7 +228,11 @@ mod tests {
             disk_bytes: 250e9,
             replicas: vec![replica(0, gibibytes, 0.0)],
         };
-        let full = |gibibytes| summarize(&[(NodeId(1), large_disk(gibibytes))].into()).full;
+        let full = |gibibytes| summarize(&[(NodeId(1), large_disk(gibibytes))].into(), None).full;
         assert_eq!([1.0, 100.0].map(|size| full(size).len()), [0, 1]);
+
+        let nodes = BTreeMap::from([(NodeId(1), node(14.0, Vec::new()))]);
+        let full = |reserve| summarize(&nodes, Some(reserve)).full.len();
+        assert_eq!([14, 15].map(full), [0, 1]);
     }
 }

@@ -88,7 +88,7 @@ pub struct Paint {
 
 /// Text with an optional colour.
 #[derive(Debug)]
-pub(crate) struct Painted<T> {
+pub struct Painted<T> {
     text: T,
     style: Option<Style>,
 }

@@ -9,6 +9,7 @@ use roost_model::file::FilePiece;
 use roost_model::{ByteSize, PartitionId, UnitId};
 
 /// Restores the files of a backup. Its methods do blocking I/O.
+#[derive(Debug)]
 pub struct FileRestore {
     storage: FileStorage,
     import: Option<Import>,

@@ -7,7 +7,7 @@ use serde::{Deserialize, Serialize};
 
 #[derive(Debug, Clone, Serialize, Deserialize)]
 #[serde(default, deny_unknown_fields)]
-pub(crate) struct AddressesConfig {
+pub struct AddressesConfig {
     /// Addresses outside of these are refused. With none, the node holds no address.
     pub networks: Vec<Network>,
     /// The socket on which `roost addresses` listens for the node. It creates a second one with `.2` appended.
