@@ -101,7 +101,7 @@ fmt: ## format the code
 
 lint: ## clippy on everything, warnings are errors
 	@$(SETUP) build
-	@$(CARGO) clippy --all-targets -- -D warnings
+	@scripts/clippy.sh
 
 clean-data: ## delete the development cluster's data (DATA=roost-data)
 	@scripts/clean-data.sh "$(DATA)"

@@ -9,4 +9,5 @@ export CARGO_TARGET_DIR=${CARGO_TARGET_DIR:-$ROOST_CACHE/target}
 ROCKSDB_LIB_DIR=$(scripts/build-rocksdb.sh)
 export ROCKSDB_LIB_DIR
 export ROCKSDB_STATIC=1
+export RUSTC_WORKSPACE_WRAPPER=${RUSTC_WORKSPACE_WRAPPER:-$PWD/scripts/rustc.sh}
 exec cargo "$@"

@@ -1,9 +1,8 @@
 #!/usr/bin/env bash
-# Runs a cargo command (build, test, check or clippy) in the development profile, which `make dev` and all tests share.
+# Runs a cargo command (build, test or check) in the development profile, which `make dev` and all tests share.
 set -euo pipefail
 cd "$(dirname "$0")/.."
 
-export RUSTC_WORKSPACE_WRAPPER=$PWD/scripts/rustc.sh
 # ntex declares Rust 1.97 but compiles with 1.95. Selecting fewer packages would change the features of dependencies,
 # and compile them again.
 exec scripts/cargo.sh "$1" --ignore-rust-version --workspace --no-default-features "${@:2}"

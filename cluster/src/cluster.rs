@@ -101,8 +101,8 @@ impl LaunchOptions {
         let timeouts = &mut self.disk_timeouts;
         timeouts.stall = settings.disk_stall_timeout.unwrap_or(timeouts.stall);
         timeouts.exit = settings.disk_exit_timeout.unwrap_or(timeouts.exit);
-self
-}
+        self
+    }
 
     /// Sets [`NodeSettings::placement_reserve_bytes`](crate::NodeSettings::placement_reserve_bytes).
     #[must_use]

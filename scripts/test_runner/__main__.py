@@ -41,7 +41,7 @@ class Run:
         self.environment |= {name: job.output.splitlines()[-1] for name, job in sdks.items() if job.passed}
 
     def build_and_test(self) -> None:
-        clippy = Job("clippy", [CARGO, "clippy", "--all-targets", "--keep-going", "--", "-D", "warnings"])
+        clippy = Job("clippy", ["scripts/clippy.sh"])
         options = ["--dev", "--tests", "--keep-going", "--message-format=json-render-diagnostics"]
         build = Job("build", ["scripts/build.sh", *options])
         self.phase("clippy and build", [clippy, build], 1)

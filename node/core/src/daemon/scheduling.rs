@@ -10,7 +10,7 @@ use nix::libc;
 use roost_cluster::NodeSettings;
 
 /// Applies `node.batch_scheduling`. A refusal by the kernel is only logged.
-pub fn apply(settings: &NodeSettings) {
+pub(crate) fn apply(settings: &NodeSettings) {
     if settings.batch_scheduling.unwrap_or(false)
         && let Err(error) = use_batch_policy()
     {

@@ -126,7 +126,11 @@ fn a_crate_imports_only_crates_on_floors_below_its_own() {
 fn modules_do_not_import_each_other_in_a_circle() {
     let mut offences = Vec::new();
     for (folder, imports) in arrows::product_imports() {
-        assert!(!imports.is_empty(), "the scan found no import in {folder}");
+        // The binary's crate is a single file.
+        assert!(
+            folder == "node" || !imports.is_empty(),
+            "the scan found no import in {folder}"
+        );
         offences.extend(arrows::circle_offences(&folder, imports));
     }
     assert!(

@@ -1,0 +1,12 @@
+#!/usr/bin/env bash
+# Runs clippy on all crates, and fails at the end if it has warned. Arguments go to cargo.
+set -euo pipefail
+
+# This script is also the compiler's wrapper. As with scripts/rustc.sh, its path keeps the results of checkouts apart,
+# which `cargo clippy` would share.
+[[ ${1:-} != *rustc ]] || exec clippy-driver "$@"
+
+cd "$(dirname "$0")/.."
+# With `-D warnings`, one warning would hide those of all crates above it.
+RUSTC_WORKSPACE_WRAPPER=$PWD/scripts/clippy.sh scripts/dev-cargo.sh check --all-targets --keep-going --color never "$@" 2>&1 |
+  awk '{ print } /^warning: .* generated [0-9]+ warning/ { warned = 1 } END { exit warned }'
