@@ -1,5 +1,7 @@
 //! The hubs of a node: one [`ActorSystem`] for each, started and stopped as the meta state says.
 
+mod file_health;
+
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
@@ -20,7 +22,7 @@ use crate::system::ActorSystem;
 use crate::wire::session::CloseReason;
 
 /// How often credentials are checked for expiry and gauges are set.
-const HOUSEKEEPING: Duration = Duration::from_secs(1);
+const HOUSEKEEPING_INTERVAL: Duration = Duration::from_secs(1);
 
 /// All hubs of the cluster, as one node serves them. Cheap to clone.
 #[derive(Debug, Clone)]
@@ -49,7 +51,7 @@ impl Hubs {
         Hubs::start_with_files(cluster, timings, connector, None)
     }
 
-    /// As [`Hubs::start`], for a node that stores files if it is given `files`.
+    /// Like [`Hubs::start`], with optional file storage.
     pub fn start_with_files(
         cluster: Cluster,
         timings: Timings,
@@ -57,7 +59,7 @@ impl Hubs {
         files: Option<FileStorage>,
     ) -> Hubs {
         if let Some(files) = &files {
-            tokio::spawn(erase_deleted_hubs(cluster.clone(), files.dir.clone()));
+            tokio::spawn(erase_deleted_hubs(cluster.clone(), files.clone()));
         }
         let node = Arc::new(NodeResources::new(connector, files));
         let first = ActorSystem::for_hub(cluster.first_hub(), timings.clone(), Arc::clone(&node));
@@ -68,7 +70,12 @@ impl Hubs {
             first,
             further: RwLock::default(),
         });
+        if let Some(storage) = inner.node.file_storage.clone() {
+            let hubs = Arc::downgrade(&inner);
+            cluster.monitor_store(Box::new(file_health::FileHealth { hubs, storage }));
+        }
         let hubs = Hubs { inner };
+        tokio::spawn(hubs.clone().close_sessions_when_disk_hangs());
         tokio::spawn(hubs.clone().start_new_hubs());
         tokio::spawn(hubs.clone().run_housekeeping());
         hubs
@@ -79,7 +86,7 @@ impl Hubs {
         self.inner.first.clone()
     }
 
-    /// A hub by its number, from the moment that it is in this node's meta state.
+    /// Returns the hub `id` if it is in this node's meta state, starting it if needed.
     pub fn get(&self, id: UnitId) -> Option<ActorSystem> {
         let inner = &self.inner;
         if id == inner.first.unit().id() {
@@ -100,20 +107,19 @@ impl Hubs {
         Some(system.clone())
     }
 
-    /// The hub that has this name or alias, in any case, with or without a port.
+    /// Looks up a hub by name or alias, ignoring case and any port.
     pub fn named(&self, host: &str) -> Option<ActorSystem> {
         let id = self.cluster().meta().borrow().hub_named(host)?;
         self.get(id)
     }
 
-    /// All hubs, by number.
+    /// Returns all hubs, sorted by id.
     pub fn all(&self) -> Vec<ActorSystem> {
         let mut ids = BTreeSet::from([self.inner.first.unit().id()]);
         ids.extend(self.cluster().meta().borrow().units.keys());
         ids.into_iter().filter_map(|id| self.get(id)).collect()
     }
 
-    /// The cluster underneath.
     pub fn cluster(&self) -> &Cluster {
         self.inner.first.cluster()
     }
@@ -121,6 +127,17 @@ impl Hubs {
     /// Ends this node's sessions in all hubs; their devices reconnect elsewhere.
     pub fn close_sessions(&self) {
         self.all().iter().for_each(ActorSystem::close_sessions);
+    }
+
+    /// Disconnects all devices, so that they reconnect to a node that can serve them.
+    async fn close_sessions_when_disk_hangs(self) {
+        let mut hung_disk = self.cluster().hung_disk();
+        while hung_disk.changed().await.is_ok() {
+            // A node that leads alone has nowhere to send them.
+            if hung_disk.borrow().is_some() && self.cluster().meta().borrow().nodes.len() > 1 {
+                self.close_sessions();
+            }
+        }
     }
 
     async fn start_new_hubs(self) {
@@ -144,7 +161,7 @@ impl Hubs {
 
     /// Expires sessions and sets gauges, with one timer for all hubs.
     async fn run_housekeeping(self) {
-        let mut tick = tokio::time::interval(HOUSEKEEPING);
+        let mut tick = tokio::time::interval(HOUSEKEEPING_INTERVAL);
         let mut published = BTreeSet::<String>::new();
         loop {
             tick.tick().await;

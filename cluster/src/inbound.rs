@@ -14,7 +14,7 @@ use self::hub_queue::HubQueue;
 use crate::backup;
 use crate::control::{
     addresses, bootstrap, clock_sync, divergence, failover, hosting, hub_admin, membership, moves,
-    removal, report, server_certificates, usage,
+    removal, report, server_certificates, store_reports, usage,
 };
 use crate::hub::reading::barrier;
 use crate::net::message_kinds;
@@ -67,7 +67,7 @@ impl Inbound {
         let Some(hubs) = &self.hubs else {
             return message.dispatch(&self.shared);
         };
-        // A stream that finds no room is dropped, and so reset.
+        // If the queue is full, a stream is dropped, which resets it.
         if let Some(Channel::Call(reply)) = hubs.push(message).map(|message| message.channel) {
             let refusal = Refused::new(Refused::OVERLOADED, "too many calls wait");
             reply.send(Err(refusal));
@@ -145,13 +145,13 @@ impl HubMessage {
     }
 }
 
-/// Holds the cluster weakly, too: a replica keeps the stream of its requests.
+/// Returns a lookup of each group's copy rate. It holds the cluster weakly, because a replica owns its request stream.
 fn rate_of(shared: &Arc<Shared>) -> impl Fn(GroupId) -> Option<u64> + use<> {
     let shared = Arc::downgrade(shared);
     move |group| moves::copy_rate(&*shared.upgrade()?, group)
 }
 
-/// Calls whose answers have to wait for something.
+/// Handles the calls that cannot be answered synchronously.
 async fn answer_slow_call(
     shared: &Arc<Shared>,
     from: NodeId,
@@ -172,6 +172,7 @@ async fn answer_slow_call(
             serve(payload, |call| divergence::answer(shared, from, call)).await
         }
         message_kinds::REPORT => serve(payload, |call| report::answer(shared, call)).await,
+        message_kinds::STORES => serve(payload, |call| store_reports::answer(shared, call)).await,
         message_kinds::SCRUB => serve(payload, |call| scrub::answer(shared, call)).await,
         message_kinds::FORK => serve(payload, |call| hub_rescue::answer(shared, call)).await,
         _ => {
@@ -199,7 +200,7 @@ fn on_hub_call(cluster: &Cluster, from: NodeId, kind: u8, payload: Bytes, reply:
     }
 }
 
-/// A stream that is dropped is reset, and the peer tries again or elsewhere.
+/// Dispatches a hub's stream. Dropping it resets it, and the peer retries here or elsewhere.
 fn on_hub_stream(cluster: &Cluster, from: NodeId, kind: u8, header: Bytes, stream: Stream) {
     let Ok((hub, kind, header)) = cluster.open_envelope(kind, header) else {
         return;

@@ -13,10 +13,12 @@ const MIN_DEFAULT_THREADS: usize = 2;
 #[derive(Debug, Clone)]
 pub struct ConsensusRuntime {
     handle: Handle,
-    _owner: Arc<Owner>,
+    /// One more thread, for the disk watchdog: a hung disk can block all threads that use RocksDB.
+    pub(crate) watchdog: Handle,
+    _owners: Arc<[Owner; 2]>,
 }
 
-/// Lets the runtime be dropped in a task.
+/// Shuts the runtime down without blocking, so that it can be dropped in a task.
 #[derive(Debug)]
 struct Owner(Option<Runtime>);
 
@@ -33,13 +35,20 @@ impl ConsensusRuntime {
             .thread_name("consensus")
             .enable_all()
             .build()?;
+        let watchdog = Builder::new_multi_thread()
+            .worker_threads(1)
+            .thread_name("watchdog")
+            .enable_time()
+            .build()?;
         Ok(ConsensusRuntime {
             handle: runtime.handle().clone(),
-            _owner: Arc::new(Owner(Some(runtime))),
+            watchdog: watchdog.handle().clone(),
+            _owners: Arc::new([Owner(Some(runtime)), Owner(Some(watchdog))]),
         })
     }
 
-    /// Calls `open` so that the sockets it opens are polled by these threads. The cluster's transport must be bound so.
+    /// Calls `open` so that the sockets it opens are polled by these threads. The cluster's transport must be bound
+    /// this way.
     pub fn within<T>(&self, open: impl FnOnce() -> T) -> T {
         let _entered = self.handle.enter();
         open()

@@ -1,4 +1,4 @@
-//! Tells whether a replica is level with its leader, in its rows and in the bytes of its files.
+//! Checks whether a replica has caught up with its leader, in both its tables and its file contents.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -6,17 +6,18 @@ use std::time::Duration;
 use roost_cluster::PartitionHandle;
 use tokio::time::{sleep, timeout};
 
+use super::health::after_next_pass;
 use crate::ask;
 use crate::node::{Context, ServeAtNode};
 use crate::wire::files::{CheckFileReplica, ReadAppliedIndex};
 use crate::wire::reply::ReplyPort;
 
-/// For a replica to catch up with its leader, and then for its repair to come to the newest file.
+/// Timeout for each of two steps: catching up with the leader, and repairing up to the newest file.
 const CHECK_TIMEOUT: Duration = Duration::from_secs(2);
 const POLL_INTERVAL: Duration = Duration::from_millis(20);
 
-/// Waits until the rows show all that was acknowledged before the call. Unlike a read at a follower, this works for a
-/// learner, and for any number of replicas.
+/// Waits until the replica has applied every write acknowledged before the call. Unlike a follower read, this works for
+/// a learner, and for any number of replicas.
 pub(super) async fn catch_up(context: &Arc<Context>, replica: &PartitionHandle) -> Option<()> {
     let level = async {
         let index = ask::leader(context, replica.id(), ReadAppliedIndex, CHECK_TIMEOUT)
@@ -38,11 +39,8 @@ impl ServeAtNode for CheckFileReplica {
             let replica = node.hub.partition(partition)?;
             catch_up(&node, &replica).await?;
             let newest = replica.reader().file_marks().ok()?.last_etag;
-            let mut progress = node.files.progress.subscribe();
-            let reached = progress
-                .wait_for(|all| all.get(&partition).is_some_and(|one| one.checked >= newest));
-            let all = timeout(CHECK_TIMEOUT, reached).await.ok()?.ok()?;
-            Some(all.get(&partition)?.missing)
+            let progress = after_next_pass(&node, partition, CHECK_TIMEOUT).await;
+            (progress.checked >= newest).then_some(progress.missing)
         };
         context.spawn(async move { reply.send(check.await) });
     }

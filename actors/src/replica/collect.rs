@@ -1,4 +1,4 @@
-//! Frees the bytes that no row names: those of files that are gone, and blocks that were never listed.
+//! Garbage collection of unreferenced content: deleted files, and blocks that were never committed.
 
 use std::collections::BTreeSet;
 use std::io;
@@ -8,10 +8,10 @@ use roost_model::file::{FileContent, UploadId};
 use roost_partition::{PartitionError, Reader};
 use tokio::time::Instant;
 
-use super::Replica;
 use super::check::catch_up;
+use super::{Replica, folder};
 
-/// A walk over all folders takes at most one part in so many of the time.
+/// Between scans of all folders, wait this multiple of the time that the last scan took.
 const WALK_DUTY_CYCLE: u32 = 30;
 /// A walk is repeated after this time even if nothing was released: a slow write may have ended after the last one.
 const WALK_INTERVAL: Duration = Duration::from_secs(3600);
@@ -20,22 +20,24 @@ const TRIM_INTERVAL: Duration = Duration::from_secs(2);
 #[derive(Default)]
 pub(super) struct Collector {
     last_walk: Option<Walk>,
-    /// Uploads that have a file, and may have further blocks.
+    /// Committed uploads that may still have unused blocks.
     untrimmed: BTreeSet<UploadId>,
     last_trim: Option<Instant>,
+    /// How often the hub's folder had been adopted before the last walk.
+    adoptions: u64,
 }
 
 #[derive(Clone, Copy)]
 struct Walk {
-    /// The partition's count of releases before it.
+    /// The partition's release counter when the scan began.
     releases: u64,
     ended: Instant,
     took: Duration,
 }
 
-/// What the rows need of an upload's bytes.
+/// The part of an upload's content that is still referenced.
 enum Need {
-    /// It is open.
+    /// The upload is still open.
     Everything,
     Only(FileContent),
     Nothing,
@@ -57,6 +59,10 @@ impl Collector {
             .file_marks()
             .map_err(io::Error::other)?
             .releases;
+        let adoptions = replica.context.files.requests.borrow().adoptions;
+        if std::mem::replace(&mut self.adoptions, adoptions) != adoptions {
+            self.last_walk = None;
+        }
         let is_due = self
             .last_walk
             .is_none_or(|last| match last.releases == releases {
@@ -80,7 +86,7 @@ impl Collector {
         self.trim(replica, uploads).await
     }
 
-    /// Needs no read barrier: this replica has applied each upload's commit, and what follows an upload's end is final.
+    /// Frees unused blocks. Needs no read barrier: each commit is applied here, and a finished upload cannot change.
     async fn trim(&mut self, replica: &Replica, uploads: Vec<UploadId>) -> io::Result<()> {
         if uploads.is_empty() || replica.context.files.is_held() {
             return Ok(());
@@ -101,27 +107,37 @@ impl Collector {
         Ok(())
     }
 
-    /// The folders are listed before the read barrier. An upload's start is committed before its first block is
-    /// written, so the rows then know every listed upload that is still needed.
+    /// Removes unreferenced uploads. Folders are listed before the read barrier: an upload's start commits before its
+    /// first block is written, so after the barrier the tables contain every listed upload that is still needed.
     async fn walk(&mut self, replica: &Replica, releases: u64) -> io::Result<()> {
         let (partition, begun) = (replica.handle.id(), Instant::now());
         let uploads = replica.store.uploads(partition).await?;
         let mut took = begun.elapsed();
         if !uploads.is_empty() {
+            let uploads = Vec::from_iter(uploads.into_iter().map(|(upload, _)| upload));
+            if self.last_walk.is_none() {
+                // Before catching up, the rows may still name files that were deleted while this node was down.
+                classify(replica, uploads.clone()).await?;
+            }
             if catch_up(&replica.context, &replica.handle).await.is_none() {
                 return Ok(());
             }
             let begun = Instant::now();
-            let uploads = uploads.into_iter().map(|(upload, _)| upload).collect();
-            let needs = replica.read(move |reader| needs(reader, uploads)).await?;
+            let (unneeded, inherited) = classify(replica, uploads).await?;
             took += begun.elapsed();
-            for (upload, need) in needs {
+            if let Some(folder) = &replica.context.files.folder
+                && inherited > 0
+                && self.last_walk.is_none()
+            {
+                let list = folder.inherited_list(partition);
+                tracing::warn!(uploads = inherited, list = %list.display(),
+"keeping uploads that were in the folder before and that this hub does not know; delete the list to free them");
+            }
+            for upload in unneeded {
                 if replica.context.files.is_held() {
                     return Ok(());
                 }
-                if let Need::Nothing = need {
-                    replica.store.remove_upload(partition, upload).await?;
-                }
+                replica.store.remove_upload(partition, upload).await?;
             }
         }
         let ended = Instant::now();
@@ -134,7 +150,24 @@ impl Collector {
     }
 }
 
-/// Reads the upload before its file, because only an open upload can become one.
+/// Takes ownership of the uploads that a row names. Returns those that may be freed, and how many are kept as inherited.
+async fn classify(replica: &Replica, uploads: Vec<UploadId>) -> io::Result<(Vec<UploadId>, usize)> {
+    let mut named = Vec::new();
+    let mut unnamed = Vec::new();
+    for (upload, need) in replica.read(move |reader| needs(reader, uploads)).await? {
+        match need {
+            Need::Nothing => unnamed.push(upload),
+            Need::Everything | Need::Only(_) => named.push(upload),
+        }
+    }
+    let inherited = folder::inherited(&replica.context, replica.handle.id(), named).await?;
+    let kept = unnamed
+        .extract_if(.., |upload| inherited.contains(upload))
+        .count();
+    Ok((unnamed, kept))
+}
+
+/// Returns what to keep of each upload. Reads the upload before its file, as only an open upload can become a file.
 fn needs(reader: &Reader, uploads: Vec<UploadId>) -> Result<Vec<(UploadId, Need)>, PartitionError> {
     let need = |id| {
         if reader.upload(id)?.is_some_and(|upload| !upload.is_finished) {

@@ -7,6 +7,7 @@ use futures::future::join_all;
 use roost_files::FileStore;
 use roost_model::{NodeId, PartitionId};
 
+use super::folder;
 use crate::ask;
 use crate::node::Context;
 use crate::wire::files::{CheckFileReplica, FilterOpenUploads, MissingFiles, ReadFileUsage};
@@ -42,17 +43,24 @@ fn placed(context: &Context, partition: PartitionId) -> Vec<NodeId> {
     meta.replicas(context.hub.id(), partition).to_vec()
 }
 
-/// Asks for the open uploads first: any other has its last commit among those that the replicas then vouch for.
+/// Frees closed uploads once all replicas have every file. Open uploads are queried first, so that the replica checks
+/// cover the last commit of every closed one.
 async fn hand_off(context: &Arc<Context>, store: &FileStore, partition: PartitionId) -> Option<()> {
     let uploads = store.uploads(partition).await.ok()?;
     let uploads = Vec::from_iter(uploads.into_iter().map(|(upload, _)| upload));
+    let inherited = folder::inherited(context, partition, Vec::new())
+        .await
+        .ok()?;
     let mut closed = Vec::new();
     for page in uploads.chunks(UPLOADS_PER_REQUEST) {
         let request = FilterOpenUploads(page.to_vec());
         let open = ask::leader(context, partition, request, LEADER_TIMEOUT)
             .await
             .ok()?;
-        closed.extend(page.iter().filter(|upload| !open.contains(upload)));
+        closed.extend(
+            page.iter()
+                .filter(|upload| !open.contains(upload) && !inherited.contains(upload)),
+        );
     }
     for node in placed(context, partition) {
         let missing = check(context, partition, node).await?;
@@ -83,7 +91,7 @@ async fn check(
     answer.await.ok().flatten()
 }
 
-/// Names the first of these replicas that lacks files which a reachable node has, or cannot tell.
+/// Describes the first of `replicas` that lacks files which a reachable node has, or whose state is unknown.
 pub(crate) async fn describe_incomplete(
     context: Arc<Context>,
     replicas: Vec<(PartitionId, NodeId)>,

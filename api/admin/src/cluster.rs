@@ -19,7 +19,7 @@ pub struct ReplicaChecksums {
     pub replicas: BTreeMap<u64, Option<String>>,
 }
 
-/// A node that is to join the cluster.
+/// A node to add to the cluster.
 #[derive(Debug, Clone, Serialize, Deserialize, ToSchema)]
 pub struct JoinNode {
     /// Unique in the cluster, and never used by another node before; at least 1.
@@ -33,7 +33,7 @@ pub struct JoinNode {
 /// The result of an upgrade.
 #[derive(Debug, Clone, Copy, Serialize, Deserialize, ToSchema)]
 pub struct ClusterLevel {
-    /// The level at which the cluster works.
+    /// The cluster's current level.
     pub level: u8,
 }
 
@@ -68,5 +68,26 @@ pub struct ClusterKey {
 impl fmt::Debug for ClusterKey {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.debug_struct("ClusterKey").finish_non_exhaustive()
+    }
+}
+
+/// The result of verifying all replicas of a partition.
+#[derive(Debug, Clone, Serialize, Deserialize, ToSchema)]
+#[non_exhaustive]
+pub struct Verification {
+    #[serde(flatten)]
+    pub checksums: ReplicaChecksums,
+    /// What is wrong with the data outside the tables, such as missing files.
+    #[serde(default)]
+    pub problems: Vec<String>,
+}
+
+impl Verification {
+    /// Combines the checksums of the tables with the problems of the other stores.
+    pub fn new(checksums: ReplicaChecksums, problems: Vec<String>) -> Self {
+        Self {
+            checksums,
+            problems,
+        }
     }
 }

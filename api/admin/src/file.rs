@@ -12,7 +12,7 @@ use utoipa::ToSchema;
 #[serde(rename_all = "camelCase")]
 pub struct File {
     pub name: String,
-    /// Where a policy reads it with the Blob protocol.
+    /// Its URL for reads with the Blob protocol and a policy's credential.
     pub url: String,
     pub size_in_bytes: u64,
     pub etag: String,
@@ -56,7 +56,7 @@ pub struct FilePage {
     pub next: Option<String>,
 }
 
-/// The totals of a hub's files, and whether they are safe.
+/// The totals and the replication state of a hub's files.
 #[derive(Debug, Clone, Default, Serialize, Deserialize, ToSchema)]
 #[serde(rename_all = "camelCase")]
 pub struct FileStatus {
@@ -83,9 +83,9 @@ pub struct FileObjectStoreStatus {
     pub endpoint: String,
     /// The size of the files that are in an object store.
     pub bytes: u64,
-    /// Files that wait for their copy.
+    /// Files that have not been copied yet.
     pub uncopied_files: u64,
-    /// Notifications that wait for a copy.
+    /// Notifications withheld until their file is copied.
     pub withheld_notifications: u64,
     pub is_paused: bool,
     /// Null while copies succeed.
@@ -103,4 +103,23 @@ pub struct FileReplicaStatus {
     pub repairable_files: Option<u64>,
     /// Missing files that no reachable node has; null likewise.
     pub unavailable_files: Option<u64>,
+}
+
+/// A [`FileStatus`] with the names of lost files.
+#[derive(Debug, Clone, Serialize, Deserialize, ToSchema)]
+#[serde(rename_all = "camelCase")]
+#[non_exhaustive]
+pub struct FileReport {
+    #[serde(flatten)]
+    pub status: FileStatus,
+    /// The files that no reachable node has, at most 1,000 for each partition.
+    #[serde(default)]
+    pub lost_files: Vec<String>,
+}
+
+impl FileReport {
+    /// Combines the totals with the names of lost files.
+    pub fn new(status: FileStatus, lost_files: Vec<String>) -> Self {
+        Self { status, lost_files }
+    }
 }

@@ -7,7 +7,7 @@
 //! ```
 //!
 //! The command line also talks to nodes of earlier and later releases. So a field that a release has added has a
-//! default, and unknown fields of an answer are ignored. The fields of requests are optional even where they are
+//! default, and unknown fields of a response are ignored. The fields of requests are optional even where they are
 //! required, so that the server can name the one that is missing.
 
 mod address;
@@ -30,8 +30,10 @@ mod stream;
 
 pub use address::{AddressMove, AddressStatus};
 pub use certificate::{CertificateAuthority, HubCertificate, NewHubCertificate, RevocationList};
-pub use cluster::{ClusterKey, ClusterLevel, Healing, HealingChange, JoinNode, ReplicaChecksums};
-pub use file::{File, FileObjectStoreStatus, FilePage, FileReplicaStatus, FileStatus};
+pub use cluster::{
+    ClusterKey, ClusterLevel, Healing, HealingChange, JoinNode, ReplicaChecksums, Verification,
+};
+pub use file::{File, FileObjectStoreStatus, FilePage, FileReplicaStatus, FileReport, FileStatus};
 pub use hub::{Ceiling, CeilingChanges, Ceilings, CreatedHub, HubStatus, NewHub};
 pub use hub_move::{AcceptedMove, HubMove, MovePhase, MoveProgress};
 pub use login::MqttLogin;

@@ -1,15 +1,18 @@
 //! The audit log: a line for every request that changes a hub or the cluster.
 //!
 //! ```text
-//!  dispatch ─ begin_action ─► guard: by whom ─► handler: what the path does not say ─► a line
+//!  dispatch ─ begin_action ─► guard adds the caller ─► handler adds details ─► log line
 //! ```
 //!
-//! All lines have the target `audit`. Daily traffic (telemetry, messages, twins, methods, checkpoints) writes none.
-//! Neither do reads, except those of a policy's keys, and backups and exports, which contain every device's.
+//! All lines have the target `audit`. Routine traffic (telemetry, messages, twins, methods, checkpoints) is not
+//! audited. Reads are audited only if they expose keys: those of a policy, backups and exports.
+
+mod items;
 
 use std::sync::atomic::{AtomicBool, Ordering};
 
 use actix_web::{HttpMessage, HttpRequest, web};
+use roost_actors::client::HubClient;
 use roost_edge::{Edge, Principal};
 use roost_model::ErrorCode;
 use roost_monitor::{Change, Monitor};
@@ -18,20 +21,24 @@ use crate::error::{ApiError, ERROR_CODE_HEADER, REQUEST_ID_HEADER};
 use crate::headers::peer;
 use crate::respond::Answer;
 use crate::state::Shared;
+pub(crate) use items::{ChangedItem, Effect, PendingItems};
 
-/// Characters of a name in a line.
-const LONGEST: usize = 256;
-/// Characters of the details in a line.
-const LONGEST_DETAILS: usize = 4096;
+/// The action of the records that list the items for which a bulk change's own record has no room.
+const PART_ACTION: &str = "bulk change";
 
-/// One for the process, as its log is.
+/// Longer names are truncated in the log.
+const MAX_NAME_CHARS: usize = 256;
+/// Longer details are truncated in the log.
+const MAX_DETAILS_CHARS: usize = 4096;
+
+/// Global, because the process has a single log.
 static LOG_IS_FULL: AtomicBool = AtomicBool::new(false);
 
-/// A change that is asked for, as its line will tell it. It travels with the request.
+/// The audit record of a requested change, stored in the request's extensions.
 #[derive(Debug, Clone)]
 pub(crate) struct Record {
     action: &'static str,
-    /// Of the identity, policy, authority, group or node.
+    /// The name of the affected identity, policy, CA, group or node.
     name: String,
     /// New values, granted permissions and the like; never a secret.
     details: Option<String>,
@@ -41,8 +48,10 @@ pub(crate) struct Record {
     by: Option<String>,
     peer: String,
     counts: Option<Counts>,
+    /// The items of a bulk change, which become its details.
+    items: Vec<ChangedItem>,
     is_operators: bool,
-    /// Known once the record has left its request.
+    /// Set by [`Record::take`].
     feed: Option<Feed>,
 }
 
@@ -50,23 +59,31 @@ pub(crate) struct Record {
 #[derive(Debug, Clone)]
 struct Feed {
     monitor: Monitor,
-    /// Of the changed hub; of the first one for a change of the cluster.
+    /// The edge of the changed hub, or of the first hub for a cluster-wide change.
     edge: Edge,
     of_cluster: bool,
+}
+
+/// Creates the audit records of import jobs, which have no request.
+#[derive(Debug, Clone, Default)]
+pub(crate) struct JobAudit {
+    monitor: Monitor,
+    /// The node's edge. Without it, records go only to the log.
+    edge: Option<Edge>,
 }
 
 /// The policy or device whose credential was accepted, kept with every request.
 #[derive(Debug)]
 pub(crate) struct Accepted(pub(crate) String);
 
-/// How the parts of a change came out that has many.
+/// The outcome counts of a bulk change.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 struct Counts {
     succeeded: u64,
     failed: u64,
 }
 
-/// Writes the line at the end, also when the client goes away before it has its answer.
+/// A guard that writes the audit line, even if the client disconnects before the response.
 pub(crate) struct Pending(HttpRequest);
 
 /// Why a change was not made.
@@ -77,8 +94,7 @@ struct Refused {
     reason: Option<String>,
 }
 
-/// Refuses or admits again the requests that write an audit line. The process calls it when its log has no room for
-/// more of them.
+/// Sets whether the audit log is full. While it is, audited requests are refused.
 pub fn set_audit_log_full(is_full: bool) {
     LOG_IS_FULL.store(is_full, Ordering::Relaxed);
 }
@@ -92,10 +108,44 @@ pub(crate) fn check_room() -> Result<(), ApiError> {
     Err(ApiError::new(ErrorCode::ServiceUnavailable, text))
 }
 
+// === impl JobAudit ===
+
+impl JobAudit {
+    pub(crate) fn new(edge: Edge) -> Self {
+        Self {
+            monitor: Monitor::default(),
+            edge: Some(edge),
+        }
+    }
+
+    /// Lists the items that a job has changed.
+    pub(crate) fn write(&self, hub: &HubClient, job: &str, items: &[ChangedItem]) {
+        let mut edges = self.edge.iter().flat_map(Edge::all_hubs);
+        let edge = edges.find(|edge| edge.unit().id() == hub.unit().id());
+        let record = Record {
+            action: "import job",
+            name: String::new(),
+            details: None,
+            hub: Some(hub.unit().label()),
+            by: Some(format!("job {job}")),
+            peer: String::new(),
+            counts: None,
+            items: Vec::new(),
+            is_operators: false,
+            feed: edge.map(|edge| Feed {
+                monitor: self.monitor.clone(),
+                edge,
+                of_cluster: false,
+            }),
+        };
+        record.write_items(items);
+    }
+}
+
 // === impl Record ===
 
 impl Record {
-    /// Notes what a request is about to change.
+    /// Attaches an audit record for `action` to the request.
     pub(crate) fn begin_action(request: &HttpRequest, action: &'static str, name: &str) -> Pending {
         let record = Record {
             action,
@@ -105,6 +155,7 @@ impl Record {
             by: None,
             peer: peer(request),
             counts: None,
+            items: Vec::new(),
             is_operators: false,
             feed: None,
         };
@@ -112,7 +163,7 @@ impl Record {
         Pending(request.clone())
     }
 
-    /// Notes whose credential was accepted: a policy's, or that of the device in the path.
+    /// Records the authenticated caller: a policy, or the device in the path.
     pub(crate) fn set_caller(request: &HttpRequest, principal: Option<&Principal>, device: &str) {
         let by = match principal {
             Some(principal) => format!("policy {}", principal.policy),
@@ -122,33 +173,60 @@ impl Record {
         request.extensions_mut().insert(Accepted(by));
     }
 
-    /// Notes that the route is the operator's: unless a hub is named, the change is one of the cluster.
+    /// Marks an operator route, whose change is cluster-wide unless a hub is named.
     pub(crate) fn set_operators(request: &HttpRequest) {
         update_record(request, |record| record.is_operators = true);
     }
 
-    /// Notes the hub that is changed.
     pub(crate) fn set_hub(request: &HttpRequest, hub: &str) {
         update_record(request, |record| record.hub = Some(hub.to_owned()));
     }
 
-    /// Notes what the path does not say.
+    /// Records the name of the affected object, for routes whose path does not contain it.
     pub(crate) fn set_subject(request: &HttpRequest, name: &str) {
         update_record(request, |record| record.name = shortened(name));
     }
 
-    /// Notes the new values. They must contain no secret.
+    /// Records the new values. They must contain no secret.
     pub(crate) fn set_details(request: &HttpRequest, details: &str) {
-        let details = details.chars().take(LONGEST_DETAILS).collect();
+        let details = details.chars().take(MAX_DETAILS_CHARS).collect();
         update_record(request, |record| record.details = Some(details));
     }
 
-    /// Notes how many parts of the change were made.
+    /// Records how many items of a bulk change succeeded and failed.
     pub(crate) fn set_counts(request: &HttpRequest, succeeded: usize, failed: usize) {
         let (succeeded, failed) = (succeeded as u64, failed as u64);
         update_record(request, |record| {
             record.counts = Some(Counts { succeeded, failed });
         });
+    }
+
+    /// Records the items of a bulk change. Call it before the change too, in case the client disconnects.
+    pub(crate) fn set_items(request: &HttpRequest, items: Vec<ChangedItem>) {
+        update_record(request, |record| record.items = items);
+    }
+
+    /// Sets the items that [`Record::end`] lists.
+    pub(crate) fn with_items(self, items: Vec<ChangedItem>) -> Self {
+        Self { items, ..self }
+    }
+
+    /// Lists the finished items of a change that is still running.
+    pub(crate) fn write_items(&self, items: &[ChangedItem]) {
+        self.write_parts(items::lists(items), "done");
+    }
+
+    fn write_parts(&self, lists: Vec<String>, result: &'static str) {
+        for list in lists {
+            let part = Record {
+                action: PART_ACTION,
+                name: self.action.to_owned(),
+                details: Some(list),
+                counts: None,
+                ..self.clone()
+            };
+            part.write_line(result, None, None);
+        }
     }
 
     /// Takes the record out of the request, for a task that outlives the handler and writes the line itself.
@@ -158,7 +236,7 @@ impl Record {
         Some(record)
     }
 
-    /// None for a stranger's request that names no hub.
+    /// Returns the feed for this record, or `None` for an unauthenticated request that names no hub.
     fn feed(&self, request: &HttpRequest) -> Option<Feed> {
         let shared = request.app_data::<web::Data<Shared>>()?;
         let node = &shared.state.edge;
@@ -172,14 +250,11 @@ impl Record {
         })
     }
 
-    /// The line for a change that goes on after its answer has begun. `broken`: why it did not come to its end.
+    /// Writes the line for a change with a streamed response. `broken` is the reason if the change was aborted.
     pub(crate) fn end(mut self, succeeded: u64, failed: u64, broken: Option<&str>) {
         self.counts = Some(Counts { succeeded, failed });
-        self.write(
-            broken.map_or_else(|| self.result(), |_| "broken off"),
-            None,
-            broken,
-        );
+        let result = broken.map_or_else(|| self.result(), |_| "broken off");
+        self.write(result, None, broken);
     }
 
     fn result(&self) -> &'static str {
@@ -190,7 +265,16 @@ impl Record {
         }
     }
 
-    fn write(&self, result: &'static str, refused: Option<&Refused>, reason: Option<&str>) {
+    fn write(mut self, result: &'static str, refused: Option<&Refused>, reason: Option<&str>) {
+        let mut lists = items::lists(&std::mem::take(&mut self.items));
+        if let Some(last) = lists.pop() {
+            self.write_parts(lists, result);
+            self.details = Some(last);
+        }
+        self.write_line(result, refused, reason);
+    }
+
+    fn write_line(&self, result: &'static str, refused: Option<&Refused>, reason: Option<&str>) {
         let reason = refused
             .and_then(|refused| refused.reason.as_deref())
             .or(reason);
@@ -236,12 +320,23 @@ impl Record {
 impl Pending {
     /// Writes the line, unless a task has taken the record.
     pub(crate) fn answered(self, answer: &Answer) {
-        let Some(record) = Record::take(&self.0) else {
+        let Some(mut record) = Record::take(&self.0) else {
             return;
         };
         match Refused::of(answer) {
-            None => record.write(record.result(), None, None),
+            None => {
+                let result = record.result();
+                record.write(result, None, None);
+            }
             Some(refused) => {
+                // Without counts, the request failed as a whole and the items are only those requested.
+                if record.counts.is_none() {
+                    let number = refused.number.unwrap_or_default();
+                    let requested = std::mem::take(&mut record.items).into_iter();
+                    record.items = requested
+                        .filter_map(|item| item.after_failure(number))
+                        .collect();
+                }
                 let result = match record.counts {
                     Some(_) => record.result(),
                     None => "refused",
@@ -255,7 +350,7 @@ impl Pending {
 impl Drop for Pending {
     fn drop(&mut self) {
         if let Some(record) = Record::take(&self.0) {
-            let reason = "the client went away before it was answered";
+            let reason = "the client disconnected before the response";
             record.write("unknown", None, Some(reason));
         }
     }
@@ -297,7 +392,7 @@ fn update_record(request: &HttpRequest, note: impl FnOnce(&mut Record)) {
 }
 
 fn shortened(name: &str) -> String {
-    name.chars().take(LONGEST).collect()
+    name.chars().take(MAX_NAME_CHARS).collect()
 }
 
 #[cfg(test)]

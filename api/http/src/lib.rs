@@ -7,7 +7,7 @@
 //!           log       with their permissions
 //! ```
 //!
-//! Every refusal is an `ApiError`, and takes its form in `error`, nowhere else.
+//! Every refusal is an `ApiError`, and only the `error` module formats it.
 
 mod admin;
 mod audit;
@@ -59,5 +59,5 @@ pub use openapi::openapi;
 pub use probes::{Probes, serve_probes, serve_probes_within};
 pub use server::{ServerHandle, StartError, serve};
 pub use state::HttpState;
-pub use transfer_jobs::run_transfer_jobs;
+pub use transfer_jobs::{run_audited_transfer_jobs, run_transfer_jobs};
 pub use tunnel::WebSocketTunnels;

@@ -9,8 +9,9 @@
 
 use std::sync::Arc;
 
-use roost_model::{Level, NodeId, PartitionId, UnitId};
-use roost_partition::{BackupRow, Partition, PartitionBackup, Position, invariant};
+use roost_model::document::RestoreGrace;
+use roost_model::{Level, NodeId, PartitionId, Timestamp, UnitId};
+use roost_partition::{BackupRow, Partition, PartitionBackup, Position, invariant, suspend_jobs};
 use tokio::runtime::Handle;
 
 use super::RecoveryError;
@@ -26,9 +27,9 @@ use crate::replica::raft::encoding::voters_bytes;
 use crate::shared::{Cluster, Shared};
 
 /// A restore stops before it leaves the node less free space than this.
-const LEAST_FREE_BYTES: u64 = 256 << 20;
+const MIN_FREE_BYTES: u64 = 256 << 20;
 
-/// A restore into the running cluster. Dropped before its commit, it has every node erase what was written.
+/// A restore into the running cluster. Dropping it before the commit makes every node erase what was written.
 #[derive(Debug)]
 pub struct HubRestore {
     cluster: Cluster,
@@ -68,20 +69,20 @@ impl HubRestore {
         self.unit
     }
 
-    /// Blocks on the disk.
+    /// Writes rows of a partition. Blocks on disk I/O.
     ///
     /// # Errors
     /// A row is damaged, the disk is nearly full, or the database fails.
     pub fn write(&self, partition: PartitionId, rows: &[BackupRow]) -> Result<(), RecoveryError> {
         let shared = self.cluster.shared();
-        if shared.storage.log.free_bytes()? < LEAST_FREE_BYTES {
+        if shared.storage.log.free_bytes()? < MIN_FREE_BYTES {
             return Err(RecoveryError::NoRoom(shared.me));
         }
         let group = partition_group(self.unit, partition);
         Ok(self.writer.write(&shared.storage.state, group, rows)?)
     }
 
-    /// Forgets what was written of a partition. Blocks on the disk.
+    /// Deletes the rows written for a partition. Blocks on disk I/O.
     ///
     /// # Errors
     /// The database fails.
@@ -97,11 +98,11 @@ impl HubRestore {
     /// addresses are left to [`Cluster::add_address`].
     ///
     /// # Errors
-    /// A partition is not whole, or as [`HubRestore::begin`]. The cluster has no new hub then, unless the meta group
+    /// A partition is incomplete, or as [`HubRestore::begin`]. The cluster has no new hub then, unless the meta group
     /// was lost while it wrote the commit.
     pub async fn commit(
         self,
-        hub: HubRecord,
+        mut hub: HubRecord,
         partitions: Vec<PartitionBackup>,
     ) -> Result<UnitId, RecoveryError> {
         let (cluster, unit) = (&self.cluster, self.unit);
@@ -109,11 +110,17 @@ impl HubRestore {
         shared.record_usage().await;
         let restored = plan(shared, &hub)?;
         let (node, placement) = (shared.clone(), restored.placement.clone());
-        let forks = blocking::run(move || fork_all(&node, unit, &partitions, &placement)).await??;
+        let backed_up_at = hub.at;
+        let forks =
+            blocking::run(move || fork_all(&node, unit, &partitions, &placement, backed_up_at))
+                .await??;
         for (id, fork) in (0..).map(PartitionId).zip(forks) {
             let mut log = hosting::log_of(shared, partition_group(unit, id))?;
             log.continue_after(fork, shared.me).await?;
         }
+        let grace = RestoreGrace::starting_at(shared.time.now());
+        let has_grace = shared.meta_state().level >= Level::HEALTH;
+        Arc::make_mut(&mut hub.documents).set_grace(has_grace.then_some(grace));
         for (key, document) in hub.documents.iter() {
             let stage = RestoreCommand::Stage(unit, key.clone(), document.clone());
             cluster.change_hubs(MetaCommand::Restore(stage)).await?;
@@ -155,12 +162,13 @@ fn plan(shared: &Shared, hub: &HubRecord) -> Result<RestoredUnit, HubAdminError>
     Ok(restored)
 }
 
-/// Gives the position of each partition. All of it is on disk when this returns.
+/// Forks and flushes all partitions, and returns their positions.
 fn fork_all(
     shared: &Arc<Shared>,
     unit: UnitId,
     partitions: &[PartitionBackup],
     placement: &[Vec<NodeId>],
+    backed_up_at: Timestamp,
 ) -> Result<Vec<Position>, RecoveryError> {
     let (state, now) = (&shared.storage.state, shared.time.now());
     let mut forks = Vec::new();
@@ -171,6 +179,12 @@ fn fork_all(
         partition
             .ok_or_else(|| inconsistent("it is missing".to_owned()))?
             .finish_restore(state, group)?;
+        suspend_jobs(
+            state,
+            group,
+            &(backed_up_at..now),
+            shared.meta_state().level,
+        )?;
         let voters = nodes.iter().chain([&shared.me]).map(|node| node.get());
         forks.push(roost_partition::fork(
             state,

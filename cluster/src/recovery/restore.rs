@@ -1,10 +1,12 @@
-//! From the rows of a backup to a node's data folder.
+//! Restores a backup into a node's data folder.
 
 use std::collections::BTreeSet;
 use std::path::Path;
+use std::sync::Arc;
 
-use roost_model::{NodeId, PartitionId, Timestamp, UnitId};
-use roost_partition::{BackupRow, Partition, PartitionBackup};
+use roost_model::document::RestoreGrace;
+use roost_model::{Level, NodeId, PartitionId, Timestamp, UnitId};
+use roost_partition::{BackupRow, Partition, PartitionBackup, suspend_jobs};
 
 use super::RecoveryError;
 use super::founding::{Founding, Roster};
@@ -16,7 +18,7 @@ use crate::ids::partition_group;
 use crate::meta::{AddressCommand, Healing, MetaCommand, MetaRejection, MetaState, Topology};
 use crate::replica::storage::{LOG, STATE, switch};
 
-/// A restore that is under way. Its methods block on the disk; dropped before its commit, it leaves nothing behind.
+/// A restore in progress. Its methods block on the disk; dropped before its commit, it leaves nothing behind.
 #[derive(Debug)]
 pub struct Restore {
     founding: Founding,
@@ -49,7 +51,7 @@ impl Restore {
         Ok(self.writer.write(&self.founding.state, group, rows)?)
     }
 
-    /// Forgets what was written of a partition.
+    /// Deletes the rows written for a partition.
     ///
     /// # Errors
     /// As [`Restore::write`].
@@ -64,7 +66,7 @@ impl Restore {
     /// and the homes and addresses that their records name.
     ///
     /// # Errors
-    /// A partition is not whole, or as [`Restore::write`].
+    /// A partition is incomplete, or as [`Restore::write`].
     pub async fn commit(
         self,
         hubs: Vec<(HubRecord, impl AsRef<[PartitionBackup]>)>,
@@ -79,12 +81,12 @@ impl Restore {
             retired: BTreeSet::new(),
         };
         let mut state = MetaState {
-            // Else the first hub's owner would have rights over the others.
+            // Otherwise the first hub's owner would have rights over the others.
             cluster_key: (hubs.len() > 1).then(new_cluster_key),
             topology: Topology::with_healing(Some(Healing::ON)),
             ..MetaState::default()
         };
-        for (hub, partitions) in hubs {
+        for (mut hub, partitions) in hubs {
             let replication = hub.unit.replication;
             let unit = Box::new(hub.unit);
             let name = &unit.settings.configuration.name;
@@ -104,9 +106,8 @@ impl Restore {
             state
                 .routing
                 .extend(hub.routing.map(|routing| (id, routing)));
-            if hub.documents.iter().next().is_some() {
-                state.documents.insert(id, hub.documents);
-            }
+            Arc::make_mut(&mut hub.documents).set_grace(Some(RestoreGrace::starting_at(now)));
+            state.documents.insert(id, hub.documents);
             if !hub.home.is_empty() {
                 state.check_home(&hub.home, replication)?;
                 state.homes.insert(id, hub.home);
@@ -119,10 +120,9 @@ impl Restore {
                 ))?;
             }
             for (number, partition) in (0..).zip(partitions.as_ref()) {
-                partition.finish_restore(
-                    &self.founding.state,
-                    partition_group(id, PartitionId(number)),
-                )?;
+                let group = partition_group(id, PartitionId(number));
+                partition.finish_restore(&self.founding.state, group)?;
+                suspend_jobs(&self.founding.state, group, &(hub.at..now), Level::NEWEST)?;
             }
         }
         self.founding.commit(state, roster, now).await

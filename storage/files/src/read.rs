@@ -16,14 +16,14 @@ use roost_model::file::FileContent;
 use crate::block::UploadKey;
 use crate::chunk::{CHUNK_BYTES, chunk_count, chunk_span};
 use crate::error::{ReadError, Refusal};
-use crate::local;
 use crate::manifest::Manifest;
 use crate::remote::Remote;
 use crate::shared::Shared;
+use crate::{local, repair};
 
-/// The chunks of one step from this node's disk.
+/// Chunks per read from the local disk.
 const LOCAL_CHUNKS: u64 = 2;
-/// The chunks of one step from another node, which costs a round trip.
+/// Chunks per read from another node, which costs a round trip.
 const REMOTE_CHUNKS: u64 = 4;
 
 /// The bytes of a file. The stream ends after its first error.
@@ -113,7 +113,23 @@ impl Reader {
         let read = match local::chunks(&self.shared, self.key, block, indexes(LOCAL_CHUNKS)).await {
             Ok(read) => read,
             Err(own) => {
-                let read = self.remote.chunks(block, indexes(REMOTE_CHUNKS)).await;
+                let mut read = self.remote.chunks(block, indexes(REMOTE_CHUNKS)).await;
+                if matches!(read, Err(ReadError::Missing))
+                    || (read.is_err() && own == Refusal::Damaged)
+                {
+                    // No replica has the whole block, but together they may have all its chunks.
+                    let damaged = Arc::new(Manifest::new(vec![block.clone()]));
+                    if Box::pin(repair::fetch_missing(&self.shared, self.key, &damaged))
+                        .await
+                        .is_ok()
+                    {
+                        read =
+                            Ok(
+                                local::chunks(&self.shared, self.key, block, indexes(LOCAL_CHUNKS))
+                                    .await?,
+                            );
+                    }
+                }
                 read.map_err(|others| combine(own, others))?
             }
         };
@@ -128,7 +144,7 @@ impl Reader {
     }
 }
 
-/// The bytes count as missing only if this node's disk said so, too.
+/// Combines the local and remote errors. Data is not reported as missing if the local disk failed.
 fn combine(own: Refusal, others: ReadError) -> ReadError {
     match (own, others) {
         (Refusal::Failed(reason), ReadError::Missing) => ReadError::Disk(reason),

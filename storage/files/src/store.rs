@@ -56,7 +56,7 @@ impl FileStore {
     /// Streams a block to all voters, and returns when a majority has synced it.
     ///
     /// # Errors
-    /// [`WriteError`]. Only a complete and checked body may have been stored all the same.
+    /// [`WriteError`]. The block may still have been stored, but only if its body was complete and verified.
     pub async fn put_block(
         &self,
         partition: PartitionId,
@@ -101,7 +101,7 @@ impl FileStore {
         list::put_list(&self.shared, key, entries, committed, max_bytes).await
     }
 
-    /// A range of a content, from this node's disk where possible, and from any other replica otherwise.
+    /// Streams a range of a content, from this node's disk where possible, and from any other replica otherwise.
     ///
     /// # Errors
     /// [`ReadError`] if the first bytes cannot be read. The stream ends with an error if later ones cannot.
@@ -142,7 +142,23 @@ impl FileStore {
         partition: PartitionId,
         content: FileContent,
     ) -> io::Result<Verified> {
-        repair::verify(&self.shared, partition, content).await
+        let verified = repair::verify(&self.shared, partition, content).await;
+        if !matches!(verified, Ok(Verified::Intact)) {
+            self.shared
+                .record_failed_read(UploadKey::new(partition, content.upload));
+        }
+        verified
+    }
+
+    /// Returns the uploads that this node has found missing or damaged on its disk since the last call.
+    pub fn take_failed_reads(&self, partition: PartitionId) -> Vec<UploadId> {
+        Vec::from_iter(
+            self.shared
+                .failed_reads
+                .lock()
+                .remove(&partition)
+                .unwrap_or_default(),
+        )
     }
 
     /// The reachable nodes that hold all of a content, in ascending order.
@@ -150,7 +166,7 @@ impl FileStore {
         quorum::holders(&self.shared, partition, content).await
     }
 
-    /// The uploads of which this node has anything, each with the time of its last write by this machine's clock.
+    /// Lists the uploads with data on this node, each with its last write time by the local clock.
     ///
     /// # Errors
     /// If the disk fails.
@@ -224,8 +240,8 @@ impl FileStore {
         self.shared.disk.free_bytes()
     }
 
-    /// A content with its manifest, in the form that [`FileStore::import`] and [`Import`](crate::Import) read. Every
-    /// failure is an item of the stream; its kind is `NotFound` for [`ReadError::Missing`].
+    /// Streams a content with its manifest, in the form that [`FileStore::import`] and [`Import`](crate::Import) read.
+    /// Every failure is an item of the stream; its kind is `NotFound` for [`ReadError::Missing`].
     pub fn export(&self, partition: PartitionId, content: FileContent) -> ByteStream {
         archive::export(self.shared.clone(), partition, content)
     }

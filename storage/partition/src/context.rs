@@ -16,7 +16,7 @@ use std::sync::Arc;
 
 use bytes::BytesMut;
 use parking_lot::RwLock;
-use roost_model::{Identity, SequenceNumber, Timestamp};
+use roost_model::{Identity, Level, SequenceNumber, Timestamp};
 
 use crate::change_feed::Change;
 use crate::desired_change_buffer::BufferedChange;
@@ -32,11 +32,13 @@ use crate::table::partition_row::PartitionRow;
 use crate::table::rows::Rows;
 use crate::transaction::Transaction;
 
-/// The state of one apply: every operation of it sees what those before it did.
+/// The state of one apply call. Each operation sees the writes of earlier ones.
 #[derive(Debug)]
 pub(crate) struct Context<'a> {
     /// The envelope's time.
     pub(crate) at: Timestamp,
+    /// The level by whose rules the envelope is applied.
+    pub(crate) level: Level,
     /// The envelope's settings for the hub's own events.
     pub(crate) hub: Option<HubEvents>,
     pub(crate) row: PartitionRow,
@@ -49,8 +51,7 @@ pub(crate) struct Context<'a> {
     /// For the open change feeds.
     pub(crate) changes: Vec<(Identity, Change)>,
     cadence: Cadence,
-    /// First events of the batches, and marks, that this apply writes: the store does not show
-    /// them yet. Ascending.
+    /// Base sequence numbers of the batches, and the marks, that this apply has not yet written. Ascending.
     new_batches: Vec<SequenceNumber>,
     new_marks: Vec<Mark>,
     /// Records that wait for [`Context::store_announcements`].
@@ -61,9 +62,9 @@ pub(crate) struct Context<'a> {
 /// The reason why an operation did not complete.
 #[derive(Debug)]
 pub(crate) enum Stop {
-    /// Refused, by every replica alike. The operation changed nothing.
+    /// Rejected deterministically, without side effects.
     Rejected(Rejection),
-    /// This replica cannot go on.
+    /// A fatal error for this replica.
     Failed(PartitionError),
 }
 
@@ -77,6 +78,7 @@ impl<'a> Context<'a> {
     ) -> Self {
         Self {
             at: Timestamp::NEVER,
+            level: Level::FIRST,
             hub: None,
             row,
             tx: Transaction::new(rows),
@@ -93,7 +95,7 @@ impl<'a> Context<'a> {
         }
     }
 
-    /// Notes that conditions on an identity's twin may have another result now.
+    /// Records a twin or identity change for the change feeds.
     pub(crate) fn note_change(&mut self, identity: &Identity) {
         self.changes.push((identity.clone(), Change::Document));
     }

@@ -1,6 +1,6 @@
-//! The coordinator: sends each job's directives to the partitions, and logs what follows from their reports.
+//! The job coordinator: sends directives to the partitions, and advances each job based on their reports.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
 use futures::future::{join_all, try_join_all};
@@ -12,26 +12,28 @@ use tokio::time::Instant;
 
 use crate::ask;
 use crate::leader::Leadership;
-use crate::node::jobs::{CATALOG, retried, set_active, targets_in};
-use crate::wire::error::Refused;
+use crate::node::jobs::{CATALOG, retried, rollout_halted, set_active, targets_in};
+use crate::wire::error::{Refused, damaged};
 use crate::wire::jobs::{RemoveShare, SyncShares};
 
-/// Between two rounds while a job is active.
+/// The interval between rounds while a job is active.
 const ROUND_INTERVAL: Duration = Duration::from_millis(200);
 const HISTORY_INTERVAL: Duration = Duration::from_secs(5);
 const SYNC_TIMEOUT: Duration = Duration::from_secs(2);
 const FORGOTTEN_PER_ROUND: usize = 64;
 
-/// Dropping it zeroes the gauges, which the next coordinator sets.
+/// The coordinator's state. Its gauges are zeroed on drop, because the next coordinator reports the same jobs.
 struct Coordinator {
     leadership: Leadership,
-    /// Of the active jobs, by number.
+    /// The specs of the active jobs, by job number.
     specs: BTreeMap<u64, JobSpec>,
-    /// The label under which the gauges are not zero.
+    /// The restored jobs that have not been resumed. Their entries in `specs` have no time limit.
+    suspended: BTreeSet<u64>,
+    /// The hub label of the gauges that are currently non-zero.
     published: Option<String>,
 }
 
-/// Duty of the leader of partition 0.
+/// Duty: coordinates the hub's jobs. Runs only in partition 0.
 pub(crate) async fn coordinate_jobs(leadership: Leadership) {
     if leadership.partition() != CATALOG {
         return;
@@ -39,6 +41,7 @@ pub(crate) async fn coordinate_jobs(leadership: Leadership) {
     let mut coordinator = Coordinator {
         leadership: leadership.clone(),
         specs: BTreeMap::new(),
+        suspended: BTreeSet::new(),
         published: None,
     };
     let mut history_due = Instant::now() + HISTORY_INTERVAL;
@@ -52,17 +55,18 @@ pub(crate) async fn coordinate_jobs(leadership: Leadership) {
             tracing::debug!(?refused, "jobs were not coordinated in this round");
         }
         let is_idle = round.is_ok() && coordinator.specs.is_empty();
-        let pause = if is_idle {
+        let interval = if is_idle {
             HISTORY_INTERVAL
         } else {
             ROUND_INTERVAL
         };
-        let _ = tokio::time::timeout(pause, leadership.state.jobs.catalog_changed.notified()).await;
+        let _ =
+            tokio::time::timeout(interval, leadership.state.jobs.catalog_changed.notified()).await;
     }
 }
 
 impl Coordinator {
-    /// Needs no read barrier: an outdated job changes no share, and its next state is refused.
+    /// Advances all active jobs. Needs no read barrier: stale directives are ignored and stale updates are rejected.
     async fn round(&mut self) -> Result<(), Refused> {
         let leadership = self.leadership.clone();
         let jobs = leadership.read(Reader::active_jobs).await?;
@@ -70,11 +74,7 @@ impl Coordinator {
         self.specs
             .retain(|number, _| jobs.iter().any(|job| job.number == *number));
         for job in &jobs {
-            if !self.specs.contains_key(&job.number) {
-                let id = job.id.clone();
-                let spec = leadership.read(move |reader| reader.job_spec(&id)).await?;
-                self.specs.extend(spec.map(|spec| (job.number, spec)));
-            }
+            self.load_spec(job).await?;
         }
         let known = Vec::from_iter(
             jobs.iter()
@@ -116,7 +116,37 @@ impl Coordinator {
         synced.map(drop)
     }
 
-    /// A partition's report on each job. A job's specification is sent only to a partition that lacks it.
+    /// Caches a job's spec, and reloads it when the end of a suspension has extended its time limit.
+    async fn load_spec(&mut self, job: &Job) -> Result<(), Refused> {
+        let is_suspended = self
+            .leadership
+            .reader()
+            .is_job_suspended(&job.id)
+            .map_err(damaged)?;
+        if self.specs.contains_key(&job.number)
+            && self.suspended.contains(&job.number) == is_suspended
+        {
+            return Ok(());
+        }
+        let id = job.id.clone();
+        let spec = self
+            .leadership
+            .read(move |reader| reader.job_spec(&id))
+            .await?;
+        let Some(mut spec) = spec else {
+            return Ok(());
+        };
+        if is_suspended {
+            spec.max_duration = None;
+            self.suspended.insert(job.number);
+        } else {
+            self.suspended.remove(&job.number);
+        }
+        self.specs.insert(job.number, spec);
+        Ok(())
+    }
+
+    /// Sends directives to a partition and returns its report on each job. Sends a spec only if the partition lacks it.
     async fn sync(
         &self,
         partition: PartitionId,
@@ -154,10 +184,10 @@ impl Coordinator {
         Ok(reports)
     }
 
-    /// Removes the jobs that ended long ago, except those whose failures an active job is to retry.
+    /// Removes jobs past the history retention, except those whose failed targets an active job retries.
     async fn forget_history(&self) -> Result<(), Refused> {
         let (leadership, context) = (&self.leadership, &self.leadership.context);
-        if !context.cluster.may_drop_by_age() {
+        if !leadership.may_drop_by_age() {
             return Ok(());
         }
         let kept = Duration::from_secs(context.stored::<JobSettings>().job_history_seconds.into());
@@ -204,6 +234,7 @@ impl Coordinator {
         let (hub, job, counts) = (self.leadership.context.hub.label(), &after.id, after.counts);
         match &after.reason {
             Some(reason) if before.reason.is_none() => {
+                rollout_halted(&hub);
                 tracing::warn!(%hub, %job, reason, "a rollout has stopped")
             }
             _ if after.has_ended() => {

@@ -9,35 +9,39 @@ use tokio::sync::mpsc;
 
 use super::logins::PendingLogins;
 use super::new_keys::NewKeys;
+use crate::audit::{ChangedItem, Effect, PendingItems};
 use crate::dto::{ImportReport, LineName};
 use crate::error::ApiError;
 
-/// Report lines that wait for a client that does not read.
-const WAITING: usize = 8192;
+/// Report lines buffered for a client that is not reading.
+const BUFFERED_LINES: usize = 8192;
 
-/// Tells the client. Only the end is waited for: an import must not stand still because its client
-/// does not read yet.
+/// Sends reports to the client. Only the final one waits for room, so a slow reader cannot stall the import.
 #[derive(Debug, Clone)]
 pub(super) struct Reports {
     lines: mpsc::Sender<Bytes>,
     pub(super) new_keys: NewKeys,
     pub(super) logins: PendingLogins,
+    pub(super) items: PendingItems,
+    deleted: Arc<AtomicU64>,
     unlisted: Arc<AtomicU64>,
 }
 
 impl Reports {
     pub(super) fn new() -> (Self, mpsc::Receiver<Bytes>) {
-        let (lines, told) = mpsc::channel(WAITING);
+        let (lines, receiver) = mpsc::channel(BUFFERED_LINES);
         let reports = Reports {
             lines,
             new_keys: NewKeys::default(),
             logins: PendingLogins::default(),
+            items: PendingItems::default(),
+            deleted: Arc::default(),
             unlisted: Arc::default(),
         };
-        (reports, told)
+        (reports, receiver)
     }
 
-    /// Tells of operations that the hub refused.
+    /// Returns the hook that reports failed operations.
     pub(super) fn on_failure(&self) -> FailureHook {
         let reports = self.clone();
         Arc::new(move |failure| {
@@ -46,6 +50,10 @@ impl Reports {
             if new_keys.is_answer(failure.line, &failure.identity, code) {
                 return;
             }
+            let may_be_applied = Effect::of_failure(code.number()).is_some();
+            reports
+                .items
+                .fail(failure.line, &failure.identity, may_be_applied);
             reports.logins.cancel(failure.line, &failure.identity);
             let name = LineName {
                 device: failure.identity.device.to_string(),
@@ -63,15 +71,24 @@ impl Reports {
         }
     }
 
-    /// Dropped when the client is behind: the next one says more.
+    /// Returns the items changed up to `line` since the last call, and counts the deletions among them.
+    pub(super) fn finished_items(&self, line: u64) -> Vec<ChangedItem> {
+        let items = self.items.drain(line);
+        let deleted = items.iter().filter(|item| item.effect == Effect::Deleted);
+        self.deleted
+            .fetch_add(deleted.count() as u64, Ordering::Relaxed);
+        items
+    }
+
+    /// Reports progress, unless the buffer is full: the next report supersedes this one.
     pub(super) fn progress(&self, progress: ImportProgress) {
         let (progress, _) = self.new_keys.count(progress);
-        let report = ImportReport::progress(progress);
-        // See above.
+        let report =
+            ImportReport::progress(progress).with_deleted(self.deleted.load(Ordering::Relaxed));
         let _ = self.lines.try_send(report.to_line());
     }
 
-    /// Tells the end, and gives the progress that it came to. `broken`: why the request did not reach its own.
+    /// Sends the final report and returns the final progress. `broken` is the reason if the request ended early.
     pub(super) async fn result(
         &self,
         progress: ImportProgress,
@@ -79,7 +96,8 @@ impl Reports {
     ) -> ImportProgress {
         let unlisted = self.unlisted.load(Ordering::Relaxed);
         let (progress, new_keys) = self.new_keys.count(progress);
-        let report = ImportReport::result(progress, unlisted, new_keys, broken);
+        let report = ImportReport::result(progress, unlisted, new_keys, broken)
+            .with_deleted(self.deleted.load(Ordering::Relaxed));
         // A client that has gone needs no result.
         let _ = self.lines.send(report.to_line()).await;
         progress

@@ -3,7 +3,7 @@
 use actix_web::http::StatusCode;
 use roost_model::ErrorCode;
 
-use crate::audit::Record;
+use crate::audit::{ChangedItem, Effect, Record};
 use crate::call::Call;
 #[cfg(test)]
 use crate::dto::ErrorBody;
@@ -11,8 +11,7 @@ use crate::dto::{RegenerateKeysRequest, RegenerateKeysResult};
 use crate::error::ApiError;
 use crate::respond::{self, Answer};
 
-/// Replaces or swaps the keys of up to 100 devices and modules; connections that rest on a replaced
-/// key end.
+/// Replaces or swaps the keys of up to 100 devices and modules; connections that use a replaced key are closed.
 #[cfg_attr(test, utoipa::path(post, path = "/devices/keys/regenerate", tag = "registry",
     operation_id = "regenerateKeys",
     request_body = RegenerateKeysRequest,
@@ -26,18 +25,18 @@ pub(crate) async fn regenerate(mut call: Call) -> Answer {
     let request: RegenerateKeysRequest = call.json().await?;
     let which = request.which()?;
     let devices = request.devices.unwrap_or_default();
-    let most = call.edge().limits().max_bulk_operations as usize;
+    let limit = call.edge().limits().max_bulk_operations as usize;
     if devices.is_empty() {
-        return Err(ApiError::missing("devices names nobody"));
+        return Err(ApiError::missing("devices must not be empty"));
     }
-    if devices.len() > most {
-        let text = format!("a call has at most {most} devices");
+    if devices.len() > limit {
+        let text = format!("a call has at most {limit} devices");
         return Err(ApiError::invalid(text));
     }
     let mut identities = Vec::with_capacity(devices.len());
     for device in &devices {
         let identity = device.identity()?;
-        // The Azure CLI names IoT Edge devices twice when it means all.
+        // The Azure CLI lists IoT Edge devices twice when it selects all devices.
         if !identities.contains(&identity) {
             identities.push(identity);
         }
@@ -45,10 +44,21 @@ pub(crate) async fn regenerate(mut call: Call) -> Answer {
     if let [identity] = identities.as_slice() {
         Record::set_subject(&call.request, &identity.to_string());
     }
+    let requested = identities
+        .iter()
+        .map(|identity| ChangedItem::new(Effect::KeysChanged, identity));
+    Record::set_items(&call.request, requested.collect());
+    let mut changed = Vec::new();
     let mut result = RegenerateKeysResult::new(which);
     for (identity, outcome) in call.hub().regenerate_keys(identities, which).await {
+        let item = ChangedItem::new(Effect::KeysChanged, &identity);
+        match &outcome {
+            Ok(_) => changed.push(item),
+            Err(error) => changed.extend(item.after_failure(error.code().number())),
+        }
         result.take(&identity, outcome);
     }
+    Record::set_items(&call.request, changed);
     let (rotated, failed) = (result.rotated_keys.len(), result.errors.len());
     Record::set_counts(&call.request, rotated, failed);
     if result.errors.is_empty() {

@@ -1,5 +1,6 @@
-//! `roost cluster status`, `verify`, `join`, `remove`, `healing`, `upgrade` and `key`
+//! `roost cluster status`, `verify`, `diagnose`, `join`, `remove`, `healing`, `upgrade` and `key`
 
+mod diagnose;
 mod healing;
 mod key;
 mod status;
@@ -18,11 +19,12 @@ const EXAMPLES: &str = "\
 Examples:
   roost cluster status                                 status 1 when something is wrong
   roost cluster status --may-stop 2 --wait             before node 2 is restarted
-  roost cluster verify                                 do all replicas hold the same?
+  roost cluster verify                                 are all replicas identical?
+  roost cluster diagnose                               an archive for a bug report
   roost cluster join --id 4 --address 10.0.0.4:7600    after node 4 was started
-  roost cluster remove --id 2                          node 2 is dead or is to be taken away
+  roost cluster remove --id 2                          node 2 is dead or being retired
   roost cluster healing on --after 10m                 recreate the replicas of a dead node
-  roost cluster upgrade                                when all nodes run the new release for good
+  roost cluster upgrade                                when all nodes run the new release; no rollback
   roost cluster key --out cluster.key                  before a second hub is created
 
 To replace a dead node: start a new one under a new id with the same peers in its configuration,
@@ -42,6 +44,7 @@ pub(super) struct ClusterArgs {
 enum ClusterCommand {
     Status(status::StatusArgs),
     Verify(verify::VerifyArgs),
+    Diagnose(diagnose::DiagnoseArgs),
     Join(JoinArgs),
     Remove(RemoveArgs),
     Healing(healing::HealingArgs),
@@ -75,10 +78,10 @@ struct RemoveArgs {
     target: TargetArgs,
 }
 
-/// Finish an upgrade: let the cluster use what the new release brings
+/// Finish an upgrade, which enables the features of the new release
 ///
-/// Every node must run the new release. Until then, and for as long as you like, each node can go back to the release
-/// before; afterwards none can.
+/// Every node must run the new release. Until you finish the upgrade, which has no deadline, each node can roll back to
+/// the previous release; afterwards none can.
 #[derive(Debug, Args)]
 struct UpgradeArgs {
     #[command(flatten)]
@@ -90,6 +93,7 @@ impl ClusterArgs {
         match self.command {
             ClusterCommand::Status(args) => args.execute().await,
             ClusterCommand::Verify(args) => args.execute().await,
+            ClusterCommand::Diagnose(args) => args.execute().await,
             ClusterCommand::Join(args) => args.execute().await,
             ClusterCommand::Remove(args) => args.execute().await,
             ClusterCommand::Healing(args) => args.execute().await,
@@ -137,7 +141,7 @@ impl UpgradeArgs {
     }
 }
 
-/// The query that chooses a hub; without it a node means the first one.
+/// Returns the query that selects a hub. Without one, a node uses the first hub.
 fn hub_query(hub: Option<&str>) -> Vec<(&'static str, &str)> {
     Vec::from_iter(hub.map(|hub| ("hub", hub)))
 }

@@ -8,22 +8,24 @@ use std::time::Duration;
 
 use anyhow::{Context, bail, ensure};
 use clap::{ArgGroup, Args};
-use roost::backup::{Backup, FileRestore, Found, InputArgs, adjust};
+use roost::backup::{Backup, FileRestore, Found, InputArgs, adjust, expiry_warnings};
 use roost::clock;
 use roost::daemon::config::NodeConfig;
 use roost::daemon::instance::Instance;
+use roost::daemon::run;
 use roost::output::{Paint, say};
 use roost_actors::client::ExportedIdentity;
 use roost_cluster::recovery::Restore;
 use roost_http::RestoreOptions;
+use roost_model::document::RestoreGrace;
 use roost_model::plain::Login;
-use roost_model::{DeviceId, HubName, NodeId, Twin, UnitId, identity_key};
+use roost_model::{DeviceId, HubName, NodeId, Status, Twin, UnitId, identity_key};
 use roost_partition::fork_twin;
 
 use crate::service::{ServiceClient, TargetArgs};
 use crate::transfer::Import;
 
-/// Where devices are named that the hub has refused.
+/// The file that lists the devices that the hub rejected.
 const ERRORS: &str = "roost-restore.errors";
 
 const EXAMPLES: &str = "\
@@ -43,16 +45,20 @@ be free.
 
 A restored hub's routes send to their endpoints at once, unless --pause-routes is given.
 
-A single device gets its keys, status, twin and modules back. Nothing else in the hub changes.";
+For 24 hours a restored hub deletes no events, files or job history by age. Unfinished jobs are
+paused, and `roost job resume` gives them the time that they had left.
 
-/// Bring hubs, or single devices, back from backups
+A single device gets its keys, status, twin and modules back, and current configurations are
+applied to it again. The command warns if that enables a disabled device.";
+
+/// Restore hubs or single devices from backups
 #[derive(Debug, Args)]
 #[command(after_help = EXAMPLES, group(ArgGroup::new("what").required(true)))]
 pub(super) struct RestoreArgs {
     #[command(flatten)]
     input: InputArgs,
 
-    /// Backups of further hubs for the same cluster; the first backup becomes its first hub
+    /// Backups of additional hubs for the same cluster; the first backup becomes its first hub
     #[arg(value_name = "MORE", conflicts_with_all = ["device", "cluster"])]
     further: Vec<PathBuf>,
 
@@ -68,7 +74,7 @@ pub(super) struct RestoreArgs {
     #[arg(long, value_name = "HOST", conflicts_with_all = ["device", "further", "addresses"])]
     name: Option<HubName>,
 
-    /// The nodes on which the hub is to live, such as 4,5,6 [default: any]
+    /// The nodes that may host the hub, such as 4,5,6 [default: any]
     #[arg(long, value_name = "IDS", value_delimiter = ',', conflicts_with_all = ["device", "further", "homes"])]
     nodes: Vec<u64>,
 
@@ -84,7 +90,7 @@ pub(super) struct RestoreArgs {
     #[arg(long, conflicts_with = "device")]
     pause_routes: bool,
 
-    /// Restore this device into the running hub; may be given several times
+    /// Restore this device into the running hub; may be repeated
     #[arg(long, value_name = "ID", group = "what")]
     device: Vec<DeviceId>,
 
@@ -119,6 +125,12 @@ impl RestoreArgs {
 
     async fn restore_hubs(&self, config: &NodeConfig) -> anyhow::Result<()> {
         let _instance = Instance::claim_for_repair(&config.storage.dir).await?;
+        // A new folder is left uncreated, so that a failed restore leaves nothing behind.
+        let _files_instance = if config.file_storage().dir.exists() {
+            run::claim_files(config).await?
+        } else {
+            None
+        };
         let mut files = FileRestore::new(config.file_storage());
         let restored = self.write_hubs(config, &mut files).await;
         restored.inspect_err(|_| files.discard())
@@ -133,6 +145,9 @@ impl RestoreArgs {
         for (file, hub) in inputs.zip((0..).map(UnitId)) {
             let backup = self.input.with_file(file).read(|found| {
                 Ok(match found {
+                    Found::Hub(record) if hub == UnitId(0) => {
+                        return check_file_owners(config, record.cluster);
+                    }
                     Found::Hub(_) => Ok(()),
                     Found::Rows(id, rows) => restore.write(hub, id, &rows),
                     Found::Discard(id) => restore.discard(hub, id),
@@ -142,9 +157,12 @@ impl RestoreArgs {
             let mut backup = backup.with_context(failed)?;
             adjust(&mut backup.hub, &self.options());
             check_nodes(&backup, config, !self.further.is_empty()).with_context(failed)?;
-            summaries.push(backup.to_string());
+            let grace = RestoreGrace::starting_at(clock::after(Duration::ZERO));
+            let warnings = expiry_warnings(&backup, grace.until).join("\n");
+            summaries.push(format!("{backup}{warnings}"));
             hubs.push((backup.hub, backup.partitions));
         }
+        config.file_storage().release().with_context(failed)?;
         let now = clock::after(Duration::ZERO);
         restore
             .commit(hubs, &config.cluster, now)
@@ -184,6 +202,7 @@ impl RestoreArgs {
             .iter()
             .map(|found| found.record.identity.to_string())
             .collect();
+        warn_of_enabling(&client, &identities).await;
         let lines = roost_http::export_lines_with_logins(identities, logins)?;
         let imported = Import::of_lines(client, lines, &self.input.file, Path::new(ERRORS))?
             .run()
@@ -201,8 +220,8 @@ impl RestoreArgs {
         Ok(())
     }
 
-    /// The wanted devices, each before its modules, and their logins. Their twins' versions jump, as the devices may
-    /// have seen later ones.
+    /// Returns the requested devices, each before its modules, and their logins. Twin versions are advanced, because
+    /// the devices may have seen later ones.
     fn find_devices(&self) -> anyhow::Result<(Vec<ExportedIdentity>, BTreeMap<DeviceId, Login>)> {
         let mut wanted = Vec::new();
         self.input.read(|found| {
@@ -241,7 +260,28 @@ impl RestoreArgs {
     }
 }
 
-/// Refuses a home outside the new cluster, and beside other hubs a name under which their clients dial the nodes.
+/// Names the disabled devices that the restore enables. Runs before the import, which may fail halfway.
+async fn warn_of_enabling(client: &ServiceClient, identities: &[ExportedIdentity]) {
+    for ExportedIdentity { record, .. } in identities {
+        if record.identity.is_module() || record.status == Status::Disabled {
+            continue;
+        }
+        let id = record.identity.device.as_str();
+        let current = match client.get(&["devices", id], &[]).await {
+            Ok(response) => response.json::<serde_json::Value>().await,
+            Err(error) => Err(error),
+        };
+        let state = match current {
+            Ok(device) if device["status"] == "disabled" => "is disabled",
+            Err(error) if !error.is_not_found() => "may be disabled",
+            _ => continue,
+        };
+        let warning = Paint::stdout().bad("warning");
+        say!("{warning}: {id} {state}, and the restore enables it, as in the backup");
+    }
+}
+
+/// Rejects home nodes outside the new cluster and, if there are other hubs, a hub name that is a node's address.
 fn check_nodes(backup: &Backup, config: &NodeConfig, has_other_hubs: bool) -> anyhow::Result<()> {
     let (cluster, name) = (
         &config.cluster,
@@ -266,5 +306,22 @@ fn check_nodes(backup: &Backup, config: &NodeConfig, has_other_hubs: bool) -> an
         "the hub's name {name} is the address of a node, so it would take over clients of the other hubs: restore it \
          afterwards with --cluster --name"
     );
+    Ok(())
+}
+
+/// Refuses a folder that holds files of another cluster than the one that was backed up.
+fn check_file_owners(config: &NodeConfig, cluster: u128) -> anyhow::Result<()> {
+    let storage = config.file_storage();
+    for hub in storage.hubs()? {
+        if let Err(error) = storage
+            .hub_folder(hub)
+            .check(|owner| owner.is_none_or(|owner| owner.cluster == cluster))
+        {
+            bail!(
+                "{error}, but the backup is of cluster {cluster:032x}; check files.dir. To adopt the folder and keep \
+                 all its files, delete the file `owner` in it"
+            );
+        }
+    }
     Ok(())
 }

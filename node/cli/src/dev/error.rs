@@ -1,4 +1,4 @@
-//! Why a development cluster does not run, in words that say what to do.
+//! The errors of `roost dev`, with their remedies.
 
 use std::io;
 use std::path::PathBuf;
@@ -15,12 +15,17 @@ pub(crate) enum DevError {
     #[error("cannot use the folder {}: {source}", path.display())]
     Folder { path: PathBuf, source: io::Error },
     #[error(
-        "{} holds files that `roost dev` did not make; --fresh would delete them, so give --data another folder",
+        "{} holds files that `roost dev` did not make, and no cluster for --fresh to delete; leave --fresh out, or give --data another folder",
         .0.display()
     )]
     NotOurs(PathBuf),
     #[error(
-        "{} holds a cluster with {option} {kept}, which cannot be changed to {asked}; leave {option} out to start it as it is, or add --fresh to delete it and start anew",
+        "`roost dev` did not make {} and would overwrite it; move it away, or give --data another folder",
+        .0.display()
+    )]
+    WouldOverwrite(PathBuf),
+    #[error(
+        "{} holds a cluster with {option} {kept}, which cannot be changed to {asked}; leave {option} out to start it as it is, or add --fresh to delete it and start over",
         path.display()
     )]
     Changed {
@@ -52,7 +57,7 @@ pub(crate) enum DevError {
         nodes: u8,
     },
     #[error(
-        "{} holds other keys than --key; leave --key out to start the cluster as it is, or add --fresh to delete it and start anew",
+        "{} holds other keys than --key; leave --key out to start the cluster as it is, or add --fresh to delete it and start over",
         .0.display()
     )]
     OtherKey(PathBuf),

@@ -22,7 +22,7 @@ pub(crate) struct IssuedFiles {
 }
 
 impl Issued {
-    /// The certificate, PEM.
+    /// Returns the certificate, PEM.
     pub(crate) fn certificate_pem(&self) -> &str {
         &self.certificate
     }
@@ -39,8 +39,13 @@ impl Issued {
     /// Writes `{name}.pem` and, readable by the owner only, `{name}-key.pem`.
     ///
     /// # Errors
-    /// The folder cannot be written.
+    /// The folder cannot be written, or the files would replace those of its CA.
     pub(crate) fn write(&self, folder: &Path, name: &str) -> Result<IssuedFiles, FileError> {
+        let ca_key = folder.join("ca-key.pem");
+        if matches!(name, "ca" | "ca-key") && ca_key.exists() {
+            let reason = "it is the key of a CA; give --out another folder";
+            return Err(FileError::new("replace", &ca_key, reason));
+        }
         files::create_folder(folder)?;
         let written = IssuedFiles {
             certificate: folder.join(format!("{name}.pem")),
@@ -67,7 +72,7 @@ pub(crate) enum ServerName {
     Address(IpAddr),
 }
 
-/// Why a text is not a server's name.
+/// The error for a string that is not a valid server name.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 #[error("`{0}` is neither a DNS name nor an IP address")]
 pub(crate) struct InvalidServerName(String);

@@ -3,7 +3,7 @@
 use serde::Deserialize;
 use serde_json::Value;
 
-/// One line of the answer.
+/// One line of the response.
 #[derive(Debug, Clone, PartialEq, Deserialize)]
 #[serde(
     tag = "type",
@@ -14,36 +14,41 @@ pub(super) enum Report {
     Progress {
         /// Every line up to this one is done.
         line: u64,
+        /// Identities that this request has deleted so far.
+        #[serde(default)]
+        deleted: u64,
     },
     Error {
         line: u64,
-        /// The rest of it, for the file of errors.
+        /// The other fields, which go to the error file.
         #[serde(flatten)]
         rest: serde_json::Map<String, Value>,
     },
     Result {
         line: u64,
         unlisted_errors: u64,
-        /// Identities for which the hub made keys, because their lines had none. Nodes of release 0.1 do not
-        /// tell.
+        /// Identities that got generated keys because their lines had none. Release 0.1 does not report this.
         #[serde(default)]
         new_keys: u64,
+        /// Identities that this request has deleted so far.
+        #[serde(default)]
+        deleted: u64,
         complete: bool,
         reason: Option<String>,
     },
 }
 
-/// Cuts the answer into reports.
+/// Splits the response into reports.
 #[derive(Debug, Default)]
 pub(super) struct Parser {
     rest: Vec<u8>,
 }
 
 impl Parser {
-    /// The reports that end in `bytes`.
+    /// Consumes bytes, and returns the reports that they complete.
     ///
     /// # Errors
-    /// A line that is no report.
+    /// A line is not a valid report.
     pub(super) fn push(&mut self, bytes: &[u8]) -> Result<Vec<Report>, serde_json::Error> {
         self.rest.extend_from_slice(bytes);
         let Some(end) = self.rest.iter().rposition(|byte| *byte == b'\n') else {
@@ -78,7 +83,13 @@ mod tests {
         for piece in text.as_bytes().chunks(10) {
             reports.extend(parser.push(piece).unwrap());
         }
-        assert_eq!(reports[0], Report::Progress { line: 7 });
+        assert_eq!(
+            reports[0],
+            Report::Progress {
+                line: 7,
+                deleted: 0
+            }
+        );
         let Report::Error { line: 9, rest } = &reports[1] else {
             panic!("{reports:?}")
         };

@@ -1,4 +1,4 @@
-//! A node from its first log line to its last.
+//! The lifecycle of a node, from startup to shutdown.
 //!
 //! ```text
 //! claim data folder ─► probes ─► cluster ─► actors ─► edge ─► MQTT, AMQP, HTTPS
@@ -15,6 +15,7 @@ mod full_disk;
 mod hub;
 mod listeners;
 mod metrics;
+mod missing_data;
 mod probes;
 mod restore;
 
@@ -54,6 +55,7 @@ async fn run_until_stopped(config: NodeConfig) -> anyhow::Result<()> {
         .without_hang_up();
     // All keys will be in the node's files, and the folder may have been made by somebody else.
     rustix::process::umask(Mode::RWXG | Mode::RWXO);
+    missing_data::check(&config)?;
     // The locks last until the process exits: it holds its ports and databases for a moment after this has returned.
     let instance = ManuallyDrop::new(Instance::claim(&config.storage.dir).await?);
     let _files_instance = ManuallyDrop::new(claim_files(&config).await?);
@@ -103,8 +105,8 @@ async fn run_until_stopped(config: NodeConfig) -> anyhow::Result<()> {
         cluster.hand_over_addresses().await;
     }
     shutdown.cancel();
-    // A node that has failed has nowhere to hand over what it has read; the sooner its sockets break,
-    // the sooner its devices are at another one.
+    // A failed node cannot hand over what it has read, so skip draining: the sooner its sockets close, the sooner its
+    // devices reconnect elsewhere.
     if outcome.is_ok()
         && !ended.is_finished()
         && tokio::time::timeout(config.sessions.drain + DRAIN_GRACE, &mut ended)
@@ -126,8 +128,8 @@ async fn run_until_stopped(config: NodeConfig) -> anyhow::Result<()> {
     outcome
 }
 
-/// Two nodes with one folder of files would count as two replicas, and free each other's bytes.
-async fn claim_files(config: &NodeConfig) -> anyhow::Result<Option<Instance>> {
+/// Locks a separate files folder. Two nodes sharing one would count as two replicas and delete each other's data.
+pub async fn claim_files(config: &NodeConfig) -> anyhow::Result<Option<Instance>> {
     Ok(match &config.files.dir {
         Some(dir) if *dir != config.storage.dir => Some(Instance::claim(dir).await?),
         _ => None,
@@ -139,7 +141,7 @@ async fn start_cluster(config: &NodeConfig) -> anyhow::Result<Cluster> {
         // A node that joins a cluster needs none, so it does not matter whether the file is there.
         _ if !config.is_among_peers() => Policies::none(),
         Some(file) if file.exists() || !config.has_data() => Policies::load(file)?,
-        // Should the cluster not be formed yet after all, `roost policy recover` prints the owner's key.
+        // If the cluster turns out not to be formed yet, `roost policy recover` prints the generated owner key.
         Some(_) | None => Policies::generate(),
     };
     let runtime = ConsensusRuntime::start(config.node.consensus_threads)
@@ -155,6 +157,7 @@ async fn start_cluster(config: &NodeConfig) -> anyhow::Result<Cluster> {
         config.new_unit(policies),
         LaunchOptions::default()
             .runtime(runtime)
+            .disk_timeouts(&config.node)
             .zone(config.node.zone.clone()),
     );
     Ok(cluster.await?)

@@ -1,4 +1,4 @@
-//! Finds, reads and stores the blocks and manifests of an upload, and sets damaged ones aside.
+//! Finds, reads and stores the blocks and manifests of an upload, and quarantines damaged ones.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::fs;
@@ -15,7 +15,7 @@ use crate::manifest::Manifest;
 use crate::metrics;
 
 impl Disk {
-    /// The manifest of a content. A damaged one is deleted.
+    /// Reads the manifest of a content. A damaged one is deleted.
     pub(crate) fn manifest(
         &self,
         partition: PartitionId,
@@ -26,7 +26,9 @@ impl Disk {
         let path = folder.join(names::manifest(&content.manifest));
         let Some(bytes) = folders::optional(fs::read(&path))? else {
             let blocks = folders::names(&folder)?.into_iter();
-            let singles = blocks.filter_map(|name| names::parse_block(&name, content.size));
+            let singles = blocks.filter_map(|name| {
+                names::parse_block(name.trim_end_matches(names::DAMAGED_SUFFIX), content.size)
+            });
             let candidates = singles.map(|block| vec![block]).chain([Vec::new()]);
             let found = candidates
                 .map(Manifest::new)
@@ -71,7 +73,7 @@ impl Disk {
         }
     }
 
-    /// Checked chunks of a block. A damaged block is set aside.
+    /// Reads and verifies chunks of a block. Quarantines the block if it is damaged.
     pub(crate) fn read(
         &self,
         key: UploadKey,
@@ -91,6 +93,20 @@ impl Disk {
             Err(_) => {}
         }
         read
+    }
+
+    /// Reads one chunk of a block that may be quarantined. Only the digest of the whole block proves the chunk right.
+    pub(crate) fn salvage(
+        &self,
+        key: UploadKey,
+        block: &BlockRef,
+        index: u64,
+    ) -> Result<Chunks, Refusal> {
+        let read = |name| block_file::salvage(&self.upload_folder(key).join(name), block, index);
+        // A repair that finishes in between publishes the block, and then deletes the quarantined file.
+        read(names::block(block))
+            .or_else(|_| read(names::damaged(block)))
+            .or_else(|_| read(names::block(block)))
     }
 
     /// Renames a damaged block, so that it counts as absent.

@@ -26,7 +26,7 @@ pub(super) enum State {
     Stalled,
 }
 
-/// Nodes 1 to 5, of which 1 to 3 are the voters at first.
+/// Nodes 1 to 5, of which 1 to 3 are the initial voters.
 pub(super) struct Network {
     stores: Mutex<BTreeMap<u64, FileStore>>,
     states: watch::Sender<[State; 6]>,
@@ -157,6 +157,10 @@ impl Network {
 impl Peers for View {
     fn me(&self) -> NodeId {
         NodeId(self.me)
+    }
+
+    fn level(&self) -> roost_model::Level {
+        roost_model::Level::NEWEST
     }
 
     fn replicas(&self, _: PartitionId) -> Replicas {

@@ -119,7 +119,7 @@ async fn a_node_that_leaves_the_address_book_is_down() {
     b.network.shutdown().await;
     let _b = Node::start(B, Arc::new(net.bind(B, "moved")), options());
     connect(&a.network, B, "moved".into()).await;
-    // Saying it again changes nothing.
+    // Setting the same address again is a no-op.
     while events.try_recv().is_ok() {}
     let book = [(A, vec![address(A)]), (B, vec!["moved".into()])];
     a.network.set_peers(BTreeMap::from(book));
@@ -149,7 +149,7 @@ async fn a_removed_node_is_cut_off_and_told_so() {
     within(expelled.wait_for(|told| *told)).await.unwrap();
     let answer = a.network.call(B, 1, Bytes::new(), TEST_TIMEOUT).await;
     assert_eq!(answer, Err(CallError::Unreachable));
-    // A new process with the same certificate fares no better, and others are welcome.
+    // A new process with the same identity is refused too, but other nodes are accepted.
     a.network.shutdown().await;
     let again = memory_node(&net, A, options());
     let mut expelled = again.network.expelled();

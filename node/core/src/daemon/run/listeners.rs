@@ -26,13 +26,14 @@ pub(super) struct Listeners {
 }
 
 impl Listeners {
-    /// Devices are let in at once: until the hub serves they are told to try again.
+    /// Starts the listeners. They accept devices immediately, and ask them to retry until the hub is ready.
     pub(super) fn start(
         config: &NodeConfig,
         cluster: &Cluster,
         files: FileLimit,
         shutdown: &CancellationToken,
     ) -> anyhow::Result<Self> {
+        config.file_storage().check_owners(cluster)?;
         let tls = config.tls.load()?;
         let certificates = Certificates::new(cluster.clone(), tls.clone());
         tokio::spawn(certificates.clone().follow(shutdown.child_token()));
@@ -102,7 +103,7 @@ impl Listeners {
         cluster.hold_addresses(Arc::new(daemon));
     }
 
-    /// Resolves when all listeners have ended as they were told to, or one has failed.
+    /// Resolves when all listeners have shut down, or one has failed.
     pub(super) async fn ended(self) -> anyhow::Result<()> {
         let mqtt = async { self.mqtt.stopped().await.context("MQTT") };
         let amqp = async { self.amqp.stopped().await.context("AMQP") };
@@ -142,7 +143,7 @@ fn start_background_tasks(
     edge: &Edge,
     shutdown: &CancellationToken,
 ) -> anyhow::Result<()> {
-    let transfer_jobs = roost_http::run_transfer_jobs(hubs.clone());
+    let transfer_jobs = roost_http::run_audited_transfer_jobs(hubs.clone(), edge.clone());
     tokio::spawn(shutdown.clone().run_until_cancelled_owned(transfer_jobs));
     let monitor = Box::pin(roost_monitor::run(edge.clone()));
     tokio::spawn(shutdown.clone().run_until_cancelled_owned(monitor));
@@ -156,7 +157,7 @@ fn start_background_tasks(
     Ok(())
 }
 
-/// The sockets to which HTTPS hands WebSockets, by their subprotocols.
+/// Returns the sockets to which HTTPS hands WebSockets, by their subprotocols.
 fn tunnels(config: &NodeConfig) -> WebSocketTunnels {
     let sockets = [
         ("mqtt", &config.mqtt.tunnel_socket),

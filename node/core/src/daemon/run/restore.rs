@@ -9,10 +9,12 @@ use roost_actors::FileStorage;
 use roost_cluster::recovery::{HubRestore, RecoveryError};
 use roost_cluster::{Cluster, HubAdminError, HubRecord};
 use roost_http::{AdminError, RestoreOptions, RestoredHub};
+use roost_model::Level;
+use roost_model::document::RestoreGrace;
 use tokio::runtime::Handle;
 use tokio::sync::mpsc;
 
-use crate::backup::{Backup, FileRestore, Found, adjust, read_frames};
+use crate::backup::{Backup, FileRestore, Found, adjust, expiry_warnings, read_frames};
 
 pub(super) async fn restore(
     cluster: Cluster,
@@ -51,15 +53,28 @@ async fn try_restore(
     let (restore, backup) = receiving.await??;
     let name = backup.hub.unit.settings.configuration.name.to_string();
     let addresses = backup.hub.addresses.clone();
+    let mut warnings = describe_expiry(cluster, &backup);
     let unit = restore.commit(backup.hub, backup.partitions).await?;
     tracing::info!(hub = name, "the hub is restored from a backup");
-    let mut warnings = Vec::new();
     for ip in addresses {
         if let Err(error) = cluster.add_address(unit, ip).await {
             warnings.push(format!("the floating IP {ip} is not restored: {error}"));
         }
     }
     Ok(RestoredHub { name, warnings })
+}
+
+fn describe_expiry(cluster: &Cluster, backup: &Backup) -> Vec<String> {
+    let now = cluster.clock().now();
+    let level = cluster.meta().borrow().level;
+    if level >= Level::HEALTH {
+        return expiry_warnings(backup, RestoreGrace::starting_at(now).until);
+    }
+    let mut warnings = expiry_warnings(backup, now);
+    let advice = "the hub has no grace period, and overdue jobs end: to avoid that, run `roost cluster upgrade` and \
+                  restore it again";
+    warnings.push(advice.to_owned());
+    warnings
 }
 
 /// Writes the rows and files as they arrive. Blocks.
@@ -70,14 +85,18 @@ fn receive(
     input: Upload,
     options: &RestoreOptions,
 ) -> anyhow::Result<(HubRestore, Backup)> {
-    // The nodes erase the files of a restore that is given up.
-    let (mut restore, mut files) = (None, FileRestore::new(files));
+    // The nodes erase the files of an aborted restore.
+    let mut restore = None;
+    let storage = files.clone();
+    let mut files = FileRestore::new(files);
     let visit = |found| {
         match (found, &restore) {
             (Found::Hub(mut hub), _) => {
                 prepare(&mut hub, options)?;
                 let begun = runtime.block_on(HubRestore::begin(cluster, &hub));
-                restore = Some(begun.map_err(RecoveryError::from)?);
+                let begun = begun.map_err(RecoveryError::from)?;
+                storage.claim(cluster, begun.unit())?;
+                restore = Some(begun);
             }
             (Found::Rows(id, rows), Some(restore)) => restore.write(id, &rows)?,
             (Found::Discard(id), Some(restore)) => restore.discard(id)?,
@@ -91,8 +110,8 @@ fn receive(
     Ok((restore.context("the backup holds no hub")?, backup))
 }
 
-/// An owner cannot rename a hub to an address, under which clients of other hubs dial the nodes, and so cannot bring
-/// such a name in a backup either.
+/// Applies the restore options. Rejects a hub that is named after an address, as a rename would, because clients of
+/// other hubs may connect to the nodes by that address.
 fn prepare(hub: &mut HubRecord, options: &RestoreOptions) -> anyhow::Result<()> {
     let name = hub.unit.settings.configuration.name.as_str();
     ensure!(
@@ -103,7 +122,7 @@ fn prepare(hub: &mut HubRecord, options: &RestoreOptions) -> anyhow::Result<()> 
     Ok(())
 }
 
-/// The body of the request, as a thread reads it.
+/// A blocking reader of the request body.
 struct Upload {
     chunks: mpsc::Receiver<Bytes>,
     rest: Bytes,

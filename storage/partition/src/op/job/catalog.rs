@@ -1,8 +1,8 @@
 //! Changes the catalog of a hub's jobs, in partition 0.
 
 use bincode::{Decode, Encode};
-use roost_model::ErrorCode;
 use roost_model::job::{Job, JobCounts, JobId, JobSpec, TransferJob};
+use roost_model::{ErrorCode, Timestamp};
 
 use super::JobOutcome;
 use crate::context::Context;
@@ -10,11 +10,11 @@ use crate::error::PartitionError;
 use crate::table::PARTITION;
 use crate::table::job::{self, Kind};
 
-/// Each may be applied twice. The order of variants is the encoding: append only.
+/// An idempotent change to the job catalog. The order of variants is the encoding: append only.
 #[derive(Debug, Clone, PartialEq, Eq, Encode, Decode)]
 pub enum CatalogCommand {
     /// Refused if another job has the id, or `max_active` have not ended. A start time of
-    /// [`NEVER`](roost_model::Timestamp::NEVER) becomes the entry's time.
+    /// [`NEVER`](Timestamp::NEVER) becomes the entry's time.
     Create {
         id: JobId,
         spec: Box<JobSpec>,
@@ -34,7 +34,7 @@ pub enum CatalogCommand {
     ForgetTransfer(String),
 }
 
-/// What a person asks of a job.
+/// A user's request to control a job.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Encode, Decode)]
 pub enum JobRequest {
     Pause,
@@ -43,7 +43,7 @@ pub enum JobRequest {
     Cancel,
 }
 
-/// Ended import and export jobs that are kept, whatever their age.
+/// Maximum ended import and export jobs to keep, however recent.
 const MAX_ENDED_TRANSFERS: usize = 1000;
 
 impl CatalogCommand {
@@ -75,6 +75,7 @@ impl CatalogCommand {
                     for tail in [
                         Kind::Job.of(&id),
                         Kind::Spec.of(&id),
+                        Kind::Suspended.of(&id),
                         Kind::Newest.numbered(!number),
                         ended,
                     ] {
@@ -102,7 +103,7 @@ fn create(
     max_active: u32,
 ) -> Result<JobOutcome, PartitionError> {
     if let Some(job) = context.job_row::<Job>(&Kind::Job.of(&id))? {
-        // The key is drawn for each request.
+        // The link key is random per request, so an equal key means a retry.
         let stored: Option<JobSpec> = context.job_row(&Kind::Spec.of(&id))?;
         return Ok(
             match stored.is_some_and(|stored| stored.link_key == spec.link_key) {
@@ -162,11 +163,30 @@ fn control(
     if let Err(ended) = changed {
         return Ok(JobOutcome::Refused(ErrorCode::GenericConflict, ended.0));
     }
+    if matches!(request, JobRequest::Resume(_)) {
+        end_suspension(context, &mut job)?;
+    }
     context.put_job(&job);
     Ok(JobOutcome::Job(Box::new(job)))
 }
 
-/// Answers with the job as it is stored afterwards.
+/// Gives a restored job the time limit and soak time that it had left in its backup.
+fn end_suspension(context: &mut Context<'_>, job: &mut Job) -> Result<(), PartitionError> {
+    let tail = Kind::Suspended.of(&job.id);
+    let Some(since) = context.job_row::<Timestamp>(&tail)? else {
+        return Ok(());
+    };
+    context.tx.delete(PARTITION, &tail);
+    if let Some(mut spec) = context.job_row::<JobSpec>(&Kind::Spec.of(&job.id))? {
+        let delay = context.at.since(since.max(spec.start_at));
+        spec.max_duration = spec.max_duration.map(|limit| limit.saturating_add(delay));
+        job.soak_until = job.soak_until.map(|until| until.saturating_add(delay));
+        context.put_job_row(&Kind::Spec.of(&job.id), &spec);
+    }
+    Ok(())
+}
+
+/// Stores `job` if its revision is the next one, and returns the stored job.
 fn put_transfer(
     context: &mut Context<'_>,
     job: Box<TransferJob>,
