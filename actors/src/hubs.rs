@@ -165,10 +165,12 @@ impl Hubs {
         let mut published = BTreeSet::<String>::new();
         loop {
             tick.tick().await;
-            let (mut labels, mut sessions) = (BTreeSet::new(), 0);
+            let mut labels = BTreeSet::new();
+            let mut sessions = 0;
             for system in self.all().iter().filter(|one| one.unit().name().is_some()) {
                 system.expire_sessions();
-                let (gauges, label) = (system.gauges(), system.unit().label());
+                let gauges = system.gauges();
+                let label = system.unit().label();
                 gauges.publish(&label);
                 sessions += gauges.sessions;
                 labels.insert(label);

@@ -60,12 +60,14 @@ pub(crate) async fn maintain_files(context: Arc<Context>) {
 
 async fn follow_replicas(context: &Arc<Context>, store: &FileStore) {
     let mut hosting = context.hub.hosting();
-    let (mut tasks, mut followed) = (JoinSet::new(), BTreeMap::new());
+    let mut tasks = JoinSet::new();
+    let mut followed = BTreeMap::new();
     loop {
         followed.retain(|_, task: &mut tokio::task::AbortHandle| !task.is_finished());
         for handle in context.hub.partitions() {
             followed.entry(handle.id()).or_insert_with(|| {
-                let (context, store) = (Arc::clone(context), store.clone());
+                let context = Arc::clone(context);
+                let store = store.clone();
                 tasks.spawn(
                     Replica {
                         context,
@@ -98,7 +100,8 @@ impl Replica {
 
     /// Alternates garbage collection and repair in one task, so that a repair cannot restore content being freed.
     async fn follow_rows(&self) {
-        let (mut repair, mut collector) = (Repair::default(), Collector::default());
+        let mut repair = Repair::default();
+        let mut collector = Collector::default();
         let mut is_failing = false;
         let mut requests = self.context.files.requests.subscribe();
         loop {
@@ -106,7 +109,8 @@ impl Replica {
             let repaired = repair.step(self, &mut collector).await;
             let result = collected.and(repaired);
             if let Some(error) = result.as_ref().err().filter(|_| !is_failing) {
-                let (hub, partition) = (self.context.hub.label(), self.handle.id());
+                let hub = self.context.hub.label();
+                let partition = self.handle.id();
                 tracing::warn!(%hub, %partition, %error, "cannot maintain the files of a replica");
             }
             is_failing = result.is_err();

@@ -207,10 +207,8 @@ impl Cluster {
 
     /// Creates or replaces a policy for devices, and returns its connection string.
     pub(crate) async fn put_policy(&self, name: &str) -> anyhow::Result<String> {
-        let (path, rights) = (
-            format!("/admin/policies/{name}"),
-            serde_json::json!({ "rights": "DeviceConnect" }),
-        );
+        let path = format!("/admin/policies/{name}");
+        let rights = serde_json::json!({ "rights": "DeviceConnect" });
         let policy: Value = self.owner.call(Method::PUT, &path, Some(&rights)).await?;
         let key = policy["primaryKey"]
             .as_str()

@@ -61,7 +61,8 @@ pub(crate) async fn run(options: &Commands) -> anyhow::Result<()> {
 
 /// Sends one message after the other until the time is over.
 async fn send(target: Target, size: usize, phases: Phases) -> anyhow::Result<Measured> {
-    let (mut stored, mut delivered) = (Recorder::new(phases)?, Recorder::new(phases)?);
+    let mut stored = Recorder::new(phases)?;
+    let mut delivered = Recorder::new(phases)?;
     while Instant::now() < phases.until {
         let (number, arrival) = target.expect();
         let begin = Instant::now();

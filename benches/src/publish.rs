@@ -42,7 +42,8 @@ pub(crate) async fn run(options: &Publish) -> anyhow::Result<()> {
         None => None,
         Some((subscriber, filter)) => Some(subscriber.finish(measured.acked_in_all, filter).await?),
     };
-    let (connections, rate) = (options.broker.connections, options.rate);
+    let connections = options.broker.connections;
+    let rate = options.rate;
     Report::new(
         &options.run,
         connections,

@@ -39,9 +39,11 @@ pub(crate) async fn run(options: &Register) -> anyhow::Result<()> {
     config.resumption = Resumption::disabled();
     let config = Arc::new(config);
 
-    let (entries, begin) = (log_entries(&owner).await?, Instant::now());
+    let entries = log_entries(&owner).await?;
+    let begin = Instant::now();
     let registrations = (options.first..options.first + options.devices).map(|number| {
-        let (id, address) = (device_name(number), targets.of(number));
+        let id = device_name(number);
+        let address = targets.of(number);
         let resource = format!("{scope}%2Fregistrations%2F{id}");
         let connect = ConnectOptions {
             tls: Some(Tls {
@@ -79,10 +81,8 @@ pub(crate) async fn run(options: &Register) -> anyhow::Result<()> {
 
 /// The time from the first packet to the assignment.
 async fn register(options: ConnectOptions) -> anyhow::Result<Duration> {
-    let (begin, body) = (
-        Instant::now(),
-        json!({ "registrationId": options.client_id }),
-    );
+    let begin = Instant::now();
+    let body = json!({ "registrationId": options.client_id });
     let client = Client::connect(options).await?;
     client
         .subscribe(&[("$dps/registrations/res/#", QoS::AtLeastOnce)])

@@ -53,7 +53,8 @@ pub(crate) async fn run(options: &Shares) -> anyhow::Result<()> {
         if phase == PHASES.len() - 1 {
             cluster.signal(2, Signal::KILL)?;
         }
-        let (begin, mut sent) = (Instant::now(), [0_usize; 3]);
+        let begin = Instant::now();
+        let mut sent = [0_usize; 3];
         while begin.elapsed() < ADAPTATION + options.seconds {
             tokio::time::sleep(PACE_INTERVAL).await;
             let elapsed = begin.elapsed().min(ADAPTATION + options.seconds);

@@ -44,7 +44,8 @@ impl Subscriber {
             "{filter} was granted {granted:?}"
         );
         let delivered = Arc::new(Mutex::new(Delivered::default()));
-        let (reader, counter) = (client.clone(), Arc::clone(&delivered));
+        let reader = client.clone();
+        let counter = Arc::clone(&delivered);
         tokio::spawn(async move {
             let mut first = None;
             while reader.next_message().await.is_some() {

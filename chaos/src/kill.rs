@@ -31,7 +31,9 @@ use nemesis::Nemesis;
 /// The cluster, the registry or the event stream cannot be used. A broken promise is not an error here
 /// but stands in the report.
 pub async fn run(plan: &Plan) -> anyhow::Result<Report> {
-    let (folder, nodes, first) = (plan.folder.clone(), plan.nodes, plan.first_address);
+    let folder = plan.folder.clone();
+    let nodes = plan.nodes;
+    let first = plan.first_address;
     let cluster =
         tokio::task::spawn_blocking(move || DevCluster::start(&folder, nodes, first)).await??;
     let file = cluster.file().clone();

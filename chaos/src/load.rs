@@ -103,7 +103,8 @@ impl Load {
     pub(crate) async fn halve_the_peak(&self) -> f64 {
         self.pause.send_replace(Duration::ZERO);
         sleep(WARM_UP).await;
-        let (before, begin) = (self.acked(), Instant::now());
+        let before = self.acked();
+        let begin = Instant::now();
         sleep(MEASURED).await;
         #[expect(clippy::cast_precision_loss, reason = "a rate")]
         let peak = (self.acked() - before) as f64 / begin.elapsed().as_secs_f64();

@@ -371,9 +371,10 @@ impl RoutesArguments {
 impl MovesArguments {
     fn plan(self) -> moves::Plan {
         moves::Plan {
-            steps: match self.steps.is_empty() {
-                true => moves::Step::value_variants().to_vec(),
-                false => self.steps,
+            steps: if self.steps.is_empty() {
+                moves::Step::value_variants().to_vec()
+            } else {
+                self.steps
             },
             registered: self.registered,
             publishers: self.publishers,
@@ -389,17 +390,20 @@ impl MovesArguments {
 
 impl NemesisArguments {
     fn plan(self) -> nemesis::Plan {
-        let faults = match self.faults.is_empty() {
-            true => nemesis::Fault::ALL.to_vec(),
-            false => self.faults,
+        let faults = if self.faults.is_empty() {
+            nemesis::Fault::ALL.to_vec()
+        } else {
+            self.faults
         };
-        let goals = match self.report_only {
-            true => nemesis::Goals::Told,
-            false => nemesis::Goals::Times(1),
+        let goals = if self.report_only {
+            nemesis::Goals::Told
+        } else {
+            nemesis::Goals::Times(1)
         };
-        let logs = match self.usual_logs {
-            true => Logs::Usual,
-            false => Logs::Short,
+        let logs = if self.usual_logs {
+            Logs::Usual
+        } else {
+            Logs::Short
         };
         nemesis::Plan {
             nodes: self.nodes,

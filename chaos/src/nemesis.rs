@@ -144,8 +144,11 @@ async fn end(scene: Scene, strikes: &[Strike]) -> anyhow::Result<Done> {
 
 /// Makes networks, disks, clocks and keys.
 async fn prepare(plan: &Plan) -> anyhow::Result<(Ground, Fleet)> {
-    let (folder, tag, nodes) = (plan.folder.clone(), plan.tag, plan.nodes);
-    let (logs, disk) = (plan.logs, plan.disk);
+    let folder = plan.folder.clone();
+    let tag = plan.tag;
+    let nodes = plan.nodes;
+    let logs = plan.logs;
+    let disk = plan.disk;
     // Nodes read the time faster without.
     let sets_clocks = plan.sets_clocks();
     let prepared = tokio::task::spawn_blocking(move || {

@@ -118,7 +118,9 @@ impl Story {
         for id in NODES {
             fleet.probes(id)?.until_ready(PATIENCE).await?;
         }
-        let (owner, trust, mut document) = (fleet.service(1)?, fleet.trust()?, json!({}));
+        let owner = fleet.service(1)?;
+        let trust = fleet.trust()?;
+        let mut document = json!({});
         for target in &targets {
             target.add_to(&mut document, &target.name, "$body.n >= 0");
         }

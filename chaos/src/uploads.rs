@@ -64,7 +64,8 @@ impl Uploads {
         if possible.any(|version| version.map(content).as_deref() == read) {
             return None;
         }
-        let (size, first) = (read.map(<[u8]>::len), read.and_then(<[u8]>::first_chunk));
+        let size = read.map(<[u8]>::len);
+        let first = read.and_then(<[u8]>::first_chunk);
         let number = first.copied().map(u64::from_le_bytes);
         Some(format!(
             "file {name} has {size:?} bytes that begin with {number:?}; expected {versions:?}"

@@ -173,7 +173,8 @@ async fn a_clock_two_days_ahead_costs_no_event_and_no_message() -> anyhow::Resul
     );
 
     // Retention by the wrong clock would delete everything within this time.
-    let (owner, begin) = (fleet.service(other)?, Instant::now());
+    let owner = fleet.service(other)?;
+    let begin = Instant::now();
     while begin.elapsed() < MANY_RETENTION_ROUNDS {
         assert_eq!(stored_events(&owner).await?, DEVICES * EVENTS);
         let waiting = waiting_messages(&owner, &addressees).await?;
@@ -243,7 +244,8 @@ async fn events_outlive_the_only_clock_or_all_clocks_jumping_ahead_and_back() ->
 
 /// Waits until `/readyz`, the metrics and `roost cluster status` of a node say that it has lost the others.
 async fn until_alone(fleet: &Fleet, survivor: u64) -> anyhow::Result<()> {
-    let (probes, operator) = (fleet.probes(survivor)?, fleet.operator(survivor));
+    let probes = fleet.probes(survivor)?;
+    let operator = fleet.operator(survivor);
     let readiness = until("a node that is not ready", PATIENCE, async || {
         let told = probes.readiness().await?;
         ensure!(!told.ready && !told.reasons.is_empty(), "{told:?}");

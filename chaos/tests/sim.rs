@@ -25,7 +25,8 @@ fn assert_sound(seed: u64, output: &Output) {
 
 #[test]
 fn the_same_seed_gives_the_same_history_byte_for_byte() {
-    let (one, other) = (simulate(7, 10), simulate(7, 10));
+    let one = simulate(7, 10);
+    let other = simulate(7, 10);
     assert_sound(7, &one);
     let end = String::from_utf8_lossy(&one.stdout);
     assert!(end.lines().count() > 1_000, "hardly anything happened");

@@ -137,7 +137,9 @@ impl HubMessage {
         let Some(shared) = node.upgrade() else {
             return;
         };
-        let (cluster, from, kind) = (Cluster { shared }, self.from, self.kind);
+        let cluster = Cluster { shared };
+        let from = self.from;
+        let kind = self.kind;
         match self.channel {
             Channel::Call(reply) => on_hub_call(&cluster, from, kind, self.bytes, reply),
             Channel::Stream(stream) => on_hub_stream(&cluster, from, kind, self.bytes, stream),

@@ -77,7 +77,8 @@ impl Samples {
 
     /// Records the delay of the running timer, and returns when the next one is due.
     fn restart(&mut self, interval: Duration) -> Instant {
-        let (delay, now) = (self.current(), Instant::now());
+        let delay = self.current();
+        let now = Instant::now();
         if self
             .period_start
             .is_none_or(|start| now >= start + RECENT_PERIOD)

@@ -109,7 +109,8 @@ impl ClusterClock {
 
     /// The machine's wall clock minus its uptime, in milliseconds.
     pub(crate) fn own_offset(&self) -> i64 {
-        let (wall, uptime) = (self.local.now(), self.local.uptime());
+        let wall = self.local.now();
+        let uptime = self.local.uptime();
         wall.as_millis() as i64 - millis(uptime) as i64
     }
 

@@ -27,8 +27,10 @@ impl Zone {
     /// Returns whether the names differ by one typo: two adjacent letters swapped, or a letter added, dropped or
     /// replaced. Ignores digits, final letters and standalone letters, which are used to number zones.
     pub(crate) fn is_one_typo_from(&self, other: &Zone) -> bool {
-        let (own, other) = (self.0.to_ascii_lowercase(), other.0.to_ascii_lowercase());
-        let (own, other) = (own.as_bytes(), other.as_bytes());
+        let own = self.0.to_ascii_lowercase();
+        let other = other.0.to_ascii_lowercase();
+        let own = own.as_bytes();
+        let other = other.as_bytes();
         let prefix = common_length(own.iter(), other.iter());
         let suffix = common_length(own[prefix..].iter().rev(), other[prefix..].iter().rev());
         let follows_letter = own[..prefix].last().is_some_and(u8::is_ascii_alphabetic);
@@ -61,9 +63,10 @@ impl TryFrom<String> for Zone {
 
     fn try_from(name: String) -> Result<Zone, InvalidZone> {
         let is_allowed = |one: char| one.is_ascii_alphanumeric() || "-._".contains(one);
-        match (1..=MAX_LENGTH).contains(&name.len()) && name.chars().all(is_allowed) {
-            true => Ok(Zone(name)),
-            false => Err(InvalidZone(name)),
+        if (1..=MAX_LENGTH).contains(&name.len()) && name.chars().all(is_allowed) {
+            Ok(Zone(name))
+        } else {
+            Err(InvalidZone(name))
         }
     }
 }

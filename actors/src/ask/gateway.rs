@@ -59,9 +59,10 @@ impl<'a> Gateways<'a> {
         device: &IdentityRecord,
         gateway: &DeviceId,
     ) -> Result<Vec<String>, HubError> {
-        let mut next = match device.identity.device == *gateway {
-            true => device.device_scope.clone().filter(|_| device.iot_edge),
-            false => device.parent_scopes.first().cloned(),
+        let mut next = if device.identity.device == *gateway {
+            device.device_scope.clone().filter(|_| device.iot_edge)
+        } else {
+            device.parent_scopes.first().cloned()
         };
         let mut scopes = Vec::new();
         while let Some(scope) = next.filter(|_| scopes.len() < MAX_GATEWAYS) {

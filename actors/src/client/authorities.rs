@@ -104,7 +104,8 @@ impl HubClient {
         let authority = self.authority(name)?;
         // Earlier releases did not check this at registration.
         self.check_not_for_nodes(&authority.certificate)?;
-        let (upload, now) = (upload.to_vec(), self.now());
+        let upload = upload.to_vec();
+        let now = self.now();
         let code = authority.verification_code.clone().unwrap_or_default();
         let check = move || {
             let proofs = certificates_from(&upload).map_err(invalid)?;
@@ -134,7 +135,8 @@ impl HubClient {
     ) -> Result<CertificateAuthority, HubError> {
         let authority = self.authority(name)?;
         let certificate = authority.certificate.clone();
-        let (upload, at) = (upload.to_vec(), self.now());
+        let upload = upload.to_vec();
+        let at = self.now();
         let accept = move || {
             let der = crl_from(&upload).map_err(invalid)?;
             RevocationList::accept(&der, &authority, at).map_err(invalid)

@@ -276,7 +276,8 @@ impl HubClient {
         instance: u64,
     ) -> Result<DeviceConfiguration, HubError> {
         DeviceConfiguration::check_id(id).map_err(invalid)?;
-        let (now, is_new) = (self.context.cluster.clock().now(), before.is_none());
+        let now = self.context.cluster.clock().now();
+        let is_new = before.is_none();
         let as_json = |text: &str| serde_json::from_str::<serde_json::Value>(text).ok();
         let (instance, created_at, (kind, content)) = match (before, &draft.content) {
             (Some(one), Some((kind, content)))

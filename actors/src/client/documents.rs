@@ -54,7 +54,8 @@ impl HubClient {
         precondition: Precondition,
         change: impl Fn(Option<D>) -> Result<Option<D>, HubError>,
     ) -> Result<Option<D>, HubError> {
-        let (unit, key) = (self.context.hub.id(), DocumentKey::of::<D>(id));
+        let unit = self.context.hub.id();
+        let key = DocumentKey::of::<D>(id);
         let version = |meta: &MetaState| meta.document(unit, &key).map(|stored| stored.etag);
         let prepare = || {
             let (before, read) = self.document::<D>(id)?.unzip();

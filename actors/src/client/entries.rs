@@ -33,9 +33,10 @@ impl HubClient {
         partition: PartitionId,
         keys: Vec<Key>,
     ) -> Result<Vec<Option<Entry>>, HubError> {
-        match self.context.has_documents() {
-            true => self.ask(partition, ReadEntries(keys)).await,
-            false => Ok(vec![None; keys.len()]),
+        if self.context.has_documents() {
+            self.ask(partition, ReadEntries(keys)).await
+        } else {
+            Ok(vec![None; keys.len()])
         }
     }
 
@@ -67,12 +68,11 @@ impl HubClient {
         keyspace: Keyspace,
         prefix: &[u8],
     ) -> Result<u64, HubError> {
-        match self.context.has_documents() {
-            true => {
-                self.ask(partition, CountEntries(Key::new(keyspace, prefix)))
-                    .await
-            }
-            false => Ok(0),
+        if self.context.has_documents() {
+            self.ask(partition, CountEntries(Key::new(keyspace, prefix)))
+                .await
+        } else {
+            Ok(0)
         }
     }
 

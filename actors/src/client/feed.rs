@@ -51,12 +51,11 @@ impl HubClient {
         &self,
         identity: &Identity,
     ) -> Result<Vec<Connection>, HubError> {
-        match self.context.has_documents() {
-            true => {
-                self.ask(self.home(identity)?, ReadHistory(identity.clone()))
-                    .await
-            }
-            false => Ok(Vec::new()),
+        if self.context.has_documents() {
+            self.ask(self.home(identity)?, ReadHistory(identity.clone()))
+                .await
+        } else {
+            Ok(Vec::new())
         }
     }
 }

@@ -157,7 +157,8 @@ impl HubClient {
             )));
         }
         let pieces = futures::stream::try_unfold(range, move |range| {
-            let (store, key) = (store.clone(), object.key.clone());
+            let store = store.clone();
+            let key = object.key.clone();
             async move {
                 if range.is_empty() {
                     return Ok(None);
@@ -189,7 +190,8 @@ impl HubClient {
         command: FileCommand,
     ) -> Result<FileOutcome, FileError> {
         self.context.require_documents("stores files")?;
-        let (give_up, may_repeat) = (Instant::now() + ELECTION_TIMEOUT, command.is_idempotent());
+        let give_up = Instant::now() + ELECTION_TIMEOUT;
+        let may_repeat = command.is_idempotent();
         loop {
             match self.ask(partition, ChangeFiles(command.clone())).await {
                 Ok(FileOutcome::Refused(refusal)) => return Err(refusal.into()),

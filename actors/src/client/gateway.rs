@@ -82,10 +82,8 @@ impl HubClient {
             self.all_partitions()
                 .map(|partition| self.ask(partition, CountChildren(scope.clone()))),
         );
-        let (count, most) = (
-            try_join_all(asked).await?.into_iter().sum::<u64>(),
-            self.mqtt_settings().max_children,
-        );
+        let count = try_join_all(asked).await?.into_iter().sum::<u64>();
+        let most = self.mqtt_settings().max_children;
         if count >= most.into() {
             let reason = format!("{gateway} has {count} children, and mqtt.max_children is {most}");
             return Err(HubError::new(ErrorCode::IotHubQuotaExceeded, reason));

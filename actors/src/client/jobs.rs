@@ -136,9 +136,10 @@ impl HubClient {
         id: &JobId,
         request: fn(&Job) -> JobRequest,
     ) -> Result<JobView, HubError> {
-        let found = match self.context.has_documents() {
-            true => self.ask(CATALOG, ReadJob(id.clone())).await?,
-            false => None,
+        let found = if self.context.has_documents() {
+            self.ask(CATALOG, ReadJob(id.clone())).await?
+        } else {
+            None
         };
         let mut view = found.ok_or_else(|| {
             HubError::new(ErrorCode::JobNotFound, format!("there is no job {id}"))
@@ -151,7 +152,8 @@ impl HubClient {
             .change_job(CatalogCommand::Control(id.clone(), request(&view.job)))
             .await?;
         // Include the spec, so that an older directive still in flight cannot start the job in a partition.
-        let (job, count) = (&view.job, self.partition_count());
+        let job = &view.job;
+        let count = self.partition_count();
         let directed = self.all_partitions().filter_map(|partition| {
             let mut spec = Box::new(view.spec.clone());
             spec.targets = targets_in(&spec.targets, partition, count);

@@ -130,7 +130,8 @@ impl HubClient {
         prefix: &str,
         after: Option<&str>,
     ) -> Result<Vec<Retained>, HubError> {
-        let (prefix, after) = (prefix.as_bytes(), after.map(str::as_bytes));
+        let prefix = prefix.as_bytes();
+        let after = after.map(str::as_bytes);
         let entries = self
             .list_entries(partition, Keyspace::Retained, prefix, after, PAGE_ENTRIES)
             .await?;

@@ -90,7 +90,8 @@ impl ReaderLease {
     /// partition over, 403002 when there are too many, 401001 when the hub is deleted. Resolves
     /// with `None` once the lease is dropped; the future does not keep it alive.
     pub fn evicted(&self) -> impl Future<Output = Option<HubError>> + Send + use<> {
-        let (evicted, hub) = (self.slot.evicted(), self.context.hub.clone());
+        let evicted = self.slot.evicted();
+        let hub = self.context.hub.clone();
         async move {
             tokio::select! {
                 biased;

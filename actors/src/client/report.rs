@@ -47,10 +47,8 @@ impl HubClient {
             ReadFrom::After(sequence) => sequence.next().get(),
             ReadFrom::Earliest | ReadFrom::Latest | ReadFrom::EnqueuedAfter(_) => 0,
         };
-        let (key, next) = (
-            (group.to_owned(), partition),
-            Arc::new(AtomicU64::new(next)),
-        );
+        let key = (group.to_owned(), partition);
+        let next = Arc::new(AtomicU64::new(next));
         let context = Arc::clone(&self.context);
         context
             .reader_positions

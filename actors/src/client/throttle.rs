@@ -37,7 +37,8 @@ pub(crate) async fn share_limits(context: Arc<Context>) {
             return;
         }
         while context.is_throttling() && !meta.has_changed().unwrap_or(false) {
-            let (end, report) = (Instant::now() + ROUND, context.end_throttle_round());
+            let end = Instant::now() + ROUND;
+            let report = context.end_throttle_round();
             let others = context
                 .nodes()
                 .into_iter()

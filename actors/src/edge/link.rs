@@ -199,8 +199,9 @@ impl LinkTask {
         leader: NodeId,
         timeout: Duration,
     ) -> LinkEvent<Submission> {
-        let (context, partition, deadline) =
-            (&self.context, self.partition, Instant::now() + timeout);
+        let context = &self.context;
+        let partition = self.partition;
+        let deadline = Instant::now() + timeout;
         let few = context.sessions.of_few(partition, FEW_SESSIONS);
         let confirmed = tokio::select! {
             confirmed = confirm_sessions(context, partition, few.as_deref().unwrap_or_default(), deadline) => confirmed,
@@ -213,7 +214,8 @@ impl LinkTask {
             }
             Err(_) => return LinkEvent::AttachFailed(AttachFailure::NotLeader),
         }
-        let (context, confirming) = (Arc::clone(context), self.confirming.clone());
+        let context = Arc::clone(context);
+        let confirming = self.confirming.clone();
         let pass = match few {
             Some(sessions) => {
                 tokio::spawn(async move { catch_up_all(&context, partition, &sessions).await })

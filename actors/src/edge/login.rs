@@ -26,7 +26,8 @@ impl DeviceClient {
         password: Option<Vec<u8>>,
         credential: Credential,
     ) -> Result<(String, Claim), HubError> {
-        let (context, identity) = (&self.context, Identity::device(device.clone()));
+        let context = &self.context;
+        let identity = Identity::device(device.clone());
         context.require_documents("serves plain MQTT")?;
         if password.is_none() {
             self.prove(&identity, credential).await?;

@@ -146,9 +146,10 @@ impl DeviceClient {
         let refused = |error| {
             context.refund_connect();
             self.refused(&identity, TroubleKind::ConnectionRefused, &error);
-            match is_credential {
-                true => conceal_identity(context, &identity, &credential, error),
-                false => error,
+            if is_credential {
+                conceal_identity(context, &identity, &credential, error)
+            } else {
+                error
             }
         };
         let attached = answer.map_err(refused)?;

@@ -65,7 +65,8 @@ impl DeviceClient {
         if let Some(reason) = session.close_reason() {
             return Err(SendFailure::Closed(reason));
         }
-        let (identity, device) = (Some(&session.identity), Some(&session.telemetry_rate));
+        let identity = Some(&session.identity);
+        let device = Some(&session.telemetry_rate);
         let demand = Demand {
             class: OperationClass::Telemetry,
             count: 1,

@@ -40,7 +40,8 @@ impl DeviceClient {
     }
 
     fn throttle_twin(&self, session: &EdgeSession) -> Result<(), HubError> {
-        let (identity, device) = (Some(&session.identity), Some(&session.twin_rate));
+        let identity = Some(&session.identity);
+        let device = Some(&session.twin_rate);
         Ok(self.context.try_throttle(Demand {
             class: OperationClass::Twin,
             count: 1,

@@ -105,7 +105,8 @@ pub(super) async fn verify_credential(
     let device_keys = device_keys(leadership, &record.identity)?;
     let now = leadership.now();
     let proved = if credential.is_long_work() {
-        let (record, credential) = (record.clone(), credential.clone());
+        let record = record.clone();
+        let credential = credential.clone();
         let verify = move || {
             let keys = device_keys.as_ref();
             auth::verify_device(&settings, &trust, &record, keys, &credential, now)

@@ -70,7 +70,8 @@ pub(super) async fn reconcile_configurations(leadership: Leadership) {
 
 /// Applies the current configurations. Returns `true` if they changed, or `false` if idle until they do.
 async fn reconcile(leadership: &Leadership) -> Result<bool, Refused> {
-    let (context, reader) = (&leadership.context, leadership.reader());
+    let context = &leadership.context;
+    let reader = leadership.reader();
     let mut meta = context.meta.clone();
     let state = meta.borrow_and_update().clone();
     let inputs = read_inputs(leadership, &state);
@@ -88,14 +89,16 @@ async fn reconcile(leadership: &Leadership) -> Result<bool, Refused> {
         return Ok(false);
     };
     let reconciler = Arc::new(Reconciler {
-        registry: match layering.deployments.is_empty() {
-            true => (&inputs.limits).into(),
-            false => remaining_quota(leadership).await,
+        registry: if layering.deployments.is_empty() {
+            (&inputs.limits).into()
+        } else {
+            remaining_quota(leadership).await
         },
         layering,
         limits: inputs.limits.clone(),
     });
-    let (mut cursor, mut is_pass_wanted) = (Some(Vec::new()), false);
+    let mut cursor = Some(Vec::new());
+    let mut is_pass_wanted = false;
     while cursor.is_some() || !inputs.etags.is_empty() {
         if meta.has_changed().unwrap_or(false)
             && read_inputs(leadership, &meta.borrow_and_update().clone()) != inputs
@@ -107,12 +110,14 @@ async fn reconcile(leadership: &Leadership) -> Result<bool, Refused> {
             cursor = Some(Vec::new());
         }
         // Take two pages, because the feed also reports the twins that the last page updated.
-        let (changed, begun) = (feed.take(2 * PAGE_TWINS), Instant::now());
+        let changed = feed.take(2 * PAGE_TWINS);
+        let begun = Instant::now();
         if changed.is_empty() && cursor.is_none() {
             sleep(IDLE_INTERVAL).await;
             continue;
         }
-        let (own, after) = (Arc::clone(&reconciler), cursor.take());
+        let own = Arc::clone(&reconciler);
+        let after = cursor.take();
         let updates;
         (updates, cursor) = leadership
             .read(move |reader| own.find_updates(reader, &changed, after))
@@ -221,10 +226,8 @@ impl Reconciler {
         if !after.iter().any(applies) || applied.eq(before.iter().filter(|one| applies(one))) {
             return Some((None, after));
         }
-        let (content, device) = (
-            Deployment::combine(&matches),
-            (row.identity(), row.generation()),
-        );
+        let content = Deployment::combine(&matches);
+        let device = (row.identity(), row.generation());
         let planned = deployments::plan(reader, device, &content, &self.limits, self.registry);
         let planned = planned.map_err(damaged).ok()?;
         for one in after
@@ -244,7 +247,9 @@ impl Reconciler {
     ) -> Result<(), Refused> {
         let mut updates = updates.into_iter().peekable();
         while updates.peek().is_some() {
-            let (mut results, mut twins, mut bytes) = (Vec::new(), Vec::new(), 0);
+            let mut results = Vec::new();
+            let mut twins = Vec::new();
+            let mut bytes = 0;
             while let Some(update) =
                 updates.next_if(|_| twins.len() < BATCH_TWINS && bytes < BATCH_BYTES)
             {
@@ -264,7 +269,8 @@ impl Reconciler {
                     deployment: update.deployment,
                 });
             }
-            let (count, limits) = (twins.len(), (&self.limits).into());
+            let count = twins.len();
+            let limits = (&self.limits).into();
             leadership
                 .propose_batch(JobCommand::Reconcile(ReconcileTwins {
                     revision,

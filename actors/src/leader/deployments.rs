@@ -35,7 +35,8 @@ pub(super) fn plan(
     limits: &Limits,
     registry: RegistryLimits,
 ) -> Result<Result<DeployModules, InvalidDocument>, PartitionError> {
-    let (mut modules, mut count) = (Vec::new(), reader.modules(&device.device)?.len());
+    let mut modules = Vec::new();
+    let mut count = reader.modules(&device.device)?.len();
     let before = count;
     for module in content.modules() {
         let identity = Identity::module(device.device.clone(), module.clone());
@@ -52,7 +53,8 @@ pub(super) fn plan(
         );
         return Ok(Err(InvalidDocument::Content(reason)));
     }
-    let (device, limits) = (device.device.clone(), (registry, limits.into()));
+    let device = device.device.clone();
+    let limits = (registry, limits.into());
     Ok(Ok(DeployModules {
         device,
         generation,
@@ -66,11 +68,9 @@ impl ServeAtLeader for ApplyContent {
         let invalid = |error: InvalidDocument| {
             Refused::rejected(ErrorCode::ArgumentInvalid, error.to_string())
         };
-        let (context, reader, device) = (
-            &leadership.context,
-            leadership.reader(),
-            Identity::device(self.device),
-        );
+        let context = &leadership.context;
+        let reader = leadership.reader();
+        let device = Identity::device(self.device);
         let content = ModulesContent::parse(&self.content).map_err(invalid)?;
         leadership.barrier().await?;
         let all = layering(&context.meta.borrow().clone(), context.hub.id()).unwrap_or_default();

@@ -31,7 +31,8 @@ impl ServeAtDevice for FindStreamSession {
     }
 
     fn serve(self, device: &mut Device, reply: ReplyPort<Self::Answer>) {
-        let (leadership, subscribed) = (device.leadership.clone(), Arc::clone(&device.subscribed));
+        let leadership = device.leadership.clone();
+        let subscribed = Arc::clone(&device.subscribed);
         device.answer_with(reply, async move {
             await_session(&leadership, &self, &subscribed).await
         });
@@ -95,7 +96,8 @@ fn authentication(
 
 impl ServeAtLeader for VerifyStreamCredential {
     async fn serve(self, leadership: &Leadership) -> Answer<Self> {
-        let (identity, credential) = (&self.identity, &self.credential);
+        let identity = &self.identity;
+        let credential = &self.credential;
         leadership.barrier().await?;
         if enabled_record(leadership, identity)?.generation != credential.generation {
             return Err(not_found(identity));

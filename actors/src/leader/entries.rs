@@ -9,7 +9,8 @@ use crate::wire::request::Answer;
 impl ServeAtLeader for ReadEntries {
     async fn serve(self, leadership: &Leadership) -> Answer<Self> {
         leadership.barrier().await?;
-        let (reader, count) = (leadership.reader().clone(), self.0.len());
+        let reader = leadership.reader().clone();
+        let count = self.0.len();
         let read = move || {
             self.0
                 .iter()

@@ -35,7 +35,8 @@ pub(super) async fn verify_token(
     gateway: DeviceId,
     credential: &Credential,
 ) -> Result<Proof, Refused> {
-    let (mut gateways, now) = (Gateways::new(&leadership.context), leadership.now());
+    let mut gateways = Gateways::new(&leadership.context);
+    let now = leadership.now();
     let Some(GatewayView {
         device,
         hub: Some(hub),
@@ -188,7 +189,8 @@ async fn revalidate(
         })?;
         Ok(grants)
     });
-    let (mut gateways, mut revoked) = (Gateways::new(&leadership.context), BTreeSet::new());
+    let mut gateways = Gateways::new(&leadership.context);
+    let mut revoked = BTreeSet::new();
     for grant in grants.await? {
         if is_wanted(&grant) && !gateways.uphold(&grant).await? {
             revoked.insert(grant);
@@ -219,10 +221,8 @@ impl ServeAtLeader for RevalidateChildren {
 impl ServeAtLeader for ReadGateway {
     async fn serve(self, leadership: &Leadership) -> Answer<Self> {
         leadership.barrier().await?;
-        let (reader, found) = (
-            leadership.reader(),
-            leadership.identity(&Identity::device(self.0.clone()))?,
-        );
+        let reader = leadership.reader();
+        let found = leadership.identity(&Identity::device(self.0.clone()))?;
         let Some(device) = found.filter(|device| device.iot_edge && device.is_enabled()) else {
             return Ok(None);
         };

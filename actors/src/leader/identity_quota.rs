@@ -30,12 +30,11 @@ pub(crate) async fn remaining_quota(leadership: &Leadership) -> RegistryLimits {
 }
 
 async fn count_elsewhere(leadership: &Leadership, limit: u64) -> u64 {
-    let (context, me) = (&leadership.context, leadership.partition());
+    let context = &leadership.context;
+    let me = leadership.partition();
     let here = leadership.reader().statistics();
-    let (here, threshold) = (
-        here.total + here.modules,
-        limit / 100 * CACHE_THRESHOLD_PERCENT,
-    );
+    let here = here.total + here.modules;
+    let threshold = limit / 100 * CACHE_THRESHOLD_PERCENT;
     if let Some(known) = context.identity_counts.known(me, Instant::now())
         && known + here < threshold
     {

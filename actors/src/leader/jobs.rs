@@ -89,7 +89,8 @@ impl ServeAtLeader for ListJobs {
     async fn serve(self, leadership: &Leadership) -> Answer<Self> {
         leadership.barrier().await?;
         let page = leadership.read(move |reader| {
-            let (mut views, mut bytes) = (Vec::new(), 0);
+            let mut views = Vec::new();
+            let mut bytes = 0;
             for job in reader.jobs_before(self.before, self.most as usize)? {
                 let view = with_spec(reader, job)?;
                 bytes += codec::encode(1, &view).len();
@@ -132,7 +133,8 @@ impl ServeAtLeader for ListJobFiles {
 impl ServeAtLeader for SyncShares {
     async fn serve(self, leadership: &Leadership) -> Answer<Self> {
         leadership.barrier().await?;
-        let (table, reader) = (&leadership.state.jobs, leadership.reader());
+        let table = &leadership.state.jobs;
+        let reader = leadership.reader();
         let read = |id, number| {
             let share = reader.job_share(id).map_err(damaged);
             share.map(|share| share.filter(|share| share.number == number))

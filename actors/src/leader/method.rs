@@ -60,7 +60,8 @@ impl ServeAtDevice for InvokeMethod {
 }
 
 async fn run_invocation(leadership: &Leadership, request: InvokeMethod, subscribed: &Notify) {
-    let (caller, number) = (request.invocation.caller, request.invocation.number);
+    let caller = request.invocation.caller;
+    let number = request.invocation.number;
     let Some(result) = deliver_when_subscribed(leadership, request, subscribed).await else {
         return;
     };
@@ -116,7 +117,8 @@ async fn deliver_when_subscribed(
         if leadership.barrier().await.is_err() {
             return Some(InvocationResult::Unknown);
         }
-        let (caller, number) = (invocation.caller, invocation.number);
+        let caller = invocation.caller;
+        let number = invocation.number;
         let request = IsResultAwaited { number };
         if ask::node(context, caller, request, ask::NODE_DEADLINE).await == Ok(false) {
             return None;

@@ -127,7 +127,8 @@ impl PumpTask {
             event = match pump.on(event, now) {
                 PumpAction::ReadReceiver => PumpEvent::Receiver(self.read_receiver()),
                 PumpAction::Load(load) => {
-                    let (cause, mut messages) = (load.cause, Vec::new());
+                    let cause = load.cause;
+                    let mut messages = Vec::new();
                     let error = self.load_messages(load, &mut messages).err();
                     PumpEvent::Loaded {
                         cause,
@@ -176,7 +177,8 @@ impl PumpTask {
 
     fn read_receiver(&self) -> Option<Receiver> {
         let session = self.leadership.reader().session(&self.identity)?;
-        let (epoch, node) = (session.epoch, session.node);
+        let epoch = session.epoch;
+        let node = session.node;
         session
             .channels
             .wants_messages()
@@ -273,7 +275,8 @@ impl PumpTask {
         to: Receiver,
         messages: Vec<ReceivedMessage>,
     ) -> PumpEvent<EnqueueRequest> {
-        let (context, count) = (&self.leadership.context, messages.len());
+        let context = &self.leadership.context;
+        let count = messages.len();
         let request = DeliverMessages {
             identity: self.identity.clone(),
             epoch: to.epoch,

@@ -39,7 +39,8 @@ impl ServeAtDevice for SendMessage {
         {
             return reply.refuse(refused);
         }
-        let (draft, work) = (self.draft, ActivityGuard::begin(&device.myself.activity));
+        let draft = self.draft;
+        let work = ActivityGuard::begin(&device.myself.activity);
         let command = PumpCommand::Enqueue(EnqueueRequest { draft, reply, work });
         let command = match &device.pump {
             None => command,
@@ -78,8 +79,10 @@ impl ServeAtDevice for SettleReceived {
         if device.pump.as_ref().is_none_or(|pump| pump.0.is_closed()) {
             device.wake_pump();
         }
-        let (leadership, lock) = (device.leadership.clone(), self.lock);
-        let (pump, myself) = (device.pump.clone(), device.myself.clone());
+        let leadership = device.leadership.clone();
+        let lock = self.lock;
+        let pump = device.pump.clone();
+        let myself = device.myself.clone();
         device.spawn(async move {
             let again = match settle_message(&leadership, self).await {
                 Ok(fate) => fate == Fate::Requeued,
@@ -105,7 +108,8 @@ impl ServeAtDevice for ResubmitMessage {
     }
 
     fn serve(self, device: &mut Device, reply: ReplyPort<Self::Answer>) {
-        let (leadership, myself) = (device.leadership.clone(), device.myself.clone());
+        let leadership = device.leadership.clone();
+        let myself = device.myself.clone();
         let command = ResubmitDeadLetter {
             identity: self.identity,
             sequence: self.sequence,
@@ -124,7 +128,8 @@ async fn lock_next_message(
     leadership: Leadership,
     request: ReceiveMessage,
 ) -> Answer<ReceiveMessage> {
-    let (identity, hold) = (request.identity, request.hold);
+    let identity = request.identity;
+    let hold = request.hold;
     admit(&leadership, &identity, &request.credential).await?;
     leadership.barrier().await?;
     let reader = leadership.reader();

@@ -115,7 +115,8 @@ pub(super) fn collect_leases(leadership: Leadership) -> impl Future<Output = ()>
 
 /// Best effort: a node renews its leases within seconds anyway.
 fn prompt_renewal(leadership: &Leadership, node: NodeId) {
-    let (context, partition) = (Arc::clone(&leadership.context), leadership.partition());
+    let context = Arc::clone(&leadership.context);
+    let partition = leadership.partition();
     tokio::spawn(async move {
         let _ = ask::node(
             &context,
@@ -139,7 +140,8 @@ fn evict(leadership: &Leadership, evicted: Vec<Evicted>) {
 }
 
 async fn send_evictions(leadership: Leadership, node: NodeId, readers: Vec<(u64, LeaseDenial)>) {
-    let (context, partition) = (&leadership.context, leadership.partition());
+    let context = &leadership.context;
+    let partition = leadership.partition();
     let request = EvictReaders { partition, readers };
     for attempt in 0..MAX_ATTEMPTS {
         tokio::time::sleep(RETRY_BACKOFF * attempt).await;

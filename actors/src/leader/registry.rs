@@ -36,7 +36,8 @@ impl ServeAtLeader for ReadIdentity {
 impl ServeAtLeader for ListDevices {
     async fn serve(self, leadership: &Leadership) -> Answer<Self> {
         leadership.barrier().await?;
-        let (reader, limit) = (leadership.reader().clone(), self.limit as usize);
+        let reader = leadership.reader().clone();
+        let limit = self.limit as usize;
         let list = move || {
             let records = reader
                 .devices(self.after.as_ref(), limit)

@@ -47,7 +47,8 @@ pub(super) async fn run_lanes(leadership: Leadership) {
     let current = || context.routing().zip(context.hub.name());
     let mut meta = context.meta.clone();
     loop {
-        let (running, mut lanes) = (current(), JoinSet::new());
+        let running = current();
+        let mut lanes = JoinSet::new();
         if let Some((routing, hub)) = &running
             && let Err(refused) = start_lanes(&leadership, routing, hub, &mut lanes).await
         {

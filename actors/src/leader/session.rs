@@ -29,7 +29,8 @@ const MAX_ATTEMPTS: usize = 3;
 
 impl ServeAtLeader for AttachSession {
     async fn serve(self, leadership: &Leadership) -> Answer<Self> {
-        let (peer, claim) = (String::new(), Claim::Credential { auth_chain: None });
+        let peer = String::new();
+        let claim = Claim::Credential { auth_chain: None };
         ConnectSession {
             attach: self,
             peer,
@@ -140,9 +141,10 @@ impl ConnectSession {
             let attached = leadership.try_propose(attach).await?;
             return Ok(attached.map(|attached| (attached, record.generation)));
         }
-        let limits = match record.identity == request.identity {
-            true => Default::default(),
-            false => remaining_quota(leadership).await,
+        let limits = if record.identity == request.identity {
+            Default::default()
+        } else {
+            remaining_quota(leadership).await
         };
         leadership
             .try_propose(Connect {
@@ -156,9 +158,10 @@ impl ConnectSession {
 
 /// Refuses requests during a handover: they need a write, and sessions must be confirmed with the next leader.
 fn check_leading(leadership: &Leadership) -> Result<(), Refused> {
-    match leadership.is_handed_over() {
-        true => Err(Refused::NotLeader(None)),
-        false => Ok(()),
+    if leadership.is_handed_over() {
+        Err(Refused::NotLeader(None))
+    } else {
+        Ok(())
     }
 }
 

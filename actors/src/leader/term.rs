@@ -89,7 +89,8 @@ impl LedPartitions {
     }
 
     async fn begin_term(&self, leadership: Leadership) -> Option<RunningTerm<'_>> {
-        let (hub, partition) = (leadership.context.hub.label(), leadership.partition());
+        let hub = leadership.context.hub.label();
+        let partition = leadership.partition();
         let spawned = Actor::spawn(None, PartitionActor, leadership.clone()).await;
         let (actor, _) = spawned
             .inspect_err(|error| tracing::error!(%hub, %partition, %error, "cannot start leading"))
@@ -109,7 +110,8 @@ impl LedPartitions {
 
 impl Drop for RunningTerm<'_> {
     fn drop(&mut self) {
-        let (partition, term) = (self.leadership.partition(), self.leadership.term);
+        let partition = self.leadership.partition();
+        let term = self.leadership.term;
         self.led
             .by_id
             .remove_if(&partition, |_, one| one.term == term);

@@ -49,9 +49,10 @@ pub(crate) async fn read_replica(
     request: EventRange,
     asker: ReaderLocation,
 ) -> Result<ReplicaPage, ReplicaError> {
-    let fitness = match request.lenient {
-        true => Fitness::Whole,
-        false => Fitness::InTouch,
+    let fitness = if request.lenient {
+        Fitness::Whole
+    } else {
+        Fitness::InTouch
     };
     let fit = || context.hub.reading_replica(partition, fitness);
     let replica = fit().ok_or(ReplicaError::Unfit)?;
@@ -68,12 +69,11 @@ pub(crate) async fn read_replica(
     }
     let max_events = request.max_events as usize;
     let stored = *appended.borrow();
-    let batches = match stored <= start {
-        true => Vec::new(),
-        false => {
-            let read = move |reader: &Reader| reader.events(start, max_events, PAGE_BYTES);
-            off_thread(reader.clone(), read).await?
-        }
+    let batches = if stored <= start {
+        Vec::new()
+    } else {
+        let read = move |reader: &Reader| reader.events(start, max_events, PAGE_BYTES);
+        off_thread(reader.clone(), read).await?
     };
     metrics::page_read(&context.hub, leads(&replica), asker);
     // If no event was found, a restore skipped the remaining sequence numbers, so continue after them.

@@ -102,7 +102,8 @@ impl ServeAtNode for ReadFeed {
     fn serve(self, context: &Arc<Context>, reply: ReplyPort<Self::Answer>) {
         let context = Arc::clone(context);
         context.runtime.clone().spawn(async move {
-            let (feed, incarnation) = (&context.feed, context.cluster.incarnation().get());
+            let feed = &context.feed;
+            let incarnation = context.cluster.incarnation().get();
             let appended = feed.appended.notified();
             let page = feed.records.lock().page(incarnation, self.after);
             if !page.operations.is_empty() || self.after == FeedPosition::END {

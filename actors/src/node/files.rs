@@ -211,7 +211,8 @@ pub(crate) async fn serve_stream(context: Arc<Context>, from: NodeId, stream: St
 
 impl ServeAtNode for HoldFiles {
     fn serve(self, context: &Arc<Context>, reply: ReplyPort<()>) {
-        let (mut holds, now) = (context.files.holds.lock(), Instant::now());
+        let mut holds = context.files.holds.lock();
+        let now = Instant::now();
         holds.retain(|id, until| now < *until && *id != self.id);
         if holds.len() < MAX_HOLDS {
             holds.insert(self.id, now + self.duration);

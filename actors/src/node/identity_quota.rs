@@ -49,7 +49,8 @@ mod tests {
 
     #[test]
     fn the_cache_expires_and_unreported_partitions_keep_their_last_count() {
-        let (identity_counts, now) = (IdentityCounts::default(), Instant::now());
+        let identity_counts = IdentityCounts::default();
+        let now = Instant::now();
         assert_eq!(identity_counts.known(PartitionId(0), now), None);
         let count = |partition, count| (PartitionId(partition), count);
         identity_counts.record([count(0, 3), count(1, 5), count(2, 7)].into_iter(), now);

@@ -216,7 +216,8 @@ mod tests {
 
     #[test]
     fn invocations_in_flight_are_limited_for_each_session_and_leave_nothing_behind() {
-        let (counts, device) = (InFlight::default(), "d".parse().unwrap());
+        let counts = InFlight::default();
+        let device = "d".parse().unwrap();
         let first = counts.try_acquire(&device, 1, 1).unwrap();
         assert!(counts.try_acquire(&device, 1, 1).is_none());
         assert!(counts.try_acquire(&device, 2, 1).is_some());

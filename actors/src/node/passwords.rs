@@ -47,7 +47,8 @@ impl PasswordHasher {
         login: &Login,
         password: Vec<u8>,
     ) -> Result<Option<KeyFingerprint>, HubError> {
-        let (is_slow, login) = (login.passwords().any(PasswordHash::is_slow), login.clone());
+        let is_slow = login.passwords().any(PasswordHash::is_slow);
+        let login = login.clone();
         let verify = move || {
             let found = login.passwords().find(|hash| hash.verify(&password));
             found.map(PasswordHash::fingerprint)

@@ -240,7 +240,8 @@ mod tests {
     #[tokio::test]
     async fn an_evicted_reader_is_notified_once_and_not_renewed() {
         let table = ReaderTable::new(40);
-        let (slot, other) = (insert(&table, "a"), insert(&table, "b"));
+        let slot = insert(&table, "a");
+        let other = insert(&table, "b");
         let heard = slot.evicted();
         table.evict(PARTITION, 40, LeaseDenial::Crowded { most: 5 });
         table.evict(PARTITION, 40, LeaseDenial::Crowded { most: 6 });

@@ -121,7 +121,8 @@ fn node_report(context: &Context) -> NodeReport {
 fn replica_report(replica: &PartitionHandle, status: PartitionStatus) -> Option<ReplicaReport> {
     let reader = replica.reader();
     let checkpoints = reader.checkpoints().ok()?.into_iter();
-    let (counts, bounds) = (reader.statistics(), reader.bounds());
+    let counts = reader.statistics();
+    let bounds = reader.bounds();
     let last_index = status.last_log_index.unwrap_or_default();
     let replicated = status.replicated.into_iter().flatten();
     Some(ReplicaReport {
@@ -149,10 +150,8 @@ mod tests {
     #[test]
     fn a_readers_position_outlives_it_for_a_day_or_until_its_group_is_deleted() {
         let positions = ReaderPositions::default();
-        let (key, next) = (
-            ("a".to_owned(), PartitionId(1)),
-            Arc::new(AtomicU64::new(7)),
-        );
+        let key = ("a".to_owned(), PartitionId(1));
+        let next = Arc::new(AtomicU64::new(7));
         let listed = |exists: bool, now| -> Vec<_> {
             let all = positions.list(|_| exists, now).into_iter();
             all.map(|one| (one.next.get(), one.left_at)).collect()

@@ -161,9 +161,10 @@ impl Context {
             _ => return Ok(()),
         };
         drop(state);
-        match used + u64::from(demand.count.max(1)) <= limit.value {
-            true => Ok(()),
-            false => self.exceeded(demand, setting, limit),
+        if used + u64::from(demand.count.max(1)) <= limit.value {
+            Ok(())
+        } else {
+            self.exceeded(demand, setting, limit)
         }
     }
 

@@ -63,12 +63,13 @@ impl Collector {
         if std::mem::replace(&mut self.adoptions, adoptions) != adoptions {
             self.last_walk = None;
         }
-        let is_due = self
-            .last_walk
-            .is_none_or(|last| match last.releases == releases {
-                true => last.ended.elapsed() >= WALK_INTERVAL,
-                false => last.ended.elapsed() >= last.took * WALK_DUTY_CYCLE,
-            });
+        let is_due = self.last_walk.is_none_or(|last| {
+            if last.releases == releases {
+                last.ended.elapsed() >= WALK_INTERVAL
+            } else {
+                last.ended.elapsed() >= last.took * WALK_DUTY_CYCLE
+            }
+        });
         if is_due && !replica.context.files.is_held() {
             self.walk(replica, releases).await?;
         }
@@ -110,7 +111,8 @@ impl Collector {
     /// Removes unreferenced uploads. Folders are listed before the read barrier: an upload's start commits before its
     /// first block is written, so after the barrier the tables contain every listed upload that is still needed.
     async fn walk(&mut self, replica: &Replica, releases: u64) -> io::Result<()> {
-        let (partition, begun) = (replica.handle.id(), Instant::now());
+        let partition = replica.handle.id();
+        let begun = Instant::now();
         let uploads = replica.store.uploads(partition).await?;
         let mut took = begun.elapsed();
         if !uploads.is_empty() {

@@ -172,7 +172,8 @@ impl Repair {
                 continue;
             };
             if self.missing.is_empty() {
-                let (hub, partition) = (replica.context.hub.label(), replica.handle.id());
+                let hub = replica.context.hub.label();
+                let partition = replica.handle.id();
                 tracing::warn!(%hub, %partition, upload = %content.upload, %error, "this replica lacks a file, and cannot fetch it yet");
             }
             self.missing.insert(content, is_repairable);
@@ -213,7 +214,8 @@ async fn fetch_one(
     replica: &Replica,
     content: FileContent,
 ) -> (FileContent, Result<(), (roost_files::ReadError, bool)>) {
-    let (store, partition) = (&replica.store, replica.handle.id());
+    let store = &replica.store;
+    let partition = replica.handle.id();
     match store.ensure(partition, content).await {
         Ok(_) => (content, Ok(())),
         Err(error) => {
@@ -226,7 +228,8 @@ async fn fetch_one(
 /// Verifies all files at a limited rate, so that corruption is repaired while other replicas are intact. Never returns.
 pub(super) async fn scrub(replica: &Replica) {
     sleep(SCRUB_DELAY).await;
-    let (store, partition) = (&replica.store, replica.handle.id());
+    let store = &replica.store;
+    let partition = replica.handle.id();
     let mut cursor = ETag(0);
     loop {
         let next = replica

@@ -180,7 +180,8 @@ impl Router<'_> {
         if !replica.is_some_and(|replica| replica.is_elected()) {
             return then(Err(not_leader(self.context, partition)));
         }
-        let (context, led) = (Arc::clone(self.context), Arc::clone(self.led));
+        let context = Arc::clone(self.context);
+        let led = Arc::clone(self.led);
         self.context.runtime.spawn(async move {
             let begun = tokio::time::timeout(TERM_START_WAIT, led.wait_for(partition)).await;
             then(begun.map_err(|_| not_leader(&context, partition)));

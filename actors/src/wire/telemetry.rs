@@ -42,7 +42,8 @@ pub(crate) fn append_frame<'a>(records: impl Iterator<Item = &'a Bytes> + Clone)
 /// proposed, because a replica that cannot apply an entry stops its node.
 pub(crate) fn append_frame_from(mut frame: Bytes) -> Option<(u32, Bytes)> {
     let count = frame.try_get_u32_le().ok()?;
-    let (mut rest, mut found) = (frame.clone(), 0);
+    let mut rest = frame.clone();
+    let mut found = 0;
     while Record::split(&mut rest).ok()?.is_some() {
         found += 1;
     }

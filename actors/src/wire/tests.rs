@@ -35,10 +35,8 @@ impl<R: Request, S> Route<R, S> for Replay {
             "once"
         };
         let answer = decode_answer::<R>(&self.answer);
-        let (sent, answered) = (
-            hex(&encode_request(address, &request)),
-            hex(&encode_answer::<R>(&answer)),
-        );
+        let sent = hex(&encode_request(address, &request));
+        let answered = hex(&encode_answer::<R>(&answer));
         let paragraph = format!("{server} {retry}\n{sent} {request:?}\n{answered} {answer:?}");
         self.paragraph.set(paragraph).unwrap();
     }

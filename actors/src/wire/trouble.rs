@@ -54,10 +54,8 @@ impl Trouble {
 
     /// Merges in another node's record of the same error.
     pub(crate) fn merge(&mut self, other: Trouble) {
-        let (count, last_minute) = (
-            self.count.saturating_add(other.count),
-            self.last_minute.saturating_add(other.last_minute),
-        );
+        let count = self.count.saturating_add(other.count);
+        let last_minute = self.last_minute.saturating_add(other.last_minute);
         let first_at = self.first_at.min(other.first_at);
         if other.last_at > self.last_at {
             *self = other;

@@ -36,7 +36,8 @@ async fn main() -> std::io::Result<()> {
             .and_then(|text| text.parse().ok())
             .unwrap_or(default)
     };
-    let (events, body) = (number(3), number(10));
+    let events = number(3);
+    let body = number(10);
     let config = Arc::new(EngineConfig::new("hub"));
     let listener = TcpListener::bind(&address).await?;
     println!("listening on {address}");
@@ -258,9 +259,10 @@ fn normal(address: &str) -> String {
         .and_then(|rest| rest.split_once('/'))
         .map_or(address, |(_, path)| path);
     let path = path.trim_start_matches('/');
-    match path.ends_with("$management") && !path.starts_with("messages/events/") {
-        true => "$management".to_owned(),
-        false => path.to_owned(),
+    if path.ends_with("$management") && !path.starts_with("messages/events/") {
+        "$management".to_owned()
+    } else {
+        path.to_owned()
     }
 }
 

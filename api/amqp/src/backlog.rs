@@ -72,7 +72,8 @@ mod tests {
     #[test]
     fn a_delivery_counts_until_its_last_holder_drops_it() {
         let backlog = Backlog::default();
-        let (one, other) = (LinkId::for_test(1), LinkId::for_test(2));
+        let one = LinkId::for_test(1);
+        let other = LinkId::for_test(2);
         let period = Period::default();
         let held = [
             backlog.hold(one, 10, period),

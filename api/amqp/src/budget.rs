@@ -116,7 +116,8 @@ mod tests {
 
     #[test]
     fn above_the_budget_only_those_above_their_share_wait() {
-        let (budget, now) = (Arc::default(), Instant::now());
+        let budget = Arc::default();
+        let now = Instant::now();
         let large = holding(&budget, MAX_DELIVERIES, now);
         assert!(!large.is_exceeded());
         let small = holding(&budget, 10, now);
@@ -127,7 +128,8 @@ mod tests {
 
     #[test]
     fn deliveries_that_are_stuck_stop_counting() {
-        let (budget, now) = (Arc::default(), Instant::now());
+        let budget = Arc::default();
+        let now = Instant::now();
         let mut share = holding(&budget, MAX_DELIVERIES + 2, now);
         assert_eq!(share.update(now + PERIOD), Some(now + 2 * PERIOD));
         share.release(Period(0));

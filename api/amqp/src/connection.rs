@@ -260,7 +260,8 @@ impl Connection {
 
     /// Processes input until it is exhausted or the output reaches [`HIGH_WATER`].
     async fn handle_events(&mut self, input: &mut BytesMut, slice: &mut TimeSlice) {
-        let (mut is_blocked, mut burst) = (false, None);
+        let mut is_blocked = false;
+        let mut burst = None;
         while !is_blocked && self.engine.buffered() + self.unwritten < HIGH_WATER {
             let began = Instant::now();
             self.pump_readers();

@@ -43,7 +43,8 @@ pub(crate) fn take(input: &mut BytesMut, max_size: u32) -> Result<Option<Frame>,
     if size > max_size {
         return Err(FrameError::TooLarge { size, max_size });
     }
-    let (length, offset) = (size as usize, usize::from(data_offset) * 4);
+    let length = size as usize;
+    let offset = usize::from(data_offset) * 4;
     if length < HEADER {
         return Err(FrameError::TooSmall(size));
     }

@@ -55,7 +55,9 @@ impl Mechanism {
             Mechanism::External => text(response).map(|authzid| Credentials::External { authzid }),
             Mechanism::Plain => {
                 let mut parts = response.splitn(3, |byte| *byte == 0).map(text);
-                let (authzid, authcid, password) = (parts.next()??, parts.next()??, parts.next()??);
+                let authzid = parts.next()??;
+                let authcid = parts.next()??;
+                let password = parts.next()??;
                 let password = Password(password);
                 Some(Credentials::Plain {
                     authzid,

@@ -57,7 +57,8 @@ impl Broker {
         let mut hubs = self.hubs.lock();
         let hub = hubs.entry(id).or_insert_with(|| {
             let hub = Arc::new(Hub::new(edge, Arc::clone(&self.lagging)));
-            let (watched, hubs) = (Arc::clone(&hub), Arc::clone(&self.hubs));
+            let watched = Arc::clone(&hub);
+            let hubs = Arc::clone(&self.hubs);
             let shutdown = self.shutdown.clone();
             self.edge.runtime().spawn(async move {
                 shutdown.run_until_cancelled(watched.watch_settings()).await;

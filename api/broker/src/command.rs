@@ -86,11 +86,12 @@ pub async fn check_command(
     }
     let rights =
         Rights::new(&profile, &target.device).map_err(|refusal| invalid(refusal.to_string()))?;
-    match rights.may_receive(topic) {
-        true => Ok(()),
-        false => Err(invalid(format!(
+    if rights.may_receive(topic) {
+        Ok(())
+    } else {
+        Err(invalid(format!(
             "must match a template in \"subscribe\" of the profile {name:?}"
-        ))),
+        )))
     }
 }
 

@@ -179,7 +179,8 @@ impl Connection {
 
     /// Saves the session and leaves the shared subscriptions.
     async fn suspend(&mut self) {
-        let (saved, expiry) = (self.save(false), self.session_expiry());
+        let saved = self.save(false);
+        let expiry = self.session_expiry();
         let members = self
             .shared
             .take()
@@ -191,14 +192,16 @@ impl Connection {
                 .collect::<Vec<_>>(),
         );
         if let (Err(error), _) = join(saved, left).await {
-            let (hub, id) = (self.hub_label(), self.identity());
+            let hub = self.hub_label();
+            let id = self.identity();
             tracing::info!(hub, %id, "cannot save the session; messages may be delivered again: {error}");
         }
     }
 }
 
 fn note_refusal(session: &Session, kind: TroubleKind, refusal: &Refusal) {
-    let (hub, id) = (session.hub_label(), session.identity());
+    let hub = session.hub_label();
+    let id = session.identity();
     metrics::refused(hub, refusal.code());
     tracing::warn!(hub, %id, reason = %refusal, "request of a plain MQTT client refused");
     session.note_refusal(kind, refusal);

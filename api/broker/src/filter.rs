@@ -107,7 +107,8 @@ impl Filter {
         if self.excludes_system_topic(&other.0) || other.excludes_system_topic(&self.0) {
             return None;
         }
-        let (mut left, mut right) = (self.levels(), other.levels());
+        let mut left = self.levels();
+        let mut right = other.levels();
         let mut levels = Vec::new();
         loop {
             match (left.next(), right.next()) {
@@ -207,7 +208,8 @@ pub(crate) mod tests {
 
     #[test]
     fn an_intersection_matches_what_both_filters_match() {
-        let (filters, topics) = (all_filters(), all_topics());
+        let filters = all_filters();
+        let topics = all_topics();
         for one in &filters {
             for another in &filters {
                 let both = one.intersect(another);

@@ -78,7 +78,8 @@ impl KeptSession {
         clean_start: bool,
         max_streams: usize,
     ) -> Result<Option<SessionState>, Refusal> {
-        let (edge, is_kept) = (&self.edge, !self.expiry.is_zero());
+        let edge = &self.edge;
+        let is_kept = !self.expiry.is_zero();
         if is_kept && self.is_stream {
             quota::acquire(edge, &self.identity, max_streams).await?;
         }
@@ -124,7 +125,9 @@ impl KeptSession {
         is_connected: bool,
     ) -> impl Future<Output = Result<(), Refusal>> + Send + use<> {
         self.fence.1 += 1;
-        let (edge, identity, fence) = (self.edge.clone(), self.identity.clone(), self.fence);
+        let edge = self.edge.clone();
+        let identity = self.identity.clone();
+        let fence = self.fence;
         let releases = self.expiry.is_zero() && self.is_stream;
         let stored = (!self.expiry.is_zero()).then(|| Stored {
             fence,

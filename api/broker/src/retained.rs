@@ -187,9 +187,11 @@ pub async fn delete_retained(edge: &Edge, topic: &str) -> Result<bool, Refusal> 
 
 /// Removes superseded rows, then the newest rows that are tombstones or have expired.
 pub(crate) async fn sweep(edge: &Edge) -> Result<(), Refusal> {
-    let (client, started_at) = (edge.client(), edge.now());
+    let client = edge.client();
+    let started_at = edge.now();
     let mut merge = Merge::new(client, String::new(), None);
-    let (mut losers, mut winners) = (Vec::new(), Vec::new());
+    let mut losers = Vec::new();
+    let mut winners = Vec::new();
     loop {
         let mut rows = merge.next_topic(client).await?;
         let Some((partition, winner)) = rows.pop() else {

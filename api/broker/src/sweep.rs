@@ -65,7 +65,8 @@ async fn sweep(hub: &Edge) -> Result<(), Refusal> {
 }
 
 async fn sweep_entries(hub: &Edge, partition: PartitionId, kind: &Expiring) -> Result<(), Refusal> {
-    let (client, mut after) = (hub.client(), None::<Vec<u8>>);
+    let client = hub.client();
+    let mut after = None::<Vec<u8>>;
     loop {
         let listed = client.list_entries(
             partition,

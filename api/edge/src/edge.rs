@@ -298,7 +298,8 @@ impl Edge {
         self.check_size(largest, limits.max_message_bytes)
             .and_then(|()| self.check_size(total, limits.max_batch_bytes))
             .inspect_err(|refusal| {
-                let (kind, code) = (TroubleKind::MessageRefused, refusal.code());
+                let kind = TroubleKind::MessageRefused;
+                let code = refusal.code();
                 let reason = refusal.to_string();
                 devices.note_refusal(&request.identity, kind, code, &reason, None);
             })?;

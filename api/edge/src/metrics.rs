@@ -133,7 +133,8 @@ impl HubMetrics {
 
     pub(crate) fn event_received(&self, protocol: Protocol, size: usize) {
         let (events, bytes) = self.events[protocol as usize].get_or_init(|| {
-            let (protocol, hub) = (protocol.name(), &self.hub);
+            let protocol = protocol.name();
+            let hub = &self.hub;
             (
                 counter!("roost_edge_events_total", "protocol" => protocol, "hub" => hub.clone()),
                 counter!("roost_edge_event_bytes_total", "protocol" => protocol, "hub" => hub.clone()),

@@ -94,9 +94,10 @@ fn source(line: &str) -> Result<Option<SocketAddr>, InvalidHeader> {
     };
     let mut address = || {
         let address: IpAddr = word()?.parse().map_err(|_| InvalidHeader::Text)?;
-        match address.is_ipv4() == is_v4 {
-            true => Ok(address),
-            false => Err(InvalidHeader::Text),
+        if address.is_ipv4() == is_v4 {
+            Ok(address)
+        } else {
+            Err(InvalidHeader::Text)
         }
     };
     let (client, _) = (address()?, address()?);
@@ -104,9 +105,10 @@ fn source(line: &str) -> Result<Option<SocketAddr>, InvalidHeader> {
         let text = word()?;
         let port: u16 = text.parse().map_err(|_| InvalidHeader::Text)?;
         // Reject a leading sign or zero.
-        match port.to_string() == text {
-            true => Ok(port),
-            false => Err(InvalidHeader::Text),
+        if port.to_string() == text {
+            Ok(port)
+        } else {
+            Err(InvalidHeader::Text)
         }
     };
     let (port, _) = (port()?, port()?);

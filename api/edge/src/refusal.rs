@@ -82,7 +82,8 @@ impl Refusal {
 
     /// Returns the error for a token issued for the host `resource` but presented to the hub `addressed`.
     pub(crate) fn token_of_another_hub(resource: &str, addressed: &str) -> Refusal {
-        let (resource, addressed) = (shortened(resource), shortened(addressed));
+        let resource = shortened(resource);
+        let addressed = shortened(addressed);
         let reason = format!(
             "the token is for another hub: its resource names {resource:?}, not {addressed:?}"
         );

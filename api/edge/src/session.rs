@@ -221,7 +221,8 @@ impl Session {
         lock: LockToken,
         how: Settlement,
     ) -> impl Future<Output = Result<(), Refusal>> + use<> {
-        let (devices, slot) = (self.scope.devices.clone(), Arc::clone(&self.slot));
+        let devices = self.scope.devices.clone();
+        let slot = Arc::clone(&self.slot);
         let settling = self
             .scope
             .runtime
@@ -260,7 +261,8 @@ impl Session {
             return None;
         }
         self.scope.metrics.disconnected(self.protocol);
-        let (devices, slot) = (self.scope.devices.clone(), Arc::clone(&self.slot));
+        let devices = self.scope.devices.clone();
+        let slot = Arc::clone(&self.slot);
         let lost = how == Departure::Lost;
         self.record_disconnect(lost);
         Some(

@@ -55,7 +55,8 @@ impl Session {
     /// # Errors
     /// 400004 if it is not a JSON object or violates a twin rule.
     pub async fn parse_report(&self, json: Bytes) -> Result<Patch, Refusal> {
-        let (size, devices) = (json.len(), self.parts().0);
+        let size = json.len();
+        let devices = self.parts().0;
         let parse = move || parse_patch(&json, &devices.limits());
         self.offload(size, parse).await?
     }

@@ -195,7 +195,8 @@ impl Record {
 
     /// Records how many items of a bulk change succeeded and failed.
     pub(crate) fn set_counts(request: &HttpRequest, succeeded: usize, failed: usize) {
-        let (succeeded, failed) = (succeeded as u64, failed as u64);
+        let succeeded = succeeded as u64;
+        let failed = failed as u64;
         update_record(request, |record| {
             record.counts = Some(Counts { succeeded, failed });
         });

@@ -152,7 +152,8 @@ impl Call {
 
     /// Returns the admin interface, scoped to the request's hub.
     pub(crate) fn admin(&self) -> Result<Arc<dyn Admin>, ApiError> {
-        let (state, hub) = (self.state(), self.edge.unit());
+        let state = self.state();
+        let hub = self.edge.unit();
         if hub.id() == state.hub.unit().id() {
             return Ok(Arc::clone(&state.admin));
         }
@@ -267,7 +268,8 @@ impl Call {
         read: impl FnOnce(T) -> Result<U, ApiError> + Send + 'static,
     ) -> Result<U, ApiError> {
         let body = self.json_body().await?;
-        let (size, unknown_fields) = (body.len(), self.unknown_fields);
+        let size = body.len();
+        let unknown_fields = self.unknown_fields;
         let document = move || read(unknown_fields.read("the body", &json::text(&body)?)?);
         offload::run(size, document).await
     }
@@ -277,7 +279,8 @@ impl Call {
         &mut self,
     ) -> Result<T, ApiError> {
         let body = self.json_body().await?;
-        let (size, unknown_fields) = (body.len(), self.unknown_fields);
+        let size = body.len();
+        let unknown_fields = self.unknown_fields;
         let document = move || unknown_fields.read_to_pass_on("the body", &json::text(&body)?);
         offload::run(size, document).await
     }

@@ -246,7 +246,8 @@ async fn is_gateway(request: &HttpRequest, found: &Match, edge: &Edge) -> Result
     let device = DeviceId::parse(found.params.get("id"));
     let device = device.map_err(|error| ApiError::invalid(error.to_string()))?;
     let module = ModuleId::parse("$edgeHub").map_err(ApiError::internal)?;
-    let (host, credential) = (edge.hub(), Credential::Sas(token.to_owned()));
+    let host = edge.hub();
+    let credential = Credential::Sas(token.to_owned());
     let gateway = Identity::module(device, module);
     edge.admit(gateway.clone(), host.as_str(), credential)
         .await

@@ -202,9 +202,10 @@ impl ResponseError for ApiError {
         if let Some(allowed) = &self.allowed_methods {
             response.insert_header((header::ALLOW, &**allowed));
         }
-        match self.is_for_provisioning {
-            true => response.json(ProvisioningErrorBody::of(self)),
-            false => response.body(self.body().to_json()),
+        if self.is_for_provisioning {
+            response.json(ProvisioningErrorBody::of(self))
+        } else {
+            response.body(self.body().to_json())
         }
     }
 }

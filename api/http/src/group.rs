@@ -52,7 +52,8 @@ mod tests {
 
     #[test]
     fn names_follow_the_rule_of_event_hubs() {
-        let (longest, too_long) = ("x".repeat(50), "x".repeat(51));
+        let longest = "x".repeat(50);
+        let too_long = "x".repeat(51);
         for good in ["a", "my-group_1.x", longest.as_str()] {
             check_name(good).unwrap();
         }

@@ -79,9 +79,12 @@ pub(crate) async fn observe<B: MessageBody + 'static>(
 }
 
 fn log(request: &HttpRequest, status: StatusCode, error: &ApiError) {
-    let (peer, method, path) = (peer(request), request.method(), request.path());
+    let peer = peer(request);
+    let method = request.method();
+    let path = request.path();
     let path: String = path.chars().take(LOGGED_PATH).collect();
-    let (code, tracking) = (error.code().number, error.tracking().id());
+    let code = error.code().number;
+    let tracking = error.tracking().id();
     let extensions = request.extensions();
     let hub = extensions.get::<Edge>().map(Edge::hub_label);
     if status.is_server_error() {

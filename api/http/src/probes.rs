@@ -66,9 +66,10 @@ pub fn serve_probes_within(
     shutdown: CancellationToken,
 ) -> Result<ServerHandle, StartError> {
     let defaults = HttpConfig::default();
-    let keep_alive = match max_connections < MAX_CONNECTIONS {
-        true => SHORT_KEEP_ALIVE,
-        false => defaults.keep_alive,
+    let keep_alive = if max_connections < MAX_CONNECTIONS {
+        SHORT_KEEP_ALIVE
+    } else {
+        defaults.keep_alive
     };
     let settings = Launch {
         name: "probes",

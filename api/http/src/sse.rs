@@ -97,8 +97,10 @@ impl EventSource {
     }
 
     async fn read(&mut self) -> String {
-        let (hub, partition) = (&self.hub, self.partition);
-        let (from, max) = (self.from, self.max);
+        let hub = &self.hub;
+        let partition = self.partition;
+        let from = self.from;
+        let max = self.max;
         let read = reading::read(hub, partition, from, max, KEEP_ALIVE, reading::Extent::Here);
         match self.caller.within_token(read).await {
             Ok(Ok(page)) => self.page(page).await,
@@ -118,7 +120,8 @@ impl EventSource {
         if page.events.is_empty() {
             return comment("keep-alive");
         }
-        let (partition, size) = (self.partition, reading::size(&page.events));
+        let partition = self.partition;
+        let size = reading::size(&page.events);
         let written = move || {
             let mut text = String::new();
             let mut events = page.events.iter();
@@ -146,7 +149,8 @@ impl EventSource {
     /// Ends the stream, and returns a final `error` event with the reason.
     fn end(&mut self, error: &ApiError) -> String {
         self.state = State::Ended;
-        let (partition, tracking) = (self.partition.get(), error.tracking().id());
+        let partition = self.partition.get();
+        let tracking = error.tracking().id();
         let hub = self.caller.hub_label();
         if error.code().status().is_server_error() {
             tracing::warn!(hub, partition, tracking, reason = %error, "event stream ended");

@@ -95,7 +95,8 @@ async fn coordinate(hub: HubClient, audit: JobAudit) {
         };
         failures = 0;
         job.end(status, hub.unit().cluster().clock().now());
-        let (label, reason) = (hub.unit().label(), job.failure_reason.clone());
+        let label = hub.unit().label();
+        let reason = job.failure_reason.clone();
         // If this fails, the job runs again from its last checkpoint.
         if save(&hub, &mut job).await.is_ok() {
             tracing::info!(hub = %label, job = id, ?status, reason, "an import or export job has ended");
@@ -146,10 +147,8 @@ async fn export_registry(hub: &HubClient, job: &TransferJob) -> Result<(), Stop>
             Ok(lines.map(|lines| (lines, (hub, exporter))))
         },
     );
-    let (url, name) = (
-        container(job.spec.output_container.as_ref())?,
-        job.spec.output_blob.as_deref(),
-    );
+    let url = container(job.spec.output_container.as_ref())?;
+    let name = job.spec.output_blob.as_deref();
     let name = name.unwrap_or(DEVICES_BLOB);
     let written = hub.write_container(url, name, lines.boxed()).await;
     written.map_err(failed("write", name))?;

@@ -97,16 +97,18 @@ impl Change {
             "partition",
         ];
         let mut words = self.action.split(' ');
-        match words.any(|word| FREQUENT.iter().any(|frequent| word.starts_with(frequent))) {
-            true => LogKind::Frequent,
-            false => LogKind::Settings,
+        if words.any(|word| FREQUENT.iter().any(|frequent| word.starts_with(frequent))) {
+            LogKind::Frequent
+        } else {
+            LogKind::Settings
         }
     }
 
     fn operation(&self) -> Operation {
-        let category = match self.is_by_device() {
-            true => Category::DeviceIdentityOperations,
-            false => Category::Administrative,
+        let category = if self.is_by_device() {
+            Category::DeviceIdentityOperations
+        } else {
+            Category::Administrative
         };
         let mut operation = Operation::new(category, self.action)
             .via("https", &self.peer)

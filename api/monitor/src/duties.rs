@@ -46,7 +46,8 @@ async fn publish_lag(edge: &Edge, published: &mut BTreeSet<LagSeries>) {
         return;
     }
     let survey = Survey::of(hub, LAG_TIMEOUT).await;
-    let (mut times, deadline) = (EventTimes::new(), Instant::now() + LAG_TIMEOUT);
+    let mut times = EventTimes::new();
+    let deadline = Instant::now() + LAG_TIMEOUT;
     for group in consumer_lag(hub, &survey, |id| hub.leads(id), &mut times, deadline).await {
         for lag in group.partitions {
             let series = LagSeries {

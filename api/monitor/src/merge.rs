@@ -182,7 +182,8 @@ impl<S: Source> Merge<S> {
     /// Reads up to `max` entries. Waits up to `wait` for an entry, a skip or an availability change. Not cancel-safe.
     pub(crate) async fn next(&mut self, max: usize, wait: Duration) -> Batch<Shared<S>> {
         let started = Instant::now();
-        let (mut entries, mut bytes) = (Vec::new(), 0);
+        let mut entries = Vec::new();
+        let mut bytes = 0;
         loop {
             sleep_until(self.next_scan).await;
             self.news.mark_unchanged();
@@ -237,7 +238,8 @@ impl<S: Source> Merge<S> {
 
     /// Fills the buffers from each source. Returns whether any source advanced.
     async fn fill(&mut self) -> bool {
-        let (count, may_skip) = (self.inputs.len(), self.rate.is_some());
+        let count = self.inputs.len();
+        let may_skip = self.rate.is_some();
         let mut has_advanced = false;
         self.turn = self.turn.wrapping_add(1);
         for index in (0..count)
@@ -286,7 +288,8 @@ impl<S: Source> Merge<S> {
 
     /// Drops the oldest entries until at most `count` remain and they fit the byte limit. Returns the number dropped.
     fn keep_newest(&mut self, count: usize) -> u64 {
-        let (mut left, mut dropped) = (self.buffered(), 0);
+        let mut left = self.buffered();
+        let mut dropped = 0;
         while (left > count || self.is_crowded()) && self.pop_oldest().is_some() {
             (left, dropped) = (left - 1, dropped + 1);
         }

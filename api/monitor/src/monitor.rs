@@ -91,7 +91,8 @@ impl Monitor {
     fn hub(&self, edge: &Edge) -> Arc<HubMonitor> {
         let mut hubs = self.hubs.lock();
         let hub = hubs.entry(edge.unit().id()).or_insert_with(|| {
-            let (all, unit) = (Arc::downgrade(&self.hubs), edge.unit().clone());
+            let all = Arc::downgrade(&self.hubs);
+            let unit = edge.unit().clone();
             edge.runtime().spawn(async move {
                 unit.deleted().await;
                 if let Some(all) = all.upgrade() {

@@ -69,7 +69,8 @@ impl Overviews {
 /// The lag of all consumer groups, as of now.
 pub(crate) async fn lag(hub: &HubClient) -> ConsumerLag {
     let survey = Survey::of(hub, LAG_TIMEOUT).await;
-    let (mut times, deadline) = (EventTimes::new(), Instant::now() + LAG_TIMEOUT);
+    let mut times = EventTimes::new();
+    let deadline = Instant::now() + LAG_TIMEOUT;
     ConsumerLag {
         time: survey.time.to_iso(),
         consumer_groups: consumer_lag(hub, &survey, |_| true, &mut times, deadline).await,

@@ -73,7 +73,8 @@ impl Request<'_> {
 /// The category, the operation's name, and whether successes are recorded.
 fn classify(method: &str, template: &str) -> Option<(Category, &'static str, bool)> {
     let mut segments = template.split('/').skip(1);
-    let (first, last) = (segments.next()?, segments.last().unwrap_or_default());
+    let first = segments.next()?;
+    let last = segments.last().unwrap_or_default();
     Some(match (method, first, last) {
         ("POST", "twins", "methods") | ("POST", "digitaltwins", _) => {
             (Category::DirectMethods, "send", true)

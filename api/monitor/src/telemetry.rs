@@ -216,7 +216,8 @@ impl Partition {
             }
             (Err(error), _) => return Err(error.into()),
         };
-        let (begin, end) = (info.begin_sequence.get(), info.next_sequence.get());
+        let begin = info.begin_sequence.get();
+        let end = info.next_sequence.get();
         let position = match start {
             Start::Latest | Start::Last(_) => end,
             Start::Earliest => begin,

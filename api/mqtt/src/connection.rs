@@ -141,7 +141,8 @@ impl Connection {
             Departure::Lost
         };
         self.worker.metrics.ended(ending.label());
-        let (peer, id) = (&self.peer, self.identity());
+        let peer = &self.peer;
+        let id = self.identity();
         let hub = self.session.hub_label();
         match &ending {
             Ending::Disconnected | Ending::Stopping => {

@@ -55,7 +55,8 @@ pub(crate) async fn handshake(
                 .chars()
                 .take(260)
                 .collect::<String>();
-            let (peer, code_number) = (&slot.peer, u8::from(code));
+            let peer = &slot.peer;
+            let code_number = u8::from(code);
             let edge = named_hub(&worker, connect.packet());
             let hub = edge.as_ref().map(Edge::hub_label);
             tracing::warn!(hub, %peer, ?id, code = code_number, "connection refused: {refusal}");

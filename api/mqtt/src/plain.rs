@@ -47,7 +47,8 @@ async fn handshake(
     version: Version,
     io: IoBoxed,
 ) -> Option<Box<Link>> {
-    let (codec, peer) = (Codec::new(version), Rc::clone(&client.peer));
+    let codec = Codec::new(version);
+    let peer = Rc::clone(&client.peer);
     let mut connect = match io.decode(&codec) {
         Ok(Some(Incoming::Connect(connect))) => connect,
         other => {

@@ -140,7 +140,9 @@ pub fn serve_with(
         shutdown,
     };
     for number in 0..worker.config.workers {
-        let (worker, listeners, finished) = (worker.clone(), listeners.clone(), finished.clone());
+        let worker = worker.clone();
+        let listeners = listeners.clone();
+        let finished = finished.clone();
         let run = move || {
             let outcome = catch_unwind(AssertUnwindSafe(|| worker.run(listeners)));
             // The channel has room for every worker, but its receiver may be gone.

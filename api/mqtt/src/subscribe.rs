@@ -71,7 +71,8 @@ fn log_refused_filters(connection: &Connection, refused: &[String]) {
         return;
     };
     connection.worker.metrics.filters_refused(refused.len());
-    let (peer, id) = (&connection.peer, connection.identity());
+    let peer = &connection.peer;
+    let id = connection.identity();
     let hub = connection.session.hub_label();
     tracing::warn!(
         hub, %peer, %id, ?filter, filters = refused.len(),
@@ -81,9 +82,10 @@ fn log_refused_filters(connection: &Connection, refused: &[String]) {
 
 /// Limits the filters of one packet, as they are handled on a thread that serves other devices.
 fn check_number(filters: usize) -> Result<(), PacketError> {
-    match filters > MAX_FILTERS {
-        true => Err(PacketError::ManyFilters(filters)),
-        false => Ok(()),
+    if filters > MAX_FILTERS {
+        Err(PacketError::ManyFilters(filters))
+    } else {
+        Ok(())
     }
 }
 

@@ -121,9 +121,12 @@ impl Change {
     pub(crate) fn apply(&self, channels: Channels) -> Channels {
         self.0
             .iter()
-            .fold(channels, |channels, (channel, is_wanted)| match is_wanted {
-                true => channels.with(*channel),
-                false => channels.without(*channel),
+            .fold(channels, |channels, (channel, is_wanted)| {
+                if is_wanted {
+                    channels.with(*channel)
+                } else {
+                    channels.without(*channel)
+                }
             })
     }
 }
@@ -187,7 +190,8 @@ mod tests {
     #[test]
     fn a_channel_of_several_filters_ends_with_the_last_of_them() {
         let client = Subscriptions::new(set(&[Channel::Methods]));
-        let (all, messages) = ([MESSAGES, Channel::Inputs], [MESSAGES]);
+        let all = [MESSAGES, Channel::Inputs];
+        let messages = [MESSAGES];
         subscribed(&client, "all", &all, 0);
         let both = subscribed(&client, "messages", &messages, 1);
         assert_eq!(both, set(&[Channel::Methods, MESSAGES, Channel::Inputs]));

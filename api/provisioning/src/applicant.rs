@@ -310,7 +310,8 @@ impl Claim {
 
     /// Starts or joins a registration and returns the number of the operation to poll.
     async fn register(&self, known: Known, payload: Option<&Value>) -> Result<u64, Error> {
-        let (edge, row) = (&self.edge, known.row.as_ref());
+        let edge = &self.edge;
+        let row = known.row.as_ref();
         let before = row.map(|row| &row.value);
         if let Some(open) = before.filter(|before| before.operation().is_some()) {
             operation::resume_if_stalled(edge, open);
@@ -395,7 +396,8 @@ impl Claim {
         registration: &Registration,
         payload: Option<&Value>,
     ) -> Result<Operation, Error> {
-        let (enrollment, current) = (&attested.enrollment, registration.assignment.as_ref());
+        let enrollment = &attested.enrollment;
+        let current = registration.assignment.as_ref();
         let hubs = allocation::candidates(&self.edge, settings, enrollment, current)?;
         let call = match enrollment.policy {
             AllocationPolicy::Custom => {
@@ -430,7 +432,8 @@ impl Claim {
 
 /// Logs a refusal and returns its tracking id.
 fn log_refusal(hub: Option<&str>, peer: &str, id: &str, error: &Error) -> String {
-    let (tracking, code) = (random::tracking_id(), error.code());
+    let tracking = random::tracking_id();
+    let code = error.code();
     if error.is_transient() {
         tracing::debug!(hub, %peer, ?id, %code, %tracking, "registration refused: {error}");
     } else {

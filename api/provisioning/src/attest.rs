@@ -134,7 +134,8 @@ impl Attester<'_> {
             && token.host().eq_ignore_ascii_case(self.scope)
             && self.id.matches(&token.id_at(1));
         if !is_own {
-            let (scope, id) = (self.scope, self.id.as_str());
+            let scope = self.scope;
+            let id = self.id.as_str();
             return Err(format!(
                 "the token's resource must be {scope}/registrations/{id}"
             ));
@@ -146,7 +147,8 @@ impl Attester<'_> {
             ));
         }
         if token.is_expired(self.now) {
-            let (at, now) = (token.expires_at(), self.now);
+            let at = token.expires_at();
+            let now = self.now;
             return Err(format!(
                 "the token expired at {at}; the hub's time is {now}"
             ));

@@ -52,7 +52,8 @@ impl Catalog {
         }
         let settings = meta.document(id, &DocumentKey::of::<Settings>(""));
         let authorities = hub.authorities.iter().map(|(name, authority)| {
-            let (der, facts) = (authority.certificate.clone(), authority.facts.clone());
+            let der = authority.certificate.clone();
+            let facts = authority.facts.clone();
             (name.clone(), Certificate { der, facts })
         });
         let catalog = Arc::new(Catalog {

@@ -52,7 +52,9 @@ impl<'a> DeviceAddress<'a> {
             None => text.strip_prefix('/').unwrap_or(text),
         };
         let mut segments = path.splitn(4, '/');
-        let (scope, word, id) = (segments.next()?, segments.next()?, segments.next()?);
+        let scope = segments.next()?;
+        let word = segments.next()?;
+        let id = segments.next()?;
         // A hub name may look like a scope, with a device named `registrations`. Do not mistake its query for an id.
         let is_query = id.is_empty() || id.contains(['?', '=']);
         (is_scope(scope) && word.eq_ignore_ascii_case("registrations") && !is_query).then_some(

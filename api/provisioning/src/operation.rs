@@ -42,7 +42,9 @@ pub(crate) fn start(edge: &Edge, registration: &Registration) -> bool {
     let Some(running) = service.claim(edge, &registration.id) else {
         return false;
     };
-    let (own, id, number) = (edge.clone(), registration.id.clone(), registration.number);
+    let own = edge.clone();
+    let id = registration.id.clone();
+    let number = registration.number;
     edge.runtime().spawn(async move {
         Box::pin(run(&own, &id, number)).await;
         drop(running);
@@ -64,7 +66,8 @@ async fn run(edge: &Edge, id: &Id, number: u64) {
             Ok(true) => {}
             Ok(false) => return,
             Err(error) => {
-                let (hub, id) = (edge.hub_label(), id.as_str());
+                let hub = edge.hub_label();
+                let id = id.as_str();
                 tracing::debug!(hub, id, "a step of a registration is tried again: {error}");
                 if !error.is_transient() && !error.is_conflict() {
                     return;
@@ -106,7 +109,8 @@ pub(crate) async fn store(
     Store(edge)
         .replace_registration(&after.id, before, Some(after))
         .await?;
-    let (hub, id) = (edge.hub_label(), after.id.as_str());
+    let hub = edge.hub_label();
+    let id = after.id.as_str();
     let mut record = feed::Operation::new(feed::Category::Provisioning, "register")
         .with("registrationId", id)
         .with("status", after.progress.name());

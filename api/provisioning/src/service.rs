@@ -52,7 +52,8 @@ impl Service {
 
     /// Marks an operation as running. Returns `None` if it already is, or the limit is reached.
     pub(crate) fn claim(self: Arc<Self>, edge: &Edge, id: &Id) -> Option<Running> {
-        let (hub, key) = (edge.unit().id(), id.key());
+        let hub = edge.unit().id();
+        let key = id.key();
         let mut running = self.running.lock();
         let of_hub = running.entry(hub).or_default();
         let is_claimed = of_hub.len() < MAX_RUNNING && of_hub.insert(key.clone());

@@ -111,7 +111,8 @@ impl Store<'_> {
         let own = key(Keyspace::Registration, id);
         let mut transaction =
             Transaction::default().expect(own.clone(), before.map(|row| row.etag));
-        let (old, new) = (index_keys(before.map(|row| &row.value)), index_keys(after));
+        let old = index_keys(before.map(|row| &row.value));
+        let new = index_keys(after);
         for key in old.iter().filter(|key| !new.contains(key)) {
             transaction = transaction.delete(key.clone());
         }
@@ -167,7 +168,9 @@ impl Store<'_> {
     ) -> Result<(Vec<Batch>, Option<Cursor>), Error> {
         /// Bytes of values after which a page ends.
         const PAGE_BYTES: usize = 4 * 1024 * 1024;
-        let (mut batches, mut count, mut bytes) = (Vec::new(), 0, 0);
+        let mut batches = Vec::new();
+        let mut count = 0;
+        let mut bytes = 0;
         while cursor.partition < self.0.client().partition_count() {
             if count >= max || bytes >= PAGE_BYTES {
                 return Ok((batches, Some(cursor)));

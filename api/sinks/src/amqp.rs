@@ -107,7 +107,8 @@ impl Settings {
         to: &Destination,
         dialer: &Dialer,
     ) -> Result<Box<dyn Sink>, Failure> {
-        let (meter, fault) = (Meter::default(), Fault::default());
+        let meter = Meter::default();
+        let fault = Fault::default();
         let stream = meter.attach(tls::open(dialer, &self.server, self.tls.as_ref()).await?);
         let profile = match &self.login {
             Some((name, password)) => SaslProfile::Plain {
@@ -177,7 +178,8 @@ impl Sink for Link {
     ) -> BoxFuture<'a, Result<Vec<Verdict>, Failure>> {
         Box::pin(async move {
             self.meter.reset();
-            let (indices, deadline) = (first_of_each_sender(messages, WINDOW), Deadline::start());
+            let indices = first_of_each_sender(messages, WINDOW);
+            let deadline = Deadline::start();
             let mut pending = Vec::new();
             for index in &indices {
                 let sent = match message::of(&self.hub, self.kind, &messages[*index]) {

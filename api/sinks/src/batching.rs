@@ -44,7 +44,8 @@ impl Halving {
 /// Returns the index of each sender's first message. These can be reordered or fail individually without breaking
 /// per-device order.
 pub(crate) fn first_of_each_sender(messages: &[RoutedMessage], max_size: usize) -> Vec<usize> {
-    let (mut seen, mut indices) = (HashSet::new(), Vec::new());
+    let mut seen = HashSet::new();
+    let mut indices = Vec::new();
     for (index, message) in messages.iter().enumerate() {
         if indices.len() == max_size
             || indices
@@ -80,12 +81,15 @@ mod tests {
     #[test]
     fn halving_isolates_the_refused_messages_in_few_requests() {
         let (numbers, bad): (Vec<u32>, _) = ((0..1000).collect(), [0, 617, 618]);
-        let (mut halving, mut verdicts, mut requests) = (Halving::new(500), Vec::new(), 0);
+        let mut halving = Halving::new(500);
+        let mut verdicts = Vec::new();
+        let mut requests = 0;
         while verdicts.len() < numbers.len() {
             let batch = halving.batch(&numbers[verdicts.len()..]);
-            let verdict = match batch.iter().any(|number| bad.contains(number)) {
-                true => Verdict::Refused(String::new()),
-                false => Verdict::Accepted,
+            let verdict = if batch.iter().any(|number| bad.contains(number)) {
+                Verdict::Refused(String::new())
+            } else {
+                Verdict::Accepted
             };
             verdicts.extend(halving.settle(batch.len(), verdict));
             requests += 1;

@@ -41,9 +41,10 @@ impl Server {
 
 impl std::fmt::Display for Server {
     fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
-        match self.host.contains(':') {
-            true => write!(f, "[{}]:{}", self.host, self.port),
-            false => write!(f, "{}:{}", self.host, self.port),
+        if self.host.contains(':') {
+            write!(f, "[{}]:{}", self.host, self.port)
+        } else {
+            write!(f, "{}:{}", self.host, self.port)
         }
     }
 }
@@ -119,7 +120,8 @@ impl Dialer {
         &self,
         servers: impl Iterator<Item = Server>,
     ) -> Result<Vec<Server>, Failure> {
-        let (mut usable, mut first_failure) = (Vec::new(), None);
+        let mut usable = Vec::new();
+        let mut first_failure = None;
         for server in servers {
             match self.resolve(&server).await {
                 Ok(_) => usable.push(server),

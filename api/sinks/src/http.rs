@@ -45,7 +45,8 @@ pub(crate) fn client(url: &Url, tls: &Tls, dialer: &Dialer) -> Result<Client, Fa
 
 impl Resolve for Dialer {
     fn resolve(&self, name: Name) -> Resolving {
-        let (dialer, host) = (self.clone(), name.as_str().to_owned());
+        let dialer = self.clone();
+        let host = name.as_str().to_owned();
         Box::pin(async move {
             let addresses = dialer.resolve(&Server { host, port: 0 }).await?;
             Ok(Box::new(addresses.into_iter()) as Addrs)

@@ -77,7 +77,8 @@ impl Sink for Influx {
         now: Timestamp,
     ) -> BoxFuture<'a, Result<Vec<Verdict>, Failure>> {
         Box::pin(async move {
-            let (mut body, mut count) = (String::new(), 0);
+            let mut body = String::new();
+            let mut count = 0;
             for message in self.batches.batch(messages) {
                 match line::of(&self.settings.measurement, message) {
                     Ok(line) if body.len() < BATCH_BYTES => body += &line,

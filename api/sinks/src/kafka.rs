@@ -139,7 +139,8 @@ impl Settings {
         servers: &str,
         relay: Option<&Relay>,
     ) -> Result<Producer, Failure> {
-        let (has_tls, has_sasl) = (self.tls.is_some(), self.sasl.requires_sasl());
+        let has_tls = self.tls.is_some();
+        let has_sasl = self.sasl.requires_sasl();
         let explain = |error: KrafkaError| with_hint(failure(&error), has_tls, has_sasl);
         let builder = Kafka::builder(servers)
             .client_id(format!("roost-{}-{}", to.hub.short(), to.partition))
@@ -189,7 +190,8 @@ impl KafkaSink {
 
     /// Enqueues all messages, then awaits their results.
     async fn produce(&self, messages: &[RoutedMessage]) -> Vec<Verdict> {
-        let (deadline, mut deliveries) = (Deadline::start(), Vec::with_capacity(messages.len()));
+        let deadline = Deadline::start();
+        let mut deliveries = Vec::with_capacity(messages.len());
         for message in messages {
             let record = self.record(message);
             if let Err(error) = record.validate() {

@@ -123,7 +123,8 @@ impl Settings {
             };
             match answer.await {
                 Ok(Packet::ConnAck(Reason::SUCCESS, limits)) if limits.has_qos_1 => {
-                    let (settings, hub) = (self, to.hub.clone());
+                    let settings = self;
+                    let hub = to.hub.clone();
                     return Ok(Box::new(Broker {
                         settings,
                         hub,
@@ -166,7 +167,8 @@ impl Broker {
         if !self.settings.sends_records {
             return Cow::Borrowed(&message.event.body);
         }
-        let (mut record, mut bytes) = (JsonRecord::of(message), Vec::new());
+        let mut record = JsonRecord::of(message);
+        let mut bytes = Vec::new();
         record.event_id = Some(global_id(&self.hub, message));
         write_json(&mut bytes, &record);
         bytes.into()
@@ -178,17 +180,20 @@ impl Broker {
         messages: &[RoutedMessage],
         verdicts: &mut Vec<Verdict>,
     ) -> Result<(), Failure> {
-        let (window, mut in_flight, mut out) =
-            (self.limits.receive_maximum.min(WINDOW), 0, Vec::new());
+        let window = self.limits.receive_maximum.min(WINDOW);
+        let mut in_flight = 0;
+        let mut out = Vec::new();
         loop {
             while in_flight < window
                 && self.stream.buffer().is_empty()
                 && let Some(message) = messages.get(verdicts.len())
             {
-                let (id, topic) = (verdicts.len() as u16 + 1, self.settings.topic.fill(message));
+                let id = verdicts.len() as u16 + 1;
+                let topic = self.settings.topic.fill(message);
                 let packet = packet::publish(self.version, id, &topic, &self.payload(message));
                 if packet.len() > self.limits.max_packet_bytes {
-                    let (size, limit) = (packet.len(), self.limits.max_packet_bytes);
+                    let size = packet.len();
+                    let limit = self.limits.max_packet_bytes;
                     verdicts.push(Verdict::Unfit(format!(
                         "its packet has {size} bytes, and the broker takes {limit}"
                     )));
@@ -232,7 +237,8 @@ impl Sink for Broker {
     ) -> BoxFuture<'a, Result<Vec<Verdict>, Failure>> {
         Box::pin(async move {
             self.meter.reset();
-            let (batch, mut verdicts) = (&messages[..messages.len().min(BATCH)], Vec::new());
+            let batch = &messages[..messages.len().min(BATCH)];
+            let mut verdicts = Vec::new();
             let Err(mut failure) = Deadline::start()
                 .limit(self.publish(batch, &mut verdicts))
                 .await

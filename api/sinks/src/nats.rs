@@ -67,10 +67,8 @@ impl Settings {
         to: &Destination,
         dialer: &Dialer,
     ) -> Result<Box<dyn Sink>, Failure> {
-        let (name, first) = (
-            format!("roost {} {}", to.hub, to.partition),
-            usize::from(to.partition.get()) % self.servers.len(),
-        );
+        let name = format!("roost {} {}", to.hub, to.partition);
+        let first = usize::from(to.partition.get()) % self.servers.len();
         self.servers.rotate_left(first);
         let open = |server| {
             Connection::open(
@@ -130,10 +128,8 @@ impl JetStream {
         self.connection.begin_batch();
         for (index, message) in batch.iter().enumerate() {
             let headers = header_block(&self.hub, self.endpoint.as_deref(), message);
-            let (size, limit) = (
-                headers.len() + message.event.body.len(),
-                self.connection.max_payload,
-            );
+            let size = headers.len() + message.event.body.len();
+            let limit = self.connection.max_payload;
             if size > limit {
                 verdicts[index] = Verdict::Unfit(format!(
                     "it has {size} bytes, and the server's max_payload is {limit}"

@@ -105,7 +105,8 @@ impl OtlpExporter {
     }
 
     async fn export(&mut self, client: &Client, hub: &Edge) -> Result<(), Failure> {
-        let (id, node) = (hub.unit().id(), hub.unit().cluster().me());
+        let id = hub.unit().id();
+        let node = hub.unit().cluster().me();
         for _ in 0..MAX_PAGES {
             let position = self.positions.get(&id).copied().unwrap_or_default();
             let Ok(mut page) = hub.client().read_feed(node, position, Duration::ZERO).await else {

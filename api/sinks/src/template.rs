@@ -64,9 +64,10 @@ impl Template {
 
     fn escape(&self, id: &str) -> String {
         id.chars().fold(String::new(), |mut text, character| {
-            match "%${".contains(character) || self.special.contains(character) {
-                true => text += &format!("%{:02X}", u32::from(character)),
-                false => text.push(character),
+            if "%${".contains(character) || self.special.contains(character) {
+                text += &format!("%{:02X}", u32::from(character))
+            } else {
+                text.push(character)
             }
             text
         })

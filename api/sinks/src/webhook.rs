@@ -213,10 +213,8 @@ impl Webhook {
     ) -> impl Future<Output = Verdict> + use<> {
         let events: Vec<_> = messages.iter().map(|message| self.event(message)).collect();
         // The specification reserves the dot as the separator in signed content.
-        let (mut body, mut id) = (
-            Vec::new(),
-            global_id(&self.hub, &messages[0]).replace('.', "_"),
-        );
+        let mut body = Vec::new();
+        let mut id = global_id(&self.hub, &messages[0]).replace('.', "_");
         let content_type = if self.batches.is_some() {
             write_json(&mut body, &events);
             id += &batch_suffix(&Vec::from_iter(messages.iter().map(|one| one.sequence)));

@@ -71,7 +71,9 @@ impl Audit {
             reason = end.map(|end| end.reason.as_str()).filter(|reason| !reason.is_empty()),
             "{action}"
         );
-        let (hub, generation, previous) = (self.hub.clone(), self.generation, self.storing.take());
+        let hub = self.hub.clone();
+        let generation = self.generation;
+        let previous = self.storing.take();
         self.storing = Some(self.hub.spawn(async move {
             if let Some(previous) = previous {
                 let _ = previous.await;

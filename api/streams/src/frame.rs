@@ -119,7 +119,8 @@ impl Decoder {
     }
 
     fn copy_payload(&mut self) {
-        let (start, count) = (self.output.len(), self.missing.min(self.input.len()));
+        let start = self.output.len();
+        let count = self.missing.min(self.input.len());
         self.output.extend_from_slice(&self.input[..count]);
         unmask(&mut self.output[start..], self.frame.mask);
         self.frame.mask.rotate_left(count % 4);
@@ -160,7 +161,9 @@ impl Header {
         let [first, second, rest @ ..] = bytes else {
             return Ok(None);
         };
-        let (is_final, opcode, short_length) = (first & FIN != 0, first & 0x0f, second & 0x7f);
+        let is_final = first & FIN != 0;
+        let opcode = first & 0x0f;
+        let short_length = second & 0x7f;
         if first & 0x70 != 0 {
             return Err("a reserved bit is set");
         }

@@ -66,7 +66,8 @@ pub async fn relay(
             );
         }
         JoinedStream::Guest(guest) => {
-            let (mut summary, audit) = (guest.summary, Audit::new(hub, guest.generation));
+            let mut summary = guest.summary;
+            let audit = Audit::new(hub, guest.generation);
             let carried = socket::carry(socket, side, guest.pipe, stop).await;
             // The host normally records the end, but it may have failed.
             if carried.end.cause == Cause::NodeLost {

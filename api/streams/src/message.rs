@@ -140,7 +140,8 @@ impl End {
     }
 
     pub(crate) fn encode(&self) -> Bytes {
-        let (code, rest) = (self.code.to_le_bytes(), [self.cause as u8, END]);
+        let code = self.code.to_le_bytes();
+        let rest = [self.cause as u8, END];
         [self.reason.as_bytes(), &code, &rest].concat().into()
     }
 }

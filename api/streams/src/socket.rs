@@ -58,8 +58,10 @@ pub(crate) async fn carry(
 ) -> Carried {
     let (mut reader, socket) = tokio::io::split(socket);
     let unwritten = Bytes::new();
-    let (mut writer, shared) = (Writer { socket, unwritten }, Shared::default());
-    let (mut sender, mut receiver) = (pipe.sender, pipe.receiver);
+    let mut writer = Writer { socket, unwritten };
+    let shared = Shared::default();
+    let mut sender = pipe.sender;
+    let mut receiver = pipe.receiver;
     // Subscribed here, because `inbound` may read a ping before `outbound` is first polled.
     let pings = shared.last_ping.subscribe();
     let (end, is_from_pipe) = tokio::select! {
@@ -96,7 +98,8 @@ async fn inbound(
     shared: &Shared,
 ) -> End {
     // Do not return when the pipe closes: `outbound` must still deliver its buffered messages.
-    let (mut decoder, mut is_open) = (Decoder::default(), true);
+    let mut decoder = Decoder::default();
+    let mut is_open = true;
     loop {
         match decoder.decode() {
             Ok(Some(Decoded::Frames(message))) => {
@@ -209,7 +212,8 @@ mod tests {
     #[tokio::test(start_paused = true)]
     async fn a_full_pipe_stops_the_client_without_ending_its_stream() {
         let (mut client, mut pipe, carrying) = connect();
-        let (frame, mut sent) = (masked(0x82, &[7; 60_000]), 0);
+        let frame = masked(0x82, &[7; 60_000]);
+        let mut sent = 0;
         while timeout(PING_INTERVAL * 10, client.write_all(&frame))
             .await
             .is_ok()

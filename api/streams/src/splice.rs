@@ -43,7 +43,8 @@ pub(crate) async fn run(
     mut first: StreamPipe,
     stop: impl Future<Output = ()>,
 ) {
-    let (arrival, mut second) = (stream.second_end(), None);
+    let arrival = stream.second_end();
+    let mut second = None;
     let mut audit = Audit::new(hub.clone(), stream.generation());
     let splice = Splice {
         metrics: OpenStream::new(hub.unit().label()),
@@ -175,7 +176,8 @@ impl Splice {
 
     async fn enforce_limits(&self) -> End {
         let begun = Instant::now();
-        let (mut last_active, mut forwarded) = (begun, 0);
+        let mut last_active = begun;
+        let mut forwarded = 0;
         loop {
             self.stream.check_settings();
             let limits: TunnelSettings = self.hub.section().unwrap_or_default();
@@ -187,7 +189,8 @@ impl Splice {
             let is_past = |since: Instant, seconds: u32| {
                 seconds > 0 && since.elapsed().as_secs() >= u64::from(seconds)
             };
-            let (longest, idle) = (limits.max_duration_seconds, limits.idle_timeout_seconds);
+            let longest = limits.max_duration_seconds;
+            let idle = limits.idle_timeout_seconds;
             if is_past(begun, longest) {
                 let reason =
                     format!("open for too long: tunnels.max_duration_seconds is {longest}");

@@ -78,7 +78,8 @@ impl Agent {
             .http
             .get(format!("https://{address}/$iothub/websocket"));
         let socket = WebSocket::connect(request.header(SEC_WEBSOCKET_PROTOCOL, "mqtt")).await?;
-        let (host, expiry) = (self.hub.as_str(), (self.clock)(TOKEN_LIFETIME));
+        let host = self.hub.as_str();
+        let expiry = (self.clock)(TOKEN_LIFETIME);
         let password = |key| azure::password(host, &self.identity, key, expiry);
         let options = ConnectOptions {
             username: Some(azure::username(host, &self.identity)),

@@ -156,7 +156,8 @@ impl Connection {
 impl Tunnel {
     fn start(socket: WebSocket) -> Arc<Tunnel> {
         let (opens, requests) = mpsc::channel(MAX_CONNECTIONS);
-        let (slots, ending) = (Arc::new(Semaphore::new(MAX_CONNECTIONS)), socket.ending());
+        let slots = Arc::new(Semaphore::new(MAX_CONNECTIONS));
+        let ending = socket.ending();
         let tunnel = Arc::new(Tunnel {
             opens,
             slots: Arc::clone(&slots),

@@ -121,7 +121,8 @@ async fn receive(
     stream: &mut (impl futures::AsyncRead + Unpin),
     mut output: impl AsyncWrite + Unpin,
 ) -> Result<(), TunnelError> {
-    let (mut header, mut buffer) = ([0; HEADER_BYTES], vec![0; MAX_FRAME_BYTES]);
+    let mut header = [0; HEADER_BYTES];
+    let mut buffer = vec![0; MAX_FRAME_BYTES];
     let reset = |_| TunnelError::Reset;
     loop {
         stream.read_exact(&mut header).await.map_err(reset)?;

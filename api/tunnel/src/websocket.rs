@@ -134,11 +134,13 @@ impl WebSocket {
         match message {
             Some(Ok(Message::Close(frame))) => {
                 let frame = frame.filter(|frame| frame.code != CloseCode::Normal);
-                self.ending
-                    .set(frame.map(|frame| match frame.reason.is_empty() {
-                        true => format!("closed with code {}", frame.code),
-                        false => frame.reason.to_string(),
-                    }));
+                self.ending.set(frame.map(|frame| {
+                    if frame.reason.is_empty() {
+                        format!("closed with code {}", frame.code)
+                    } else {
+                        frame.reason.to_string()
+                    }
+                }));
             }
             Some(Ok(data @ (Message::Binary(_) | Message::Text(_)))) => {
                 self.unread = data.into_data()

@@ -43,7 +43,8 @@ pub(crate) async fn run(options: &AmqpPublish) -> anyhow::Result<()> {
     let connected = began.elapsed();
     let run = &options.run;
     let phases = Phases::begin_now(run.warm_up, run.seconds);
-    let (window, message) = (run.window, message(run));
+    let window = run.window;
+    let message = message(run);
     let threads = peers.into_iter().map(|mut peer| {
         let message = message.clone();
         std::thread::spawn(move || {

@@ -46,7 +46,8 @@ pub(crate) async fn run(options: &AmqpRead) -> anyhow::Result<()> {
         .next_back()
         .context("the stream has a name")?
         .to_owned();
-    let (partitions, seconds) = (options.partitions, options.seconds);
+    let partitions = options.partitions;
+    let seconds = options.seconds;
     let reading = tokio::task::spawn_blocking(move || {
         let mut peer = hub.connect(0, &token)?;
         read(&mut peer, &stream, partitions, seconds)

@@ -68,7 +68,8 @@ impl Target {
         let granted = client.subscribe(&[(&filter, QoS::AtLeastOnce)]).await?;
         ensure!(granted == [Some(QoS::AtLeastOnce)], "{filter}: {granted:?}");
         let expected = Expected::default();
-        let (reader, arrived) = (client.clone(), Arc::clone(&expected));
+        let reader = client.clone();
+        let arrived = Arc::clone(&expected);
         tokio::spawn(async move {
             while let Some(message) = reader.next_message().await {
                 let number = message

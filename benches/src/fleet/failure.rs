@@ -41,7 +41,8 @@ pub(super) async fn run(stage: &Stage<'_>, goals: &mut Goals) -> anyhow::Result<
     for node in stage.cluster.nodes() {
         let process = stage.cluster.running(node)?;
         process.forget_peak()?;
-        let (resident, log_bytes) = (process.resident()?, stage.cluster.log_bytes(node));
+        let resident = process.resident()?;
+        let log_bytes = stage.cluster.log_bytes(node);
         before.push(Before {
             node,
             process,
@@ -135,14 +136,16 @@ async fn check_return(
     let all = stage.options.devices;
     let is_back = |gauges: Gauges| gauges.affected == 0 && gauges.attached == all;
     let are_back = stage.fleet.until(RETURN_TIMEOUT, is_back).await?;
-    let (took, gauges) = (at.elapsed(), stage.fleet.gauges());
-    let who = match are_back {
-        true => "all are back".to_owned(),
-        false => format!(
+    let took = at.elapsed();
+    let gauges = stage.fleet.gauges();
+    let who = if are_back {
+        "all are back".to_owned()
+    } else {
+        format!(
             "{} are away and {} were never cut off",
             all - gauges.attached,
             gauges.affected
-        ),
+        )
     };
     let figure = format!("{who} {:.1} s after {event}", took.as_secs_f64());
     goals.check(
@@ -172,7 +175,8 @@ async fn kill(stage: &Stage<'_>, goals: &mut Goals) -> anyhow::Result<()> {
 async fn pause(stage: &Stage<'_>, goals: &mut Goals) -> anyhow::Result<()> {
     let node = stage.cluster.nodes().end - 1;
     announce(stage, Affected::Node(node)).await?;
-    let (paused, at) = (stage.cluster.pause(node)?, Instant::now());
+    let paused = stage.cluster.pause(node)?;
+    let at = Instant::now();
     sleep(PAUSE_DETECTION).await;
     avoid(stage, Some(node)).await?;
     check_return(stage, "the pause", at, goals).await?;
@@ -214,7 +218,8 @@ async fn rolling_restart(stage: &Stage<'_>, goals: &mut Goals) -> anyhow::Result
 
 async fn move_hub(stage: &Stage<'_>, goals: &mut Goals) -> anyhow::Result<()> {
     announce(stage, Affected::Nobody).await?;
-    let (begin, end) = (Instant::now(), stage.cluster.nodes().end);
+    let begin = Instant::now();
+    let end = stage.cluster.nodes().end;
     stage.cluster.move_hub(end - 3..end).await?;
     println!(
         "the hub has moved in {:.1} s",
@@ -225,7 +230,8 @@ async fn move_hub(stage: &Stage<'_>, goals: &mut Goals) -> anyhow::Result<()> {
 
 async fn delete_policy(stage: &Stage<'_>, goals: &mut Goals) -> anyhow::Result<()> {
     announce(stage, Affected::Temporary).await?;
-    let (begin, affected) = (Instant::now(), stage.fleet.gauges().affected);
+    let begin = Instant::now();
+    let affected = stage.fleet.gauges().affected;
     let deleted = stage.cluster.command(&["policy", "delete", POLICY]).await;
     let seconds = begin.elapsed().as_secs_f64();
     let figure = match &deleted {

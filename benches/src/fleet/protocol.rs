@@ -168,7 +168,8 @@ mod tests {
 
     #[test]
     fn waits_of_several_workers_are_merged_and_never_rounded_down() {
-        let (mut one, mut other) = (Counts::default(), Counts::default());
+        let mut one = Counts::default();
+        let mut other = Counts::default();
         (0..99).for_each(|_| one.record_wait(Duration::from_millis(5)));
         other.record_wait(Duration::from_micros(2_000_001));
         let line = serde_json::to_string(&other).unwrap();

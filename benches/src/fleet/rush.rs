@@ -71,7 +71,8 @@ async fn measure_peak(
 ) -> anyhow::Result<f64> {
     workers.offer(Load::InFlight(in_flight)).await?;
     sleep(WARM_UP).await;
-    let (duration, cpu) = (stage.options.phase(10, 3), stage.cluster.cpu_times());
+    let duration = stage.options.phase(10, 3);
+    let cpu = stage.cluster.cpu_times();
     let counts = workers.count_for(duration).await;
     ensure!(
         counts.acknowledged > 0,
@@ -124,10 +125,8 @@ async fn check_recovery(stage: &Stage<'_>, usual: &Counts, goals: &mut Goals) {
     let duration = stage.options.phase(5, 2);
     let counts = stage.fleet.count_for(duration).await;
     let rate = counts.acknowledged as f64 / duration.as_secs_f64();
-    let (p99, limit) = (
-        counts.wait_quantile(0.99),
-        (3.0 * usual.wait_quantile(0.99)).max(0.1),
-    );
+    let p99 = counts.wait_quantile(0.99);
+    let limit = (3.0 * usual.wait_quantile(0.99)).max(0.1);
     let least = 0.9 * stage.options.rate as f64;
     goals.check(
         rate >= least && p99 <= limit,

@@ -54,7 +54,8 @@ impl<'a> Stage<'a> {
             reads_twins: options.scenario == Scenario::TwinReads,
             temporary: temporary(options, &cluster).await?,
         };
-        let (empty, cpu) = (cluster.memory().iter().sum::<u64>(), cluster.cpu_times());
+        let empty = cluster.memory().iter().sum::<u64>();
+        let cpu = cluster.cpu_times();
         let fleet = Workers::start(&assignment, options.processes.unwrap_or(processes)).await?;
         let stage = Self {
             options,
@@ -63,10 +64,8 @@ impl<'a> Stage<'a> {
             assignment,
             events_before,
         };
-        let (seconds, devices) = (
-            stage.until_attached().await?.as_secs_f64(),
-            options.devices as f64,
-        );
+        let seconds = stage.until_attached().await?.as_secs_f64();
+        let devices = options.devices as f64;
         println!(
             "{devices} devices attached in {seconds:.1} s ({:.0}/s); CPU for a connect: nodes {:.0} µs, client {:.0} µs",
             devices / seconds,
@@ -75,7 +74,8 @@ impl<'a> Stage<'a> {
         );
 
         sleep(options.phase(25, 0)).await;
-        let (cpu, idle) = (stage.cluster.cpu_times(), options.phase(5, 1));
+        let cpu = stage.cluster.cpu_times();
+        let idle = options.phase(5, 1);
         sleep(idle).await;
         let memory = stage.cluster.memory();
         println!(
@@ -88,7 +88,8 @@ impl<'a> Stage<'a> {
     }
 
     async fn until_attached(&self) -> anyhow::Result<Duration> {
-        let (begin, all) = (Instant::now(), self.options.devices);
+        let begin = Instant::now();
+        let all = self.options.devices;
         loop {
             let attached = self.fleet.gauges().attached;
             if attached == all {
@@ -110,7 +111,8 @@ impl<'a> Stage<'a> {
     /// Begins to send at the usual rate, and measures that for a while.
     pub(super) async fn usual_load(&self) -> anyhow::Result<Counts> {
         self.fleet.offer(self.usual_rate()).await?;
-        let (nodes, client) = (self.cluster.cpu_times(), self.fleet.cpu_time());
+        let nodes = self.cluster.cpu_times();
+        let client = self.fleet.cpu_time();
         let counts = self.fleet.count_for(self.options.phase(10, 3)).await;
         let messages = counts.acknowledged.max(1) as f64;
         println!(
@@ -128,7 +130,8 @@ impl<'a> Stage<'a> {
         let begin = Instant::now();
         loop {
             let acknowledged = self.fleet.total().acknowledged;
-            let (nodes, client) = (self.cluster.cpu_times(), self.fleet.cpu_time());
+            let nodes = self.cluster.cpu_times();
+            let client = self.fleet.cpu_time();
             sleep(TIMELINE_INTERVAL).await;
             let total = self.fleet.total();
             let cores = |time: Duration| time.div_duration_f64(TIMELINE_INTERVAL);
@@ -156,7 +159,8 @@ impl<'a> Stage<'a> {
 
     /// Checks the goals that all scenarios have, and starts the nodes that do not run.
     pub(super) async fn finish(self, goals: &mut Goals) -> anyhow::Result<()> {
-        let (total, unanswered) = (self.fleet.total(), self.fleet.gauges().in_flight);
+        let total = self.fleet.total();
+        let unanswered = self.fleet.gauges().in_flight;
         drop(self.fleet);
         print_reasons(&total);
         let Counts {
@@ -203,10 +207,8 @@ impl<'a> Stage<'a> {
 async fn prepare(options: &Fleet, cluster: &Cluster) -> anyhow::Result<()> {
     let nodes = cluster.nodes().len();
     if options.over == Transport::Mqtt {
-        let (needed, allowed) = (
-            options.devices.div_ceil(nodes - 1),
-            cluster.connections_allowed().await?,
-        );
+        let needed = options.devices.div_ceil(nodes - 1);
+        let allowed = cluster.connections_allowed().await?;
         ensure!(
             needed <= allowed,
             "without one node each other has {needed} sockets, and its limit of open files allows {allowed}: raise \

@@ -124,7 +124,8 @@ async fn stay_connected(shared: Rc<Shared>, slot: usize, mut offers: mpsc::Recei
 /// Hands messages or connects to the slots in turn.
 async fn offer_load(shared: Rc<Shared>, queues: Vec<mpsc::Sender<Offer>>) {
     let mut turns = queues.iter().enumerate().cycle();
-    let (mut last, mut due) = (Instant::now(), 0.0);
+    let mut last = Instant::now();
+    let mut due = 0.0;
     loop {
         sleep(PACE_INTERVAL).await;
         let now = Instant::now();

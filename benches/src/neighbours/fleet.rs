@@ -96,9 +96,10 @@ async fn until_indexed(node: &Node, path: &str) -> anyhow::Result<()> {
         let plan = plan
             .and_then(|plan| plan.to_str().ok())
             .unwrap_or("no plan");
-        match plan.starts_with("index") && !plan.contains("scan") {
-            true => Ok(()),
-            false => Err(plan.to_owned()),
+        if plan.starts_with("index") && !plan.contains("scan") {
+            Ok(())
+        } else {
+            Err(plan.to_owned())
         }
     })
     .await

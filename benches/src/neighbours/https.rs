@@ -74,7 +74,8 @@ impl Https {
             let mut answer = request.send().await?;
             continuation = answer.headers().get(CONTINUATION).cloned();
             let status = answer.status();
-            let (mut length, mut tail) = (0, Vec::new());
+            let mut length = 0;
+            let mut tail = Vec::new();
             while let Some(part) = answer.chunk().await? {
                 length += part.len();
                 tail.extend_from_slice(&part[part.len().saturating_sub(TAIL)..]);

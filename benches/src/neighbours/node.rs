@@ -88,7 +88,8 @@ impl Node {
 
     /// An AMQP connection with a token of the hub's owner; blocks.
     pub(super) fn peer(&self) -> anyhow::Result<Peer> {
-        let (address, tls) = (self.place.amqp_address(), self.trust.config());
+        let address = self.place.amqp_address();
+        let tls = self.trust.config();
         let mut peer = Peer::open(address, tls, PATIENCE)?;
         let status = peer.put_token(&self.owner.token(&[], from_now(PATIENCE * 12)))?;
         ensure!(status == 200, "the token is refused with {status}");

@@ -92,7 +92,8 @@ async fn neighbours(node: &Node) -> anyhow::Result<Vec<Neighbour>> {
     let mut neighbours = Vec::new();
     for number in 0..DEVICES {
         let device = node.device(&format!("neighbour-{number}")).await?;
-        let (client, topic) = (node.client(&device).await?, device.topic(&[]));
+        let client = node.client(&device).await?;
+        let topic = device.topic(&[]);
         neighbours.push(Neighbour::Mqtt { client, topic });
     }
     for _ in 0..BACK_ENDS {

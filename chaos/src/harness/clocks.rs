@@ -71,7 +71,8 @@ impl Clocks {
     /// The file cannot be written.
     pub fn set(&self, place: u64, ahead: i32) -> anyhow::Result<()> {
         // Renamed into its place, as it may be read at any moment.
-        let (file, draft) = (self.file(place), self.file(place).with_extension("new"));
+        let file = self.file(place);
+        let draft = self.file(place).with_extension("new");
         fs::write(&draft, format!("{ahead:+}\n"))?;
         Ok(fs::rename(draft, file)?)
     }

@@ -29,7 +29,8 @@ impl DeviceCredential {
 
     /// Connection string, as a device's SDK takes it.
     pub fn connection_string(&self) -> String {
-        let (host, key) = (self.host.clone(), self.key.clone());
+        let host = self.host.clone();
+        let key = self.key.clone();
         ConnectionString::identity(host, self.identity.clone(), key).to_string()
     }
 

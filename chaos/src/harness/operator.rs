@@ -29,7 +29,8 @@ impl Operator {
     /// # Errors
     /// The command fails; the text holds what it printed.
     pub async fn join(&self, id: u64, address: SocketAddr) -> anyhow::Result<()> {
-        let (id, address) = (id.to_string(), address.to_string());
+        let id = id.to_string();
+        let address = address.to_string();
         self.run(&["cluster", "join", "--id", &id, "--address", &address])
             .await?;
         Ok(())

@@ -72,9 +72,10 @@ impl Probes {
     pub async fn until_ready(&self, patience: Patience) -> anyhow::Result<()> {
         until("a node that serves", patience, async || {
             let told = self.readiness().await.map_err(|error| error.to_string())?;
-            match told.ready {
-                true => Ok(()),
-                false => Err(format!("{:?}", told.reasons)),
+            if told.ready {
+                Ok(())
+            } else {
+                Err(format!("{:?}", told.reasons))
             }
         })
         .await

@@ -53,7 +53,8 @@ impl Replicas {
         let mut checksums = told.replicas.values();
         let first = checksums.next();
         if first.is_none_or(Option::is_none) || checksums.any(|one| Some(one) != first) {
-            let (partition, entry) = (told.partition, told.applied_index);
+            let partition = told.partition;
+            let entry = told.applied_index;
             let what = format!("replicas of partition {partition} at entry {entry}");
             self.broken.push(format!("{what}: {:?}", told.replicas));
         }

@@ -49,7 +49,8 @@ impl Report {
                 ("restart", &round.after_restart),
             ] {
                 if stalls.longest >= Stalls::LIMIT {
-                    let (stall, device) = (stalls.longest.as_millis(), &stalls.device);
+                    let stall = stalls.longest.as_millis();
+                    let device = &stalls.device;
                     let what = format!("{device}, at a survivor, stalled for {stall} ms");
                     broken.push(format!("round {number}, after the {when}: {what}"));
                 }
@@ -78,7 +79,8 @@ impl fmt::Display for Report {
             } = round;
             write!(f, "{number:>5} {victim:>6} {led:>3}")?;
             for stalls in [after_kill, after_restart] {
-                let (longest, median) = (stalls.longest.as_millis(), stalls.median.as_millis());
+                let longest = stalls.longest.as_millis();
+                let median = stalls.median.as_millis();
                 write!(f, "  {longest:>7} ({median:>5}) ms")?;
             }
             writeln!(

@@ -48,12 +48,14 @@ pub(crate) fn compare(connections: &[Connection], stored: &[Run], broken: &mut V
     }
     for (index, connection) in connections.iter().enumerate() {
         let mut of_it = stored.iter().filter(|run| run.connection == index);
-        let (first, sent) = (connection.first, connection.first + connection.sent);
+        let first = connection.first;
+        let sent = connection.first + connection.sent;
         let end = match of_it.next() {
             None => first,
             Some(run) if run.first == first && run.end <= sent => run.end,
             Some(run) => {
-                let (from, to) = (run.first, run.end - 1);
+                let from = run.first;
+                let to = run.end - 1;
                 let what = format!("connection {index} stored {from} to {to}");
                 broken.push(format!(
                     "{what}, and had sent {first} to {sent} without the last"
@@ -85,7 +87,8 @@ pub(crate) fn compare(connections: &[Connection], stored: &[Run], broken: &mut V
 fn repeated(stored: &[Run]) -> u64 {
     let mut runs = stored.to_vec();
     runs.sort_unstable_by_key(|run| run.first);
-    let (mut repeated, mut end) = (0, 0);
+    let mut repeated = 0;
+    let mut end = 0;
     for run in runs {
         repeated += end.min(run.end).saturating_sub(run.first);
         end = end.max(run.end);

@@ -103,7 +103,8 @@ async fn read(
     mut over: watch::Receiver<bool>,
 ) -> anyhow::Result<Read> {
     let mut all = Read::default();
-    let (mut turn, mut failures) = (usize::from(partition), 0);
+    let mut turn = usize::from(partition);
+    let mut failures = 0;
     loop {
         // A response has every event that was acknowledged before the request.
         let is_over = *over.borrow_and_update();

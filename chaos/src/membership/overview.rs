@@ -160,7 +160,8 @@ fn agreed_leader(id: u16, tellers: &BTreeMap<u64, &PartitionStatus>) -> Result<u
 }
 
 fn even(what: &str, counts: &BTreeMap<u64, usize>) -> Result<(), String> {
-    let (most, least) = (counts.values().max(), counts.values().min());
+    let most = counts.values().max();
+    let least = counts.values().min();
     match (most, least) {
         (Some(most), Some(least)) if most - least <= 1 => Ok(()),
         _ => Err(format!("each node {what} {counts:?}")),

@@ -60,8 +60,10 @@ impl fmt::Display for Report {
                 dropped,
                 note,
             } = phase;
-            let (longest, median) = (stalls.longest.as_millis(), stalls.median.as_millis());
-            let (seconds, dropped) = (duration.as_secs_f64(), dropped.len());
+            let longest = stalls.longest.as_millis();
+            let median = stalls.median.as_millis();
+            let seconds = duration.as_secs_f64();
+            let dropped = dropped.len();
             writeln!(
                 f,
                 "{name:<35} {seconds:>6.1}  {longest:>9} ({median:>4}) ms  {dropped:>10}  {note}"

@@ -261,7 +261,8 @@ impl Story {
 
 /// Devices at home at the founders in turn. One that loses its node goes on at the next one.
 async fn publishers(fleet: &Fleet, plan: &Plan) -> anyhow::Result<Vec<Publisher>> {
-    let (owner, trust) = (fleet.service(1)?, fleet.trust()?);
+    let owner = fleet.service(1)?;
+    let trust = fleet.trust()?;
     let mut publishers = Vec::with_capacity(plan.devices);
     for (number, home) in (0..plan.devices).zip((1..=FOUNDERS).cycle()) {
         let device: DeviceId = format!("member-{number:03}").parse()?;
@@ -298,9 +299,10 @@ async fn says(fleet: &Fleet, id: u64, why: &str) -> anyhow::Result<()> {
     until("a node that waits for others", PATIENCE, async || {
         let told = fleet.probes(id).map_err(|error| error.to_string())?;
         let told = told.readiness().await.map_err(|error| error.to_string())?;
-        match told.reasons.iter().any(|reason| reason.contains(why)) {
-            true => Ok(()),
-            false => Err(format!("{told:?}")),
+        if told.reasons.iter().any(|reason| reason.contains(why)) {
+            Ok(())
+        } else {
+            Err(format!("{told:?}"))
         }
     })
     .await

@@ -56,7 +56,8 @@ async fn outcome(answer: Response) -> Outcome<Answer> {
             .and_then(|value| value.to_str().ok());
         value.unwrap_or_default().trim_matches('"').to_owned()
     };
-    let (etag, error) = (header("ETag"), header("iothub-errorcode"));
+    let etag = header("ETag");
+    let error = header("iothub-errorcode");
     let body = match answer.bytes().await {
         Ok(body) => body,
         // The status has come: it was done, or was not.
@@ -69,9 +70,10 @@ async fn outcome(answer: Response) -> Outcome<Answer> {
     }
     let text = format!("{} {error}", status.as_u16());
     let text = text.trim_end().to_owned();
-    match status.is_client_error() {
-        true => Outcome::Refused(text),
-        false => Outcome::Unknown(text),
+    if status.is_client_error() {
+        Outcome::Refused(text)
+    } else {
+        Outcome::Unknown(text)
     }
 }
 

@@ -143,7 +143,9 @@ impl Crew {
                     self.turns(pace),
                 )
             };
-            let (blind, careful, of_entry) = (write(WRITE), write(SWAP), write(ENTRY));
+            let blind = write(WRITE);
+            let careful = write(SWAP);
+            let of_entry = write(ENTRY);
             self.workers
                 .spawn(desired::write(blind.0, writer, blind.1, blind.2));
             self.workers
@@ -154,18 +156,23 @@ impl Crew {
         let reads = read::read(Arc::clone(&ledger), self.back_end(turn), self.turns(READ));
         self.workers.spawn(reads);
         self.address(&ledger, turn);
-        let (uploads, device) = (Arc::clone(&self.uploads), ledger.device.clone());
-        let (back_end, turns) = (self.back_end(turn), self.turns(UPLOAD));
+        let uploads = Arc::clone(&self.uploads);
+        let device = ledger.device.clone();
+        let back_end = self.back_end(turn);
+        let turns = self.turns(UPLOAD);
         self.workers
             .spawn(upload::write(uploads, device, back_end, turns));
 
-        let (stage, turns) = (self.stage.subscribe(), self.turns(TAKEOVER));
+        let stage = self.stage.subscribe();
+        let turns = self.turns(TAKEOVER);
         let contend = takeover::contend(Arc::clone(&ledger), rival, rivals_topic, turns, stage);
         self.devices.spawn(contend);
-        let (stage, turns) = (self.stage.subscribe(), self.turns(VISIT));
+        let stage = self.stage.subscribe();
+        let turns = self.turns(VISIT);
         let visit = access::visit(Arc::clone(&ledger), guest, guests_topic, turns, stage);
         self.devices.spawn(visit);
-        let (back_end, turns) = (self.back_end(turn), self.turns(ACCESS));
+        let back_end = self.back_end(turn);
+        let turns = self.turns(ACCESS);
         self.workers
             .spawn(access::admit(Arc::clone(&ledger), back_end, turns));
         self.ledgers.push(ledger);
@@ -174,7 +181,8 @@ impl Crew {
     /// Back ends that send a device messages and call its methods.
     fn address(&mut self, ledger: &Arc<Ledger>, turn: usize) {
         let with = |pace| (Arc::clone(ledger), self.back_end(turn), self.turns(pace));
-        let (sends, calls) = (with(SEND), with(CALL));
+        let sends = with(SEND);
+        let calls = with(CALL);
         self.workers.spawn(message::send(sends.0, sends.1, sends.2));
         self.workers.spawn(method::call(calls.0, calls.1, calls.2));
     }
@@ -206,9 +214,10 @@ impl Crew {
                 .filter(|((_, now), wanted)| now < wanted);
             let stuck: Vec<_> = stuck.map(|((device, _), _)| device.to_string()).collect();
             let now = self.acked();
-            match stuck.is_empty() && now.iter().zip(&all).all(|(now, wanted)| now >= wanted) {
-                true => Ok(()),
-                false => Err(format!("devices that wait: {stuck:?}; {now:?} of {all:?}")),
+            if stuck.is_empty() && now.iter().zip(&all).all(|(now, wanted)| now >= wanted) {
+                Ok(())
+            } else {
+                Err(format!("devices that wait: {stuck:?}; {now:?} of {all:?}"))
             }
         })
         .await
@@ -278,11 +287,12 @@ impl Crew {
         let newest = twin["properties"]["desired"]["$version"].as_u64();
         let sent = ledger.sent.lock();
         let knows = sent.connections.last().and_then(|last| last.knows());
-        match knows == newest {
-            true => Ok(()),
-            false => Err(format!(
+        if knows == newest {
+            Ok(())
+        } else {
+            Err(format!(
                 "{device} knows desired version {knows:?} of {newest:?}"
-            )),
+            ))
         }
     }
 

@@ -28,7 +28,8 @@ pub(super) struct Section {
 impl History {
     /// The changes of which the hub has told in events with these bodies.
     pub(super) fn of(bodies: &[Vec<u8>]) -> Self {
-        let (mut desired, mut reported) = (Map::new(), Map::new());
+        let mut desired = Map::new();
+        let mut reported = Map::new();
         let bodies = bodies.iter();
         let bodies = bodies.filter_map(|body| serde_json::from_slice::<Value>(body).ok());
         let changes = bodies.map(|body| Change {

@@ -65,7 +65,8 @@ impl SdkDevices {
             return Ok(None);
         }
         let python = spawn_blocking(python).await??;
-        let (mut ledgers, mut strings) = (BTreeMap::new(), Vec::new());
+        let mut ledgers = BTreeMap::new();
+        let mut strings = Vec::new();
         for (number, node) in (0..count).zip((1..=nodes).cycle()) {
             let device: DeviceId = format!("sdk-{number}").parse()?;
             let credential = owner.create_device(&device).await?;
@@ -104,7 +105,8 @@ impl SdkDevices {
 
     /// Notes what they say until it is time to disconnect.
     pub(super) async fn run(mut self, mut stage: watch::Receiver<Stage>) {
-        let (mut working, mut over) = (stage.clone(), false);
+        let mut working = stage.clone();
+        let mut over = false;
         loop {
             tokio::select! {
                 line = self.said.next_line() => match line {
@@ -140,9 +142,10 @@ impl SdkDevices {
         } else if let Some(number) = line.sent {
             let begun = self.under_way.remove(&line.device);
             let begun = begun.map_or_else(Instant::now, |(_, begun)| begun);
-            let outcome = match line.why.is_empty() {
-                true => Outcome::Acked(()),
-                false => Outcome::Unknown(line.why),
+            let outcome = if line.why.is_empty() {
+                Outcome::Acked(())
+            } else {
+                Outcome::Unknown(line.why)
             };
             ledger.telemetry.note(number, begun, outcome);
         } else if let Some(id) = line.message {

@@ -51,7 +51,8 @@ impl Tunnels {
             .with_connection_string(&credential.connection_string());
         let mut agent = device.command(&["agent", "--allow", &allow, "--via", &all]);
         let mut processes = vec![agent.stdout(Stdio::null()).spawn()?];
-        let (mut tasks, mut tallies) = (JoinSet::new(), Vec::new());
+        let mut tasks = JoinSet::new();
+        let mut tallies = Vec::new();
         tasks.spawn(echo(server));
         for id in 1..=nodes {
             let words = ["tunnel", DEVICE, "--port", "0:echo", "--via", &address(id)];
@@ -60,7 +61,8 @@ impl Tunnels {
                 .stdout(Stdio::piped())
                 .stderr(Stdio::null())
                 .spawn()?;
-            let (output, mut line) = (tunnel.stdout.take().context("no output")?, String::new());
+            let output = tunnel.stdout.take().context("no output")?;
+            let mut line = String::new();
             BufReader::new(output).read_line(&mut line).await?;
             let port = line
                 .split(' ')

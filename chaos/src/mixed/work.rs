@@ -200,7 +200,8 @@ impl Crew {
 
 /// Devices that only send telemetry, at home at the nodes in turn.
 async fn publishers(fleet: &Fleet, hands: Hands, pinned: usize) -> anyhow::Result<Vec<Publisher>> {
-    let (owner, trust) = (fleet.service(1)?, fleet.trust()?);
+    let owner = fleet.service(1)?;
+    let trust = fleet.trust()?;
     let partitions = owner.partition_count().await?;
     let flows: Vec<Arc<Flow>> = (0..partitions).map(|_| Arc::default()).collect();
     let mut publishers = Vec::with_capacity(hands.publishers);

@@ -48,7 +48,8 @@ impl Availability {
         for goal in Goal::all(|fault| self.longest(fault)) {
             let bound = goal.goal * times;
             if goal.longest > bound {
-                let (fault, longest) = (goal.fault, goal.longest.as_millis());
+                let fault = goal.fault;
+                let longest = goal.longest.as_millis();
                 let what = format!("a device waited for {longest} ms after {fault}");
                 missed.push(format!("{what}, {} ms at most", bound.as_millis()));
             }
@@ -128,7 +129,8 @@ impl fmt::Display for Availability {
             } else {
                 "MISSED"
             };
-            let (longest, limit) = (goal.longest.as_millis(), goal.goal.as_millis());
+            let longest = goal.longest.as_millis();
+            let limit = goal.goal.as_millis();
             let fault = goal.fault;
             let gap = self.gap(fault).as_millis();
             writeln!(

@@ -91,9 +91,10 @@ impl Ground {
     /// # Errors
     /// There is one, and they cannot be made.
     pub(super) fn lay_clocks(&mut self, places: u64) -> anyhow::Result<()> {
-        self.clocks = match Clocks::are_permitted() {
-            true => Ok(Clocks::create(&self.folder, places).context("clocks")?),
-            false => Err("libfaketime is not installed".to_owned()),
+        self.clocks = if Clocks::are_permitted() {
+            Ok(Clocks::create(&self.folder, places).context("clocks")?)
+        } else {
+            Err("libfaketime is not installed".to_owned())
         };
         Ok(())
     }

@@ -164,7 +164,8 @@ impl Scene {
         if gave_up.is_err() {
             self.fleet.kill(id)?;
         }
-        let (status, words) = (gave_up??, self.last_words(id));
+        let status = gave_up??;
+        let words = self.last_words(id);
         Ok(format!("it ended by itself with {status}: {words}"))
     }
 
@@ -186,7 +187,8 @@ impl Scene {
         let probes = self.fleet.probes(id)?;
         let fleet = &mut self.fleet;
         let look = || {
-            let (ended, probes) = (ended(fleet, id), probes.clone());
+            let ended = ended(fleet, id);
+            let probes = probes.clone();
             async move { serves(ended, &probes).await }
         };
         let serves = until("a node that serves or ends", RECOVERY, look);
@@ -223,7 +225,8 @@ impl Scene {
 
     /// A new node, with a new id and no data, takes the place of one that does not run.
     pub(super) async fn replace(&mut self, place: u64) -> anyhow::Result<u64> {
-        let (old, new) = (self.id(place)?, self.next_id);
+        let old = self.id(place)?;
+        let new = self.next_id;
         self.next_id += 1;
         self.fleet.erase(old)?;
         self.fleet.place(new, self.ground.place(place, new));
@@ -235,7 +238,8 @@ impl Scene {
             .collect();
         let via = *others.first().context("nobody is left")?;
         self.fleet.start(new, others)?;
-        let (operator, address) = (self.fleet.operator(via), self.fleet.peer_address(new));
+        let operator = self.fleet.operator(via);
+        let address = self.fleet.peer_address(new);
         let join = async || operator.join(new, address).await;
         until("a node that joins", RECOVERY, async || {
             join().await.map_err(|error| format!("{error:#}"))

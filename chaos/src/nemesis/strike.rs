@@ -64,9 +64,10 @@ impl Hit {
 impl Hold {
     /// Installed if it was seen to be, by what was seen.
     pub(super) fn seen(seen: bool, otherwise: impl Into<String>) -> Self {
-        match seen {
-            true => Self::Installed,
-            false => Self::Indeterminate(otherwise.into()),
+        if seen {
+            Self::Installed
+        } else {
+            Self::Indeterminate(otherwise.into())
         }
     }
 }

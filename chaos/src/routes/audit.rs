@@ -78,7 +78,8 @@ impl Delivery {
                 }
             }
         }
-        let (repeats, mut broken) = (arrivals.len() - seen.len(), Vec::new());
+        let repeats = arrivals.len() - seen.len();
+        let mut broken = Vec::new();
         for journal in journals {
             let mut own = Vec::new();
             compare(

@@ -101,7 +101,8 @@ pub(super) type PendingAudit = Arc<Mutex<Option<Audit>>>;
 pub(super) fn begin(node: &SimNode, hub: UnitId) -> PendingAudit {
     let answer = PendingAudit::default();
     if let Some(services) = node.services_of(hub) {
-        let (hub, filled) = (services.system.hub(), Arc::clone(&answer));
+        let hub = services.system.hub();
+        let filled = Arc::clone(&answer);
         node.spawn(async move {
             loop {
                 match read_hub(&hub).await {

@@ -213,7 +213,8 @@ impl SimHubs {
         };
         for (node, services) in new_processes(world, FIRST_UNIT, &mut self.operated) {
             if node.level() >= Level::HUBS {
-                let (goal, history) = (Arc::clone(&self.goal), world.history().clone());
+                let goal = Arc::clone(&self.goal);
+                let history = world.history().clone();
                 node.spawn(operator::run(services, goal, unit.clone(), history));
             }
         }

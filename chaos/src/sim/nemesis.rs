@@ -118,9 +118,10 @@ impl Nemesis {
         let fault = match self.random.between(0, 45 + restarts) {
             0..20 if runs => Fault::Crash {
                 node,
-                loss: match self.random.chance(25) {
-                    true => Loss::Nothing,
-                    false => *self.random.pick(&power_cut),
+                loss: if self.random.chance(25) {
+                    Loss::Nothing
+                } else {
+                    *self.random.pick(&power_cut)
                 },
             },
             // Its disk is lost then, and another one may not be before somebody has taken its place.
@@ -187,9 +188,10 @@ impl Nemesis {
 
     fn draw_wrong_clock(&mut self, world: &World, node: NodeId) -> Option<Fault> {
         // While a node of the first release is there, every node goes by its own clock.
-        let largest = match world.upgrade.is_on() {
-            true => LARGEST_BEFORE,
-            false => LARGEST,
+        let largest = if world.upgrade.is_on() {
+            LARGEST_BEFORE
+        } else {
+            LARGEST
         };
         let by = self.random.magnitude(SMALLEST, largest) as i64;
         let ahead = if self.random.chance(50) { by } else { -by };

@@ -186,7 +186,8 @@ impl Paths {
 impl State {
     /// Answers a dial, or keeps it while the path is blocked: the dialer times out by itself.
     fn connect(&mut self, dial: Dial) {
-        let (from, to) = (dial.from, dial.to);
+        let from = dial.from;
+        let to = dial.to;
         let blocked = self.paths.are_blocked(from, to) || self.paths.are_blocked(to, from);
         if dial.answer.is_closed() {
             return;

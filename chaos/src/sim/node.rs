@@ -439,7 +439,8 @@ async fn start(
 ) -> anyhow::Result<()> {
     let node = plan.config.me();
     let transport = Arc::new(network.bind(node));
-    let (clock, launch) = (Arc::new(clock), LaunchOptions::default().zone(plan.zone));
+    let clock = Arc::new(clock);
+    let launch = LaunchOptions::default().zone(plan.zone);
     let cluster =
         Cluster::launch_on_with(storage, plan.config, transport, clock, plan.unit, launch).await?;
     let options = roost_files::Options {

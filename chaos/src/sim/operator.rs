@@ -63,7 +63,8 @@ pub(super) fn finish_upgrade(at: &SimNode, history: &History) {
         return;
     };
     let cluster = services.system.cluster().clone();
-    let (node, history) = (at.id(), history.clone());
+    let node = at.id();
+    let history = history.clone();
     at.spawn(async move {
         // A cluster that is formed of new nodes raises its level by itself.
         tokio::time::sleep(PATIENCE).await;
@@ -90,7 +91,8 @@ pub(super) fn keep_moving(
     let Some(services) = at.services().filter(|_| at.level() >= Level::MOVES) else {
         return;
     };
-    let (cluster, keeper) = (services.system.cluster().clone(), lan.keeper(at));
+    let cluster = services.system.cluster().clone();
+    let keeper = lan.keeper(at);
     at.spawn(async move {
         cluster.hold_addresses(keeper);
         while is_wanted.load(Ordering::Relaxed) {

@@ -64,7 +64,8 @@ async fn connect(broker: &Broker, user: &str, client_id: &str, is_kept: bool) ->
 /// Publishes growing numbers until it is to stop, and notes those that are acknowledged.
 async fn publish(broker: Broker, name: &'static str, sent: Messages, stops: Arc<AtomicBool>) {
     let mut connection = connect(&broker, name, "c", false).await;
-    let (topic, mut number) = (format!("load/{name}"), 0);
+    let topic = format!("load/{name}");
+    let mut number = 0;
     while !stops.load(Ordering::Relaxed) {
         let publish = Publish {
             topic: topic.clone(),
@@ -110,7 +111,8 @@ fn subscribe(
     filter: &'static str,
     got: &Messages,
 ) {
-    let (broker, got) = (start_broker(world, node), Arc::clone(got));
+    let broker = start_broker(world, node);
+    let got = Arc::clone(got);
     let subscribed = done(&world.nodes[&NodeId(node)], async move {
         let mut connection = connect(&broker, APP, client_id, client_id == "kept").await;
         if !connection.is_resumed() {
@@ -140,10 +142,8 @@ fn distinct(messages: &Messages) -> BTreeMap<String, BTreeSet<u64>> {
 
 fn story(seed: u64) {
     let _in_place = InPlace::enter();
-    let (mut world, mut random) = (
-        formed(seed, &format!("plain-{seed}")),
-        Random::new(seed, "plain"),
-    );
+    let mut world = formed(seed, &format!("plain-{seed}"));
+    let mut random = Random::new(seed, "plain");
     pass(&mut world, 10_000);
     let first = &world.nodes[&NodeId(1)];
     let registered = done(first, register(first.services().unwrap().edge.pinned()));
@@ -158,7 +158,8 @@ fn story(seed: u64) {
     subscribe(&mut world, 2, "kept", FILTER, &kept);
     subscribe(&mut world, 1, "member-1", SHARED_FILTER, &shared);
     subscribe(&mut world, 2, "member-2", SHARED_FILTER, &shared);
-    let (broker, stops) = (start_broker(&world, 1), Arc::new(AtomicBool::new(false)));
+    let broker = start_broker(&world, 1);
+    let stops = Arc::new(AtomicBool::new(false));
     let publishers = PUBLISHERS.map(|name| {
         let publishing = publish(broker.clone(), name, Arc::clone(&sent), Arc::clone(&stops));
         done(&world.nodes[&NodeId(1)], Box::pin(publishing))

@@ -231,7 +231,8 @@ impl Story {
             .into_iter()
             .map(|(_, version)| version)
             .collect();
-        let (before, end) = (seen.len(), self.world.time.now() + LIMIT.as_millis() as u64);
+        let before = seen.len();
+        let end = self.world.time.now() + LIMIT.as_millis() as u64;
         self.begin_move(node, hub);
         loop {
             self.world.step().unwrap();
@@ -271,12 +272,13 @@ impl Story {
         let identities = self.run(node, async move |edge| {
             let service = Administration::new(edge.pinned(), Permissions::ALL);
             let state = loop {
-                let state = match is_polled {
-                    true => applicant(&edge)
+                let state = if is_polled {
+                    applicant(&edge)
                         .poll("0")
                         .await
-                        .map(|reply| reply.document().registration_state.clone()),
-                    false => service.registration(DEVICE).await,
+                        .map(|reply| reply.document().registration_state.clone())
+                } else {
+                    service.registration(DEVICE).await
                 };
                 match state {
                     Ok(state) if state.status != "assigning" => break state,

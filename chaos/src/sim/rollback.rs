@@ -55,7 +55,9 @@ pub(super) fn run(world: &mut World, random: &mut Random) -> anyhow::Result<Vec<
     if random.chance(50) {
         nodes.swap(1, 2);
     }
-    let (intact, away, rolled_back) = (nodes[0], nodes[1], nodes[2]);
+    let intact = nodes[0];
+    let away = nodes[1];
+    let rolled_back = nodes[2];
     let is_isolated = random.chance(40);
     world.history().note(format_args!(
         "drill: n{rolled_back} is rolled back, n{away} is away, n{intact} is intact"
@@ -65,9 +67,10 @@ pub(super) fn run(world: &mut World, random: &mut Random) -> anyhow::Result<Vec<
     world.crash(away, Loss::Unsynced)?;
     let forgotten = write(world, &[intact, rolled_back], random)?;
     let isolation = Fault::Isolate { node: intact };
-    match is_isolated {
-        true => isolation.install(world)?,
-        false => world.crash(intact, Loss::Unsynced)?,
+    if is_isolated {
+        isolation.install(world)?
+    } else {
+        world.crash(intact, Loss::Unsynced)?
     }
     node(world, rolled_back)?.roll_back()?;
     world.start(away)?;
@@ -155,10 +158,8 @@ fn write(
     let epoch = ConnectionEpoch(world.history().time().now());
     for partition in (0..PARTITIONS).map(PartitionId) {
         let entries = random.between(2, MOST_ENTRIES);
-        let (is_writing, is_written) = (
-            Arc::new(AtomicBool::new(false)),
-            Arc::new(AtomicBool::new(false)),
-        );
+        let is_writing = Arc::new(AtomicBool::new(false));
+        let is_written = Arc::new(AtomicBool::new(false));
         let positions = Arc::new(Mutex::new(Vec::new()));
         let is_done = world.run_until(STEP_TIMEOUT, |world| {
             let leader = leaders
@@ -172,8 +173,9 @@ fn write(
                 leader.filter(|_| !is_writing.load(Ordering::Relaxed))
             {
                 is_writing.store(true, Ordering::Relaxed);
-                let (is_writing, is_written, identity) =
-                    (is_writing.clone(), is_written.clone(), nobody.clone());
+                let is_writing = is_writing.clone();
+                let is_written = is_written.clone();
+                let identity = nobody.clone();
                 let positions = positions.clone();
                 node.spawn(async move {
                     let command = Command::Detach(Detach {
@@ -196,7 +198,8 @@ fn write(
         let (first, last) = (positions.first().zip(positions.last()))
             .filter(|_| is_done)
             .with_context(|| format!("nodes {leaders:?} do not write to partition {partition}"))?;
-        let (first, last) = (*first, *last);
+        let first = *first;
+        let last = *last;
         written.insert(partition, Written { first, last });
     }
     Ok(written)

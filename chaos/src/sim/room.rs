@@ -27,9 +27,10 @@ impl Room {
     /// When there is no place for it.
     pub fn make(purpose: &str) -> io::Result<Room> {
         let memory = Path::new(MEMORY);
-        let parent = match memory.is_dir() {
-            true => memory.to_owned(),
-            false => std::env::temp_dir(),
+        let parent = if memory.is_dir() {
+            memory.to_owned()
+        } else {
+            std::env::temp_dir()
         };
         clear_away(&parent)?;
         let name = format!("{NAME}{}-{purpose}", std::process::id());

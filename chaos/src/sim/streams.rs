@@ -88,7 +88,8 @@ impl Stream {
             for batch in replica.reader().events(self.next, AT_ONCE, usize::MAX)? {
                 let header = batch.header;
                 if header.enqueued_at < self.last_enqueued_at {
-                    let (partition, base) = (self.partition, header.base_sequence);
+                    let partition = self.partition;
+                    let base = header.base_sequence;
                     let earlier = self.last_enqueued_at.since(header.enqueued_at);
                     self.breaches.push(format!(
                         "event {base} of partition {partition} is dated {earlier:?} before the one before it"

@@ -164,7 +164,8 @@ impl Workload {
     pub(super) fn attach(&self, node: &SimNode, number: usize) -> Arc<Mutex<Option<Session>>> {
         let attached = Arc::new(Mutex::new(None));
         if let Some(services) = &node.services_of(self.shared.hub) {
-            let (client, filled) = (self.client(services), Arc::clone(&attached));
+            let client = self.client(services);
+            let filled = Arc::clone(&attached);
             let device = self.shared.devices.lock()[number].clone();
             node.spawn(async move { *filled.lock() = telemetry::attach(&client, &device).await });
         }

@@ -40,7 +40,8 @@ pub(super) fn run(
     let jobs = jobs.map_or(1, NonZero::get);
     let first = seeds.start;
     let mut running: Vec<Run> = Vec::new();
-    let (mut done, mut failed) = (0_u64, Vec::new());
+    let mut done = 0_u64;
+    let mut failed = Vec::new();
     loop {
         let more = time.is_none_or(|time| started.elapsed() < time);
         while more && running.len() < jobs {

@@ -52,7 +52,8 @@ impl Routed {
         let telemetry = "starts_with($connectionDeviceId, 'telemetry-')";
         let first = RoutedHub::start(fleet, fleet.service(1)?, &["folder"], telemetry).await?;
         let second = RoutedHub::start(fleet, owner, &["folder", "nats"], "true").await?;
-        let (trust, mut publishers) = (fleet.trust()?, Vec::new());
+        let trust = fleet.trust()?;
+        let mut publishers = Vec::new();
         for number in 0..DEVICES {
             let id = format!("routed-{number}").parse()?;
             let device = until("a device in the new hub", PATIENCE, || {
@@ -100,7 +101,8 @@ impl RoutedHub {
         condition: &str,
     ) -> anyhow::Result<Self> {
         let host = fleet.mqtt_address(1).ip().to_string();
-        let (mut targets, mut document) = (Vec::new(), json!({}));
+        let mut targets = Vec::new();
+        let mut document = json!({});
         for name in names {
             let target = Target::start(name, &host, fleet.folder()).await?;
             let target = target.map_err(|program| anyhow!("{program} is not installed"))?;

@@ -94,9 +94,10 @@ impl Story {
         for node in 1..=NODES {
             fleet.probes(node)?.until_ready(PATIENCE).await?;
         }
-        let routed = match has_routes {
-            true => Some(Routed::start(&mut fleet).await?),
-            false => None,
+        let routed = if has_routes {
+            Some(Routed::start(&mut fleet).await?)
+        } else {
+            None
         };
         let hands = Hands {
             nodes: NODES,
@@ -217,9 +218,10 @@ impl Story {
                     .map_err(|error| format!("{error:#}"))?;
                 gone.retain(|id| is_gone(&status, *id, from, ends));
             }
-            match gone.is_empty() {
-                true => Err(format!("node {from} leads none that has gone on")),
-                false => Ok(()),
+            if gone.is_empty() {
+                Err(format!("node {from} leads none that has gone on"))
+            } else {
+                Ok(())
             }
         })
         .await

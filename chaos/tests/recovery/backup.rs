@@ -14,11 +14,9 @@ async fn a_hub_that_was_lost_comes_back_from_its_backup_on_another_number_of_nod
 -> anyhow::Result<()> {
     // Of five nodes none has every partition.
     let mut hub = Hub::new("restored", 5).await?;
-    let (file, key, config) = (
-        hub.file("hub.backup"),
-        hub.file("backup.key"),
-        hub.file("node-1.toml"),
-    );
+    let file = hub.file("hub.backup");
+    let key = hub.file("backup.key");
+    let config = hub.file("node-1.toml");
     let operator = hub.fleet.operator(5);
     operator
         .run(&["policy", "rotate-key", "service", "primary"])
@@ -78,10 +76,8 @@ async fn two_hubs_come_back_in_another_order_under_a_new_cluster_key() -> anyhow
     let before = hub.contents(1).await?;
 
     // One backup goes through standard output and standard input.
-    let (operator, via) = (
-        hub.fleet.operator(1),
-        hub.fleet.mqtt_address(1).ip().to_string(),
-    );
+    let operator = hub.fleet.operator(1);
+    let via = hub.fleet.mqtt_address(1).ip().to_string();
     let piped = ["backup", "-", "--via", &via];
     fs::write(&first, operator.pipe(&piped, Stdio::null()).await?)?;
     let of_second = operator.clone().with_connection_string(&owner);
@@ -123,7 +119,8 @@ async fn a_backup_goes_on_when_its_node_is_killed() -> anyhow::Result<()> {
         hub.send(1, &vec![round; 200_000]).await?;
     }
     let before = hub.contents(1).await?;
-    let (file, config) = (hub.file("hub.backup"), hub.file("node-1.toml"));
+    let file = hub.file("hub.backup");
+    let config = hub.file("node-1.toml");
     let operator = hub.fleet.operator(1);
     let words = ["backup", &file, "--rate", "6MiB"];
     let kill = async {
@@ -153,7 +150,8 @@ async fn a_backup_goes_on_when_its_node_is_killed() -> anyhow::Result<()> {
 async fn a_restored_hub_has_its_configurations_and_its_unfinished_jobs_paused() -> anyhow::Result<()>
 {
     let mut hub = Hub::new("jobs", 1).await?;
-    let (file, config) = (hub.file("hub.backup"), hub.file("node-1.toml"));
+    let file = hub.file("hub.backup");
+    let config = hub.file("node-1.toml");
     let operator = hub.fleet.operator(1);
     let floor = ["--where", "tags.floor = 1"];
     for words in [
@@ -190,11 +188,9 @@ async fn a_restored_hub_has_its_configurations_and_its_unfinished_jobs_paused() 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_deleted_device_comes_back_alone() -> anyhow::Result<()> {
     let hub = Hub::new("one-device", 1).await?;
-    let (file, operator, owner) = (
-        hub.file("hub.backup"),
-        hub.fleet.operator(1),
-        hub.fleet.service(1)?,
-    );
+    let file = hub.file("hub.backup");
+    let operator = hub.fleet.operator(1);
+    let owner = hub.fleet.service(1)?;
     let before = device(&owner, 1).await?;
     operator.run(&["backup", &file]).await?;
     // The module's twin was never written before the backup.
@@ -252,7 +248,8 @@ async fn what_cannot_be_restored_is_named_and_leaves_nothing_behind() -> anyhow:
     hub.fleet.kill(1)?;
     hub.refuses(&restore, "needs an empty folder").await?;
     hub.fleet.erase(1)?;
-    let (whole, encrypted) = (fs::read(&file)?, fs::read(&bad)?);
+    let whole = fs::read(&file)?;
+    let encrypted = fs::read(&bad)?;
     let flipped =
         |bytes: &[u8], at: usize| [&bytes[..at], &[bytes[at] ^ 2], &bytes[at + 1..]].concat();
     for (bytes, cause) in [

@@ -197,7 +197,8 @@ impl Hub {
     }
 
     async fn fill(&mut self) -> anyhow::Result<()> {
-        let (owner, operator) = (self.fleet.service(1)?, self.fleet.operator(1));
+        let owner = self.fleet.service(1)?;
+        let operator = self.fleet.operator(1);
         let write = async |method, path: &str, body: Value| {
             owner.call::<Value>(method, path, Some(&body)).await
         };
@@ -316,7 +317,8 @@ impl Hub {
     pub(crate) async fn shows(&self, node: u64, expected: &Contents) -> anyhow::Result<()> {
         let found = self.contents(node).await?;
         for path in expected.keys().chain(found.keys()) {
-            let (expected, found) = (expected.get(path), found.get(path));
+            let expected = expected.get(path);
+            let found = found.get(path);
             ensure!(
                 expected == found,
                 "{path} was {expected:?}, and is {found:?}"

@@ -86,7 +86,8 @@ async fn rescue_and_delete_the_lone_hub(hub: &Hub) -> anyhow::Result<()> {
 async fn a_hub_is_rescued_and_restored_while_the_other_serves() -> anyhow::Result<()> {
     let mut hub = Hub::new("one-hub", 3).await?;
     let key = two_hubs(&mut hub).await?;
-    let (operator, second) = (hub.cluster_operator(1), hub.fleet.service_as(1, &key)?);
+    let operator = hub.cluster_operator(1);
+    let second = hub.fleet.service_as(1, &key)?;
     let owner = hub.fleet.operator(1).with_connection_string(&key);
     let pump = [second.create_device(&"pump".parse()?).await?];
     let rescue = format!("hub rescue {SECOND_HUB}");
@@ -184,7 +185,8 @@ async fn restores_a_copy_of_the_first_hub(hub: &Hub) -> anyhow::Result<()> {
         hub.file("first.backup"),
     );
     first.run(&["backup", &file]).await?;
-    let (whole, cut) = (std::fs::read(&file)?, hub.file("cut.backup"));
+    let whole = std::fs::read(&file)?;
+    let cut = hub.file("cut.backup");
     std::fs::write(&cut, &whole[..whole.len() - 100])?;
     refuses(
         &operator,
@@ -209,7 +211,8 @@ async fn restores_a_copy_of_the_first_hub(hub: &Hub) -> anyhow::Result<()> {
             "copy.test",
         ])
         .await?;
-    let (original, copy) = (hub.fleet.service(1)?, hub.fleet.service_as(3, key.trim())?);
+    let original = hub.fleet.service(1)?;
+    let copy = hub.fleet.service_as(3, key.trim())?;
     assert_eq!(
         bodies(&copy, PARTITIONS).await?,
         bodies(&original, PARTITIONS).await?

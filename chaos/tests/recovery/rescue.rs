@@ -21,8 +21,10 @@ pub(crate) async fn fails_to_start(hub: &mut Hub, id: u64, cause: &str) -> anyho
 
 /// Tries the folder of the stopped node 3 as that of node 2, and with a clock from before the certificates.
 async fn mistakes_are_named(hub: &mut Hub) -> anyhow::Result<()> {
-    let (second, third) = (hub.place(2)?, hub.place(3)?);
-    let (data, cause) = (third.data.clone(), "belongs to node 3, not to node 2");
+    let second = hub.place(2)?;
+    let third = hub.place(3)?;
+    let data = third.data.clone();
+    let cause = "belongs to node 3, not to node 2";
     hub.fleet.place(
         2,
         Place {
@@ -106,7 +108,8 @@ async fn the_survivor_of_three_goes_on_with_all_hubs_and_keeps_the_lost_out() ->
 
     for id in [4, 5] {
         hub.fleet.start(id, [3])?;
-        let (operator, address) = (hub.cluster_operator(3), hub.fleet.peer_address(id));
+        let operator = hub.cluster_operator(3);
+        let address = hub.fleet.peer_address(id);
         until("a node that listens", PATIENCE, async || {
             operator
                 .join(id, address)

@@ -10,7 +10,8 @@ use crate::rescue::fails_to_start;
 
 /// How many events with this body a node shows.
 async fn count(hub: &Hub, node: u64, body: &[u8]) -> anyhow::Result<usize> {
-    let (owner, mut count) = (hub.fleet.service(node)?, 0);
+    let owner = hub.fleet.service(node)?;
+    let mut count = 0;
     for partition in 0..PARTITIONS {
         let events = owner.events(partition, 0).await?;
         count += events
@@ -24,7 +25,8 @@ async fn count(hub: &Hub, node: u64, body: &[u8]) -> anyhow::Result<usize> {
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_node_with_the_replaced_history_exits_and_nothing_later_is_lost() -> anyhow::Result<()> {
     let mut hub = Hub::new("rolled-back", 3).await?;
-    let (data, image) = (hub.fleet.data(3), hub.file("image"));
+    let data = hub.fleet.data(3);
+    let image = hub.file("image");
     hub.fleet.signal(3, Signal::STOP)?;
     let copied = Command::new("cp")
         .arg("-a")

@@ -270,7 +270,8 @@ mod tests {
             .consumer_groups
             .insert("g".repeat(2 * PIECE_BYTES));
         large.home = nodes(&[4, 5, 6]);
-        let (pieces, mut reader) = (large.to_pieces(), HubRecordReader::default());
+        let pieces = large.to_pieces();
+        let mut reader = HubRecordReader::default();
         assert!(
             pieces
                 .iter()

@@ -192,7 +192,8 @@ async fn announce(shared: &Shared) {
     if !request_admission(shared).await {
         return;
     }
-    let (start, state) = (shared.storage.start, shared.storage.state.clone());
+    let start = shared.storage.start;
+    let state = shared.storage.state.clone();
     let remembered = blocking::run(move || start.let_in(&state)).await;
     if let Ok(Err(error)) = remembered {
         shared.fail(error.to_string());

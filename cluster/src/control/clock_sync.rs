@@ -168,7 +168,8 @@ impl Round {
     /// Suspends expiry by age for a while after the time has moved far, however slowly.
     fn settle(&mut self, shared: &Shared, moved: i64, (heard, voters): (usize, usize)) {
         let clock = &shared.clock;
-        let (offset, now) = (clock.offset().unwrap_or_default(), clock.uptime());
+        let offset = clock.offset().unwrap_or_default();
+        let now = clock.uptime();
         let (anchor, since) = self.anchor;
         let went_far = (offset - anchor).unsigned_abs() > MAX_SETTLED_SHIFT_MS;
         if went_far || now.saturating_sub(since) > shared.config.clock_settle {
@@ -193,9 +194,12 @@ impl Round {
     fn vote(&self, shared: &Shared) -> Vote {
         let voters = voters(shared);
         let now = shared.clock.uptime();
-        let offset = |node: &NodeId| match *node == shared.me {
-            true => Some(shared.clock.own_offset()),
-            false => self.peers.get(node)?.offset(now),
+        let offset = |node: &NodeId| {
+            if *node == shared.me {
+                Some(shared.clock.own_offset())
+            } else {
+                self.peers.get(node)?.offset(now)
+            }
         };
         let silent = |node: &&NodeId| shared.network.newest_level(**node) == Some(Level::FIRST);
         Vote {

@@ -46,13 +46,15 @@ async fn watch_until_fenced(shared: Arc<Shared>, group: Group) {
     let mut reported = BTreeSet::new();
     let opened = Instant::now();
     loop {
-        let (voters, placed) = (group.voter_sets().await, placed(&shared, group.id));
+        let voters = group.voter_sets().await;
+        let placed = placed(&shared, group.id);
         let mut peers =
             BTreeSet::from_iter(voters.iter().flatten().chain(&placed).copied().map(NodeId));
         peers.extend(contradictions.borrow().keys());
         peers.remove(&shared.me);
         let answers = join_all(peers.iter().map(|peer| group.guard.compare(*peer))).await;
-        let (mut agreeing, mut is_outrun) = (BTreeSet::from([shared.me.get()]), false);
+        let mut agreeing = BTreeSet::from([shared.me.get()]);
+        let mut is_outrun = false;
         for (peer, answer) in peers.iter().zip(answers) {
             match answer {
                 Ok(history) if group.guard.is_outrun_by(&history) => is_outrun = true,
@@ -110,7 +112,8 @@ async fn fence(shared: &Shared, group: GroupId, against: &BTreeMap<NodeId, u64>)
         list_nodes(against.keys().copied()),
         against.values().min().unwrap_or(&0),
     );
-    let (state, noted) = (shared.storage.state.clone(), finding.clone());
+    let state = shared.storage.state.clone();
+    let noted = finding.clone();
     if let Ok(Err(error)) = blocking::run(move || storage::mark_diverged(&state, &noted)).await {
         tracing::warn!(%error, "cannot record the divergence on disk; the next start will detect it again");
     }

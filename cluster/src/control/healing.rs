@@ -74,7 +74,8 @@ impl Cluster {
 
 /// Tells the cluster this node's zone, as soon as its level allows.
 pub(crate) async fn report_zone(shared: Arc<Shared>) {
-    let (mut states, me) = (shared.meta_state.clone(), shared.me);
+    let mut states = shared.meta_state.clone();
+    let me = shared.me;
     loop {
         let meta = states.borrow_and_update().clone();
         if meta.level >= Level::DOCUMENTS && announced(&shared) {
@@ -119,12 +120,15 @@ pub(crate) async fn run(shared: Arc<Shared>) {
 /// Readmits evacuated nodes that have been up for the healing delay. Returns whether there were any.
 async fn readmit(shared: &Shared, meta: &MetaState) -> bool {
     let delay = meta.topology.healing().delay();
-    let is_back = |node: &NodeId| match *node == shared.me {
-        true => shared.started.elapsed() >= delay,
-        false => shared
-            .network
-            .up_since(*node)
-            .is_some_and(|since| since.elapsed() >= delay),
+    let is_back = |node: &NodeId| {
+        if *node == shared.me {
+            shared.started.elapsed() >= delay
+        } else {
+            shared
+                .network
+                .up_since(*node)
+                .is_some_and(|since| since.elapsed() >= delay)
+        }
     };
     let back = BTreeSet::from_iter(meta.topology.evacuated.iter().copied().filter(is_back));
     if back.is_empty() {

@@ -148,7 +148,8 @@ async fn open(
 ) -> io::Result<()> {
     let group_id = partition_group(unit.id, id);
     let (publish, appended) = watch::channel(SequenceNumber(0));
-    let (meta, hub) = (shared.meta_state.clone(), unit.id);
+    let meta = shared.meta_state.clone();
+    let hub = unit.id;
     let settings = PartitionSettings {
         hub_label: Arc::new(move || meta.borrow().hub_label(hub)),
         on_append: Arc::new(move |next| {

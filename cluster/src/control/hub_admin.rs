@@ -157,9 +157,10 @@ impl Cluster {
     /// [`HubAdminError::UpgradeUnfinished`] if it does not.
     pub async fn require_level(&self, level: Level) -> Result<(), HubAdminError> {
         // It may have been raised a moment ago, through another node.
-        match self.shared.await_meta(|meta| meta.level >= level).await {
-            true => Ok(()),
-            false => Err(HubAdminError::UpgradeUnfinished),
+        if self.shared.await_meta(|meta| meta.level >= level).await {
+            Ok(())
+        } else {
+            Err(HubAdminError::UpgradeUnfinished)
         }
     }
 
@@ -231,8 +232,9 @@ pub(crate) async fn answer_await_revision(
     let revision = question
         .try_get_u64_le()
         .map_err(|error| refused(MALFORMED, error))?;
-    match shared.await_meta(|meta| meta.revision >= revision).await {
-        true => Ok(Bytes::new()),
-        false => Err(refused(NOT_READY, "the node's meta state lags")),
+    if shared.await_meta(|meta| meta.revision >= revision).await {
+        Ok(Bytes::new())
+    } else {
+        Err(refused(NOT_READY, "the node's meta state lags"))
     }
 }

@@ -164,9 +164,10 @@ struct Room {
 fn room(shared: &Shared, free: u64, is_idle: bool) -> Room {
     let timings = &shared.config.raft;
     let held = shared.storage.log.file_bytes().unwrap_or(u64::MAX);
-    let limit = match is_idle {
-        true => IDLE_LOG_BYTES.min(timings.log_bytes_kept),
-        false => timings.log_bytes_kept,
+    let limit = if is_idle {
+        IDLE_LOG_BYTES.min(timings.log_bytes_kept)
+    } else {
+        timings.log_bytes_kept
     };
     Room {
         for_absent: held < free.min(timings.log_bytes_for_absent),

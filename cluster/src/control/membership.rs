@@ -49,8 +49,10 @@ pub(crate) async fn run(shared: Arc<Shared>) {
             .iter()
             .filter(|partition| leads(&partition.inner.group));
         let fits = led.clone().map(async |partition| {
-            let (unit, id) = (partition.unit(), partition.id());
-            let (voters, members) = (meta.replicas(unit, id), meta.members(unit, id));
+            let unit = partition.unit();
+            let id = partition.id();
+            let voters = meta.replicas(unit, id);
+            let members = meta.members(unit, id);
             reconcile_members(&shared, &partition.inner.group, voters, &members).await;
         });
         let fits: Vec<_> = fits.collect();
@@ -216,7 +218,8 @@ async fn transfer_to_preferred(
     replicas: &[NodeId],
     busy: &BTreeSet<NodeId>,
 ) -> bool {
-    let (meta, voters) = (shared.meta_state(), group.voters());
+    let meta = shared.meta_state();
+    let voters = group.voters();
     // A leader that is no longer in the placement accepts any successor.
     let candidates = if replicas.contains(&shared.me) {
         1

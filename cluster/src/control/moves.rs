@@ -174,7 +174,8 @@ async fn advance(shared: &Shared) {
             "the move waits for files"
         );
     }
-    let (id, phase) = (moving.id, moving.phase);
+    let id = moving.id;
+    let phase = moving.phase;
     let ended = shared.propose_meta(MetaCommand::Placement(PlacementCommand::EndPhase {
         id,
         phase,
@@ -210,7 +211,8 @@ mod tests {
 
     #[test]
     fn a_new_node_that_is_away_or_lacks_room_is_named() {
-        let (mut meta, unit) = (with_spare_nodes(), UnitId(1));
+        let mut meta = with_spare_nodes();
+        let unit = UnitId(1);
         let begin = PlacementCommand::BeginMove {
             unit,
             to: nodes(&[3, 4, 5]),

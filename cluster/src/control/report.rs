@@ -98,11 +98,12 @@ impl Shared {
     }
 
     pub(crate) async fn ask_report(&self, node: NodeId) -> Option<NodeReport> {
-        match node == self.me {
-            true => answer(self, AskForReport).await.ok(),
-            false => peer_call::ask(&self.network, node, &AskForReport)
+        if node == self.me {
+            answer(self, AskForReport).await.ok()
+        } else {
+            peer_call::ask(&self.network, node, &AskForReport)
                 .await
-                .ok(),
+                .ok()
         }
     }
 }
@@ -119,7 +120,8 @@ pub(crate) async fn answer(shared: &Shared, _: AskForReport) -> Result<NodeRepor
             replica.difference = partition.inner.scrub.lock().difference.clone();
         }
     }
-    let (log, failed) = (&shared.storage.log, |error| refused(STOPPED, error));
+    let log = &shared.storage.log;
+    let failed = |error| refused(STOPPED, error);
     Ok(NodeReport {
         release: env!("CARGO_PKG_VERSION").to_owned(),
         free_bytes: log.free_bytes().map_err(failed)? as f64,

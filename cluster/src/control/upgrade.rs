@@ -57,9 +57,12 @@ impl Shared {
         if meta.level >= level {
             return Ok(meta.level);
         }
-        let known = |node| match node == self.me {
-            true => Some(level),
-            false => self.network.newest_level(node),
+        let known = |node| {
+            if node == self.me {
+                Some(level)
+            } else {
+                self.network.newest_level(node)
+            }
         };
         let mut asked = require_level(&meta, level, known)?;
         if asked.iter().any(|node| known(*node).is_none()) {
@@ -87,7 +90,8 @@ fn require_level(
     level: Level,
     known: impl Fn(NodeId) -> Option<Level>,
 ) -> Result<BTreeSet<NodeId>, UpgradeError> {
-    let (mut older, mut away) = (BTreeSet::new(), BTreeSet::new());
+    let mut older = BTreeSet::new();
+    let mut away = BTreeSet::new();
     for (node, record) in &meta.nodes {
         match known(*node) {
             Some(newest) if newest < level => drop(older.insert(*node)),

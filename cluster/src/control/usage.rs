@@ -149,7 +149,8 @@ async fn measure_replica(
     shared: &Shared,
     partition: &PartitionHandle,
 ) -> std::io::Result<ReplicaUsage> {
-    let (reader, now) = (partition.reader().clone(), shared.time.now());
+    let reader = partition.reader().clone();
+    let now = shared.time.now();
     let measured =
         blocking::run(move || Ok((reader.approximate_bytes()?, event_rate(&reader, now)?)));
     let (bytes, events_a_second) = measured

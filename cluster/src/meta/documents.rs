@@ -59,10 +59,8 @@ impl Documents {
         let cost = |key: &DocumentKey, one: &StoredDocument| {
             OVERHEAD_BYTES + key.id.len() + one.bytes.len()
         };
-        let (old, new) = (
-            self.get(&key).map_or(0, |old| cost(&key, old)),
-            cost(&key, &document),
-        );
+        let old = self.get(&key).map_or(0, |old| cost(&key, old));
+        let new = cost(&key, &document);
         // A full budget must not fail a restore.
         if new > old && key.kind != DocumentKind::RestoreGrace {
             if document.bytes.len() > MAX_DOCUMENT_BYTES {

@@ -193,9 +193,10 @@ impl Load {
         }
         let targets = self.spare_nodes(&[]).filter(|id| !self.full.contains(id));
         let targets = BTreeSet::from_iter(targets.map(|node| (self.replicas[&node], node)));
-        let choices = match self.topology.zones.is_empty() {
-            true => 1,
-            false => usize::MAX,
+        let choices = if self.topology.zones.is_empty() {
+            1
+        } else {
+            usize::MAX
         };
         for ((from_load, from), partitions) in held.into_iter().rev().take(choices) {
             let lighter = targets

@@ -52,7 +52,8 @@ pub(crate) fn with_spare_nodes() -> MetaState {
         .map(|id| (*id, nodes(&[1, 2, 3])))
         .collect();
     for id in 4..=6 {
-        let (node, address) = (NodeId(id), format!("10.0.0.{id}:7600"));
+        let node = NodeId(id);
+        let address = format!("10.0.0.{id}:7600");
         state
             .try_apply(MetaCommand::Join { node, address })
             .unwrap();

@@ -122,9 +122,10 @@ impl Healing {
     /// # Errors
     /// It is below 5 seconds or above 30 days.
     pub fn check_delay(delay: Duration) -> Result<(), InvalidHealingDelay> {
-        match (MIN_DELAY..=MAX_DELAY).contains(&delay) {
-            true => Ok(()),
-            false => Err(InvalidHealingDelay(delay)),
+        if (MIN_DELAY..=MAX_DELAY).contains(&delay) {
+            Ok(())
+        } else {
+            Err(InvalidHealingDelay(delay))
         }
     }
 

@@ -21,8 +21,9 @@ pub(crate) fn decode_since<T: Decode<Version> + Default>(
     level: Level,
     decoder: &mut impl Decoder<Context = Version>,
 ) -> Result<T, DecodeError> {
-    match decoder.context().0 >= version_of(level) {
-        true => T::decode(decoder),
-        false => Ok(T::default()),
+    if decoder.context().0 >= version_of(level) {
+        T::decode(decoder)
+    } else {
+        Ok(T::default())
     }
 }

@@ -118,9 +118,10 @@ impl Hub {
             at,
         };
         let asked = holders.iter().map(async |node| {
-            let reported = match *node == self.shared().me {
-                true => self.local_checksum(question).await.ok(),
-                false => self.ask_holder(*node, question).await,
+            let reported = if *node == self.shared().me {
+                self.local_checksum(question).await.ok()
+            } else {
+                self.ask_holder(*node, question).await
             };
             (node.get(), reported)
         });

@@ -204,7 +204,8 @@ impl Shared {
         let reached = self.reached(voters.iter().copied());
         let lost = !voters.is_empty() && reached.len() * 2 <= voters.len();
         lost.then(|| {
-            let (reached, voters) = (reached.len(), voters.len());
+            let reached = reached.len();
+            let voters = voters.len();
             format!("a majority of the nodes: {reached} of {voters} can be reached")
         })
     }

@@ -142,9 +142,10 @@ impl Findings {
             "the nodes in other zones had no room".to_owned()
         };
         let is_fragile = |replicas: &&Vec<NodeId>| topology.depends_on_one_zone(replicas);
-        let effect = match unspread.iter().any(is_fragile) {
-            true => "; the loss of one zone can stop them",
-            false => "",
+        let effect = if unspread.iter().any(is_fragile) {
+            "; the loss of one zone can stop them"
+        } else {
+            ""
         };
         self.notes.push(format!(
             "{} of {} partitions{} have several replicas in one zone, because {cause}{effect}",

@@ -100,9 +100,10 @@ async fn compare_slice(shared: &Shared, partition: &PartitionHandle) -> Option<(
 }
 
 async fn ask(shared: &Shared, node: NodeId, question: &ReadSlice) -> Option<SliceChecksum> {
-    match node == shared.me {
-        true => answer(shared, question.clone()).await.ok()?,
-        false => peer_call::ask(&shared.network, node, question).await.ok()?,
+    if node == shared.me {
+        answer(shared, question.clone()).await.ok()?
+    } else {
+        peer_call::ask(&shared.network, node, question).await.ok()?
     }
 }
 
@@ -111,7 +112,8 @@ fn record(
     partition: &PartitionHandle,
     mut by_checksum: BTreeMap<SliceChecksum, Vec<NodeId>>,
 ) {
-    let (meta, mut state) = (shared.meta_state(), partition.inner.scrub.lock());
+    let meta = shared.meta_state();
+    let mut state = partition.inner.scrub.lock();
     if by_checksum.len() > 1 {
         let is_new = state.difference.is_empty();
         state.difference = by_checksum.into_values().collect();

@@ -235,9 +235,10 @@ impl Hub {
                 .filter(|(.., replicas)| replicas.contains(node))
                 .count(),
             clock_offset_seconds: clocks.offsets.get(node).map(|ms| *ms as f64 / 1000.0),
-            newest_level: match *node == shared.me {
-                true => Some(shared.config.newest_level.0),
-                false => shared.network.newest_level(*node).map(|level| level.0),
+            newest_level: if *node == shared.me {
+                Some(shared.config.newest_level.0)
+            } else {
+                shared.network.newest_level(*node).map(|level| level.0)
             },
             needed: None,
             release: None,

@@ -45,7 +45,8 @@ impl Hub {
             led.extend(groups.into_iter().map(|led| (led.group, led)));
         }
         // Read the state again, since the queries may have been slow.
-        let (meta, mut status) = (shared.meta_state(), self.status());
+        let meta = shared.meta_state();
+        let mut status = self.status();
         status.set_leaders(&meta, self.id(), |group| leaders.get(&group.0).copied());
         for partition in &mut status.partitions {
             let group = partition_group(self.id(), PartitionId(partition.id));
@@ -69,7 +70,9 @@ impl Hub {
         status
             .problems
             .extend(addresses.into_iter().filter_map(|status| {
-                let (ip, hub, node) = (status.address, status.hub, status.node);
+                let ip = status.address;
+                let hub = status.hub;
+                let node = status.node;
                 Some(format!(
                     "address {ip} of {hub} at node {node}: {}",
                     status.problem?

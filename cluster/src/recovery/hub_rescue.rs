@@ -226,11 +226,12 @@ async fn order_fork(
         last: best.and_then(|(_, best)| best.last),
         voters: running.chain([&node]).map(|node| node.get()).collect(),
     };
-    let forked = match node == shared.me {
-        true => fork(shared, order).await.map_err(|error| error.to_string()),
-        false => peer_call::ask(&shared.network, node, &order)
+    let forked = if node == shared.me {
+        fork(shared, order).await.map_err(|error| error.to_string())
+    } else {
+        peer_call::ask(&shared.network, node, &order)
             .await
-            .map_err(|error| error.to_string()),
+            .map_err(|error| error.to_string())
     };
     forked.map_err(|error| {
         Impossible(format!(
@@ -266,7 +267,8 @@ async fn fork(shared: &Shared, order: ForkReplica) -> Result<(), RecoveryError> 
     let term = log.vote()?.map_or(0, |vote| vote.leader_id.term) + TERM_JUMP;
     // Save the vote first: openraft requires it to be no older than the state, even after a crash in between.
     log.save_vote(&Vote::new(term, shared.me.get())).await?;
-    let (meta, now) = (shared.meta_state(), shared.time.now());
+    let meta = shared.meta_state();
+    let now = shared.time.now();
     let name = meta.group_name(group);
     let survivor = Survivor::running(shared.me, &shared.storage);
     let forked = blocking::run(move || {

@@ -105,11 +105,13 @@ impl HubRestore {
         mut hub: HubRecord,
         partitions: Vec<PartitionBackup>,
     ) -> Result<UnitId, RecoveryError> {
-        let (cluster, unit) = (&self.cluster, self.unit);
+        let cluster = &self.cluster;
+        let unit = self.unit;
         let shared = cluster.shared();
         shared.record_usage().await;
         let restored = plan(shared, &hub)?;
-        let (node, placement) = (shared.clone(), restored.placement.clone());
+        let node = shared.clone();
+        let placement = restored.placement.clone();
         let backed_up_at = hub.at;
         let forks =
             blocking::run(move || fork_all(&node, unit, &partitions, &placement, backed_up_at))
@@ -134,7 +136,8 @@ impl HubRestore {
 
 impl Drop for HubRestore {
     fn drop(&mut self) {
-        let (shared, unit) = (self.cluster.shared().clone(), self.unit);
+        let shared = self.cluster.shared().clone();
+        let unit = self.unit;
         let _entered = self.runtime.enter();
         self.cluster.shared().spawn(async move {
             while shared.meta_state().restores.contains_key(&unit) {
@@ -170,7 +173,8 @@ fn fork_all(
     placement: &[Vec<NodeId>],
     backed_up_at: Timestamp,
 ) -> Result<Vec<Position>, RecoveryError> {
-    let (state, now) = (&shared.storage.state, shared.time.now());
+    let state = &shared.storage.state;
+    let now = shared.time.now();
     let mut forks = Vec::new();
     for (id, nodes) in (0..).map(PartitionId).zip(placement) {
         let group = partition_group(unit, id);

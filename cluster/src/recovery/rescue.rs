@@ -86,12 +86,14 @@ impl Rescue {
         others: &[PathBuf],
     ) -> Result<Rescue, RecoveryError> {
         let no_data = |dir: &Path| RecoveryError::NoData(dir.to_owned());
-        let (mut survivors, mut meta) = (Vec::new(), Replicas::default());
+        let mut survivors = Vec::new();
+        let mut meta = Replicas::default();
         let mut state = MetaState::default();
         let folders = [dir].into_iter().chain(others.iter().map(PathBuf::as_path));
         for (index, dir) in folders.enumerate() {
             let survivor = Survivor::open(dir)?;
-            let (found, me) = (survivor.node, config.me());
+            let found = survivor.node;
+            let me = config.me();
             if index == 0 && found != me {
                 let dir = dir.to_owned();
                 return Err(StorageError::OtherNode { dir, found, me }.into());
@@ -216,7 +218,8 @@ impl Rescue {
         id: PartitionId,
         index: usize,
     ) -> Result<(), RecoveryError> {
-        let (survivor, group) = (&self.survivors[index], partition_group(unit, id));
+        let survivor = &self.survivors[index];
+        let group = partition_group(unit, id);
         let is_own = index == 0;
         if !is_own {
             Partition::destroy(&founding.state, group)?;

@@ -93,13 +93,14 @@ impl Restore {
             if state.hub_named(name.as_str()).is_some() {
                 return Err(MetaRejection::NameTaken(name.to_string()).into());
             }
-            state.try_apply(match state.is_formed() {
-                true => MetaCommand::CreateUnit(unit),
-                false => MetaCommand::Form {
+            state.try_apply(if state.is_formed() {
+                MetaCommand::CreateUnit(unit)
+            } else {
+                MetaCommand::Form {
                     cluster: hub.cluster,
                     nodes: roster.nodes.clone(),
                     unit,
-                },
+                }
             })?;
             let id = state.last_unit;
             state.try_apply(MetaCommand::SetCertificate(id, hub.certificate))?;

@@ -147,7 +147,8 @@ impl Survivor {
                 .first()
                 .is_none_or(|(first, _)| first.index > from.max(1))
             {
-                let (node, group) = (self.node, group.0);
+                let node = self.node;
+                let group = group.0;
                 let damage = format!(
                     "the data of node {node} is damaged: entry {from} of group {group} is missing"
                 );

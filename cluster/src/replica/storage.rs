@@ -160,9 +160,10 @@ pub(crate) fn io_error(dir: &Path, error: io::Error) -> StorageError {
 pub(crate) fn check_release(state: &StateStore, dir: &Path) -> Result<(), StorageError> {
     let row = state.get(roost_partition::META_TABLE, &META_GROUP.0.to_be_bytes())?;
     let version = row.and_then(|row| codec::version(&row));
-    match version.is_some_and(|version| version > meta::VERSION) {
-        true => Err(StorageError::NewerRelease(dir.to_owned())),
-        false => Ok(()),
+    if version.is_some_and(|version| version > meta::VERSION) {
+        Err(StorageError::NewerRelease(dir.to_owned()))
+    } else {
+        Ok(())
     }
 }
 

@@ -151,9 +151,10 @@ fn plan(directory: &Path, options: &Options) -> Result<(Settings, Vec<DevNode>),
             .listen
             .is_some_and(|address| address.is_unspecified()),
     };
-    let settings = match options.fresh {
-        true => Settings::new(wanted)?,
-        false => Settings::load_or_default(directory, wanted)?,
+    let settings = if options.fresh {
+        Settings::new(wanted)?
+    } else {
+        Settings::load_or_default(directory, wanted)?
     };
     let mut nodes = nodes::plan(directory, &settings, options.listen)?;
     ports::check_no_node_runs(directory)?;

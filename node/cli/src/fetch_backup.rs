@@ -244,7 +244,8 @@ impl Fetch<'_> {
             }
             Kind::Events => {
                 let missing = self.contents.partition(id)?.missing_events();
-                let (from, to) = (missing.start.to_string(), missing.end.to_string());
+                let from = missing.start.to_string();
+                let to = missing.end.to_string();
                 self.client
                     .download(&of_partition("events"), &[("from", &from), ("to", &to)])
                     .await?

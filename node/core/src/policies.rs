@@ -220,7 +220,8 @@ mod tests {
             "registryRead",
             "registryReadWrite",
         ] {
-            let (made, read) = (made.get(name).unwrap(), read.get(name).unwrap());
+            let made = made.get(name).unwrap();
+            let read = read.get(name).unwrap();
             assert_eq!(made.primary.to_base64(), read.primary.to_base64());
             assert_eq!(made.secondary.to_base64(), read.secondary.to_base64());
             assert_eq!(made.permissions, read.permissions);

@@ -43,7 +43,8 @@ pub fn section_defaults() -> Settings {
 
 /// Returns the settings whose value in `file` is neither the default nor the hub's.
 pub(crate) fn ignored(file: &HubConfiguration, hub: &HubConfiguration) -> Vec<String> {
-    let (now, default_values) = (of(hub), defaults(hub.name.clone()));
+    let now = of(hub);
+    let default_values = defaults(hub.name.clone());
     let in_file = of(file).into_iter();
     in_file
         .filter(|(name, value)| {

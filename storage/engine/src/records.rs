@@ -86,7 +86,8 @@ fn current_manifest(database: &Path) -> Result<Option<PathBuf>, EngineError> {
         })?,
     };
     let content = String::from_utf8_lossy(&content);
-    let (current, name) = (current.display(), content.trim_end());
+    let current = current.display();
+    let name = content.trim_end();
     let number = name.strip_prefix("MANIFEST-");
     if number.is_none_or(|number| number.parse::<u64>().is_err()) {
         return Err(EngineError::damaged(format!(

@@ -64,7 +64,8 @@ pub(crate) fn copy_files(from: &Path, to: &Path) {
 pub(crate) fn torn_writes(file: &Path, synced: usize) -> impl Iterator<Item = TempDir> {
     let whole = fs::read(file).unwrap();
     let pages: Vec<usize> = (synced / PAGE..whole.len().div_ceil(PAGE)).collect();
-    let (first, last) = (pages[0], pages[pages.len() - 1]);
+    let first = pages[0];
+    let last = pages[pages.len() - 1];
     assert!(first < last, "the last write is on a single page");
     let mut missing: Vec<Vec<usize>> = pages.iter().map(|page| vec![*page]).collect();
     missing.extend([

@@ -59,7 +59,8 @@ pub(crate) async fn import(
     export: impl Stream<Item = io::Result<Bytes>>,
 ) -> Result<(), WriteError> {
     let key = UploadKey::new(partition, content.upload);
-    let (mut export, mut decoder) = (pin!(export), Decoder::new(content));
+    let mut export = pin!(export);
+    let mut decoder = Decoder::new(content);
     let mut fanout = None;
     while let Some(bytes) = write::next_bytes(shared, &mut export).await? {
         let mut rest = &bytes[..];

@@ -68,7 +68,8 @@ impl Chunk {
 
     /// Whether this is an undamaged chunk `index` of a block of `size` bytes.
     pub(crate) fn is_intact(&self, size: u64, index: u64) -> bool {
-        let (data, span) = (self.data(), chunk_span(size, index));
+        let data = self.data();
+        let span = chunk_span(size, index);
         data.len() as u64 == span.end - span.start && self.0.ends_with(&checksum(index, &data))
     }
 }
@@ -116,7 +117,8 @@ impl Chunker {
     /// Returns the final partial chunk, if any, and the block's reference.
     pub(crate) fn finish(mut self, id: BlockId) -> (Option<Chunk>, BlockRef) {
         let last = (!self.buffer.is_empty()).then(|| self.cut());
-        let (digest, size) = (finish_digest(self.hasher), self.size);
+        let digest = finish_digest(self.hasher);
+        let size = self.size;
         (last, BlockRef { id, digest, size })
     }
 

@@ -197,7 +197,8 @@ impl Shard {
     /// Renames a synced file into an upload's folder. Returns whether the name is new.
     fn publish(&mut self, mut file: Temporary, folder: &Path, name: &str) -> io::Result<bool> {
         let target = folder.join(name);
-        let (added, replaced) = (fs::metadata(file.path())?.len(), folders::length(&target)?);
+        let added = fs::metadata(file.path())?.len();
+        let replaced = folders::length(&target)?;
         folders::create(folder)?;
         fs::rename(file.path(), &target)?;
         file.0 = None;

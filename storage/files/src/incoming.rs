@@ -62,9 +62,10 @@ impl Incoming {
     ) -> Result<T, Refusal> {
         let shared = self.shared.clone();
         let unsynced = self.writer.as_ref().map_or(0, BlockWriter::unsynced_bytes);
-        let _turn = match unsynced > LARGE_SYNC_BYTES {
-            true => shared.large_syncs.acquire().await.ok(),
-            false => None,
+        let _turn = if unsynced > LARGE_SYNC_BYTES {
+            shared.large_syncs.acquire().await.ok()
+        } else {
+            None
         };
         let writer = self.take_writer()?;
         shared.on_disk(move |disk| operation(writer, disk)).await

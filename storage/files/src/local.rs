@@ -25,7 +25,8 @@ pub(crate) async fn manifest(
         shared.record_failed_read(UploadKey::new(partition, content.upload));
     }
     if matches!(read, Err(Refusal::Damaged)) {
-        let (key, own) = (UploadKey::new(partition, content.upload), shared.clone());
+        let key = UploadKey::new(partition, content.upload);
+        let own = shared.clone();
         shared.runtime.spawn(async move {
             report(key, repair::ensure(&own, partition, content).await);
         });
@@ -47,7 +48,8 @@ pub(crate) async fn chunks(
         shared.record_failed_read(key);
     }
     if matches!(read, Err(Refusal::Damaged)) {
-        let (damaged, own) = (Arc::new(Manifest::new(vec![block.clone()])), shared.clone());
+        let damaged = Arc::new(Manifest::new(vec![block.clone()]));
+        let own = shared.clone();
         shared.runtime.spawn(async move {
             report(key, repair::fetch_missing(&own, key, &damaged).await);
         });
@@ -56,7 +58,8 @@ pub(crate) async fn chunks(
 }
 
 fn report(key: UploadKey, repaired: Result<Ensured, ReadError>) {
-    let (partition, upload) = (key.partition, key.upload);
+    let partition = key.partition;
+    let upload = key.upload;
     match repaired {
         Ok(_) => tracing::info!(%partition, %upload, "repaired a damaged copy of an uploaded file"),
         Err(error) => {

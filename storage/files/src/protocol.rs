@@ -135,7 +135,8 @@ pub(crate) async fn receive_value<T: Decode<()>>(
     first: Bytes,
     receiver: &mut Receiver,
 ) -> Result<T, Refusal> {
-    let (mut message, mut encoded) = (first, Vec::new());
+    let mut message = first;
+    let mut encoded = Vec::new();
     loop {
         let [VERSION, kind @ (PART | LAST_PART), ref part @ ..] = message[..] else {
             return Err(Refusal::failed("a message has an unknown version or kind"));

@@ -93,7 +93,9 @@ pub(crate) fn broadcast(
     let request: Arc<[Bytes]> = protocol::encode(request).into();
     let (sender, answers) = mpsc::channel(nodes.len().max(1));
     for &node in nodes {
-        let (own, request, sender) = (shared.clone(), request.clone(), sender.clone());
+        let own = shared.clone();
+        let request = request.clone();
+        let sender = sender.clone();
         shared.runtime.spawn(async move {
             let abandoned = async {
                 sender.closed().await;

@@ -48,7 +48,9 @@ pub(crate) async fn read(
     content: FileContent,
     range: Range<u64>,
 ) -> Result<ByteStream, ReadError> {
-    let (start, end, size) = (range.start, range.end, content.size);
+    let start = range.start;
+    let end = range.end;
+    let size = content.size;
     if start > end || end > size {
         return Err(ReadError::InvalidRange { start, end, size });
     }
@@ -106,9 +108,11 @@ impl Reader {
         while self.block.1 + blocks[self.block.0].size <= self.unread.start {
             self.block = (self.block.0 + 1, self.block.1 + blocks[self.block.0].size);
         }
-        let (block, offset) = (&blocks[self.block.0], self.block.1);
+        let block = &blocks[self.block.0];
+        let offset = self.block.1;
         let wanted = self.unread.start - offset..(self.unread.end - offset).min(block.size);
-        let (first, end) = (wanted.start / CHUNK_BYTES as u64, chunk_count(wanted.end));
+        let first = wanted.start / CHUNK_BYTES as u64;
+        let end = chunk_count(wanted.end);
         let indexes = |count: u64| first..end.min(first + count);
         let read = match local::chunks(&self.shared, self.key, block, indexes(LOCAL_CHUNKS)).await {
             Ok(read) => read,
@@ -135,7 +139,8 @@ impl Reader {
         };
         for (index, chunk) in (first..).zip(read.chunks) {
             let span = chunk_span(block.size, index);
-            let (from, to) = (wanted.start.max(span.start), wanted.end.min(span.end));
+            let from = wanted.start.max(span.start);
+            let to = wanted.end.min(span.end);
             let within = (from - span.start) as usize..(to - span.start) as usize;
             self.ready.push_back(chunk.data().slice(within));
             self.unread.start = offset + to;

@@ -125,7 +125,9 @@ impl Remote {
                 shared.replica(node).is_suspect(),
             )
         });
-        let (shared, request, receive) = (&shared, &protocol::encode(&request), &receive);
+        let shared = &shared;
+        let request = &protocol::encode(&request);
+        let receive = &receive;
         let ask = |node: NodeId| async move {
             let answer = async {
                 let mut pipe = shared.peers.open(node).await.map_err(protocol::broken)?;
@@ -134,7 +136,8 @@ impl Remote {
             };
             (node, shared.within_peer_timeout(node, answer).await)
         };
-        let (mut unasked, mut asked) = (nodes.into_iter(), FuturesUnordered::new());
+        let mut unasked = nodes.into_iter();
+        let mut asked = FuturesUnordered::new();
         let mut refusals = Vec::new();
         loop {
             let newest = unasked.next();

@@ -103,7 +103,8 @@ pub(crate) async fn fetch_missing(
     if missing.is_empty() {
         return Ok(Ensured::WasHere);
     }
-    let (mut remote, mut fetched) = (Remote::new(shared, key), 0);
+    let mut remote = Remote::new(shared, key);
+    let mut fetched = 0;
     for block in missing {
         fetched += block.size;
         fetch_block(shared, &mut remote, key, block).await?;
@@ -119,7 +120,8 @@ async fn fetch_block(
 ) -> Result<(), ReadError> {
     let _turn = shared.fetches.acquire().await;
     let mut incoming = Incoming::new(shared, key, block.id.clone(), None);
-    let (mut hasher, mut stamp) = (new_hasher(), 0);
+    let mut hasher = new_hasher();
+    let mut stamp = 0;
     for first in batches(&block) {
         let read = match remote.chunks(&block, first..first + MAX_READ_CHUNKS).await {
             Ok(read) => read,

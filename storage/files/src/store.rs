@@ -195,7 +195,8 @@ impl FileStore {
         upload: UploadId,
         keep: &[FileContent],
     ) -> io::Result<()> {
-        let (key, keep) = (UploadKey::new(partition, upload), keep.to_vec());
+        let key = UploadKey::new(partition, upload);
+        let keep = keep.to_vec();
         (self.shared.on_disk(move |disk| disk.trim(key, &keep))).await
     }
 

@@ -89,7 +89,8 @@ async fn send_body(
     expect: Expect,
 ) -> Result<BlockRef, WriteError> {
     let mut body = pin!(body);
-    let (mut chunker, mut md5) = (Chunker::new(), expect.md5.map(|_| Md5::new()));
+    let mut chunker = Chunker::new();
+    let mut md5 = expect.md5.map(|_| Md5::new());
     while let Some(bytes) = next_bytes(shared, &mut body).await? {
         if chunker.size() + bytes.len() as u64 > expect.max_bytes {
             return Err(WriteError::TooLarge {

@@ -143,7 +143,9 @@ impl BridgePath {
 
 impl fmt::Display for BridgePath {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let (hub, node, side) = (self.hub.0, self.node.0, self.side.name());
+        let hub = self.hub.0;
+        let node = self.node.0;
+        let side = self.side.name();
         write!(f, "/bridges/{hub}/{node}/{}/{side}", self.stream)
     }
 }

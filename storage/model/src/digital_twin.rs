@@ -58,7 +58,8 @@ fn properties(
     reported: ObjectRef<'_>,
     is_root: bool,
 ) -> Map<String, Value> {
-    let (mut values, mut metadata) = (Map::new(), Map::new());
+    let mut values = Map::new();
+    let mut metadata = Map::new();
     let component = |section, name: &str| component_in(section, name).filter(|_| is_root);
     for Entry { key, .. } in desired.iter().chain(reported.iter()) {
         let is_done = values.contains_key(key) || metadata.contains_key(key);

@@ -171,7 +171,8 @@ mod tests {
 
     #[test]
     fn a_precondition_allows_exactly_what_it_names() {
-        let (one, two) = (Some(ETag(1)), Some(ETag(2)));
+        let one = Some(ETag(1));
+        let two = Some(ETag(2));
         let table = [
             (Precondition::None, [true, true, true]),
             (Precondition::Any, [false, true, true]),

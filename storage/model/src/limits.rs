@@ -336,7 +336,8 @@ impl Limits {
     /// Checks the range of every limit and reports the first violation.
     pub fn validate(&self) -> Result<(), InvalidLimits> {
         let bytes = MAX_CONFIGURABLE_MESSAGE_BYTES as u64;
-        let (any, long) = (u64::from(u32::MAX), u64::MAX);
+        let any = u64::from(u32::MAX);
+        let long = u64::MAX;
         let twin = MAX_CONFIGURABLE_TWIN_BYTES as u64;
         [
             ("max_message_bytes", bytes, self.max_message_bytes as u64),
@@ -528,7 +529,8 @@ mod tests {
     fn every_limit_is_accepted_at_its_bounds_and_refused_beyond() {
         let names = serde_json::to_value(Limits::default()).unwrap();
         for name in names.as_object().unwrap().keys() {
-            let (twin, message) = (MAX_CONFIGURABLE_TWIN_BYTES, MAX_CONFIGURABLE_MESSAGE_BYTES);
+            let twin = MAX_CONFIGURABLE_TWIN_BYTES;
+            let message = MAX_CONFIGURABLE_MESSAGE_BYTES;
             let max_value = match name.as_str() {
                 "max_message_bytes"
                 | "max_batch_bytes"

@@ -54,7 +54,8 @@ impl Reach {
     /// Ranks a match of normalized names by kind, then edit distance, then the first letter, which is rarely mistyped.
     fn distance(self, given: &str, known: &str) -> Option<(usize, usize, bool)> {
         let letters = |name: &str| name.chars().count();
-        let (own, other) = (letters(given), letters(known));
+        let own = letters(given);
+        let other = letters(known);
         let changes = strsim::damerau_levenshtein(given, known);
         let is_mistyped = changes * 3 <= own.max(other);
         let first_differs = given.chars().next() != known.chars().next();

@@ -84,7 +84,8 @@ impl Timestamp {
         let seconds = i64::try_from(millis / 1000).unwrap_or(i64::MAX);
         let moment =
             OffsetDateTime::from_unix_timestamp(seconds).unwrap_or(OffsetDateTime::UNIX_EPOCH);
-        let (date, clock) = (moment.date(), moment.time());
+        let date = moment.date();
+        let clock = moment.time();
         let mut text = String::with_capacity(28);
         // Writing to a String can't fail.
         let _ = write!(

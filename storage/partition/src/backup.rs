@@ -117,7 +117,8 @@ impl PartitionBackup {
         let rows = BackupRow::split(page, &[EVENT])?;
         for (place, row) in rows.iter().enumerate() {
             let batch = event::decode(&row.tail, row.value.clone())?;
-            let (base, next) = (batch.header.base_sequence, batch.header.next_sequence());
+            let base = batch.header.base_sequence;
+            let next = batch.header.next_sequence();
             if place == 0 && base > self.run.end {
                 (self.run, self.events) = (base..base, 0);
             }
@@ -135,9 +136,10 @@ impl PartitionBackup {
     /// # Errors
     /// [`SnapshotError::Incomplete`] before the last chunk of rows.
     pub fn require_all_rows(&self) -> Result<(), PartitionError> {
-        match self.has_all_rows {
-            true => Ok(()),
-            false => Err(SnapshotError::Incomplete.into()),
+        if self.has_all_rows {
+            Ok(())
+        } else {
+            Err(SnapshotError::Incomplete.into())
         }
     }
 
@@ -194,7 +196,8 @@ impl PartitionBackup {
             return Ok(());
         }
         let key = |tail: &[u8]| rows.prefix.key(tail);
-        let (from, to) = (self.row.begin, row.begin);
+        let from = self.row.begin;
+        let to = row.begin;
         let mut batch = Batch::default();
         batch.delete_range(EVENT, &key(&event::tail(from)), &key(&event::tail(to)));
         batch.delete_range(

@@ -99,7 +99,8 @@ impl Sequence {
         let content = match kind {
             ROWS => Content::Rows(chunk),
             END if chunk.len() == 16 => {
-                let (rows, digest) = (chunk.get_u64_le(), chunk.get_u64_le());
+                let rows = chunk.get_u64_le();
+                let digest = chunk.get_u64_le();
                 if digest != self.digest.finish() {
                     return Err(SnapshotError::Damaged);
                 }
@@ -189,7 +190,8 @@ mod tests {
 
     #[test]
     fn a_chunk_of_another_stream_shows_at_the_end() {
-        let (mut ours, mut theirs) = (Sequence::default(), Sequence::default());
+        let mut ours = Sequence::default();
+        let mut theirs = Sequence::default();
         ours.rows(b"ours");
         let end = ours.end(1);
         let foreign = theirs.rows(b"theirs");

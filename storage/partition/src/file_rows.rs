@@ -133,7 +133,8 @@ impl<'t, 'a> FileRows<'t, 'a> {
     }
 
     fn index_file(&mut self, stored: &StoredFile, is_added: bool) -> Result<(), PartitionError> {
-        let (name, content) = (file::encode(&stored.name), stored.content);
+        let name = file::encode(&stored.name);
+        let content = stored.content;
         self.set(
             &file::name_tail(&stored.name),
             file::encode(stored),
@@ -160,12 +161,11 @@ impl<'t, 'a> FileRows<'t, 'a> {
         );
         // An open upload may commit its blocks again, so its file stays on the nodes.
         let uncopied = Kind::Uncopied.numbered(stored.etag.0);
-        let is_uncopied = match is_added {
-            true => {
-                let upload = self.upload(content.upload)?;
-                stored.device.is_some() && upload.is_none_or(|upload| upload.is_finished)
-            }
-            false => self.tx.get(PARTITION, &uncopied)?.is_some(),
+        let is_uncopied = if is_added {
+            let upload = self.upload(content.upload)?;
+            stored.device.is_some() && upload.is_none_or(|upload| upload.is_finished)
+        } else {
+            self.tx.get(PARTITION, &uncopied)?.is_some()
         };
         if is_uncopied {
             self.set(&uncopied, name, is_added);
@@ -180,17 +180,19 @@ impl<'t, 'a> FileRows<'t, 'a> {
     }
 
     fn set(&mut self, tail: &[u8], value: Vec<u8>, is_added: bool) {
-        match is_added {
-            true => self.tx.put(PARTITION, tail, value),
-            false => self.tx.delete(PARTITION, tail),
+        if is_added {
+            self.tx.put(PARTITION, tail, value)
+        } else {
+            self.tx.delete(PARTITION, tail)
         }
     }
 }
 
 /// Adds or subtracts `by`. Saturates, because a restored backup's counters may not match its rows.
 fn count(counter: &mut u64, by: u64, is_added: bool) {
-    *counter = match is_added {
-        true => counter.saturating_add(by),
-        false => counter.saturating_sub(by),
+    *counter = if is_added {
+        counter.saturating_add(by)
+    } else {
+        counter.saturating_sub(by)
     };
 }

@@ -34,7 +34,8 @@ impl Flusher {
         self.store.flush()?;
         if self.shared.needs_compaction(&before.row) {
             let key = |at| before.prefix.key(&table::event::tail(at));
-            let (from, to) = (key(SequenceNumber::FIRST), key(before.row.begin));
+            let from = key(SequenceNumber::FIRST);
+            let to = key(before.row.begin);
             self.store.compact(EVENT, &from, &to)?;
             self.shared.note_reclaimed(&before.row);
         }

@@ -140,7 +140,8 @@ pub fn begin_stream_at(
     if rows.get(PARTITION, &partition_row::TAIL)?.is_some() {
         return Ok(());
     }
-    let (mut row, mut batch) = (PartitionRow::new(id), Batch::default());
+    let mut row = PartitionRow::new(id);
+    let mut batch = Batch::default();
     skip_event_numbers(&rows, &mut row, first, &mut batch);
     batch.put(
         PARTITION,

@@ -46,7 +46,9 @@ impl PendingView {
         let Some(view) = self.view.take() else {
             return Ok(None);
         };
-        let (mut digest, mut read, mut next) = (Digest::default(), 0, None);
+        let mut digest = Digest::default();
+        let mut read = 0;
+        let mut next = None;
         for (number, table) in (0..).zip(OF_A_PARTITION).skip(from.table.into()) {
             let mut first = view.first_tail(table);
             if number == from.table {

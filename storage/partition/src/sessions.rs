@@ -133,9 +133,10 @@ impl Sessions {
         }
         let last = entry.state.last_sequence;
         if sequence <= last {
-            return match SeededBug::SkippedDedup.is_in() {
-                true => Verdict::Store,
-                false => Verdict::Duplicate,
+            return if SeededBug::SkippedDedup.is_in() {
+                Verdict::Store
+            } else {
+                Verdict::Duplicate
             };
         }
         if sequence - last > 1 {
@@ -151,7 +152,8 @@ impl Sessions {
     pub(crate) fn fold(&mut self, batch: &StoredBatch) -> Result<(), PartitionError> {
         for record in batch {
             let (_, record) = record.map_err(|error| PartitionError::row("event", error))?;
-            let (epoch, sequence) = (record.epoch(), record.sequence());
+            let epoch = record.epoch();
+            let sequence = record.sequence();
             let Some(entry) = self.by_key.get_mut(record.identity_key()) else {
                 continue;
             };

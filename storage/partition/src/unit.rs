@@ -29,7 +29,8 @@ pub fn destroy_unit(store: &StateStore, unit: UnitId) -> Result<(), PartitionErr
     let Some(prefix) = unit.0.checked_add(1) else {
         return Ok(());
     };
-    let (from, to) = (prefix.to_be_bytes(), end_of_hub(prefix));
+    let from = prefix.to_be_bytes();
+    let to = end_of_hub(prefix);
     // A range delete in the shard could start a compaction there, which would hold on to its files.
     let mut shared_tables = OF_A_PARTITION.to_vec();
     shared_tables.retain(|&table| !store.has_shard(Shard { table, prefix }));

@@ -26,7 +26,9 @@ pub fn blank(text: &str) -> String {
 
 /// Only the comments of the text, on their original lines.
 pub fn comments(text: &str) -> String {
-    let (bytes, mut out, mut at) = (text.as_bytes(), Vec::new(), 0);
+    let bytes = text.as_bytes();
+    let mut out = Vec::new();
+    let mut at = 0;
     while at < bytes.len() {
         let piece = &bytes[at..literal_end(bytes, at).clamp(at + 1, bytes.len())];
         let is_comment = matches!(piece, [b'/', _, ..]);
@@ -57,7 +59,8 @@ fn literal_end(bytes: &[u8], at: usize) -> usize {
 }
 
 fn block_comment_end(bytes: &[u8], at: usize) -> usize {
-    let (mut depth, mut next) = (0usize, at);
+    let mut depth = 0usize;
+    let mut next = at;
     while next < bytes.len() {
         if bytes[next..].starts_with(b"/*") {
             (depth, next) = (depth + 1, next + 2);

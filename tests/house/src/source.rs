@@ -65,9 +65,10 @@ impl Halves {
 
     /// The modules that the file declares as `#[cfg(test)] mod name;`, as paths without an ending.
     pub fn test_modules(&self) -> impl Iterator<Item = PathBuf> {
-        let folder = match self.path.ends_with("lib.rs") {
-            true => self.path.with_file_name(""),
-            false => self.path.with_extension(""),
+        let folder = if self.path.ends_with("lib.rs") {
+            self.path.with_file_name("")
+        } else {
+            self.path.with_extension("")
         };
         let declarations = self.tests.split(" mod ").skip(1);
         let names =

@@ -14,7 +14,8 @@ const TIMEOUT: Patience = Patience::seconds(180);
 
 /// Reads a document until it has this value at this JSON pointer.
 async fn wait_for(hub: &OwnHub, path: &str, pointer: &str, expected: impl Into<Value>) -> Value {
-    let (expected, what) = (expected.into(), format!("{pointer} of {path}"));
+    let expected = expected.into();
+    let what = format!("{pointer} of {path}");
     let found = until(&what, TIMEOUT, async || {
         match hub.owner().call::<Value>(Method::GET, path, None).await {
             Ok(found) if found.pointer(pointer).unwrap_or_default() == &expected => Ok(found),

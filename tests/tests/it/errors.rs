@@ -125,7 +125,8 @@ fn every_error_code_is_told_to_a_client_or_is_answered_by_nothing() {
             Told(file) => {
                 let path = tree::root().join("tests/tests").join(file);
                 let text = std::fs::read_to_string(&path).unwrap_or_default();
-                let (digits, number) = (code.number() % 1000, code.number() / 1000);
+                let digits = code.number() % 1000;
+                let number = code.number() / 1000;
                 let written = format!("{number}_{digits:03}");
                 if !names(&text, name)
                     && !text.contains(&written)

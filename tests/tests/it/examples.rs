@@ -163,10 +163,8 @@ async fn the_uploading_devices_store_their_own_source() {
 
 /// Stores an image, and rolls it out to the fleet of `example-firmware` as the guide does.
 async fn roll_out(version: &str, image: &str) -> String {
-    let (job, name) = (
-        format!("example-firmware-{version}"),
-        format!("example-images/{version}"),
-    );
+    let job = format!("example-firmware-{version}");
+    let name = format!("example-images/{version}");
     let path = file().ca.with_file_name(&job);
     std::fs::write(&path, image).unwrap();
     crate::cli::roost(&["files", "put", path.to_str().unwrap(), "--as", &name]).await;

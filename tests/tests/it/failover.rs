@@ -95,12 +95,14 @@ async fn an_import_is_done_whole_though_a_leader_dies() {
 
     let folder = Path::new(env!("CARGO_TARGET_TMPDIR"));
     let within = |name: &str| folder.join(name).display().to_string();
-    let (devices, export) = (within("kept-in.txt"), within("kept-out.txt"));
+    let devices = within("kept-in.txt");
+    let export = within("kept-out.txt");
     let lines = (0..LINES).map(|number| format!("{{\"id\":\"import-{number}\"}}\n"));
     fs::write(&devices, lines.collect::<String>()).unwrap();
 
     let operator = hub.operator(other);
-    let (at_work, file) = (operator.clone(), devices.clone());
+    let at_work = operator.clone();
+    let file = devices.clone();
     let import = tokio::spawn(async move { at_work.run(&["import", &file]).await });
     let client = hub.owner_at(other);
     let begun = until("the first device", PATIENCE, async || {

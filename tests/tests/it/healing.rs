@@ -179,7 +179,8 @@ async fn until_blocks(fleet: &Fleet, node: u64, expected: usize) {
 #[tokio::test]
 async fn six_nodes_outlive_a_zone_and_heal_a_node_that_is_gone() {
     let mut fleet = start("zones", &ZONES).await;
-    let (hub, operator) = (fleet.service(1).unwrap(), fleet.operator(1));
+    let hub = fleet.service(1).unwrap();
+    let operator = fleet.operator(1);
     let is_settled = |status: &Value| is_spread(status) && status["problems"] == json!([]);
     let is_formed = |status: &Value| is_settled(status) && status["healing"]["enabled"] == true;
     let status = until_status(&hub, "replicas in three zones", is_formed).await;
@@ -243,7 +244,8 @@ async fn six_nodes_outlive_a_zone_and_heal_a_node_that_is_gone() {
 #[tokio::test]
 async fn misspelt_zones_too_few_zones_and_a_lack_of_spare_nodes_are_named() {
     let mut fleet = start("zone-warnings", &["rack-1", "rack-1", "Rack1"]).await;
-    let (hub, operator) = (fleet.service(1).unwrap(), fleet.operator(1));
+    let hub = fleet.service(1).unwrap();
+    let operator = fleet.operator(1);
     let misspelt = "zones Rack1 (node 3) and rack-1 (nodes 1, 2) count as two";
     until_warned(&fleet, "notes", misspelt).await;
     until_warned(&fleet, "notes", "fewer zones (2) than replicas (3)").await;

@@ -45,7 +45,8 @@ async fn desired(device: &TestDevice) -> Value {
 
 /// Reads a document until it has this value at this JSON pointer.
 async fn wait_for(path: &str, pointer: &str, expected: impl Into<Value>) -> Value {
-    let (expected, what) = (expected.into(), format!("{pointer} of {path}"));
+    let expected = expected.into();
+    let what = format!("{pointer} of {path}");
     let found = until(&what, TIMEOUT, async || match get(path).await {
         found if found.pointer(pointer).unwrap_or_default() == &expected => Ok(found),
         found => Err(found.to_string()),

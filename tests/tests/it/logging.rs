@@ -65,7 +65,8 @@ impl PipedNode {
 
     /// Reads the pipe from now on. The thread ends with the node.
     fn read_log(&mut self) -> JoinHandle<()> {
-        let (pipe, lines) = (self.pipe.take().unwrap(), Arc::clone(&self.lines));
+        let pipe = self.pipe.take().unwrap();
+        let lines = Arc::clone(&self.lines);
         std::thread::spawn(move || {
             for line in BufReader::new(pipe).lines() {
                 let line = serde_json::from_str(&line.unwrap()).unwrap();
@@ -157,7 +158,8 @@ async fn a_pipe_that_nobody_reads_stops_no_device_and_loses_no_audit_line() {
         .trust()
         .unwrap()
         .options(node.fleet.mqtt_address(1), &device);
-    let (client, topic) = (Client::connect(options).await.unwrap(), device.topic(&[]));
+    let client = Client::connect(options).await.unwrap();
+    let topic = device.topic(&[]);
     let sent = client
         .publish(&topic, b"still here", QoS::AtLeastOnce)
         .await;
@@ -224,7 +226,8 @@ async fn repeated_lines_are_summed_up_and_each_is_counted_by_the_time_the_node_e
     node.stop().await;
     reader.join().unwrap();
 
-    let (mut written, summaries) = (node.lines("request refused"), node.lines("repeated lines"));
+    let mut written = node.lines("request refused");
+    let summaries = node.lines("repeated lines");
     assert_eq!(written.pop().unwrap()["path"], "/devices/other");
     assert!(
         written.len() >= 1_000 && suppressed > 0,

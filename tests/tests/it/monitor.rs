@@ -76,13 +76,12 @@ fn client_with(hub: &OwnHub, connection_string: &str) -> ServiceClient {
 
 /// The connection string of a new policy.
 async fn policy(hub: &OwnHub, name: &str, rights: &str) -> String {
-    let (path, body) = (format!("/admin/policies/{name}"), json!({"rights": rights}));
+    let path = format!("/admin/policies/{name}");
+    let body = json!({"rights": rights});
     let policy = hub.call(Method::PUT, &path, Some(&body)).await;
     let stream = hub.call(Method::GET, "/messages/events", None).await;
-    let (host, key) = (
-        stream["hub"].as_str().unwrap(),
-        policy["primaryKey"].as_str().unwrap(),
-    );
+    let host = stream["hub"].as_str().unwrap();
+    let key = policy["primaryKey"].as_str().unwrap();
     format!("HostName={host};SharedAccessKeyName={name};SharedAccessKey={key}")
 }
 

@@ -73,7 +73,8 @@ async fn a_node_that_was_away_goes_on_from_the_log() {
     hub.kill(3);
     let client = Client::connect(options).await.unwrap();
     let topic = device.topic();
-    let (begin, mut sent) = (Instant::now(), 0);
+    let begin = Instant::now();
+    let mut sent = 0;
     while sent < MISSED || begin.elapsed() < AWAY {
         let ack = client.publish(&topic, b"missed", QoS::AtLeastOnce);
         ack.await.unwrap().await.unwrap();

@@ -18,7 +18,8 @@ async fn a_dead_nodes_sessions_end_in_few_lines_and_nobody_elses_do() {
     let host = hub.device("first").await.credential.host.to_string();
     let [mut staying, mut lost] = [1, 3].map(|node| {
         let names = Vec::from_iter((0..DEVICES).map(|number| format!("at-{node}-{number}")));
-        let (address, tls) = (hub.node(node).amqp_address(), hub.trust().config());
+        let address = hub.node(node).amqp_address();
+        let tls = hub.trust().config();
         (None::<Peer>, names, move || {
             Peer::open(address, tls.clone(), Duration::from_secs(60)).unwrap()
         })
@@ -29,7 +30,8 @@ async fn a_dead_nodes_sessions_end_in_few_lines_and_nobody_elses_do() {
     }
 
     hub.kill(3);
-    let (peer, names) = (staying.0.as_mut().unwrap(), &staying.1);
+    let peer = staying.0.as_mut().unwrap();
+    let names = &staying.1;
     send_all(peer, names);
     let ended = until(
         "the end of the dead node's sessions",

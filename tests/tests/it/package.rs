@@ -47,7 +47,8 @@ fn alerts_and_the_board_ask_for_metrics_that_there_are() {
 
 #[test]
 fn the_board_filters_by_hub_exactly_the_metrics_that_have_the_label() {
-    let (page, board) = (read("docs/reference/metrics.md"), read(BOARD));
+    let page = read("docs/reference/metrics.md");
+    let board = read(BOARD);
     let board: Value = serde_json::from_str(&board).unwrap();
     let panels = board["panels"].as_array().unwrap().iter();
     for target in panels.flat_map(|panel| panel["targets"].as_array().unwrap()) {

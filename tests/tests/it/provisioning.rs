@@ -18,7 +18,8 @@ fn folder(name: &str) -> PathBuf {
 /// Writes `{name}-{kind}-{number}.pem` with a certificate, its chain and its key, for each of the kinds `own`
 /// (self-signed), `root`, `line` (below an intermediate of its own), `stranger` (of another CA) and `expired`.
 fn write_certificates(name: &str, authority: &TestAuthority) -> PathBuf {
-    let (folder, other) = (folder(name), TestAuthority::new("Stranger"));
+    let folder = folder(name);
+    let other = TestAuthority::new("Stranger");
     for number in 0..5 {
         for kind in ["own", "root", "line", "stranger", "expired"] {
             let id = format!("{name}-{kind}-{number}");
@@ -38,7 +39,8 @@ fn write_certificates(name: &str, authority: &TestAuthority) -> PathBuf {
 /// Runs a story against the shared cluster, with a verified CA named `name` and certificates in a folder.
 async fn run_story(script: &str, name: &str) {
     with_authority(name, async |authority| {
-        let (folder, roost) = (write_certificates(name, authority), roost_binary().unwrap());
+        let folder = write_certificates(name, authority);
+        let roost = roost_binary().unwrap();
         let arguments = [
             ("name", name),
             ("owner", file().connection_strings.iothubowner.as_str()),
@@ -79,7 +81,8 @@ async fn strangers_learn_nothing_and_the_log_has_the_cause() {
 
 #[tokio::test]
 async fn devices_change_hubs_by_a_webhook_while_leaders_are_killed() {
-    let (folder, roost) = (folder("hubs"), roost_binary().unwrap());
+    let folder = folder("hubs");
+    let roost = roost_binary().unwrap();
     let cluster = DevCluster::start(&folder, 3, Ipv4Addr::new(127, 0, 43, 1)).unwrap();
     let arguments = [
         format!("--folder={}", folder.display()),

@@ -44,7 +44,8 @@ impl Twins {
 
 /// All rows of an answer in pages of this size.
 async fn ask(query: &str, size: usize) -> Vec<Value> {
-    let (mut rows, mut continuation) = (Vec::new(), None::<String>);
+    let mut rows = Vec::new();
+    let mut continuation = None::<String>;
     for turn in 0.. {
         let node = owner(turn % 3);
         let mut request = node
@@ -98,7 +99,8 @@ async fn groups_hold_the_rows_of_all_partitions() {
     assert_eq!(sites, SITES);
     for group in &groups {
         let numbers = twins.numbers(group["site"].as_str().unwrap());
-        let (count, sum) = (numbers.len() as f64, numbers.iter().sum::<f64>());
+        let count = numbers.len() as f64;
+        let sum = numbers.iter().sum::<f64>();
         let last = format!("{run}-{:02}", numbers[numbers.len() - 1]);
         let found = ["count", "sum", "mean", "least"].map(|name| group[name].as_f64().unwrap());
         assert_eq!(found, [count, sum, sum / count, numbers[0]], "{group}");

@@ -15,10 +15,8 @@ fn ordinary_users_install_nothing_that_is_there() {
         .env("PATH", env::join_paths(folders).unwrap())
         .output()
         .unwrap();
-    let (told, trouble) = (
-        String::from_utf8_lossy(&output.stdout),
-        String::from_utf8_lossy(&output.stderr),
-    );
+    let told = String::from_utf8_lossy(&output.stdout);
+    let trouble = String::from_utf8_lossy(&output.stderr);
     assert!(output.status.success(), "{trouble}");
     assert_eq!(told, "", "`make setup` has installed everything");
 }

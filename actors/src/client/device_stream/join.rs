@@ -113,7 +113,8 @@ impl HubClient {
     }
 
     async fn open_pipe(&self, host: Slot, peer: String) -> Result<StreamPipe, HubError> {
-        let (context, slot) = (&self.context, host.number);
+        let context = &self.context;
+        let slot = host.number;
         if host.node == context.cluster.me() {
             let (ours, pipe) = StreamPipe::pair();
             context.streams.hosted.arrive(slot, Arrival { pipe, peer });
@@ -158,7 +159,8 @@ impl HostedStream {
 
     /// Waits for the second end and returns the pipe to it. Futures from any later call never resolve.
     pub fn second_end(&mut self) -> impl Future<Output = StreamPipe> + Send + use<> {
-        let (state, side) = (Arc::clone(&self.state), self.side.other());
+        let state = Arc::clone(&self.state);
+        let side = self.side.other();
         let arrival = self.slot.arrival.take();
         async move {
             if let Some(arrival) = arrival

@@ -78,13 +78,15 @@ impl HubClient {
     }
 
     async fn negotiate_stream(&self, call: StreamCall) -> Result<Option<StreamTicket>, HubError> {
-        let (context, begun) = (&self.context, Instant::now());
+        let context = &self.context;
+        let begun = Instant::now();
         self.home(&call.target)?;
         if !self.has_streams() {
             let reason = "device streams cannot be used before the cluster's upgrade is finished";
             return Err(HubError::new(ErrorCode::GenericConflict, reason));
         }
-        let (me, now) = (context.cluster.me(), context.cluster.clock().now());
+        let me = context.cluster.me();
+        let now = context.cluster.clock().now();
         let device = call.target.device.clone();
         let reservation = Reservation {
             context: Arc::clone(context),

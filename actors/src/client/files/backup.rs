@@ -19,7 +19,8 @@ impl HubClient {
     /// Suspends garbage collection of file contents on all reachable nodes, so that a backup finds every file that its
     /// rows reference. Another call with the same `id` replaces the hold; a zero `duration` releases it.
     pub async fn hold_files(&self, id: u64, duration: Duration) {
-        let (context, request) = (&self.context, HoldFiles { id, duration });
+        let context = &self.context;
+        let request = HoldFiles { id, duration };
         let nodes = context
             .nodes()
             .into_iter()

@@ -28,13 +28,15 @@ impl HubClient {
         if !self.context.has_documents() {
             return Ok(None);
         }
-        let (settings, seed) = (self.file_settings(), random::draw()?);
+        let settings = self.file_settings();
+        let seed = random::draw()?;
         let request = ChangeFiles(FileCommand::LockNotification(LockFileNotification {
             seed,
             duration: settings.notification_lock,
             max_deliveries: settings.max_notification_deliveries,
         }));
-        let (count, first) = (self.partition_count(), self.context.next_feedback_turn());
+        let count = self.partition_count();
+        let first = self.context.next_feedback_turn();
         let mut result = Ok(None);
         for turn in 0..count {
             let partition = PartitionId((first % count + turn) % count);

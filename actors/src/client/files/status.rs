@@ -97,7 +97,8 @@ impl HubClient {
             });
         let mut incomplete = join_all(checks).await;
         incomplete.retain(|replica| replica.missing != Some(MissingFiles::default()));
-        let (routing, settings) = (self.routing(), self.file_settings());
+        let routing = self.routing();
+        let settings = self.file_settings();
         let endpoint = routing.document.endpoints.named(&settings.object_store);
         let mut totals: FileTotals = usage.iter().map(|one| one.totals).sum();
         if settings.object_store.is_empty() {

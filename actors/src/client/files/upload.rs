@@ -178,7 +178,8 @@ impl HubClient {
         device: Option<DeviceId>,
     ) -> Result<OpenUpload, FileError> {
         self.context.files.store()?;
-        let (partition, settings) = (self.partition_of_file(&name)?, self.file_settings());
+        let partition = self.partition_of_file(&name)?;
+        let settings = self.file_settings();
         if self.check_room(partition, &settings, false).await.is_err() {
             self.check_room(partition, &settings, true).await?;
         }
@@ -212,16 +213,15 @@ impl HubClient {
         settings: &FileStoreSettings,
         is_fresh: bool,
     ) -> Result<(), FileRefusal> {
-        let (usage, limit) = (
-            self.file_usage(is_fresh).await,
-            settings.max_total_size.bytes(),
-        );
+        let usage = self.file_usage(is_fresh).await;
+        let limit = settings.max_total_size.bytes();
         if usage.is_disk_full(partition) {
             return Err(FileRefusal::NoSpace);
         }
-        match usage.local_bytes(None) < limit {
-            true => Ok(()),
-            false => Err(FileRefusal::QuotaExceeded(limit)),
+        if usage.local_bytes(None) < limit {
+            Ok(())
+        } else {
+            Err(FileRefusal::QuotaExceeded(limit))
         }
     }
 }
@@ -248,10 +248,8 @@ impl OpenUpload {
         id: BlockId,
         body: FileBody<impl Stream<Item = io::Result<Bytes>>>,
     ) -> Result<Block, FileError> {
-        let (store, room) = (
-            self.hub.context.files.store()?,
-            self.room(body.length).await?,
-        );
+        let store = self.hub.context.files.store()?;
+        let room = self.room(body.length).await?;
         let expect = self.expect(room, body.md5);
         let block = store.put_block(self.partition, self.upload.id, id, body.bytes, expect);
         Box::pin(block).await.map_err(|error| room.explain(error))
@@ -268,8 +266,10 @@ impl OpenUpload {
         condition: FileCondition,
     ) -> Result<StoredFile, FileError> {
         self.check(&headers, condition)?;
-        let (store, room) = (self.hub.context.files.store()?, self.room(None).await?);
-        let (upload, give_up) = (&self.upload, Instant::now() + ELECTION_TIMEOUT);
+        let store = self.hub.context.files.store()?;
+        let room = self.room(None).await?;
+        let upload = &self.upload;
+        let give_up = Instant::now() + ELECTION_TIMEOUT;
         let content = loop {
             let listed = store.put_list(
                 self.partition,
@@ -311,10 +311,8 @@ impl OpenUpload {
         condition: FileCondition,
     ) -> Result<FileContent, FileError> {
         self.check(headers, condition)?;
-        let (store, room) = (
-            self.hub.context.files.store()?,
-            self.room(body.length).await?,
-        );
+        let store = self.hub.context.files.store()?;
+        let room = self.room(body.length).await?;
         let expect = self.expect(room, body.md5);
         let written = store.put_whole(self.partition, self.upload.id, body.bytes, expect);
         let (content, block) = Box::pin(written)
@@ -329,11 +327,12 @@ impl OpenUpload {
         if headers.size() > MAX_FILE_HEADER_BYTES {
             return Err(FileRefusal::HeadersTooLarge);
         }
-        match condition == FileCondition::Absent
+        if condition == FileCondition::Absent
             && !condition.allows(self.file(), Some(self.upload.id))
         {
-            true => Err(FileRefusal::AlreadyExists),
-            false => Ok(()),
+            Err(FileRefusal::AlreadyExists)
+        } else {
+            Ok(())
         }
     }
 
@@ -343,10 +342,8 @@ impl OpenUpload {
             return Err(FileRefusal::Finished);
         }
         let settings = self.hub.file_settings();
-        let (largest, total) = (
-            settings.max_file_size.bytes(),
-            settings.max_total_size.bytes(),
-        );
+        let largest = settings.max_file_size.bytes();
+        let total = settings.max_total_size.bytes();
         let replaced = self.file().filter(|file| file.object.is_none());
         let replaced = replaced.map_or(0, |file| file.content.size);
         let free = async |is_fresh| {
@@ -357,14 +354,15 @@ impl OpenUpload {
         if length.is_some_and(|length| length > bytes) {
             bytes = free(true).await;
         }
-        let (bytes, refusal) =
-            match bytes < largest && length.is_none_or(|length| length <= largest) {
-                true => (bytes, FileRefusal::QuotaExceeded(total)),
-                false => (largest, FileRefusal::TooLarge(largest)),
-            };
-        match length.is_none_or(|length| length <= bytes) {
-            true => Ok(Room { bytes, refusal }),
-            false => Err(refusal),
+        let (bytes, refusal) = if bytes < largest && length.is_none_or(|length| length <= largest) {
+            (bytes, FileRefusal::QuotaExceeded(total))
+        } else {
+            (largest, FileRefusal::TooLarge(largest))
+        };
+        if length.is_none_or(|length| length <= bytes) {
+            Ok(Room { bytes, refusal })
+        } else {
+            Err(refusal)
         }
     }
 

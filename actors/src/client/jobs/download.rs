@@ -62,7 +62,8 @@ impl Slot {
     /// Reserves bandwidth for `bytes` and returns when they may be sent, or `None` if the rate is unlimited.
     fn reserve(&self, bytes: usize, rate: u64) -> Option<Instant> {
         let time = Duration::from_micros((bytes as u64 * 1_000_000).checked_div(rate)?);
-        let (mut downloads, now) = (self.0.downloads.lock(), Instant::now());
+        let mut downloads = self.0.downloads.lock();
+        let now = Instant::now();
         let due = downloads.paced_until.unwrap_or(now).max(now);
         downloads.paced_until = Some(due + time);
         Some(due)

@@ -62,7 +62,8 @@ impl HubClient {
             link_key: random::symmetric_key()?,
         };
         if spec.end_at() <= now {
-            let (end, now) = (spec.end_at().to_iso(), now.to_iso());
+            let end = spec.end_at().to_iso();
+            let now = now.to_iso();
             return Err(invalid(format!(
                 "startTime plus maxExecutionTimeInSeconds is {end}, and has passed: the hub's time is {now}"
             )));
@@ -86,12 +87,11 @@ impl HubClient {
                 "${file:…} must stand in the desired properties: devices do not see tags",
             ));
         }
-        let (limits, hub) = (
-            self.limits(),
-            self.context
-                .link_host()
-                .ok_or_else(|| self.context.absent())?,
-        );
+        let limits = self.limits();
+        let hub = self
+            .context
+            .link_host()
+            .ok_or_else(|| self.context.absent())?;
         let token = LinkToken::new(
             &spec.link_key,
             (CATALOG, 0, Generation(0)),
@@ -103,7 +103,8 @@ impl HubClient {
             .map(|json| with_links(json, |_| Some(token.link(&hub, spec.files.first()?))));
         let [tags, desired] = [tags.as_deref(), desired.as_deref()]
             .map(|json| JobAction::patch(json, &limits).map_err(invalid));
-        let (tags, desired) = (tags?, desired?);
+        let tags = tags?;
+        let desired = desired?;
         let fits = TwinUpdate::check_merge(
             &TwinRef::NEW,
             tags.as_ref(),

@@ -43,10 +43,8 @@ impl HubClient {
     /// 404002 for a job that is gone.
     pub async fn update_transfer(&self, mut job: TransferJob) -> Result<TransferJob, HubError> {
         job.revision += 1;
-        let (job, max_active) = (
-            Box::new(job),
-            self.context.stored::<JobSettings>().max_active_jobs,
-        );
+        let job = Box::new(job);
+        let max_active = self.context.stored::<JobSettings>().max_active_jobs;
         match self
             .change_catalog(CatalogCommand::PutTransfer { job, max_active })
             .await?

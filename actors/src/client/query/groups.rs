@@ -45,7 +45,9 @@ impl Running<'_> {
             .try_for_each(|()| ready(Ok(())))
             .await?;
         let groups = groups.into_inner();
-        let (order, columns, limit) = (self.program.order.clone(), columns.to_vec(), self.limit);
+        let order = self.program.order.clone();
+        let columns = columns.to_vec();
+        let limit = self.limit;
         let count = groups.by_key.len();
         let page = move || page(groups, &order, &columns, beyond.as_ref(), limit);
         offload::run(count, page).await?
@@ -96,7 +98,9 @@ fn page(
         placed.retain(|(place, _)| place.compare(beyond, &descending).is_gt());
     }
     placed.sort_unstable_by(|(one, _), (other, _)| one.compare(other, &descending));
-    let (mut rows, mut bytes, mut last) = (Vec::new(), 0, None);
+    let mut rows = Vec::new();
+    let mut bytes = 0;
+    let mut last = None;
     for (place, group) in placed {
         if rows.len() >= limit || bytes >= PAGE_BYTES as usize {
             return Ok(Gathered {

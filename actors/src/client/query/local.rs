@@ -37,9 +37,10 @@ impl LocalQuery {
         partitions: &[PartitionId],
     ) -> LocalQuery {
         let hub = &client.context.hub;
-        let replicas = match inline::is_eligible(text, program) {
-            true => hub.caught_up_replicas(partitions, CATCH_UP_TIMEOUT).await,
-            false => None,
+        let replicas = if inline::is_eligible(text, program) {
+            hub.caught_up_replicas(partitions, CATCH_UP_TIMEOUT).await
+        } else {
+            None
         };
         LocalQuery {
             context: Arc::clone(&client.context),

@@ -98,7 +98,8 @@ struct Bounds {
 
 impl Bounds {
     async fn first_of(&self, one: Part, other: Part) -> Result<Part, HubError> {
-        let (bounds, count) = (self.clone(), one.rows.len() + other.rows.len());
+        let bounds = self.clone();
+        let count = one.rows.len() + other.rows.len();
         offload::run(count, move || bounds.merge(one, other)).await
     }
 

@@ -68,7 +68,8 @@ impl Running<'_> {
             let looked = asked.into_iter().enumerate().map(|(index, partition)| {
                 let after = if index == 0 { after.take() } else { None };
                 let is_over = {
-                    let (finds, deadline) = (&finds, &deadline);
+                    let finds = &finds;
+                    let deadline = &deadline;
                     move |rows| deadline.is_over(Instant::now(), finds.up_to(index, rows))
                 };
                 self.scan_partition(&local, partition, after, wanted, is_over)

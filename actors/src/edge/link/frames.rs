@@ -49,7 +49,8 @@ impl<R: LinkRecord> Frames<R> {
 
     /// Packs records into new frames, in order. Records of closed sessions go to `cancel`.
     pub(super) fn pack(&mut self, records: impl Iterator<Item = R>, mut cancel: impl FnMut(R)) {
-        let (mut frame, mut bytes) = (Vec::new(), 0);
+        let mut frame = Vec::new();
+        let mut bytes = 0;
         for record in records {
             if record.is_session_closed() {
                 cancel(record);

@@ -167,9 +167,10 @@ impl<R: LinkRecord> LinkMachine<R> {
             .iter()
             .any(|message| matches!(message, LinkMessage::Confirm));
         self.pack_messages(messages);
-        match must_reattach {
-            true => self.begin_outage(now),
-            false => self.exchange_from(sent),
+        if must_reattach {
+            self.begin_outage(now)
+        } else {
+            self.exchange_from(sent)
         }
     }
 
@@ -217,7 +218,8 @@ impl<R: LinkRecord> LinkMachine<R> {
 
     fn end_outage(&mut self, now: Instant) {
         if let Some(since) = self.broken_since.take() {
-            let (took, unanswered) = (now - since, self.unanswered.len());
+            let took = now - since;
+            let unanswered = self.unanswered.len();
             self.effects
                 .push(LinkEffect::ReportRecovery { took, unanswered });
         }

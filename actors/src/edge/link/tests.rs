@@ -98,7 +98,8 @@ fn queued(sizes: &[usize]) -> LinkEvent<Record> {
 }
 
 fn reattach(seconds: u64) -> LinkAction {
-    let (leader, timeout) = (LEADER, Duration::from_secs(seconds));
+    let leader = LEADER;
+    let timeout = Duration::from_secs(seconds);
     Reattach { leader, timeout }
 }
 
@@ -233,7 +234,8 @@ fn only_the_records_that_an_answer_lists_are_rejected() {
 #[test]
 fn records_of_a_closed_session_are_neither_sent_nor_resent() {
     let doomed = record(9);
-    let (append, cancel) = (|| Append(doomed.clone()), || Cancel(doomed.clone()));
+    let append = || Append(doomed.clone());
+    let cancel = || Cancel(doomed.clone());
     let mixed = Queued(vec![append(), Append(record(1))]);
     let mut story = Story::connected();
     story.assert_rows([

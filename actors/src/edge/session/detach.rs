@@ -54,7 +54,8 @@ impl DeviceClient {
             epoch: session.epoch,
             why,
         };
-        let (identity, partition) = (session.identity.clone(), session.partition);
+        let identity = session.identity.clone();
+        let partition = session.partition;
         match send_detach(&self.context, partition, request.clone()).await {
             Ok(()) => {}
             Err(error) if error.is_transient() => {

@@ -29,7 +29,8 @@ impl DeviceClient {
         let answer = self
             .throttle_twin(session)
             .map(|()| session.reports.push(Report { expected, patch }));
-        let (devices, session) = (self.clone(), Arc::clone(session));
+        let devices = self.clone();
+        let session = Arc::clone(session);
         async move {
             let mut answer = answer?;
             let _turn = session.reports.turn.lock().await;

@@ -26,7 +26,9 @@ const CONCURRENT_COPIES: usize = 4;
 
 /// Duty: repeatedly scans for uncopied files and copies them.
 pub(crate) async fn copy_files(leadership: Leadership) {
-    let (mut cursor, mut backoff, mut has_failed) = (ETag(0), POLL_INTERVAL, false);
+    let mut cursor = ETag(0);
+    let mut backoff = POLL_INTERVAL;
+    let mut has_failed = false;
     loop {
         let settings = leadership.context.stored::<FileStoreSettings>();
         let page = next_page(&leadership, &settings, cursor).await;
@@ -161,7 +163,8 @@ fn internal(error: impl std::fmt::Display) -> Failure {
 fn note_failure(leadership: &Leadership, failure: &Failure) {
     let mut noted = leadership.state.copy_failure.lock();
     if noted.is_none() {
-        let (hub, partition) = (leadership.context.hub.label(), leadership.partition());
+        let hub = leadership.context.hub.label();
+        let partition = leadership.partition();
         tracing::warn!(%hub, %partition, reason = failure.reason, "cannot copy files to the object store; they stay on the nodes until it works");
     }
     let since = noted.as_ref().map_or(leadership.now(), |(since, _)| *since);
@@ -170,7 +173,8 @@ fn note_failure(leadership: &Leadership, failure: &Failure) {
 
 fn note_recovery(leadership: &Leadership) {
     if leadership.state.copy_failure.lock().take().is_some() {
-        let (hub, partition) = (leadership.context.hub.label(), leadership.partition());
+        let hub = leadership.context.hub.label();
+        let partition = leadership.partition();
         tracing::info!(%hub, %partition, "copies to the object store no longer fail");
     }
 }

@@ -33,7 +33,8 @@ struct Published(Option<FileMetrics>);
 
 /// Duty: sweeps once a second.
 pub(crate) async fn sweep_files(leadership: Leadership) {
-    let (mut cursors, mut published) = (Cursors::default(), Published(None));
+    let mut cursors = Cursors::default();
+    let mut published = Published(None);
     loop {
         tokio::time::sleep(SWEEP_INTERVAL).await;
         if let Err(refused) = sweep(&leadership, &mut cursors, &mut published).await {
@@ -81,7 +82,8 @@ async fn expire_uploads(
     cursor: &mut Timestamp,
 ) -> Result<(), Refused> {
     loop {
-        let (from, now) = (*cursor, leadership.now());
+        let from = *cursor;
+        let now = leadership.now();
         let (uploads, has_spent) = leadership
             .read(move |reader| {
                 let has_spent =
@@ -107,7 +109,8 @@ async fn delete_older(
     before: Timestamp,
     cursor: &mut ETag,
 ) -> Result<(), Refused> {
-    let (mut after, mut is_contiguous) = (*cursor, true);
+    let mut after = *cursor;
+    let mut is_contiguous = true;
     loop {
         let mut old = leadership
             .read(move |reader| reader.files_after(after, BATCH))

@@ -186,7 +186,8 @@ impl Coordinator {
 
     /// Removes jobs past the history retention, except those whose failed targets an active job retries.
     async fn forget_history(&self) -> Result<(), Refused> {
-        let (leadership, context) = (&self.leadership, &self.leadership.context);
+        let leadership = &self.leadership;
+        let context = &self.leadership.context;
         if !leadership.may_drop_by_age() {
             return Ok(());
         }
@@ -231,7 +232,9 @@ impl Coordinator {
     }
 
     fn log(&self, before: &Job, after: &Job) {
-        let (hub, job, counts) = (self.leadership.context.hub.label(), &after.id, after.counts);
+        let hub = self.leadership.context.hub.label();
+        let job = &after.id;
+        let counts = after.counts;
         match &after.reason {
             Some(reason) if before.reason.is_none() => {
                 rollout_halted(&hub);

@@ -69,10 +69,8 @@ fn find(
     identity: &Identity,
 ) -> Result<Option<(JobShare, JobSpec, TargetRecord)>, Refused> {
     let reader = leadership.reader();
-    let (share, spec) = (
-        reader.job_share(id).map_err(damaged)?,
-        reader.job_share_spec(id).map_err(damaged)?,
-    );
+    let share = reader.job_share(id).map_err(damaged)?;
+    let spec = reader.job_share_spec(id).map_err(damaged)?;
     let record = reader.target_record(id, identity).map_err(damaged)?;
     Ok(share
         .zip(spec)

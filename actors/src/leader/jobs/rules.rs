@@ -106,7 +106,8 @@ impl Rules {
 
     /// Decides the next step of an unfinished target. This runner must have no call in flight to it.
     pub(super) fn decide(&self, moment: &Moment, target: &Target<'_>) -> Decision {
-        let (record, mode) = (target.record, moment.share.directive.mode);
+        let record = target.record;
+        let mode = moment.share.directive.mode;
         if let TargetState::Calling { .. } = record.state {
             let reason = "the partition's leader changed during the call";
             return Decision::Step(self.after_call(
@@ -324,10 +325,8 @@ impl Rules {
                 (now.as_secs() / 60 + 1) * 60,
             ))),
             None => {
-                let (path, value) = (
-                    window.time_zone_tag.as_deref().unwrap_or_default(),
-                    serde_json::json!(tag),
-                );
+                let path = window.time_zone_tag.as_deref().unwrap_or_default();
+                let value = serde_json::json!(tag);
                 let reason = format!(
                     "{path} is {:.80}: expected an IANA name such as Europe/Berlin",
                     value.to_string()
@@ -392,20 +391,19 @@ impl Rules {
             .session
             .is_some_and(|one| !is_method || one.channels.contains(Channel::Methods));
         let was_offline = target.record.attempts == 0 && self.spec.needs_connection() && !is_online;
-        target
-            .record
-            .error
-            .clone()
-            .unwrap_or_else(|| match was_offline {
-                true => TargetError::new(
+        target.record.error.clone().unwrap_or_else(|| {
+            if was_offline {
+                TargetError::new(
                     TargetFault::DeviceNotOnline,
                     "the device was not online before the job's time limit",
-                ),
-                false => TargetError::new(
+                )
+            } else {
+                TargetError::new(
                     TargetFault::TimedOut,
                     "the job reached its time limit first",
-                ),
-            })
+                )
+            }
+        })
     }
 }
 

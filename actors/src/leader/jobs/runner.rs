@@ -93,7 +93,8 @@ pub(crate) async fn run_shares(leadership: Leadership) {
 }
 
 async fn run_share(leadership: Leadership, share: JobShare) {
-    let (id, number) = (share.id.clone(), share.number);
+    let id = share.id.clone();
+    let number = share.number;
     let result = async { Runner::open(leadership.clone(), share).await?.run().await }.await;
     leadership.state.jobs.demand.lock().remove(&number);
     if let Err(refused) = result {
@@ -194,7 +195,8 @@ impl Runner {
             self.want_all_passes();
         }
         if let Some(after) = self.joining.next_page(true).filter(|_| mode.is_open()) {
-            let (begun, cursor) = (Instant::now(), self.select(after, false).await?);
+            let begun = Instant::now();
+            let cursor = self.select(after, false).await?;
             self.joining.advance(cursor, begun);
             has_worked = true;
         }
@@ -213,7 +215,8 @@ impl Runner {
 
     /// Adds a page of targets and returns the next cursor. Only the initial selection persists its cursor.
     async fn select(&mut self, after: Vec<u8>, is_first: bool) -> Result<Option<Vec<u8>>, Refused> {
-        let (rules, id) = (Arc::clone(&self.rules), self.share.id.clone());
+        let rules = Arc::clone(&self.rules);
+        let id = self.share.id.clone();
         let page = self.leadership.read(move |reader| {
             let (mut found, cursor) = rules.selection.page(reader, &after)?;
             found
@@ -248,15 +251,15 @@ impl Runner {
 
     /// Examines the running targets that are due, or else a page of a pass over all of them.
     async fn examine_running(&mut self) -> Result<bool, Refused> {
-        let (id, limit, now) = (
-            self.share.id.clone(),
-            self.capacity(),
-            self.leadership.now(),
-        );
+        let id = self.share.id.clone();
+        let limit = self.capacity();
+        let now = self.leadership.now();
         if limit == 0 || self.share.counts.running == 0 {
             return Ok(false);
         }
-        let (pass, from, begun) = (self.running.next_page(false), self.due_from, Instant::now());
+        let pass = self.running.next_page(false);
+        let from = self.due_from;
+        let begun = Instant::now();
         let is_pass = pass.is_some();
         let page = self.leadership.read(move |reader| match pass {
             Some(after) => {
@@ -274,11 +277,9 @@ impl Runner {
     }
 
     async fn examine_pending(&mut self) -> Result<bool, Refused> {
-        let (id, limit, now) = (
-            self.share.id.clone(),
-            self.capacity(),
-            self.leadership.now(),
-        );
+        let id = self.share.id.clone();
+        let limit = self.capacity();
+        let now = self.leadership.now();
         self.pending.is_wanted |= self.look_again_at.take_if(|at| *at <= now).is_some();
         let is_open = self.share.directive.mode.is_open();
         let is_blocked =

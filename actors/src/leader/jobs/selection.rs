@@ -66,10 +66,8 @@ impl ServeAtLeader for PreviewTargets {
             desired,
             after,
         } = self;
-        let (selection, limits) = (
-            Selection::new(targets, source)?,
-            (&leadership.context.limits()).into(),
-        );
+        let selection = Selection::new(targets, source)?;
+        let limits = (&leadership.context.limits()).into();
         leadership.barrier().await?;
         let counted = leadership.read(move |reader| {
             let (targets, cursor) = selection.page(reader, &after)?;

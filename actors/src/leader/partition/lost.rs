@@ -56,10 +56,12 @@ async fn detach_batch(
     edge: NodeId,
     batch: &[EndedSession],
 ) -> Option<usize> {
-    let (context, was_reachable) = (&leadership.context, leadership.context.reaches(edge));
-    let lost = match was_reachable {
-        true => not_held(leadership, edge, batch).await?,
-        false => current(leadership, batch),
+    let context = &leadership.context;
+    let was_reachable = leadership.context.reaches(edge);
+    let lost = if was_reachable {
+        not_held(leadership, edge, batch).await?
+    } else {
+        current(leadership, batch)
     };
     let count = leadership
         .detach_all(&lost, DetachReason::GraceExpired)

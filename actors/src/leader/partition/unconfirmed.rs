@@ -72,10 +72,8 @@ impl UnconfirmedSessions {
     }
 
     fn now(&self) -> Instant {
-        let (now, late) = (
-            Instant::now(),
-            self.leadership.context.cluster.lateness().total(),
-        );
+        let now = Instant::now();
+        let late = self.leadership.context.cluster.lateness().total();
         now.checked_sub(late).unwrap_or(now)
     }
 
@@ -109,7 +107,8 @@ impl UnconfirmedSessions {
     /// Confirms an edge's sessions, and returns a close reason for each one that has ended. Sessions of an older
     /// incarnation of the edge get no grace period.
     pub(super) fn confirm(&mut self, request: &ConfirmSessions) -> Vec<Option<CloseReason>> {
-        let (edge, incarnation) = (request.node, request.incarnation);
+        let edge = request.node;
+        let incarnation = request.incarnation;
         if self.leadership.context.reaches(edge) {
             self.unheard.remove(&edge);
         }

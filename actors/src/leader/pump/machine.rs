@@ -101,9 +101,10 @@ impl DeliveryPump {
             }
             PumpEvent::QueueEmpty => {
                 self.backlog = false;
-                match self.resyncing {
-                    true => self.reload_held(Vec::new(), LoadCause::EmptyQueue),
-                    false => self.wait(now),
+                if self.resyncing {
+                    self.reload_held(Vec::new(), LoadCause::EmptyQueue)
+                } else {
+                    self.wait(now)
                 }
             }
             PumpEvent::Locked { locked, depth } => self.on_locked(locked, depth),
@@ -156,13 +157,14 @@ impl DeliveryPump {
         locked.retain(|(_, state)| self.is_locked_for_receiver(state));
         self.backlog |= outcome.more || locked.len() < count;
         let cause = LoadCause::Locked { depth };
-        match self.resyncing {
-            true => self.reload_held(locked, cause),
-            false => PumpAction::Load(Load {
+        if self.resyncing {
+            self.reload_held(locked, cause)
+        } else {
+            PumpAction::Load(Load {
                 held_by: None,
                 locked,
                 cause,
-            }),
+            })
         }
     }
 

@@ -16,7 +16,8 @@ impl ServeAtLeader for ListMessages {
     async fn serve(self, leadership: &Leadership) -> Answer<Self> {
         leadership.barrier().await?;
         leadership.registered(&self.identity)?;
-        let (reader, most) = (leadership.reader(), self.most as usize);
+        let reader = leadership.reader();
+        let most = self.most as usize;
         let page = reader.queue(&self.identity, self.after, most, PAGE_BYTES);
         page.map_err(damaged)
     }
@@ -26,7 +27,8 @@ impl ServeAtLeader for ListDeadLetters {
     async fn serve(self, leadership: &Leadership) -> Answer<Self> {
         leadership.barrier().await?;
         leadership.registered(&self.identity)?;
-        let (reader, most) = (leadership.reader(), self.most as usize);
+        let reader = leadership.reader();
+        let most = self.most as usize;
         let page = reader.dead_letters(&self.identity, self.after, most, PAGE_BYTES);
         page.map_err(damaged)
     }

@@ -28,7 +28,8 @@ pub(crate) async fn sweep_expired(leadership: Leadership) {
 
 async fn sweep_once(leadership: &Leadership, swept_until: &mut Timestamp) -> Result<(), Refused> {
     loop {
-        let (from, now) = (*swept_until, leadership.now());
+        let from = *swept_until;
+        let now = leadership.now();
         if !is_due(leadership, from, now).map_err(damaged)? {
             // The watermark follows a clock that was set back, because new expiries do, too.
             *swept_until = now.saturating_sub(CLOCK_OVERLAP);

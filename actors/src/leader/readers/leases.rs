@@ -68,7 +68,8 @@ impl LeaseRegistry {
         now: Instant,
     ) -> Result<(LeaseStamp, Vec<Evicted>), LeaseDenial> {
         self.note_contact(node, now);
-        let (most, next) = (self.most, self.granted + 1);
+        let most = self.most;
+        let next = self.granted + 1;
         let leases = self.groups.entry(claim.group.clone()).or_default();
         if let Some(lease) = leases.iter().find(|lease| lease.is(node, claim.number)) {
             return Ok((lease.stamp, Vec::new()));

@@ -123,7 +123,9 @@ async fn apply_entry(
     let outcomes = leadership
         .propose_many(commands.into_iter().map(BulkCommand))
         .await?;
-    let (mut ended, mut changed, mut failures) = (Vec::new(), Vec::new(), Vec::new());
+    let mut ended = Vec::new();
+    let mut changed = Vec::new();
+    let mut failures = Vec::new();
     for (outcome, (at, disables)) in outcomes.into_iter().zip(items) {
         match outcome {
             Ok(BulkOutcome::Created) => {}
@@ -174,7 +176,8 @@ async fn prepare(
 
 /// How many commands go into each entry.
 fn entry_lengths(costs: &[usize]) -> Vec<usize> {
-    let (mut lengths, mut cost) = (Vec::new(), 0);
+    let mut lengths = Vec::new();
+    let mut cost = 0;
     for next in costs {
         cost += next;
         match lengths.last_mut() {
@@ -195,7 +198,9 @@ fn without_refused_ids(
     leadership: &Leadership,
     operations: Vec<BulkOperation>,
 ) -> Result<Sorted, Refused> {
-    let (mut indexes, mut valid, mut failures) = (Vec::new(), Vec::new(), Vec::new());
+    let mut indexes = Vec::new();
+    let mut valid = Vec::new();
+    let mut failures = Vec::new();
     for (at, operation) in (0..).zip(operations) {
         match refused_id(leadership, &operation, &valid)? {
             Some(reason) => failures.push((

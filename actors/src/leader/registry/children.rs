@@ -21,7 +21,8 @@ impl ServeAtLeader for ListChildren {
     async fn serve(self, leadership: &Leadership) -> Answer<Self> {
         await_child_index(leadership).await?;
         let views = leadership.read(move |reader| {
-            let (prefix, mut views) = (Key::of_child(&self.scope, None), Vec::new());
+            let prefix = Key::of_child(&self.scope, None);
+            let mut views = Vec::new();
             let after = self
                 .after
                 .map(|child| Key::of_child(&self.scope, Some(&child)).bytes);

@@ -41,14 +41,16 @@ impl Lane {
         );
         self.metrics.failures.increment(1);
         if !is_only_slow && self.may_log(Notice::Failure) {
-            let (reason, is_urgent) = (&failure.reason, self.is_near_retention().await);
+            let reason = &failure.reason;
+            let is_urgent = self.is_near_retention().await;
             self.record_operation("endpointUnhealthy", Some(reason));
-            match is_urgent {
-                true => tracing::error!(
+            if is_urgent {
+                tracing::error!(
                     reason,
                     "the endpoint fails, and its oldest message has used up half of its retention"
-                ),
-                false => tracing::warn!(reason, "the endpoint fails; its messages wait"),
+                )
+            } else {
+                tracing::warn!(reason, "the endpoint fails; its messages wait")
             }
         }
         // A new message ends the backoff early: it may prove the endpoint healthy, and must not wait for refused ones.

@@ -92,18 +92,17 @@ async fn running(leadership: &Leadership, id: LaneId) -> Result<StoredLane, Refu
 
 impl ServeAtLeader for SkipEvent {
     async fn serve(self, leadership: &Leadership) -> Answer<Self> {
-        let (table, record) = (
-            &leadership.state.lanes,
-            running(leadership, self.lane).await?.record,
-        );
+        let table = &leadership.state.lanes;
+        let record = running(leadership, self.lane).await?.record;
         if !record
             .set_aside
             .iter()
             .any(|letter| letter.sequence == self.sequence)
         {
             if !(record.next..leadership.reader().bounds().next).contains(&self.sequence) {
-                let (partition, sequence, next) =
-                    (leadership.partition(), self.sequence, record.next);
+                let partition = leadership.partition();
+                let sequence = self.sequence;
+                let next = record.next;
                 let reason = format!(
                     "event {partition}-{sequence} does not wait for the endpoint, which is at {partition}-{next}"
                 );

@@ -91,7 +91,8 @@ impl Lane {
         span: &mut Span,
         settings: &FileSettings,
     ) -> Result<Option<u64>, Failure> {
-        let (mut at, mut count) = (span.seal.first, 0);
+        let mut at = span.seal.first;
+        let mut count = 0;
         while at < span.seal.end || span.open_until.is_some() {
             if at >= span.seal.end {
                 span.wait().await;

@@ -48,8 +48,10 @@ pub(super) struct Sent {
 impl Lane {
     /// Sends a page; or, while the endpoint refuses everything, up to [`MAX_PROBES`] messages.
     pub(super) async fn forward(&mut self) -> Result<(), Failure> {
-        let (began, end) = (Instant::now(), self.leadership.reader().bounds().next);
-        let (mut round, mut from) = (Round::default(), self.place());
+        let began = Instant::now();
+        let end = self.leadership.reader().bounds().next;
+        let mut round = Round::default();
+        let mut from = self.place();
         if let Some(doubt) = self.doubt.filter(|doubt| doubt.probed_to > from) {
             let Some(refusal) = self.retry_first_refused(doubt).await? else {
                 return Ok(());
@@ -166,7 +168,8 @@ impl Lane {
     }
 
     fn blames_messages(&self, doubt: Doubt) -> impl Future<Output = bool> + use<> {
-        let (leadership, id) = (self.leadership.clone(), self.id);
+        let leadership = self.leadership.clone();
+        let id = self.id;
         let own_success = self.inspect(|record| record.last_success_at);
         async move {
             let others = peers::of(&leadership, id).await;
@@ -186,7 +189,9 @@ impl Lane {
         }
         let offered = self.count_fitting(&pending[..pending.len().min(self.window.size())]);
         let was_connected = self.sink.is_some();
-        let (mut sent, mut attempted, mut again) = (Sent::default(), 0, Vec::new());
+        let mut sent = Sent::default();
+        let mut attempted = 0;
+        let mut again = Vec::new();
         let verdicts = self
             .send(&pending[..offered])
             .await

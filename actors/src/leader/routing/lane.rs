@@ -80,7 +80,8 @@ impl Lane {
         routing: &HubRouting,
         destination: Destination,
     ) -> Self {
-        let (hub, endpoint) = (&destination.hub, &destination.endpoint.name);
+        let hub = &destination.hub;
+        let endpoint = &destination.endpoint.name;
         Self {
             selector: Arc::new(Selector::new(&routing.document, endpoint, hub.short())),
             metrics: LaneMetrics::new(hub.as_str(), endpoint, destination.partition),
@@ -241,7 +242,8 @@ impl Lane {
     }
 
     async fn connect(&mut self) -> Result<Box<dyn Sink>, Failure> {
-        let (context, limit) = (&self.leadership.context, self.timeout());
+        let context = &self.leadership.context;
+        let limit = self.timeout();
         let Some(connector) = &context.node.connector else {
             return Err(Failure::new(
                 FailureKind::InternalError,
@@ -260,9 +262,10 @@ impl Lane {
     }
 
     pub(super) fn timeout(&self) -> Duration {
-        match self.destination.kind.writes_files() {
-            true => FILE_TIMEOUT,
-            false => SINK_TIMEOUT,
+        if self.destination.kind.writes_files() {
+            FILE_TIMEOUT
+        } else {
+            SINK_TIMEOUT
         }
     }
 
@@ -310,10 +313,8 @@ impl Lane {
     }
 
     pub(super) fn dead_letter(&mut self, message: &RoutedMessage, reason: &str) {
-        let (reason, now) = (
-            self.destination.endpoint.redact(reason),
-            self.leadership.now(),
-        );
+        let reason = self.destination.endpoint.redact(reason);
+        let now = self.leadership.now();
         self.settled.insert(message.sequence);
         self.metrics.set_aside.increment(1);
         self.record_operation("messageDeadLettered", Some(&reason));
@@ -322,7 +323,8 @@ impl Lane {
             .lanes
             .add_dead_letter(self.id, message.sequence, reason.clone(), now);
         if self.may_log(Notice::DeadLetter) {
-            let (event, identity) = (message.id(), &message.sender);
+            let event = message.id();
+            let identity = &message.sender;
             tracing::warn!(event, %identity, reason, "the endpoint can never take a message, which is set aside");
         }
     }

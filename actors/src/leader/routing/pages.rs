@@ -100,7 +100,8 @@ impl Page {
             covers: self.covers.start.max(wanted.start)..self.covers.end.min(wanted.end),
             ..Selection::default()
         };
-        let (reads_twin, mut twins) = (selector.reads_twin(), HashMap::new());
+        let reads_twin = selector.reads_twin();
+        let mut twins = HashMap::new();
         let mut bytes = 0;
         for message in self
             .messages

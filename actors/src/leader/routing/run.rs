@@ -29,9 +29,10 @@ impl Lane {
         let deliver = async move {
             loop {
                 self.wait_for_events().await;
-                let delivered = match is_paused {
-                    true => self.wait_while_paused().await,
-                    false => self.deliver(files.as_ref()).await,
+                let delivered = if is_paused {
+                    self.wait_while_paused().await
+                } else {
+                    self.deliver(files.as_ref()).await
                 };
                 if let Err(failure) = delivered {
                     self.back_off(failure).await;

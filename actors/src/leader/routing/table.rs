@@ -40,7 +40,8 @@ pub(super) struct Control {
 impl LaneTable {
     /// Adds a worker's record. If it exists, only its routing version is updated.
     pub(super) fn admit(&self, lane: StoredLane) {
-        let (id, routing) = (lane.id, lane.routing);
+        let id = lane.id;
+        let routing = lane.routing;
         self.lanes
             .lock()
             .entry(id)

@@ -28,9 +28,10 @@ impl Window {
     }
 
     pub(super) fn grow(&mut self) {
-        self.size = match self.size < self.threshold {
-            true => (self.size * 2).min(self.threshold),
-            false => (self.size + 1 + self.size / 16).min(MAX_MESSAGES),
+        self.size = if self.size < self.threshold {
+            (self.size * 2).min(self.threshold)
+        } else {
+            (self.size + 1 + self.size / 16).min(MAX_MESSAGES)
         };
     }
 

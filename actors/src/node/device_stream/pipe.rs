@@ -37,7 +37,8 @@ pub enum PipeEnd {
 impl StreamPipe {
     /// Both sides of a pipe within this node, which holds one message in each direction.
     pub fn pair() -> (StreamPipe, StreamPipe) {
-        let (forth, back) = (mpsc::channel(1), mpsc::channel(1));
+        let forth = mpsc::channel(1);
+        let back = mpsc::channel(1);
         let side = |sender, receiver| StreamPipe {
             sender: PipeSender(Carrier::Local(sender)),
             receiver: PipeReceiver(Carrier::Local(receiver)),

@@ -94,7 +94,8 @@ impl Rendezvous {
 
     /// Redeems a token. The error is the reason of the refusal.
     pub(crate) fn claim(&self, claim: &ClaimStream) -> Result<Claimed, String> {
-        let (id, side) = (claim.path.stream, claim.path.side);
+        let id = claim.path.stream;
+        let side = claim.path.side;
         let mut requests = self.0.lock();
         let Some(Entry {
             issued: Some(issued),
@@ -132,7 +133,8 @@ mod tests {
 
     #[tokio::test(start_paused = true)]
     async fn a_request_counts_those_before_it() {
-        let (rendezvous, now) = (Rendezvous::default(), Timestamp(1000));
+        let rendezvous = Rendezvous::default();
+        let now = Timestamp(1000);
         let [lamp, door]: [DeviceId; 2] = ["lamp", "door"].map(|id| id.parse().unwrap());
         let ids = [&lamp, &door, &lamp].map(|id| rendezvous.reserve(id.clone(), NodeId(1), now));
         let count = |id| {

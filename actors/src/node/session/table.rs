@@ -152,7 +152,8 @@ impl Sessions {
             return;
         }
         self.first_expiry.store(u64::MAX, Ordering::Release);
-        let (mut room, mut first) = (EXPIRED_AT_ONCE, u64::MAX);
+        let mut room = EXPIRED_AT_ONCE;
+        let mut first = u64::MAX;
         self.for_each(|slot| {
             let (ends_at, reason) = match slot.expiry() {
                 Some((at, AuthKind::Sas)) => (at.saturating_add(grace), CloseReason::TokenExpired),
@@ -209,7 +210,9 @@ mod tests {
     #[test]
     fn racing_connects_keep_the_newest_session() {
         const ROUNDS: u64 = 20_000;
-        let (sessions, turn, lost) = (Sessions::default(), Barrier::new(2), AtomicU32::new(0));
+        let sessions = Sessions::default();
+        let turn = Barrier::new(2);
+        let lost = AtomicU32::new(0);
         // In every round one connect is newer than the session that is there, and one is older.
         let connect = |first: u64| {
             for round in 0..ROUNDS {
@@ -231,7 +234,8 @@ mod tests {
     #[test]
     fn sessions_are_told_apart_by_partition() {
         let sessions = Sessions::default();
-        let (one, other) = (slot("a", 0, 1), slot("b", 1, 1));
+        let one = slot("a", 0, 1);
+        let other = slot("b", 1, 1);
         sessions.insert(Arc::clone(&one));
         sessions.insert(Arc::clone(&other));
         assert_eq!((sessions.len(), sessions.of(PartitionId(1)).len()), (2, 1));

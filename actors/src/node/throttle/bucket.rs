@@ -103,9 +103,10 @@ impl Bucket {
         // The other reports are up to a round old. Using this round's demand would count load that just moved here
         // twice.
         let settled = if has_waiters { own } else { own.min(earlier) };
-        self.depth = match settled + others.iter().sum::<f64>() > whole {
-            true => (self.rate / ROUNDS as f64).max(1.0),
-            false => whole,
+        self.depth = if settled + others.iter().sum::<f64>() > whole {
+            (self.rate / ROUNDS as f64).max(1.0)
+        } else {
+            whole
         };
         own as u32
     }
@@ -114,7 +115,8 @@ impl Bucket {
 impl DeviceRate {
     /// Consumes `count` operations at `per_second`, with a burst of one second. The error is the time to wait.
     pub(super) fn take(&self, count: u32, per_second: u64, now: Duration) -> Result<(), Duration> {
-        let (interval, now) = (NANOS_PER_SECOND / per_second.max(1), now.as_nanos() as u64);
+        let interval = NANOS_PER_SECOND / per_second.max(1);
+        let now = now.as_nanos() as u64;
         let latest = now + NANOS_PER_SECOND - interval;
         let next =
             |used: u64| (used <= latest).then(|| used.max(now) + interval * u64::from(count));
@@ -134,20 +136,17 @@ mod tests {
     /// Returns the operations admitted per second when three nodes get each phase's rates for 4 s. `None` is a dead
     /// node.
     fn admitted(phases: &[[Option<u32>; 3]]) -> Vec<u32> {
-        let (start, limit) = (
-            Instant::now(),
-            Limit {
-                value: 1000,
-                is_enforced: true,
-            },
-        );
+        let start = Instant::now();
+        let limit = Limit {
+            value: 1000,
+            is_enforced: true,
+        };
         let mut buckets = [0; 3].map(|_| Bucket::new(limit, 3, start));
-        let (mut seconds, mut demands) = (vec![0; 4 * phases.len()], [0.0; 3]);
+        let mut seconds = vec![0; 4 * phases.len()];
+        let mut demands = [0.0; 3];
         for step in 0..400 * phases.len() {
-            let (offered, now) = (
-                phases[step / 400],
-                start + Duration::from_millis(10 * step as u64),
-            );
+            let offered = phases[step / 400];
+            let now = start + Duration::from_millis(10 * step as u64);
             for (node, bucket) in buckets.iter_mut().enumerate() {
                 for _ in 0..offered[node].unwrap_or(0) / 100 {
                     bucket.ask(1);
@@ -192,7 +191,8 @@ mod tests {
 
     #[test]
     fn a_device_has_a_burst_of_one_second_and_then_its_rate() {
-        let (rate, now) = (DeviceRate::default(), Duration::from_secs(5));
+        let rate = DeviceRate::default();
+        let now = Duration::from_secs(5);
         assert_eq!(
             (0..20).filter(|_| rate.take(1, 10, now).is_ok()).count(),
             10

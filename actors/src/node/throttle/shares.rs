@@ -48,8 +48,10 @@ impl Usage {
 impl Context {
     /// Reloads the limits from the hub's settings and ceilings. Returns whether any limit is set.
     pub(crate) fn configure_throttle(&self) -> bool {
-        let (settings, ceilings) = (self.stored::<ThrottleSettings>(), self.stored::<Ceilings>());
-        let (values, nodes) = (serde_json::json!(settings), self.nodes().len());
+        let settings = self.stored::<ThrottleSettings>();
+        let ceilings = self.stored::<Ceilings>();
+        let values = serde_json::json!(settings);
+        let nodes = self.nodes().len();
         let mut is_on = false;
         let mut limit = |setting: &str| {
             let own = values[setting].as_u64().filter(|value| *value > 0);
@@ -80,7 +82,9 @@ impl Context {
 
     /// Recomputes this node's shares, and returns its report for the other nodes.
     pub(crate) fn end_throttle_round(&self) -> ReportDemand {
-        let (me, now, nodes) = (self.cluster.me(), Instant::now(), self.nodes().len());
+        let me = self.cluster.me();
+        let now = Instant::now();
+        let nodes = self.nodes().len();
         let day = self.cluster.clock().now().as_secs() / SECONDS_PER_DAY;
         let state = &mut *self.throttle.state.lock();
         let usage = &mut state.usage;
@@ -132,7 +136,8 @@ impl Context {
         let state = self.throttle.state.lock();
         let buckets = OperationClass::ALL.into_iter().zip(&state.buckets);
         let limits = buckets.filter_map(|(class, bucket)| {
-            let (bucket, setting) = (bucket.as_ref()?, class.setting().to_owned());
+            let bucket = bucket.as_ref()?;
+            let setting = class.setting().to_owned();
             Some((
                 setting,
                 bucket.limit.value,

@@ -137,7 +137,8 @@ impl Ledger {
         let mut times: Vec<_> = self.by_identity.values().map(|one| latest(one)).collect();
         let middle = times.len() / 2;
         let (_, median, _) = times.select_nth_unstable(middle);
-        let (median, mut surplus) = (*median, middle.max(1));
+        let median = *median;
+        let mut surplus = middle.max(1);
         self.by_identity.retain(|_, entries| {
             let goes = surplus > 0 && latest(entries) <= median;
             surplus -= usize::from(goes);
@@ -195,14 +196,16 @@ impl Entry {
 
     /// Clears the buckets that have started since the last incident.
     fn pass_to(&mut self, now: Timestamp) {
-        let (last, now) = (part(self.last_at()), part(now));
+        let last = part(self.last_at());
+        let now = part(now);
         for passed in (last + 1..=now).rev().take(BUCKETS) {
             self.recent[passed as usize % BUCKETS] = 0;
         }
     }
 
     fn last_minute(&self, now: Timestamp) -> u32 {
-        let (last, now) = (part(self.last_at()), part(now));
+        let last = part(self.last_at());
+        let now = part(now);
         let gone = now.saturating_sub(last);
         let kept = (BUCKETS as u64).saturating_sub(gone);
         (0..kept)

@@ -23,7 +23,8 @@ fn wrong_key(reason: &str) -> Incident<'_> {
 
 #[test]
 fn a_refusal_is_reported_with_its_count_times_and_last_reason() {
-    let (troubles, device) = (Troubles::default(), identity("d"));
+    let troubles = Troubles::default();
+    let device = identity("d");
     troubles.refused(&device, wrong_key("one"), after(0));
     troubles.refused(&device, wrong_key("one"), after(50));
     troubles.refused(&device, wrong_key("other"), after(70));
@@ -55,7 +56,8 @@ fn a_refusal_is_reported_with_its_count_times_and_last_reason() {
 
 #[test]
 fn transient_and_not_found_errors_are_not_recorded() {
-    let (troubles, device) = (Troubles::default(), identity("d"));
+    let troubles = Troubles::default();
+    let device = identity("d");
     for code in [
         ErrorCode::DeviceNotFound,
         ErrorCode::ModuleNotFound,
@@ -72,7 +74,8 @@ fn transient_and_not_found_errors_are_not_recorded() {
 
 #[test]
 fn two_clients_with_one_identity_are_told_apart_from_one_that_reconnects() {
-    let (troubles, device) = (Troubles::default(), identity("d"));
+    let troubles = Troubles::default();
+    let device = identity("d");
     let seen = |now| merge_troubles(troubles.of(&device, now));
     for second in 0..4 {
         troubles.taken_over(&device, after(second));

@@ -72,7 +72,8 @@ impl DesiredFeed {
     /// Adds the result of a catch-up. `more` means that it is incomplete.
     pub(crate) fn missed(&mut self, notices: Vec<(u64, Bytes)>, more: bool) {
         let last = |notices: Option<&(u64, Bytes)>| notices.map(|(version, _)| *version);
-        let (newest, known) = (last(notices.last()), last(self.missed.back()));
+        let newest = last(notices.last());
+        let known = last(self.missed.back());
         if more {
             let next = newest.max(self.at).map_or(0, |last| last.saturating_add(1));
             self.lost = self.lost.max(next);

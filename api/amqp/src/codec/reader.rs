@@ -138,7 +138,8 @@ impl<'a> Reader<'a> {
         if size > self.remaining() {
             return Err(DecodeError::Truncated);
         }
-        let (outer, inner) = (self.end, self.position + size);
+        let outer = self.end;
+        let inner = self.position + size;
         self.end = inner;
         let value = self.deeper(read)?;
         self.end = outer;

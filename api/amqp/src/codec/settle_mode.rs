@@ -35,9 +35,10 @@ impl Encode for Role {
 
 impl Decode for Role {
     fn decode(reader: &mut Reader<'_>) -> Result<Role, DecodeError> {
-        Ok(match bool::decode(reader)? {
-            true => Role::Receiver,
-            false => Role::Sender,
+        Ok(if bool::decode(reader)? {
+            Role::Receiver
+        } else {
+            Role::Sender
         })
     }
 }

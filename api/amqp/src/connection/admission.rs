@@ -73,7 +73,8 @@ mod tests {
 
     #[test]
     fn a_full_partition_holds_up_only_its_own_devices_and_skips_those_that_left() {
-        let (full, other) = (PartitionId(0), PartitionId(1));
+        let full = PartitionId(0);
+        let other = PartitionId(1);
         let device = |number: usize| format!("d{number}").parse::<Identity>().unwrap();
         let mut queue = ConnectQueue::default();
         let numbers: Vec<_> = (0..MAX_CONNECTING + 2)

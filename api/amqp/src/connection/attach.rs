@@ -143,7 +143,9 @@ impl Connection {
         kind: Kind,
         grant: Option<LinkGrant>,
     ) -> bool {
-        let (id, session, role) = (attaching.link, attaching.session, attaching.role);
+        let id = attaching.link;
+        let session = attaching.session;
+        let role = attaching.role;
         let takes_settled = attaching.snd_settle_mode == SenderSettleMode::Settled;
         let accept = Accept {
             max_message_size: Some(kind.max_message_size(role, &self.edge.limits())),

@@ -13,7 +13,8 @@ use crate::message::{self, Addressed};
 
 impl Connection {
     pub(super) fn command(&mut self, delivery: &Delivery, ids: Option<Ids>, held: Held) {
-        let (link, id) = (delivery.link, delivery.delivery);
+        let link = delivery.link;
+        let id = delivery.delivery;
         let (addressed, draft) = match message::command(&delivery.payload, ids) {
             Ok(read) => read,
             Err(refusal) => return self.outcome(link, id, Err(refusal)),

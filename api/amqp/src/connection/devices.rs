@@ -100,9 +100,10 @@ impl Connection {
             credential,
             identity: identity.clone(),
             // The name that the client dialed, for the URLs of its streams.
-            host: match edge.is_hub(&self.host) {
-                true => self.host.clone(),
-                false => edge.hub().to_string(),
+            host: if edge.is_hub(&self.host) {
+                self.host.clone()
+            } else {
+                edge.hub().to_string()
             },
             protocol: self.protocol,
             peer: self.peer.to_string(),
@@ -146,7 +147,8 @@ impl Connection {
                     self.follow_renewals(Arc::clone(&session), &token);
                 }
                 self.unproven_since = None;
-                let (peer, id) = (&self.peer, &identity);
+                let peer = &self.peer;
+                let id = &identity;
                 tracing::debug!(%peer, %id, "session attached");
                 self.watch(identity.clone(), session, None);
                 for attaching in waiting {
@@ -241,7 +243,8 @@ impl Connection {
     }
 
     fn accept_device(&mut self, identity: &Identity, node: DeviceNode, attaching: Attaching) {
-        let (id, role) = (attaching.link, attaching.role);
+        let id = attaching.link;
+        let role = attaching.role;
         let older = self
             .devices
             .get_mut(identity)
@@ -353,7 +356,8 @@ impl Connection {
         let Some(device) = self.remove_device(identity) else {
             return;
         };
-        let (peer, id) = (&self.peer, identity);
+        let peer = &self.peer;
+        let id = identity;
         tracing::info!(hub = self.hub_label(), %peer, %id, "session ended: {reason}");
         let why = error::error(&Refusal::new(reason.code(), reason.to_string()));
         for link in device.links.values() {

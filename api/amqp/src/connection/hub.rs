@@ -86,7 +86,8 @@ impl Connection {
     pub(super) fn check_same_hub(&self, host: &str) -> Result<(), Refusal> {
         match self.edge.named_exclusively(host) {
             Some(other) if self.is_bound && other.unit().id() != self.edge.unit().id() => {
-                let (own, other) = (self.edge.hub_label(), other.hub_label());
+                let own = self.edge.hub_label();
+                let other = other.hub_label();
                 let reason = format!(
                     "the connection's credentials are for another hub: {own:?}, not {other:?}"
                 );

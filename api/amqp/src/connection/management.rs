@@ -81,7 +81,8 @@ impl Connection {
         };
         // Fails only if the link is gone.
         let _ = self.engine.settle(delivery.link, delivery.delivery, state);
-        let (session, message) = (self.links.get(&delivery.link)?.session, read.ok()?);
+        let session = self.links.get(&delivery.link)?.session;
+        let message = read.ok()?;
         Some((ReplyTo::of(session, &message, held), message))
     }
 

@@ -111,7 +111,8 @@ impl Connection {
                 SaslCode::Ok
             }
             Err(refusal) => {
-                let (peer, code) = (&self.peer, refusal.code());
+                let peer = &self.peer;
+                let code = refusal.code();
                 tracing::warn!(hub = self.hub_label(), %peer, %code, "connection refused: {refusal}");
                 metrics::refused(code.name());
                 if refusal.is_transient() {
@@ -178,7 +179,8 @@ impl Connection {
 
     /// Closes the connection from this side.
     pub(super) fn close(&mut self, why: AmqpError) {
-        let (peer, condition) = (&self.peer, &why.condition);
+        let peer = &self.peer;
+        let condition = &why.condition;
         let text = why.description.as_deref().unwrap_or_default();
         tracing::info!(hub = self.hub_label(), %peer, %condition, "connection closed: {text}");
         self.engine.close(Instant::now(), Some(why));

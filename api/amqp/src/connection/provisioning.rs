@@ -38,11 +38,9 @@ impl Connection {
         waiting: Vec<Attaching>,
     ) {
         self.registrant = Some(Box::new(Registrant::Checking(waiting)));
-        let (edge, peer, address) = (
-            self.context.edge.clone(),
-            self.peer.clone(),
-            address.to_owned(),
-        );
+        let edge = self.context.edge.clone();
+        let peer = self.peer.clone();
+        let address = address.to_owned();
         self.start_work(async move {
             Done::RegistrantChecked(match DeviceAddress::parse(&address) {
                 Some(address) => Applicant::connect(&edge, address, credential, &peer).await,
@@ -121,7 +119,8 @@ impl Connection {
 
     /// Handles a provisioning request. It is settled only after it is served, so that an error can be its outcome.
     pub(super) fn on_registration_request(&mut self, delivery: &Delivery, held: Held) {
-        let (link, id) = (delivery.link, delivery.delivery);
+        let link = delivery.link;
+        let id = delivery.delivery;
         let (Some(applicant), Some(session)) = (
             self.applicant().cloned(),
             self.links.get(&link).map(|link| link.session),
@@ -214,8 +213,9 @@ fn amqp_error(refused: &Error, description: &str) -> AmqpError {
         _ => error::condition_of(refused.code()),
     };
     let error = AmqpError::new(condition, description);
-    match refused.is_transient() {
-        true => error.with_info(Map::new().symbol("retry-after", RETRY_AFTER_SECONDS.to_string())),
-        false => error,
+    if refused.is_transient() {
+        error.with_info(Map::new().symbol("retry-after", RETRY_AFTER_SECONDS.to_string()))
+    } else {
+        error
     }
 }

@@ -50,7 +50,8 @@ impl Connection {
         let wants_info = attaching
             .desired_capabilities
             .contains("com.microsoft:enable-receiver-runtime-metric");
-        let (hub, partition) = (self.edge.client().clone(), node.partition);
+        let hub = self.edge.client().clone();
+        let partition = node.partition;
         let level = number(&attaching, "com.microsoft:epoch");
         let name = name_of(&attaching).to_owned();
         self.start_work(async move {
@@ -84,7 +85,8 @@ impl Connection {
             Ok(reader) => reader,
             Err(failed) => return self.refuse(&attaching, &failed.into()),
         };
-        let (id, displaced) = (attaching.link, reader.lease.evicted());
+        let id = attaching.link;
+        let displaced = reader.lease.evicted();
         if self.accept(attaching, Kind::Events(reader), Some(grant)) {
             self.start_work(async move {
                 match displaced.await {
@@ -164,7 +166,8 @@ impl Connection {
         };
         reader.reading = true;
         let hub = self.edge.client().clone();
-        let (partition, from) = (reader.partition, reader.from);
+        let partition = reader.partition;
+        let from = reader.from;
         self.start_work(async move {
             let result = hub.follow_events(partition, from, PAGE, POLL_TIMEOUT).await;
             if result.as_ref().is_err_and(HubError::is_transient) {

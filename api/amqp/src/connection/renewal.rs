@@ -23,7 +23,8 @@ const RETRY_INTERVAL: Duration = Duration::from_millis(250);
 impl Connection {
     /// Registers a new session for renewal whenever its policy token is replaced.
     pub(super) fn follow_renewals(&mut self, session: Arc<Session>, token: &Arc<PolicyToken>) {
-        let (scope, identity) = (&token.scope, session.identity().clone());
+        let scope = &token.scope;
+        let identity = session.identity().clone();
         let newest = self.grants.policy_token(scope);
         let is_outdated = newest.is_some_and(|newest| !Arc::ptr_eq(newest, token));
         self.renewals.insert(scope, identity, session, is_outdated);
@@ -64,7 +65,8 @@ impl Connection {
             self.renewals.retry(scope, identity);
         }
         if let Some((id, refusal)) = refused.first() {
-            let (peer, sessions) = (&self.peer, refused.len());
+            let peer = &self.peer;
+            let sessions = refused.len();
             tracing::info!(
                 hub = self.hub_label(), %peer, %id, sessions,
                 "cannot renew a session with the newer token: {refusal}"
@@ -80,9 +82,10 @@ async fn renew_all(sessions: &[Weak<Arc<Session>>], token: &str) -> Vec<(Identit
     let mut running = FuturesUnordered::new();
     let mut refused = Vec::new();
     for batch in sessions.chunks(BATCH) {
-        let timeout = match running.is_empty() {
-            true => BATCH_TIMEOUT,
-            false => OVERDUE_TIMEOUT,
+        let timeout = if running.is_empty() {
+            BATCH_TIMEOUT
+        } else {
+            OVERDUE_TIMEOUT
         };
         running.extend(batch.iter().map(|session| renew(session, token)));
         let finished = async {

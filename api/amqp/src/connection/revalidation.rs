@@ -39,7 +39,8 @@ impl Connection {
         let granted = self.links.iter().filter(|(_, link)| link.grant.is_some());
         let granted: Vec<LinkId> = granted.map(|(id, _)| *id).collect();
         let mut valid = ValidTokens::default();
-        let (mut ended, mut first_refusal) = (0_usize, None);
+        let mut ended = 0_usize;
+        let mut first_refusal = None;
         for id in granted {
             let began = Instant::now();
             if let Err(refusal) = self.revalidate_link(id, &mut valid) {

@@ -30,7 +30,9 @@ impl Connection {
             return;
         }
         state.is_polling = true;
-        let (queue, hub, name) = (state.queue, self.edge.client().clone(), self.edge.hub());
+        let queue = state.queue;
+        let hub = self.edge.client().clone();
+        let name = self.edge.hub();
         self.start_work(async move {
             let result = receive(&hub, &name, queue).await;
             if matches!(result, Ok(None)) || result.as_ref().is_err_and(HubError::is_transient) {

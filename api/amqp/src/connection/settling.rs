@@ -68,7 +68,8 @@ impl Connection {
                 Some(device.session.as_ref()?.settling(lock, how).boxed())
             }
             Kind::ServiceQueue(state) => {
-                let (queue, lock) = (state.queue, state.open.remove(&token)?);
+                let queue = state.queue;
+                let lock = state.open.remove(&token)?;
                 let hub = self.edge.client().clone();
                 let settling = tokio::spawn(async move {
                     let settled = match queue {

@@ -108,7 +108,8 @@ impl Engine {
             }
             Scope::Connection => {
                 self.write_close(now, Some(fault.error.clone()));
-                let (by, error) = (Side::Server, Some(fault.error));
+                let by = Side::Server;
+                let error = Some(fault.error);
                 self.events.push_back(Event::Closed { by, error });
             }
         }

@@ -146,7 +146,8 @@ impl Session {
         let Some(link) = self.links.get_mut(&handle) else {
             return false;
         };
-        let (id, attached) = (link.id, link.is_attached());
+        let id = link.id;
+        let attached = link.is_attached();
         let LinkEnd::Sending(sending) = &mut link.end else {
             return false;
         };

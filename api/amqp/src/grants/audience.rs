@@ -16,9 +16,10 @@ pub(crate) fn on_behalf_of(token: &str, audience: &str) -> Option<Bearer> {
         return None;
     }
     // Node's SDK names the resource of its token, which is encoded as a whole.
-    let audience = match audience.contains('/') {
-        true => audience.into(),
-        false => percent_decode_str(audience).decode_utf8().ok()?,
+    let audience = if audience.contains('/') {
+        audience.into()
+    } else {
+        percent_decode_str(audience).decode_utf8().ok()?
     };
     let path = audience
         .split_once("://")

@@ -116,7 +116,8 @@ mod tests {
 
     #[test]
     fn all_tokens_that_are_put_during_a_round_share_the_next_one() {
-        let (mut renewals, scope) = (Renewals::new(), Scope::all("gateway"));
+        let mut renewals = Renewals::new();
+        let scope = Scope::all("gateway");
         renewals.insert(&scope, "a".parse().unwrap(), 'a', false);
         renewals.insert(&Scope::all("other"), "b".parse().unwrap(), 'b', false);
         renewals.mark_outdated(&scope);
@@ -133,7 +134,8 @@ mod tests {
 
     #[test]
     fn a_session_that_connected_with_an_older_token_is_renewed_alone() {
-        let (mut renewals, scope) = (Renewals::new(), Scope::all("gateway"));
+        let mut renewals = Renewals::new();
+        let scope = Scope::all("gateway");
         renewals.insert(&scope, "a".parse().unwrap(), 'a', false);
         renewals.insert(&scope, "b".parse().unwrap(), 'b', true);
         assert_eq!(sessions(&renewals.start_round(&scope).unwrap()), "b");
@@ -141,7 +143,8 @@ mod tests {
 
     #[test]
     fn a_removed_session_leaves_the_running_round_and_nothing_behind() {
-        let (mut renewals, scope) = (Renewals::new(), Scope::all("gateway"));
+        let mut renewals = Renewals::new();
+        let scope = Scope::all("gateway");
         renewals.insert(&scope, "a".parse().unwrap(), 'a', true);
         let round = renewals.start_round(&scope).unwrap();
         renewals.remove(&scope, &"a".parse().unwrap());
@@ -152,7 +155,8 @@ mod tests {
 
     #[test]
     fn a_session_whose_renewal_must_be_repeated_is_alone_in_the_next_round() {
-        let (mut renewals, scope) = (Renewals::new(), Scope::all("gateway"));
+        let mut renewals = Renewals::new();
+        let scope = Scope::all("gateway");
         renewals.insert(&scope, "a".parse().unwrap(), 'a', true);
         renewals.insert(&scope, "b".parse().unwrap(), 'b', true);
         renewals.start_round(&scope).unwrap();

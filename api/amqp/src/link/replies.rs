@@ -77,7 +77,8 @@ mod tests {
 
     #[test]
     fn an_answer_takes_the_best_link_that_is_left() {
-        let (own, other) = (SessionId::for_test(0), SessionId::for_test(1));
+        let own = SessionId::for_test(0);
+        let other = SessionId::for_test(1);
         let best_first = [
             (own, Some("a")),
             (own, Some("b")),

@@ -151,7 +151,8 @@ impl Connection {
         };
         ids.retain(|id| children.live_session(id).is_none());
         let attach = |id| {
-            let (edge, gateway) = (edge.clone(), Arc::clone(&self.session));
+            let edge = edge.clone();
+            let gateway = Arc::clone(&self.session);
             async move { edge.connect_child(&gateway, id, false).await }
         };
         let attaching: Vec<_> = ids.into_iter().map(attach).collect();

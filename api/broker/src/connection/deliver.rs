@@ -88,7 +88,8 @@ impl Connection {
     /// node stops or has lost the cluster.
     pub async fn wait(&mut self, accepts: bool) -> Result<(), Refusal> {
         let takes = accepts && self.ready.is_empty();
-        let (edge, rights) = (&self.hub.edge, &self.rights);
+        let edge = &self.hub.edge;
+        let rights = &self.rights;
         let is_live = self.replays.is_empty();
         let due_at = self.saver.as_ref().map(|saver| saver.due_at);
         let children = self
@@ -186,8 +187,9 @@ impl Connection {
     }
 
     fn match_event(&mut self, message: Arc<Message>) -> Option<Outgoing> {
-        let (partition, sequence, publish) =
-            (message.partition, message.sequence, &message.publish);
+        let partition = message.partition;
+        let sequence = message.sequence;
+        let publish = &message.publish;
         let sender = &message.sender;
         let is_own = sender == self.identity();
         let is_local = is_own
@@ -233,13 +235,16 @@ impl Connection {
         content: Content,
         matching: impl Iterator<Item = SubscriptionOptions>,
     ) -> Option<Outgoing> {
-        let (mut granted, mut keeps_retain, mut identifiers) = (None, false, Vec::new());
+        let mut granted = None;
+        let mut keeps_retain = false;
+        let mut identifiers = Vec::new();
         for options in matching {
             granted = granted.max(Some(options.qos));
             keeps_retain |= options.retain_as_published;
             identifiers.extend(options.identifier);
         }
-        let (granted, publish) = (granted?, content.publish());
+        let granted = granted?;
+        let publish = content.publish();
         if !self.rights.may_receive(&publish.topic) {
             return None;
         }

@@ -59,9 +59,10 @@ impl OpenMethods {
             .iter()
             .find(|(name, _)| name == "status");
         let status = status.map_or(200, |(_, status)| status.trim().parse().unwrap_or(500));
-        let payload = match publish.payload.is_empty() {
-            true => Vec::new(),
-            false => as_json(&String::from_utf8_lossy(&publish.payload)).into_bytes(),
+        let payload = if publish.payload.is_empty() {
+            Vec::new()
+        } else {
+            as_json(&String::from_utf8_lossy(&publish.payload)).into_bytes()
         };
         self.calls.remove(index).reply.send(status, payload);
     }
@@ -78,7 +79,8 @@ fn as_json(text: &str) -> String {
 impl Connection {
     /// Merges a payload into the twins that its topic maps to. The tasks end when that is durable or was refused.
     pub(super) async fn report(&mut self, publish: &Publish) -> Vec<JoinHandle<()>> {
-        let (profile, own) = (Arc::clone(&self.profile), Arc::clone(&self.session));
+        let profile = Arc::clone(&self.profile);
+        let own = Arc::clone(&self.session);
         let mut reports = Vec::new();
         for reported in &profile.reported {
             let Some(captures) = reported
@@ -96,7 +98,8 @@ impl Connection {
                 Ok(None) => continue,
                 Err(refusal) => Err(refusal),
             };
-            let (own, topic) = (Arc::clone(&own), excerpt(&publish.topic).to_owned());
+            let own = Arc::clone(&own);
+            let topic = excerpt(&publish.topic).to_owned();
             reports.push(self.hub.edge.client().spawn(async move {
                 let reported = async { started?.await };
                 if let Err(refusal) = reported.await {
@@ -121,7 +124,8 @@ impl Connection {
         template: &Template,
         target: &'a Identity,
     ) -> Option<[(&'static str, &'a str); 2]> {
-        let (own, id) = (self.identity(), target.device.as_str());
+        let own = self.identity();
+        let id = target.device.as_str();
         let applies =
             template.has(CHILD) == (target != own) && (target == own || !id.contains(['+', '#']));
         applies.then_some([(DEVICE, own.device.as_str()), (CHILD, id)])
@@ -247,7 +251,8 @@ impl Connection {
             self.session.epoch().get(),
             self.methods.last_rid
         );
-        let (profile, name) = (Arc::clone(&self.profile), topic_level(&request.name));
+        let profile = Arc::clone(&self.profile);
+        let name = topic_level(&request.name);
         for methods in &profile.methods {
             let Some([device, child]) = self.placeholders(&methods.request, target) else {
                 continue;

@@ -34,7 +34,8 @@ impl Connection {
         device: DeviceId,
         mut request: ConnectRequest,
     ) -> Result<Box<Self>, Refusal> {
-        let (edge, identity) = (&hub.edge, Identity::device(device.clone()));
+        let edge = &hub.edge;
+        let identity = Identity::device(device.clone());
         let note = |refusal: &Refusal| edge.note_claim(&identity, refusal);
         let is_plaintext = request.transport == Transport::Plaintext;
         if is_plaintext && !hub.refresh()?.mqtt.plaintext {
@@ -83,9 +84,10 @@ impl Connection {
         }
         let session = edge.connect_plain(authenticated, options).await?;
 
-        let revoked = match is_plaintext {
-            true => active.plaintext_revoked.child_token(),
-            false => active.revoked.child_token(),
+        let revoked = if is_plaintext {
+            active.plaintext_revoked.child_token()
+        } else {
+            active.revoked.child_token()
         };
         let mut connection = Self::new(&hub, session, &active.profile, rights, revoked);
         connection.will_delay = will_delay;
@@ -140,7 +142,8 @@ impl Connection {
         if self.profile.offline == Offline::None {
             return Ok(());
         }
-        let (edge, identity) = (self.hub.edge.clone(), self.identity().clone());
+        let edge = self.hub.edge.clone();
+        let identity = self.identity().clone();
         let kept = KeptSession::new(
             edge,
             identity,

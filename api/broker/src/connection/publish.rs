@@ -52,7 +52,8 @@ impl Connection {
         publish: Publish,
         settings: &Arc<Settings>,
     ) -> Result<(roost_edge::Receipt, Vec<JoinHandle<()>>), Refusal> {
-        let (profile, session) = (Arc::clone(&self.profile), Arc::clone(&self.session));
+        let profile = Arc::clone(&self.profile);
+        let session = Arc::clone(&self.session);
         let device = &session.identity().device;
         let child = profile
             .children
@@ -98,9 +99,10 @@ impl Connection {
     }
 
     fn check_profile(&self) -> Result<(), Refusal> {
-        match self.revoked.is_cancelled() {
-            true => Err(profile_changed()),
-            false => Ok(()),
+        if self.revoked.is_cancelled() {
+            Err(profile_changed())
+        } else {
+            Ok(())
         }
     }
 }
@@ -119,7 +121,8 @@ pub(super) fn check_topic_name(topic: &str, settings: &Settings) -> Result<(), R
 }
 
 pub(super) fn check_length(topic: &str, settings: &Settings) -> Result<(), Refusal> {
-    let (bytes, limit) = (topic.len(), settings.mqtt.max_topic_bytes);
+    let bytes = topic.len();
+    let limit = settings.mqtt.max_topic_bytes;
     if bytes <= limit as usize {
         return Ok(());
     }

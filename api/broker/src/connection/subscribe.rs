@@ -43,7 +43,8 @@ impl Connection {
         &mut self,
         requests: Vec<(String, SubscriptionOptions)>,
     ) -> Result<Vec<Result<u8, Refusal>>, Refusal> {
-        let (mut granted, mut results) = (Vec::new(), Vec::with_capacity(requests.len()));
+        let mut granted = Vec::new();
+        let mut results = Vec::with_capacity(requests.len());
         for (text, options) in requests {
             match self.grant(&text, options, &granted) {
                 Ok(grant) => {
@@ -108,7 +109,8 @@ impl Connection {
         if state.subscriptions.is_empty() {
             return Ok(());
         }
-        let (mut granted, mut beginnings) = (Vec::new(), Vec::new());
+        let mut granted = Vec::new();
+        let mut beginnings = Vec::new();
         for kept in state.subscriptions {
             match self.grant(&kept.filter, kept.options, &granted) {
                 Ok(grant) => {
@@ -282,7 +284,8 @@ impl Connection {
             session_expiry,
             messages: shared.sender.clone(),
         };
-        let (edge, ends) = (self.hub.edge.clone(), Arc::clone(ends));
+        let edge = self.hub.edge.clone();
+        let ends = Arc::clone(ends);
         let joined = Box::pin(async move { Membership::join(edge, join, &ends).await });
         let membership = task::run(self.hub.edge.client(), joined).await?;
         let options = grant.options;

@@ -18,11 +18,13 @@ const CLAIM_TIMEOUT: Duration = Duration::from_secs(30);
 type Listed = BTreeMap<String, Timestamp>;
 
 pub(super) async fn acquire(edge: &Edge, identity: &Identity, limit: usize) -> Result<(), Refusal> {
-    let (entry, name) = (entry(edge), identity.to_string());
+    let entry = entry(edge);
+    let name = identity.to_string();
     let listed: Listed = entry.read().await?.unwrap_or_default();
-    let ended = match listed.len() >= limit && !listed.contains_key(&name) {
-        true => ended_sessions(edge, listed).await?,
-        false => Listed::new(),
+    let ended = if listed.len() >= limit && !listed.contains_key(&name) {
+        ended_sessions(edge, listed).await?
+    } else {
+        Listed::new()
     };
     let acquired = entry.update(|listed: Option<Listed>| {
         let mut listed = listed.unwrap_or_default();
@@ -40,7 +42,8 @@ pub(super) async fn acquire(edge: &Edge, identity: &Identity, limit: usize) -> R
 }
 
 pub(super) async fn release(edge: &Edge, identity: &Identity) -> Result<(), Refusal> {
-    let (entry, name) = (entry(edge), identity.to_string());
+    let entry = entry(edge);
+    let name = identity.to_string();
     let released = entry.update(|listed: Option<Listed>| {
         let mut listed = listed.unwrap_or_default();
         listed.remove(&name);

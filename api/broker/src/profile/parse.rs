@@ -231,19 +231,21 @@ fn template(text: &str, allowed: &[&str]) -> Result<Template, String> {
 }
 
 fn require(template: &Template, placeholder: &str) -> Result<(), String> {
-    match template.has(placeholder) {
-        true => Ok(()),
-        false => Err(format!(
+    if template.has(placeholder) {
+        Ok(())
+    } else {
+        Err(format!(
             "{:?} must contain {placeholder}",
             template.as_str()
-        )),
+        ))
     }
 }
 
 fn refuse_wildcards(template: &Template) -> Result<(), String> {
-    match template.has_wildcard() {
-        true => Err(format!("{:?} must not contain + or #", template.as_str())),
-        false => Ok(()),
+    if template.has_wildcard() {
+        Err(format!("{:?} must not contain + or #", template.as_str()))
+    } else {
+        Ok(())
     }
 }
 

@@ -156,10 +156,11 @@ pub async fn delete_profile(
 }
 
 fn refuse_built_in(name: &str) -> Result<(), Refusal> {
-    match BUILT_IN.contains_key(name) {
-        true => Err(invalid(format!(
+    if BUILT_IN.contains_key(name) {
+        Err(invalid(format!(
             "the profile {name:?} is built in: make a copy under another name"
-        ))),
-        false => Ok(()),
+        )))
+    } else {
+        Ok(())
     }
 }

@@ -106,7 +106,8 @@ impl Group {
             .iter()
             .position(|name| **name == member.name)
             .unwrap_or_default();
-        let (partitions, members) = (self.leases.len(), online.len().max(1));
+        let partitions = self.leases.len();
+        let members = online.len().max(1);
         let share = partitions / members + usize::from(rank < partitions % members);
         let held = self
             .leases
@@ -203,7 +204,9 @@ mod tests {
 
     #[test]
     fn a_partition_moves_only_when_it_is_released_or_its_lease_has_expired() {
-        let (a, b, at) = (member("a"), member("b"), Timestamp::from_secs);
+        let a = member("a");
+        let b = member("b");
+        let at = Timestamp::from_secs;
         let mut group = Group::default();
         group.join(&a, &[10, 20], at(1));
         assert_eq!(group.renew(&a, &[], at(1)).len(), 2);

@@ -15,18 +15,20 @@ use crate::metrics;
 
 /// Starts the catch-up task for a feed that has just fallen behind. It ends when no partition is behind.
 pub(super) fn start(tails: &Arc<Tails>, feed: &Arc<Feed>) {
-    let permit = match feed.is_durable {
-        true => None,
-        false => match Arc::clone(&tails.lagging).try_acquire_owned() {
+    let permit = if feed.is_durable {
+        None
+    } else {
+        match Arc::clone(&tails.lagging).try_acquire_owned() {
             Ok(permit) => Some(permit),
             Err(_) => {
                 return feed.fail(too_slow(
                     "the node serves too many slow subscribers already",
                 ));
             }
-        },
+        }
     };
-    let (reader, feed) = (Arc::clone(tails), Arc::clone(feed));
+    let reader = Arc::clone(tails);
+    let feed = Arc::clone(feed);
     tails.client.spawn(async move {
         metrics::add_lagging(1.0);
         catch_up(&reader, &feed).await;

@@ -51,7 +51,8 @@ impl Feed {
     /// Queues a message once, however many filters match. Returns `true` if the feed has just fallen behind.
     pub(super) fn offer(&self, message: &Arc<Message>) -> bool {
         let mut state = self.state.lock();
-        let (partition, sequence) = (message.partition, message.sequence);
+        let partition = message.partition;
+        let sequence = message.sequence;
         if state.behind.contains_key(&partition) || sequence < state.floor(partition) {
             return false;
         }

@@ -120,7 +120,8 @@ mod tests {
 
     #[tokio::test(start_paused = true)]
     async fn a_new_connection_overtakes_those_that_have_waited_too_long() {
-        let (admission, runtime) = (Admission::new(), Handle::current());
+        let admission = Admission::new();
+        let runtime = Handle::current();
         let order = std::cell::RefCell::new(Vec::new());
         let wait = async |name: &'static str| {
             admission.wait(&runtime).await;

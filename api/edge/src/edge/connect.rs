@@ -88,7 +88,8 @@ impl Edge {
             Secret::Password(password) => (Some(password), Credential::None),
             Secret::Certificate(chain) => (None, Credential::Certificate(chain)),
         };
-        let (devices, identity) = (self.scope.devices.clone(), Identity::device(device.clone()));
+        let devices = self.scope.devices.clone();
+        let identity = Identity::device(device.clone());
         let checked = self.unless_given_up(async move {
             let (profile, claim) = devices
                 .authenticate(&device, password, credential.clone())
@@ -121,9 +122,10 @@ impl Edge {
         if let Some(will) = &options.will {
             self.check_size(will.size(), self.limits().max_message_bytes)?;
         }
-        let (protocol, code) = match options.websocket {
-            true => (Protocol::MqttWebSocket, plain::WEBSOCKET_PROTOCOL),
-            false => (Protocol::Mqtt, plain::PROTOCOL),
+        let (protocol, code) = if options.websocket {
+            (Protocol::MqttWebSocket, plain::WEBSOCKET_PROTOCOL)
+        } else {
+            (Protocol::Mqtt, plain::PROTOCOL)
         };
         let newcomer = Newcomer {
             options: AttachOptions {
@@ -177,7 +179,9 @@ impl Edge {
             is_multiplexed: false,
         };
         if create {
-            let (client, parent, child) = (self.client().clone(), parent.clone(), child.clone());
+            let client = self.client().clone();
+            let parent = parent.clone();
+            let child = child.clone();
             let created = self.unless_given_up(async move {
                 match client.identity(&Identity::device(child.clone())).await {
                     Err(error) if error.code() == ErrorCode::DeviceNotFound => {
@@ -192,7 +196,8 @@ impl Edge {
     }
 
     async fn open_session(&self, newcomer: Newcomer) -> Result<Session, Refusal> {
-        let (options, protocol) = (&newcomer.options, newcomer.protocol);
+        let options = &newcomer.options;
+        let protocol = newcomer.protocol;
         let operation = connect_operation(&options.identity, options.protocol, &newcomer.peer);
         let opened = self.attach(newcomer).await;
         self.client().record(match &opened {
@@ -211,15 +216,18 @@ impl Edge {
             peer,
             is_multiplexed,
         } = newcomer;
-        let (scope, identity) = (Arc::clone(&self.scope), &options.identity);
+        let scope = Arc::clone(&self.scope);
+        let identity = &options.identity;
         let turn = match scope.devices.free_turn(identity) {
             Some(turn) => turn,
             None => {
-                let (devices, identity) = (scope.devices.clone(), identity.clone());
+                let devices = scope.devices.clone();
+                let identity = identity.clone();
                 self.unless_given_up(async move {
-                    match is_multiplexed {
-                        true => devices.wait_for_multiplexed_turn(&identity).await,
-                        false => devices.wait_for_turn(&identity).await,
+                    if is_multiplexed {
+                        devices.wait_for_multiplexed_turn(&identity).await
+                    } else {
+                        devices.wait_for_turn(&identity).await
                     }
                 })
                 .await?

@@ -51,7 +51,8 @@ impl Directory {
         };
         let scope = HubScope::new(&system, name.clone(), self.runtime.clone());
         if self.scopes.write().insert(id, Arc::clone(&scope)).is_none() {
-            let (scopes, hub) = (Arc::downgrade(&self.scopes), scope.unit.clone());
+            let scopes = Arc::downgrade(&self.scopes);
+            let hub = scope.unit.clone();
             self.runtime.spawn(async move {
                 hub.deleted().await;
                 if let Some(scopes) = scopes.upgrade() {

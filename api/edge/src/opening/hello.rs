@@ -71,7 +71,8 @@ impl Hello {
         bytes.take(compressions.into())?;
         bytes.two()?;
         loop {
-            let (kind, length) = (bytes.two()?, bytes.two()?);
+            let kind = bytes.two()?;
+            let length = bytes.two()?;
             let content = bytes.take(length.into())?;
             if kind == SIGNATURE_ALGORITHMS {
                 let schemes = content.get(2..)?;

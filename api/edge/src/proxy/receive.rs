@@ -64,9 +64,10 @@ impl ProxyConfig {
         socket: &mut TcpStream,
         peer: SocketAddr,
     ) -> Result<Arrival, ArrivalError> {
-        let client = match self.is_proxy(peer) {
-            true => take_header(socket).await?.unwrap_or(peer),
-            false => peer,
+        let client = if self.is_proxy(peer) {
+            take_header(socket).await?.unwrap_or(peer)
+        } else {
+            peer
         };
         let opening = peek(socket, Opening::read).await?;
         Ok(Arrival { client, opening })
@@ -209,7 +210,8 @@ mod tests {
         let config = ProxyConfig {
             from: vec!["10.0.0.5".parse().unwrap()],
         };
-        let (proxy, other) = ("10.0.0.5:1".parse().unwrap(), "10.0.0.6:1".parse().unwrap());
+        let proxy = "10.0.0.5:1".parse().unwrap();
+        let other = "10.0.0.6:1".parse().unwrap();
         let whole = [LINE, b"\x16"].concat();
         assert!(config.look(proxy, LINE).unwrap().is_none());
         let (arrival, length) = config.look(proxy, &whole).unwrap().unwrap();

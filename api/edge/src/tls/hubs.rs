@@ -202,7 +202,8 @@ mod tests {
     fn a_certificate_is_presented_only_for_hosts_that_its_hub_does_not_share() {
         let node = HubIdentity::parse(&certificate(&["node.example", "b.example"]));
         let node = [node.unwrap().identity];
-        let (hub, greedy) = (hub(), certificate(&["*.example", "localhost"]));
+        let hub = hub();
+        let greedy = certificate(&["*.example", "localhost"]);
         let table =
             HubIdentities::default().updated([(UnitId(1), &hub, &greedy)].into_iter(), None);
         for host in ["b.example", "b2.example"] {

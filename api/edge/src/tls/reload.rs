@@ -131,7 +131,8 @@ impl ResolvesServerCert for Current {
     /// Picks the first certificate that the client supports. If there is none, falls back to the node's first, so that
     /// the handshake fails with the right alert.
     fn resolve(&self, hello: ClientHello<'_>) -> Option<Arc<CertifiedKey>> {
-        let (presented, hubs) = (self.node.load(), self.hubs.load());
+        let presented = self.node.load();
+        let hubs = self.hubs.load();
         let identities = &presented.identities;
         let schemes = hello.signature_schemes();
         let of_hub = hello

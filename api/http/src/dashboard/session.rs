@@ -62,7 +62,8 @@ impl Scope {
 
     /// Returns the value of `Set-Cookie`; a lifetime of zero removes the cookie.
     pub(super) fn cookie(self, dashboard: &Dashboard, value: &str, lifetime: Duration) -> String {
-        let (name, seconds) = (self.cookie_name(dashboard), lifetime.as_secs());
+        let name = self.cookie_name(dashboard);
+        let seconds = lifetime.as_secs();
         let secure = if dashboard.config.tls { "; Secure" } else { "" };
         format!("{name}={value}; HttpOnly; SameSite=Strict; Path=/; Max-Age={seconds}{secure}")
     }

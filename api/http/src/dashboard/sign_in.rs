@@ -41,7 +41,8 @@ pub(super) fn describe(dashboard: &Dashboard, request: &HttpRequest) -> Answer {
         Some(Err(error)) if error.code().status().is_server_error() => Err(error),
         session => Ok(session.and_then(Result::ok)),
     };
-    let (hub, cluster) = (session(Scope::Hub)?, session(Scope::Cluster)?);
+    let hub = session(Scope::Hub)?;
+    let cluster = session(Scope::Cluster)?;
     let node = &dashboard.node;
     let is_operator = cluster.as_ref().or(hub.as_ref()).is_some_and(|session| {
         let token = session.authorization();

@@ -137,10 +137,8 @@ impl ConfigurationDocument {
             etag,
             configuration,
         } = view;
-        let (mut content, raw) = (
-            ConfigurationContent::default(),
-            RawValue::from_string(configuration.content).ok(),
-        );
+        let mut content = ConfigurationContent::default();
+        let raw = RawValue::from_string(configuration.content).ok();
         *match configuration.kind {
             ContentKind::Device => &mut content.device_content,
             ContentKind::Module => &mut content.module_content,

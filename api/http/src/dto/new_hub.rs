@@ -53,7 +53,8 @@ fn count<T: TryFrom<i64> + Into<i64>>(
     default: T,
     limit: T,
 ) -> Result<T, ApiError> {
-    let (given, limit) = (given.unwrap_or(default.into()), limit.into());
+    let given = given.unwrap_or(default.into());
+    let limit = limit.into();
     let count = T::try_from(given)
         .ok()
         .filter(|_| (1..=limit).contains(&given));

@@ -68,16 +68,18 @@ fn change(
     let Some(object) = section else {
         // A replacement sends the device the whole section, which is now empty.
         let nothing = || Patch::new(Object::default(), limits).map(SectionChange::Replace);
-        return match replace {
-            true => nothing().map_err(|error| ApiError::invalid(error.to_string())),
-            false => Ok(SectionChange::Clear),
+        return if replace {
+            nothing().map_err(|error| ApiError::invalid(error.to_string()))
+        } else {
+            Ok(SectionChange::Clear)
         };
     };
     let patch = Patch::new(object, limits)
         .map_err(|violation| ApiError::invalid(format!("{name}: {violation}")))?;
-    Ok(match replace {
-        true => SectionChange::Replace(patch),
-        false => SectionChange::Merge(patch),
+    Ok(if replace {
+        SectionChange::Replace(patch)
+    } else {
+        SectionChange::Merge(patch)
     })
 }
 

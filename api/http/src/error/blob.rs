@@ -73,7 +73,8 @@ impl ApiError {
     }
 
     pub(super) fn blob_response(&self) -> HttpResponse {
-        let (code, id) = (self.code.name, self.tracking.id());
+        let code = self.code.name;
+        let id = self.tracking.id();
         let text = self
             .text
             .replace('&', "&amp;")

@@ -37,7 +37,10 @@ impl fmt::Display for Tracking {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         let iso = self.at.to_iso();
         let part = |range: std::ops::Range<usize>| iso.get(range).unwrap_or_default();
-        let (year, month, day, time) = (part(0..4), part(5..7), part(8..10), part(11..19));
+        let year = part(0..4);
+        let month = part(5..7);
+        let day = part(8..10);
+        let time = part(11..19);
         write!(
             f,
             "Tracking ID:{}-G:0-TimeStamp:{month}/{day}/{year} {time}",

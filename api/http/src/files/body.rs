@@ -68,7 +68,8 @@ impl LongBody {
         if self.length.is_some_and(|length| length > limit) {
             return Err(too_large());
         }
-        let (mut stream, mut all) = (self.stream(None).bytes, Vec::new());
+        let mut stream = self.stream(None).bytes;
+        let mut all = Vec::new();
         loop {
             let next = timeout(IDLE_TIMEOUT, stream.try_next()).await;
             let next = next.unwrap_or_else(|_| Err(io::ErrorKind::TimedOut.into()));

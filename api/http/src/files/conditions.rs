@@ -50,9 +50,10 @@ pub(super) fn is_expected(headers: &HeaderMap, file: &StoredFile) -> bool {
 
 /// Returns whether `If-None-Match`, or else `If-Modified-Since`, says that the client has this version.
 pub(super) fn is_known(headers: &HeaderMap, file: &StoredFile) -> bool {
-    match headers.contains_key(header::IF_NONE_MATCH) {
-        true => headers::if_none_match(headers, file.etag),
-        false => is_modified_since(headers, header::IF_MODIFIED_SINCE, file) == Some(false),
+    if headers.contains_key(header::IF_NONE_MATCH) {
+        headers::if_none_match(headers, file.etag)
+    } else {
+        is_modified_since(headers, header::IF_MODIFIED_SINCE, file) == Some(false)
     }
 }
 

@@ -15,7 +15,8 @@ use crate::error::FileFailure;
 
 /// Streams the file or a range of it. If reading fails, the connection is closed short of the declared length.
 pub(crate) async fn download(call: &Call, file: &StoredFile) -> Result<HttpResponse, FileFailure> {
-    let (headers, size) = (call.headers(), file.content.size);
+    let headers = call.headers();
+    let size = file.content.size;
     if !conditions::is_expected(headers, file) {
         return Err(FileRefusal::ConditionNotMet.into());
     }
@@ -41,11 +42,13 @@ pub(crate) async fn download(call: &Call, file: &StoredFile) -> Result<HttpRespo
             .insert_header((header::CONTENT_RANGE, bounds));
     }
     let range = range.unwrap_or(0..size);
-    let bytes = match is_head || range.is_empty() {
-        true => stream::empty().boxed(),
-        false => call.hub().read_file(file, range.clone()).await?,
+    let bytes = if is_head || range.is_empty() {
+        stream::empty().boxed()
+    } else {
+        call.hub().read_file(file, range.clone()).await?
     };
-    let (caller, name) = (call.caller(), file.name.clone());
+    let caller = call.caller();
+    let name = file.name.clone();
     let bytes = bytes.map(move |bytes| {
         let bytes = caller.revalidate().map_err(io::Error::other).and(bytes);
         bytes.inspect_err(|error| {

@@ -32,7 +32,8 @@ pub(crate) async fn download_link(
         .sha256
         .unwrap_or_default()
         .map(|byte| format!("{byte:02x}"));
-    let (etag, size) = (format!("\"{}\"", digest.concat()), file.content.size);
+    let etag = format!("\"{}\"", digest.concat());
+    let size = file.content.size;
     let text = |name| {
         call.headers()
             .get(name)
@@ -57,9 +58,10 @@ pub(crate) async fn download_link(
             .insert_header((header::CONTENT_RANGE, bounds));
     }
     let range = range.unwrap_or(0..size);
-    let bytes = match is_head || range.is_empty() {
-        true => Ok(stream::empty().boxed()),
-        false => call.hub().download(&file, range.clone()).await,
+    let bytes = if is_head || range.is_empty() {
+        Ok(stream::empty().boxed())
+    } else {
+        call.hub().download(&file, range.clone()).await
     };
     Ok(match bytes {
         Ok(bytes) => response.body(SizedStream::new(range.end - range.start, bytes)),

@@ -89,7 +89,8 @@ impl Reader {
             self.form.read(self.line, line, &mut items);
         }
         self.form.end(&mut items);
-        let (line, content) = (self.line, Content::Nothing);
+        let line = self.line;
+        let content = Content::Nothing;
         items.push(Item { line, content });
         items
     }

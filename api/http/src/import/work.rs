@@ -173,7 +173,9 @@ impl ImportTask {
             Content::Document(text) => text,
             Content::Wrong(error) => return self.refuse(line, &LineName::default(), &error),
         };
-        let (size, limits, has_twins) = (text.len(), self.hub.limits(), self.has_twins);
+        let size = text.len();
+        let limits = self.hub.limits();
+        let has_twins = self.has_twins;
         let read = offload::run(size, move || Ok(operation(&text, &limits, has_twins))).await;
         let (name, operation) = read.unwrap_or_else(|error| (LineName::default(), Err(error)));
         match operation.and_then(|parsed| self.reports.logins.register(&self.hub, line, parsed)) {

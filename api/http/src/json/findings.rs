@@ -56,7 +56,8 @@ impl Findings {
 
     /// Returns the document that was read from `text`, with `0` in place of each ignored value.
     pub(super) fn without_ignored_values(&self, text: &str) -> Vec<u8> {
-        let (mut bytes, base) = (text.as_bytes().to_vec(), text.as_ptr().addr());
+        let mut bytes = text.as_bytes().to_vec();
+        let base = text.as_ptr().addr();
         for value in self.ignored.borrow().iter() {
             if let Some([first, rest @ ..]) = bytes.get_mut(value.start - base..value.end - base) {
                 *first = b'0';

@@ -13,9 +13,12 @@ async fn the_probes_report_metrics_liveness_and_readiness() {
     let state = Arc::clone(&ready);
     let probes = Probes {
         metrics: Arc::new(|| "roost_up 1\n".to_owned()),
-        not_ready: Arc::new(move || match state.load(Ordering::SeqCst) {
-            true => Vec::new(),
-            false => vec!["partition 3 has no leader".to_owned()],
+        not_ready: Arc::new(move || {
+            if state.load(Ordering::SeqCst) {
+                Vec::new()
+            } else {
+                vec!["partition 3 has no leader".to_owned()]
+            }
         }),
     };
     let shutdown = CancellationToken::new();

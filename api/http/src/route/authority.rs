@@ -156,7 +156,8 @@ where
 
 fn audit_details(authority: &CertificateAuthority) -> String {
     let revoked = authority.revoked.as_ref().map_or(0, |list| list.len());
-    let (serial, subject) = (&authority.facts.serial, &authority.facts.subject);
+    let serial = &authority.facts.serial;
+    let subject = &authority.facts.subject;
     format!("revoked={revoked}; serial={serial}; subject={subject}")
 }
 

@@ -103,7 +103,8 @@ pub(crate) async fn events(call: Call) -> Answer {
         (status = 401, body = ErrorBody), (status = 404, body = ErrorBody),
         (status = 503, body = ErrorBody))))]
 pub(crate) async fn files(call: Call) -> Answer {
-    let (partition, hub) = (call.partition()?, call.hub().clone());
+    let partition = call.partition()?;
+    let hub = call.hub().clone();
     let listed = URL_SAFE_NO_PAD.decode(call.query.get("contents")?.unwrap_or_default());
     let contents = listed.ok().and_then(|bytes| {
         let each = bytes.chunks(FileContent::LEN).map(FileContent::from_bytes);

@@ -165,7 +165,8 @@ async fn write(call: &Call, body: &mut LongBody) -> Result<HttpResponse, FileFai
             text,
         ));
     }
-    let (upload, headers) = (token::upload(call).await?, call.headers());
+    let upload = token::upload(call).await?;
+    let headers = call.headers();
     let operation = operation(call, &["block", "blocklist"])?;
     check_headers(headers)?;
     let md5 = files::content_md5(headers, operation.is_none())?;

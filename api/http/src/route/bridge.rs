@@ -40,7 +40,8 @@ pub(crate) async fn open(call: Call) -> Answer {
     let stream = stream.map_err(|error| ApiError::new(error.code(), error.to_string()))?;
     let socket = Takeover::take(&call.request);
     let mut socket = socket.ok_or_else(|| ApiError::internal("the connection has no TLS"))?;
-    let (shutdown, draining) = (call.shutdown().clone(), hub.clone());
+    let shutdown = call.shutdown().clone();
+    let draining = hub.clone();
     let stop = async move {
         shutdown.cancelled().await;
         draining.sessions_drained().await;

@@ -31,9 +31,11 @@ const READ_AS_RESULT: HeaderName = HeaderName::from_static("iothuberrorcode");
             wrong and nothing was done: `errors` is empty or absent", body = BulkResult),
         (status = 401, body = ErrorBody))))]
 pub(crate) async fn post(mut call: Call) -> Answer {
-    let (limits, has_twins) = (call.edge().limits(), call.caller().has_twins());
+    let limits = call.edge().limits();
+    let has_twins = call.caller().has_twins();
     let body = call.json_body().await?;
-    let (size, unknown_fields) = (body.len(), call.unknown_fields);
+    let size = body.len();
+    let unknown_fields = call.unknown_fields;
     let read = move || {
         let text = json::text(&body)?;
         check_count(&text, limits.max_bulk_operations as usize)?;
@@ -78,7 +80,9 @@ impl Operations {
         if requests.is_empty() {
             return Err(ApiError::missing("the request has no operations"));
         }
-        let (mut names, mut operations, mut errors) = (Vec::new(), Vec::new(), Vec::new());
+        let mut names = Vec::new();
+        let mut operations = Vec::new();
+        let mut errors = Vec::new();
         for request in requests {
             let name = request.name();
             let operation = request.operation(limits);

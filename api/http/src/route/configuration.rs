@@ -86,7 +86,8 @@ pub(crate) async fn get(call: Call) -> Answer {
         (status = 412, body = ErrorBody), (status = 503, body = ErrorBody))))]
 pub(crate) async fn put(mut call: Call) -> Answer {
     let request: ConfigurationRequest = call.json_to_pass_on().await?;
-    let (hub, id) = (call.hub(), call.params.get("id"));
+    let hub = call.hub();
+    let id = call.params.get("id");
     let draft = request.into_draft(id)?;
     if call.query.flag("dryRun")? {
         Record::set_details(&call.request, "dry run");
@@ -112,7 +113,8 @@ pub(crate) async fn put(mut call: Call) -> Answer {
         (status = 204), (status = 400, body = ErrorBody), (status = 401, body = ErrorBody),
         (status = 404, body = ErrorBody), (status = 412, body = ErrorBody), (status = 503, body = ErrorBody))))]
 pub(crate) async fn delete(call: Call) -> Answer {
-    let (id, removes) = (call.params.get("id"), call.query.flag("removeSettings")?);
+    let id = call.params.get("id");
+    let removes = call.query.flag("removeSettings")?;
     call.hub()
         .delete_device_configuration(id, precondition(&call), removes)
         .await?;

@@ -93,7 +93,8 @@ pub(crate) async fn delete_all(call: Call) -> Answer {
         (status = 204), (status = 400, body = ErrorBody), (status = 401, body = ErrorBody),
         (status = 404, description = "No such device or dead letter", body = ErrorBody))))]
 pub(crate) async fn delete(call: Call) -> Answer {
-    let (device, sequence) = (call.device()?, sequence(&call)?);
+    let device = call.device()?;
+    let sequence = sequence(&call)?;
     let deleted = call
         .hub()
         .delete_dead_letters(&device, Some(sequence))
@@ -116,7 +117,8 @@ pub(crate) async fn delete(call: Call) -> Answer {
         (status = 403, description = "The device's queue is full", body = ErrorBody),
         (status = 404, description = "No such device or dead letter", body = ErrorBody))))]
 pub(crate) async fn resubmit(call: Call) -> Answer {
-    let (device, sequence) = (call.device()?, sequence(&call)?);
+    let device = call.device()?;
+    let sequence = sequence(&call)?;
     if !call.hub().resubmit(&device, sequence).await? {
         return Err(no_letter(sequence));
     }

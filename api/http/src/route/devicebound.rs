@@ -53,7 +53,8 @@ pub(crate) async fn post(mut call: Call) -> Answer {
     let body = call.body().await?;
     let content_type = call.request.content_type();
     let draft = if content_type.eq_ignore_ascii_case(BATCH_CONTENT_TYPE) {
-        let (size, headers) = (body.len(), call.headers().clone());
+        let size = body.len();
+        let headers = call.headers().clone();
         offload::run(size, move || parse_devicebound_item(&headers, &body)).await?
     } else {
         parse_devicebound(call.headers(), body)?

@@ -66,7 +66,8 @@ pub(crate) async fn patch(mut call: Call) -> Answer {
             );
             return Err(ApiError::new(ErrorCode::PreconditionFailed, text));
         }
-        let (operations, limits) = (operations.clone(), call.edge().limits());
+        let operations = operations.clone();
+        let limits = call.edge().limits();
         let change = offload::run(size(&view), move || change(&view, &operations, &limits)).await?;
         match call.hub().update_twin(&device, change).await {
             Err(error) if error.code() == ErrorCode::PreconditionFailed => {}

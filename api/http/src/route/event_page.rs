@@ -55,7 +55,8 @@ pub(crate) async fn get(call: Call) -> Answer {
 
 async fn page(call: &Call, partition: PartitionId, reading: &Reading) -> Answer {
     let from = reading::resolve(call.hub(), partition, reading).await?;
-    let (max, wait) = (reading.max, reading.wait);
+    let max = reading.max;
+    let wait = reading.wait;
     let read = reading::read(call.hub(), partition, from, max, wait, Extent::Acknowledged);
     let caller = call.caller();
     let page = tokio::select! {
@@ -66,7 +67,8 @@ async fn page(call: &Call, partition: PartitionId, reading: &Reading) -> Answer 
         }
     };
     let EventPage { events, next, .. } = page;
-    let (size, next_page) = (reading::size(&events), reading.next_page(partition, next));
+    let size = reading::size(&events);
+    let next_page = reading.next_page(partition, next);
     let document = move || {
         let events = events
             .iter()

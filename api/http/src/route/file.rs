@@ -98,12 +98,11 @@ pub(crate) async fn delete(call: Call) -> Answer {
 }
 
 async fn store(call: &Call, body: &mut LongBody) -> Result<StoredFile, FileFailure> {
-    let (name, headers) = (files::name(call)?, call.headers());
+    let name = files::name(call)?;
+    let headers = call.headers();
     let condition = files::write_condition(headers, call.hub().file(&name).await?.as_ref())?;
-    let (properties, md5) = (
-        files::properties(headers, true)?,
-        files::content_md5(headers, true)?,
-    );
+    let properties = files::properties(headers, true)?;
+    let md5 = files::content_md5(headers, true)?;
     Ok(call
         .hub()
         .put_file(name, body.stream(md5), properties, condition)

@@ -26,7 +26,8 @@ pub(crate) async fn get(call: Call) -> Answer {
     let Some(received) = call.hub().receive_file_notification().await? else {
         return respond::nothing();
     };
-    let (notification, hub) = (&received.notification, call.edge().hub());
+    let notification = &received.notification;
+    let hub = call.edge().hub();
     Ok(HttpResponse::Ok()
         .insert_header((header::CONTENT_TYPE, FileNotification::CONTENT_TYPE))
         .insert_header((header::ETAG, format!("\"{}\"", received.lock)))

@@ -13,7 +13,8 @@ use crate::respond::{self, Answer};
         (status = 200, body = FileReport), (status = 400, body = ErrorBody), (status = 401, body = ErrorBody),
         (status = 503, body = ErrorBody))))]
 pub(crate) async fn get(call: Call) -> Answer {
-    let (status, settings) = (call.hub().file_status().await?, call.hub().file_settings());
+    let status = call.hub().file_status().await?;
+    let settings = call.hub().file_settings();
     let (totals, (since, failure)) = (status.totals, status.copy_failure.unzip());
     let object_store = FileObjectStoreStatus {
         endpoint: settings.object_store,

@@ -101,7 +101,8 @@ pub(crate) async fn finish(mut call: Call) -> Answer {
         .await?;
     if !result.is_success {
         let short = |value: Option<Value>| value.map(|value| format!("{:.200}", value.to_string()));
-        let (status, description) = (short(result.status_code), short(result.status_description));
+        let status = short(result.status_code);
+        let description = short(result.status_description);
         let hub = call.edge().hub_label();
         tracing::info!(hub, %device, %upload, status, description, "a device reports a failed upload");
     }

@@ -38,7 +38,8 @@ const STATUSES: [&str; 8] = [
         (status = 429, description = "Too many jobs are queued or running", body = ErrorBody),
         (status = 503, body = ErrorBody))))]
 pub(crate) async fn put(mut call: Call) -> Answer {
-    let (id, is_dry_run) = (id(&call)?, call.query.flag("dryRun")?);
+    let id = id(&call)?;
+    let is_dry_run = call.query.flag("dryRun")?;
     let request: JobRequest = call.json_to_pass_on().await?;
     let draft = request.into_draft(&id, &call.hub().limits())?;
     if is_dry_run {
@@ -60,20 +61,19 @@ pub(crate) async fn get(call: Call) -> Answer {
         return respond::document(&JobDocument::from(view));
     }
     // The Azure CLI falls back to `/jobs/{id}` only after this response.
-    match call
+    if call
         .hub()
         .transfers()
         .await?
         .iter()
         .any(|job| job.id == id.as_str())
     {
-        true => respond::document(
-            &json!({"jobId": id.as_str(), "type": "unknown", "status": "unknown"}),
-        ),
-        false => Err(ApiError::new(
+        respond::document(&json!({"jobId": id.as_str(), "type": "unknown", "status": "unknown"}))
+    } else {
+        Err(ApiError::new(
             ErrorCode::JobNotFound,
             format!("there is no job {id}"),
-        )),
+        ))
     }
 }
 

@@ -59,7 +59,8 @@ pub(crate) async fn regenerate(mut call: Call) -> Answer {
         result.take(&identity, outcome);
     }
     Record::set_items(&call.request, changed);
-    let (rotated, failed) = (result.rotated_keys.len(), result.errors.len());
+    let rotated = result.rotated_keys.len();
+    let failed = result.errors.len();
     Record::set_counts(&call.request, rotated, failed);
     if result.errors.is_empty() {
         return respond::document(&result);

@@ -90,7 +90,8 @@ pub(crate) async fn all(mut call: Call) -> Answer {
     let (trial, twin) = Trial::of(request, call.hub()).await?;
     let routing = call.hub().routing();
     let try_all = move || {
-        let (mut results, mut matched) = (BTreeMap::new(), Vec::new());
+        let mut results = BTreeMap::new();
+        let mut matched = Vec::new();
         for routes in [
             &routing.document.routes[..],
             routing.document.fallback_route.as_slice(),
@@ -122,7 +123,8 @@ impl Trial {
             let message = request.message.unwrap_or_default();
             let body = message.body.unwrap_or_default();
             let sample = offload::run(body.len(), move || {
-                let (application, system) = (message.app_properties, message.system_properties);
+                let application = message.app_properties;
+                let system = message.system_properties;
                 Ok(Sample::new(
                     &body,
                     application.unwrap_or_default(),
@@ -209,11 +211,12 @@ impl Trial {
 }
 
 async fn read_event(hub: &HubClient, name: &str) -> Result<Message, ApiError> {
-    let place = match name.eq_ignore_ascii_case("latest") {
-        true => latest_event(hub).await?,
-        false => Some(parse_event(name).ok_or_else(|| {
+    let place = if name.eq_ignore_ascii_case("latest") {
+        latest_event(hub).await?
+    } else {
+        Some(parse_event(name).ok_or_else(|| {
             ApiError::invalid("`event` is latest, or partition and sequence number as in 2-1041")
-        })?),
+        })?)
     };
     let absent = || ApiError::new(Code::NOT_FOUND, format!("the stream has no event {name}"));
     let (partition, sequence) = place

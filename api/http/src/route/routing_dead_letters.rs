@@ -65,7 +65,8 @@ pub(crate) async fn list(call: Call) -> Answer {
         (status = 401, body = ErrorBody), (status = 404, description = "There is no such dead letter", body = ErrorBody),
         (status = 409, body = ErrorBody), (status = 503, body = ErrorBody))))]
 pub(crate) async fn resend(call: Call) -> Answer {
-    let (name, event) = (call.params.get("name"), event(&call, "event")?);
+    let name = call.params.get("name");
+    let event = event(&call, "event")?;
     if call.hub().resend_routed_dead_letters(name, event).await? {
         return respond::nothing();
     }

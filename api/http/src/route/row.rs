@@ -98,9 +98,10 @@ impl Route {
 
     /// Returns the treatment of unknown fields in its body.
     pub(crate) fn unknown_fields(&self) -> UnknownFields {
-        match self.is_own() {
-            true => UnknownFields::Refuse,
-            false => UnknownFields::Ignore,
+        if self.is_own() {
+            UnknownFields::Refuse
+        } else {
+            UnknownFields::Ignore
         }
     }
 }

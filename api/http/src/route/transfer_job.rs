@@ -70,7 +70,8 @@ struct TransferJobDocument {
         (status = 403, description = "Too many are enqueued", body = ErrorBody), (status = 503, body = ErrorBody))))]
 pub(crate) async fn create(mut call: Call) -> Answer {
     let request: TransferJobRequest = call.json().await?;
-    let (id, spec) = (Uuid::new_v4().to_string(), request.into_spec(&call)?);
+    let id = Uuid::new_v4().to_string();
+    let spec = request.into_spec(&call)?;
     let details = format!(
         "id={id}; type={:?}; keys={}; twins={}",
         spec.kind, !spec.exclude_keys, spec.has_twins

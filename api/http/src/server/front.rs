@@ -73,7 +73,8 @@ where
                     let peer = connection::client().or_else(|| socket.peer_addr().ok());
                     (TlsConnection::new(stream), Protocol::Http1, peer)
                 });
-        let (proxies, limit) = (self.config.proxies.clone(), self.config.handshake_timeout);
+        let proxies = self.config.proxies.clone();
+        let limit = self.config.handshake_timeout;
         let proxies = Arc::new(proxies);
         let arrived = fn_service(move |socket: TcpStream| {
             let proxies = Arc::clone(&proxies);

@@ -71,8 +71,10 @@ where
     };
     let (finish, finished) = mpsc::channel(front.config.workers);
     for number in 0..front.config.workers {
-        let (front, tls) = (front.clone(), settings.tls.clone());
-        let (listeners, finish) = (listeners.clone(), finish.clone());
+        let front = front.clone();
+        let tls = settings.tls.clone();
+        let listeners = listeners.clone();
+        let finish = finish.clone();
         let body = move || {
             let run = || worker_thread::run(&front, tls.as_deref(), listeners);
             let outcome = catch_unwind(AssertUnwindSafe(run));

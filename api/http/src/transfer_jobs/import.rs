@@ -92,7 +92,8 @@ pub(super) async fn run(
         batch_bytes: 0,
         seen: 0,
     };
-    let (mut reader, mut offset) = (Reader::new(1), 0);
+    let mut reader = Reader::new(1);
+    let mut offset = 0;
     while let Some(bytes) = file.bytes.try_next().await.map_err(failed("read", name))? {
         offset += bytes.len() as u64;
         let items;
@@ -146,11 +147,9 @@ impl Import<'_> {
         let is_repeated = self.checkpoint.done < self.repeated_until;
         self.checkpoint.begun = self.seen;
         self.save().await?;
-        let (batch, limits, has_twins) = (
-            std::mem::take(&mut self.batch),
-            self.hub.limits(),
-            self.job.spec.has_twins,
-        );
+        let batch = std::mem::take(&mut self.batch);
+        let limits = self.hub.limits();
+        let has_twins = self.job.spec.has_twins;
         self.batch_bytes = 0;
         let parse = move |Item { line, content }| match content {
             Content::Nothing => None,
@@ -165,7 +164,8 @@ impl Import<'_> {
         let mut importer = self
             .hub
             .importer(Arc::new(move |failure| drop(send.try_send(failure))))?;
-        let (mut refused, logins) = (Vec::new(), PendingLogins::default());
+        let mut refused = Vec::new();
+        let logins = PendingLogins::default();
         let items = PendingItems::default();
         for (line, size, (name, operation)) in lines.await.map_err(internal)? {
             match operation.and_then(|parsed| logins.register(self.hub, line, parsed)) {

@@ -93,7 +93,8 @@ pub(crate) async fn watch(
         is_spare,
         ..Connection::default()
     };
-    let (began, connection) = (Instant::now(), Rc::new(connection));
+    let began = Instant::now();
+    let connection = Rc::new(connection);
     let ended = CONNECTION.scope(Rc::clone(&connection), serving).await;
     if let Some(successor) = connection.successor.take() {
         successor.await;

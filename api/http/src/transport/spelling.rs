@@ -78,7 +78,8 @@ fn respelt(bytes: &[u8], names: &[String]) -> Option<Vec<u8>> {
     let given = bytes.get(..end + EMPTY_LINE.len())?;
     let mut lines = given.split_inclusive(|byte| *byte == b'\n');
     let status = lines.next().filter(|line| line.starts_with(b"HTTP/"))?;
-    let (mut head, mut others) = (status.to_vec(), lines.collect::<Vec<&[u8]>>());
+    let mut head = status.to_vec();
+    let mut others = lines.collect::<Vec<&[u8]>>();
     for name in names.iter().map(String::as_bytes) {
         let has_name = |line: &&[u8]| {
             line.get(name.len()) == Some(&b':') && line[..name.len()].eq_ignore_ascii_case(name)
@@ -120,7 +121,8 @@ mod tests {
 
     /// Returns what the client receives if successive writes accept the byte counts in `takes`.
     fn written(head: &mut Head, bytes: &[u8], takes: &[usize]) -> Vec<u8> {
-        let (mut arrived, mut rest) = (Vec::new(), bytes);
+        let mut arrived = Vec::new();
+        let mut rest = bytes;
         for take in takes.iter().cycle() {
             let spelt = head.spelt(rest);
             let count = (*take).min(spelt.len());

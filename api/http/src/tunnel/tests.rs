@@ -21,10 +21,12 @@ fn listen(socket: &Path) -> Listener {
     let shutdown = CancellationToken::new();
     let token = shutdown.clone();
     start_with(shutdown, move |service| {
-        let (tunnels, shutdown) = (tunnels.clone(), token.clone());
+        let tunnels = tunnels.clone();
+        let shutdown = token.clone();
         service.default_service(web::to(
             move |request: HttpRequest, payload: web::Payload| {
-                let (tunnels, shutdown) = (tunnels.clone(), shutdown.clone());
+                let tunnels = tunnels.clone();
+                let shutdown = shutdown.clone();
                 async move {
                     open(
                         &request,

@@ -106,9 +106,10 @@ impl AuditLog {
     pub(crate) async fn read(&self, from: u64) -> Result<Chunk<Operation>, MonitorError> {
         let head = self.head().await?;
         let start = from.max(head.first);
-        let entries = match start < head.next {
-            true => self.list(start, CHUNK_ENTRIES).await?,
-            false => Vec::new(),
+        let entries = if start < head.next {
+            self.list(start, CHUNK_ENTRIES).await?
+        } else {
+            Vec::new()
         };
         let next = entries.last().map_or(start, |last| last.position + 1);
         Ok(Chunk {
@@ -169,7 +170,8 @@ impl AuditLog {
             let position = u64::from_be_bytes(row.key.bytes.get(1..)?.try_into().ok()?);
             let item: Operation =
                 serde_json::from_slice(row.value.strip_prefix(&[VERSION])?).ok()?;
-            let (time, bytes) = (item.time, row.value.len());
+            let time = item.time;
+            let bytes = row.value.len();
             Some(Arc::new(Entry {
                 position,
                 time,

@@ -116,7 +116,8 @@ impl<S: Source> Input<S> {
         let mut before = self.scanned;
         while before > floor && self.buffer.len() < count && max_bytes > 0 {
             let start = before.saturating_sub(CHUNK_ENTRIES as u64).max(floor);
-            let (mut from, mut found) = (start, Vec::new());
+            let mut from = start;
+            let mut found = Vec::new();
             while from < before {
                 let chunk = self.read_source(from, catch_up).await;
                 let Some(chunk) = chunk.filter(|chunk| chunk.next > from) else {

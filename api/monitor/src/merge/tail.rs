@@ -122,9 +122,10 @@ async fn follow<S: Source>(
                 let lag = source.distance(chunk.next, chunk.end);
                 let is_cut =
                     chunk.entries.len() >= CHUNK_ENTRIES || chunk.bytes() >= LARGE_CHUNK_BYTES;
-                match lag > MAX_TAIL_LAG {
-                    true => *ring.lock() = Ring::at(chunk.end),
-                    false => ring.lock().append(chunk, max_bytes),
+                if lag > MAX_TAIL_LAG {
+                    *ring.lock() = Ring::at(chunk.end)
+                } else {
+                    ring.lock().append(chunk, max_bytes)
                 }
                 if is_cut && lag > 0 {
                     Duration::ZERO

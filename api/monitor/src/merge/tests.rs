@@ -62,7 +62,8 @@ impl Source for Log {
         let entries: Vec<_> = entries.collect();
         self.reads
             .fetch_add(usize::from(!entries.is_empty()), Ordering::Relaxed);
-        let (next, end) = (from + entries.len() as u64, times.len() as u64);
+        let next = from + entries.len() as u64;
+        let end = times.len() as u64;
         Ok(Chunk {
             entries,
             next,
@@ -96,7 +97,8 @@ async fn reader(tails: &Arc<Tails<Log>>, logs: &[&Log], start: Start, rate: u32)
 
 /// The items and the number of skipped ones, until nothing comes for five seconds.
 async fn drain(merge: &mut Merge<Log>) -> (Vec<u64>, u64) {
-    let (mut items, mut skipped) = (Vec::new(), 0);
+    let mut items = Vec::new();
+    let mut skipped = 0;
     loop {
         let batch = merge.next(300, Duration::from_secs(5)).await;
         if batch.entries.is_empty() && batch.position.skipped == 0 {
@@ -115,7 +117,8 @@ fn even(range: std::ops::Range<u64>) -> Vec<u64> {
 async fn a_backlog_comes_in_order_of_time_and_resumes_after_any_entry() {
     let dense = Log::new("a", (0..9000).filter(|time| time % 7 != 0));
     let sparse = Log::new("b", (0..9000).filter(|time| time % 7 == 0));
-    let (tails, logs) = (tails(), [&dense, &sparse]);
+    let tails = tails();
+    let logs = [&dense, &sparse];
     let mut first = reader(&tails, &logs, Start::Earliest, 0).await;
     assert_eq!(drain(&mut first).await, (even(0..9000), 0));
 
@@ -129,7 +132,8 @@ async fn a_backlog_comes_in_order_of_time_and_resumes_after_any_entry() {
 
 #[tokio::test(start_paused = true)]
 async fn live_readers_share_one_read() {
-    let (tails, log) = (tails(), Log::new("a", 0..10));
+    let tails = tails();
+    let log = Log::new("a", 0..10);
     let mut readers = Vec::new();
     for _ in 0..10 {
         readers.push(reader(&tails, &[&log], Start::Latest, 0).await);
@@ -143,7 +147,8 @@ async fn live_readers_share_one_read() {
 
 #[tokio::test(start_paused = true)]
 async fn a_slow_reader_loses_nothing_and_one_with_a_rate_gets_the_newest_and_a_count() {
-    let (tails, log) = (tails(), Log::new("a", []));
+    let tails = tails();
+    let log = Log::new("a", []);
     let mut exact = reader(&tails, &[&log], Start::Latest, 0).await;
     let mut rated = reader(&tails, &[&log], Start::Latest, 5).await;
     log.append(0..10_000);
@@ -155,14 +160,16 @@ async fn a_slow_reader_loses_nothing_and_one_with_a_rate_gets_the_newest_and_a_c
 
 #[tokio::test(start_paused = true)]
 async fn the_last_entries_are_the_newest_of_all_sources_whatever_the_rate() {
-    let (old, new) = (Log::new("a", 0..3000), Log::new("b", 3000..3010));
+    let old = Log::new("a", 0..3000);
+    let new = Log::new("b", 3000..3010);
     let mut merge = reader(&tails(), &[&new, &old], Start::Last(800), 1).await;
     assert_eq!(drain(&mut merge).await, (even(1410..3010), 0));
 }
 
 #[tokio::test(start_paused = true)]
 async fn an_unavailable_source_is_reported_blocks_no_other_and_is_read_later() {
-    let (up, down) = (Log::new("a", 10..14), Log::new("b", 0..4));
+    let up = Log::new("a", 10..14);
+    let down = Log::new("b", 0..4);
     down.is_down.store(true, Ordering::Relaxed);
     let mut merge = reader(&tails(), &[&up, &down], Start::Earliest, 0).await;
     let batch = merge.next(10, Duration::ZERO).await;

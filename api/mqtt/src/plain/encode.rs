@@ -141,9 +141,10 @@ impl Codec {
             || {
                 v5::Packet::PublishComplete(v5::PublishAck2 {
                     packet_id,
-                    reason_code: match is_known {
-                        true => v5::PublishAck2Reason::Success,
-                        false => v5::PublishAck2Reason::PacketIdNotFound,
+                    reason_code: if is_known {
+                        v5::PublishAck2Reason::Success
+                    } else {
+                        v5::PublishAck2Reason::PacketIdNotFound
                     },
                     properties: Vec::new(),
                     reason_string: None,
@@ -193,9 +194,12 @@ impl Codec {
             io,
             || v3::Packet::UnsubscribeAck { packet_id },
             || {
-                let code = |existed: &bool| match existed {
-                    true => v5::UnsubscribeAckReason::Success,
-                    false => v5::UnsubscribeAckReason::NoSubscriptionExisted,
+                let code = |existed: &bool| {
+                    if existed {
+                        v5::UnsubscribeAckReason::Success
+                    } else {
+                        v5::UnsubscribeAckReason::NoSubscriptionExisted
+                    }
                 };
                 v5::Packet::UnsubscribeAck(v5::UnsubscribeAck {
                     packet_id,
@@ -233,15 +237,11 @@ impl Codec {
         now: impl FnOnce() -> Timestamp,
     ) -> Result<(), EncodeError> {
         let message = outgoing.publish();
-        let (topic, payload) = (
-            string(&message.topic),
-            Some(Bytes::copy_from_slice(&message.payload)),
-        );
-        let (qos, retain, payload_size) = (
-            qos(outgoing.qos),
-            outgoing.retain,
-            message.payload.len() as u32,
-        );
+        let topic = string(&message.topic);
+        let payload = Some(Bytes::copy_from_slice(&message.payload));
+        let qos = qos(outgoing.qos);
+        let retain = outgoing.retain;
+        let payload_size = message.payload.len() as u32;
         let codec = match &self.wire {
             Wire::V5(codec) => codec,
             Wire::V3(codec) => {

@@ -140,7 +140,9 @@ impl Link {
             // With the window full the socket is not read, and the client slows down.
             let reads = self.unanswered < usize::from(self.worker.max_receive)
                 && self.pending.len() < MAX_PENDING;
-            let (io, codec, pending) = (&self.io, &self.codec, &mut self.pending);
+            let io = &self.io;
+            let codec = &self.codec;
+            let pending = &mut self.pending;
             let step = tokio::select! {
                 biased;
                 stored = poll_fn(|context| poll_oldest(pending, context)) => Step::Stored(stored),
@@ -307,11 +309,9 @@ impl Link {
                 .note_refused_request(&Refusal::new(ErrorCode::ArgumentInvalid, reason.as_str()));
         }
         self.worker.metrics.ended(ending.label());
-        let (hub, peer, id) = (
-            self.connection.hub_label(),
-            &self.peer,
-            self.connection.identity(),
-        );
+        let hub = self.connection.hub_label();
+        let peer = &self.peer;
+        let id = self.connection.identity();
         match &ending {
             Ending::Disconnected { .. } | Ending::Stopping => {
                 tracing::debug!(hub, %peer, %id, "session ended: {ending}")

@@ -243,10 +243,8 @@ impl Back {
         let Some(dialect) = Box::pin(self.dialect(&client, &io)).await else {
             return;
         };
-        let (worker, io) = (
-            Rc::clone(&self.worker),
-            IoBoxed::from(io.add_filter(LengthGuard::default())),
-        );
+        let worker = Rc::clone(&self.worker);
+        let io = IoBoxed::from(io.add_filter(LengthGuard::default()));
         match dialect {
             Dialect::Azure => self.serve_azure(client.peer, client.certificates, io).await,
             Dialect::Plain(version) => Box::pin(plain::serve(worker, client, version, io)).await,
@@ -264,7 +262,8 @@ impl Back {
 
     /// Waits for CONNECT, and leaves it unread. Returns `None` if the connection is gone or refused.
     async fn dialect(&self, client: &Client, io: &Io<impl Filter>) -> Option<Dialect> {
-        let (peer, is_plaintext) = (&client.peer, self.worker.transport == Transport::Plaintext);
+        let peer = &client.peer;
+        let is_plaintext = self.worker.transport == Transport::Plaintext;
         let codec = DialectCodec {
             has_certificate: client.certificates.is_some(),
             is_plaintext,

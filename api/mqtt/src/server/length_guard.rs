@@ -62,16 +62,17 @@ impl LengthGuard {
                         return Err(io::Error::new(ErrorKind::InvalidData, reason));
                     }
                     // The framework refuses a fifth byte.
-                    match byte & 0x80 != 0 && shift < 21 {
-                        true => (
+                    if byte & 0x80 != 0 && shift < 21 {
+                        (
                             Next::Length {
                                 kind,
                                 so_far,
                                 shift: shift + 7,
                             },
                             rest,
-                        ),
-                        false => (Next::Body { left: so_far }, rest),
+                        )
+                    } else {
+                        (Next::Body { left: so_far }, rest)
                     }
                 }
                 Next::Body { left } => match bytes.get(left as usize..) {
@@ -96,9 +97,12 @@ impl FilterLayer for LengthGuard {
             return Ok(());
         };
         self.scan(&new)?;
-        buffers.with_read_buffers(|_, unread| match unread.is_empty() {
-            true => *unread = new,
-            false => unread.extend_from_slice(&new),
+        buffers.with_read_buffers(|_, unread| {
+            if unread.is_empty() {
+                *unread = new
+            } else {
+                unread.extend_from_slice(&new)
+            }
         });
         Ok(())
     }

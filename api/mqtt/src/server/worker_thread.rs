@@ -51,7 +51,8 @@ impl WorkerThread {
     }
 
     async fn serve(self, listeners: Listeners) -> io::Result<()> {
-        let (edge, config) = (&self.edge, &self.config);
+        let edge = &self.edge;
+        let config = &self.config;
         let worker =
             |transport| Worker::start(edge.clone(), self.broker.clone(), transport, config);
         let mut fronts = Vec::new();

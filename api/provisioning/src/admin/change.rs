@@ -40,7 +40,8 @@ type Outcome = Result<Option<Enrollment>, Error>;
 
 impl Change {
     fn decide(&self, parser: &Parser<'_>, stored: Option<&Enrollment>) -> Outcome {
-        let (name, id) = (parser.kind.name(), self.id.as_str());
+        let name = parser.kind.name();
+        let id = self.id.as_str();
         match (self.mode, stored) {
             (Mode::Delete, None) => Err(Error::not_found(name, id)),
             (Mode::Create, Some(_)) => Err(Error::new(
@@ -136,7 +137,9 @@ impl Administration {
             .map(|change| key(Keyspace::Enrollment, &change.id))
             .collect();
         let rows = store.rows::<Enrollment>(partition, keys.clone()).await?;
-        let (mut transaction, mut outcomes, mut bytes) = (Transaction::default(), Vec::new(), 0);
+        let mut transaction = Transaction::default();
+        let mut outcomes = Vec::new();
+        let mut bytes = 0;
         for ((change, key), row) in changes.iter().zip(keys).zip(rows) {
             if bytes >= TRANSACTION_BYTES {
                 break;

@@ -125,7 +125,9 @@ impl Administration {
             );
             return Err(Error::field(field, problem));
         }
-        let (mut changes, mut errors, mut seen) = (Vec::new(), Vec::new(), BTreeSet::new());
+        let mut changes = Vec::new();
+        let mut errors = Vec::new();
+        let mut seen = BTreeSet::new();
         for document in documents {
             let text = id_in(kind, &document).unwrap_or_default();
             match Id::parse(kind.id_field(), text) {

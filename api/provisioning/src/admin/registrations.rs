@@ -66,7 +66,8 @@ impl Administration {
         continuation: Option<&str>,
         max: usize,
     ) -> Result<Page<RegistrationState>, Error> {
-        let (store, cursor) = (Store(&self.edge), Cursor::parse(continuation)?);
+        let store = Store(&self.edge);
+        let cursor = Cursor::parse(continuation)?;
         let group = group
             .map(|id| Id::parse("enrollmentGroupId", id))
             .transpose()?;

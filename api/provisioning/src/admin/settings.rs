@@ -20,7 +20,8 @@ impl Administration {
     /// # Errors
     /// 409000 before the cluster's upgrade is finished, 503001 without a leader.
     pub async fn status(&self) -> Result<ProvisioningStatus, Error> {
-        let (edge, settings) = (&self.edge, self.settings().await?);
+        let edge = &self.edge;
+        let settings = self.settings().await?;
         let holder = hub_of_scope(edge, &settings.scope);
         let other = holder.filter(|holder| holder.unit().id() != edge.unit().id());
         let links = settings.links.iter().map(|link| LinkedHub {

@@ -199,7 +199,8 @@ impl Parser<'_> {
         stored: Option<&Attestation>,
     ) -> Result<Attestation, Error> {
         use EnrollmentKind::{Group, Individual};
-        let (own, signing) = (x509.client_certificates, x509.signing_certificates);
+        let own = x509.client_certificates;
+        let signing = x509.signing_certificates;
         match (self.kind, own, signing, x509.ca_references) {
             (Individual, Some(pair), None, None) => {
                 const FIELD: &str = "attestation.x509.clientCertificates";
@@ -208,7 +209,8 @@ impl Parser<'_> {
                     .iter()
                     .map(|one| one.facts.common_name.as_deref().unwrap_or_default());
                 if let Some(name) = names.find(|name| !id.matches(name)) {
-                    let (name, id) = (shortened(name), id.as_str());
+                    let name = shortened(name);
+                    let id = id.as_str();
                     let problem = format!(
                         "the common name is {name:?}; it must be the registration id {id:?}"
                     );

@@ -46,9 +46,10 @@ impl Enrollment {
             iot_hub_host_name: self.only_hub.as_ref().map(|hub| hub.name(own)),
             custom_allocation_definition: self.webhook.as_ref().map(|webhook| {
                 api::CustomAllocation {
-                    webhook_url: Some(match detail.whole_url {
-                        true => webhook.url.clone(),
-                        false => webhook.masked_url(),
+                    webhook_url: Some(if detail.whole_url {
+                        webhook.url.clone()
+                    } else {
+                        webhook.masked_url()
                     }),
                     api_version: webhook.api_version.clone(),
                 }

@@ -82,7 +82,8 @@ impl Placement<'_> {
     }
 
     fn accepts_proof(&self, hub: &Edge, record: &IdentityRecord) -> Result<bool, Error> {
-        let (proof, trust) = (&self.operation.proof, &Catalog::of(hub)?.trust);
+        let proof = &self.operation.proof;
+        let trust = &Catalog::of(hub)?.trust;
         Ok(proof.opens(
             &record.identity.device,
             &record.authentication,
@@ -145,7 +146,8 @@ impl Placement<'_> {
         twin: Option<TwinUpdate>,
     ) -> Result<(Placed, bool), Error> {
         let Operation { device, proof, .. } = self.operation;
-        let (catalog, now) = (Catalog::of(hub)?, hub.now());
+        let catalog = Catalog::of(hub)?;
+        let now = hub.now();
         let mut placed = Placed {
             generation: record.generation,
             substatus: Substatus::Initial,
@@ -268,7 +270,8 @@ async fn read_lock(
     hub: &Edge,
     record: &IdentityRecord,
 ) -> Result<(PartitionId, Option<Entry>), Error> {
-    let (client, device) = (hub.client(), &record.identity.device);
+    let client = hub.client();
+    let device = &record.identity.device;
     let partition = client.partition_of_name(device.as_str());
     let mut entries = client
         .read_entries(partition, vec![MoveLock::key(device)])
@@ -344,7 +347,8 @@ pub(super) async fn copy_of_twin(
     to: &Edge,
 ) -> Result<TwinUpdate, Error> {
     let twin = from.client().twin(identity).await?.twin;
-    let (view, limits) = (twin.view(), to.limits());
+    let view = twin.view();
+    let limits = to.limits();
     let invalid = |problem: String| {
         Error::invalid(format!(
             "the twin of {identity} does not fit the hub {}: {problem}",

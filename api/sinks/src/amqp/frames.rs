@@ -69,7 +69,8 @@ impl<S> CheckedFrames<S> {
         if header.starts_with(b"AMQP") {
             return Ok(Some(self.unchecked.split_to(HEADER_BYTES).freeze()));
         }
-        let (size, offset) = (header.get_u32() as usize, usize::from(header.get_u8()) * 4);
+        let size = header.get_u32() as usize;
+        let offset = usize::from(header.get_u8()) * 4;
         if !(HEADER_BYTES..=MAX_FRAME_BYTES).contains(&size) {
             return Err(BadFrame::Size(size));
         }

@@ -43,7 +43,8 @@ impl StoreClient {
             StatusCode::PARTIAL_CONTENT => MAX_RANGE_BYTES,
             _ => MAX_ANSWER_BYTES,
         };
-        let (mut chunks, mut bytes) = (body.bytes_stream(), Vec::new());
+        let mut chunks = body.bytes_stream();
+        let mut bytes = Vec::new();
         while bytes.len() <= limit
             && let Some(chunk) = chunks.next().await
         {

@@ -48,7 +48,8 @@ impl StagedFile {
             let mut number = 0;
             loop {
                 number += 1;
-                let (staged, path) = (folder.join(format!("{name}#{number}")), folder.join(name));
+                let staged = folder.join(format!("{name}#{number}"));
+                let path = folder.join(name);
                 match File::create_new(&staged) {
                     Ok(file) => return Ok(Self(Arc::new(Staged { file, staged, path }))),
                     Err(error) if error.kind() == ErrorKind::AlreadyExists => {}
@@ -80,10 +81,8 @@ impl StagedFile {
 
     pub(super) async fn existing_begins_with(&self, content: Content) -> Result<bool, Failure> {
         self.run(move |it| {
-            let (mut existing, mut read) = (
-                File::open(&it.path)?.take(content.bytes),
-                Context::new(&SHA256),
-            );
+            let mut existing = File::open(&it.path)?.take(content.bytes);
+            let mut read = Context::new(&SHA256);
             let mut buffer = vec![0; 64 << 10];
             while let count @ 1.. = existing.read(&mut buffer)? {
                 read.update(&buffer[..count]);
@@ -111,9 +110,12 @@ impl Drop for StagedFile {
         use std::os::unix::fs::MetadataExt as _;
         let it = Arc::clone(&self.0);
         // Once it is published, the staged name may be another writer's.
-        let remove = move || match fs::metadata(&it.staged)?.ino() == it.file.metadata()?.ino() {
-            true => fs::remove_file(&it.staged),
-            false => Ok(()),
+        let remove = move || {
+            if fs::metadata(&it.staged)?.ino() == it.file.metadata()?.ino() {
+                fs::remove_file(&it.staged)
+            } else {
+                Ok(())
+            }
         };
         if let Ok(runtime) = Handle::try_current() {
             runtime.spawn_blocking(remove);
@@ -161,12 +163,13 @@ fn claim(folder: &Path, confinement: &Confinement) -> Result<(), Failure> {
             .and_then(|()| sync_parent(&path))
             .map(|()| true)
     };
-    match is_own().map_err(|error| failure(&path, &error))? {
-        true => Ok(()),
-        false => confinement.violate(&format!(
+    if is_own().map_err(|error| failure(&path, &error))? {
+        Ok(())
+    } else {
+        confinement.violate(&format!(
             "the folder of this hub's name in routing.folder belongs to another hub; \
              the operator can move it away, or hand it over by writing {identity} into its file {OWNER_FILE}"
-        )),
+        ))
     }
 }
 

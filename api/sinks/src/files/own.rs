@@ -40,7 +40,8 @@ impl OwnFile {
             length: None,
             md5: None,
         };
-        let (client, target) = (hub.clone(), name.clone());
+        let client = hub.clone();
+        let target = name.clone();
         let stored = hub.spawn(async move {
             let put = client.put_file(target, body, FileHeaders::default(), FileCondition::Absent);
             Box::pin(put).await.map(drop)

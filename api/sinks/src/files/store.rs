@@ -187,12 +187,13 @@ fn s3(endpoint: &Endpoint, bucket: &str) -> Result<(Url, Builder), InvalidSettin
         .with_access_key_id(plain("username", key_id)?)
         .with_secret_access_key(key.expose());
     // Amazon demands a checksum for a bucket with Object Lock, and some other stores refuse one.
-    let builder = match service
+    let builder = if service
         .host_str()
         .is_some_and(|host| host.ends_with(".amazonaws.com"))
     {
-        true => builder.with_checksum_algorithm(Checksum::SHA256),
-        false => builder,
+        builder.with_checksum_algorithm(Checksum::SHA256)
+    } else {
+        builder
     };
     Ok((service, Builder::S3(Box::new(builder))))
 }
@@ -265,24 +266,26 @@ fn service_url(given: Option<&str>, default_url: String) -> Result<Url, InvalidS
 
 /// Checks that `name` needs no escaping in a path, host name or header.
 fn plain<'t>(field: &'static str, name: &'t str) -> Result<&'t str, InvalidSetting> {
-    match name.is_ascii() && is_name(name) {
-        true => Ok(name),
-        false => Err(invalid(
+    if name.is_ascii() && is_name(name) {
+        Ok(name)
+    } else {
+        Err(invalid(
             field,
             "must be characters of A-Z, a-z, 0-9 and -._=$",
-        )),
+        ))
     }
 }
 
 /// Decodes and validates a URL path segment, and appends a slash.
 fn folder(segment: &str) -> Result<String, InvalidSetting> {
     let name = percent_decode_str(segment).decode_utf8_lossy();
-    match is_name(&name) {
-        true => Ok(format!("{name}/")),
-        false => Err(invalid(
+    if is_name(&name) {
+        Ok(format!("{name}/"))
+    } else {
+        Err(invalid(
             "folder in url",
             "must be letters, digits and characters of -._=$",
-        )),
+        ))
     }
 }
 

@@ -99,9 +99,10 @@ impl Fields<'_> {
             }
             Json::Bool(_) | Json::Number(_) => {
                 self.write_one("", &value.to_string())?;
-                match quoted.is_string() {
-                    true => self.write_one("_text", &quoted.to_string()),
-                    false => Ok(()),
+                if quoted.is_string() {
+                    self.write_one("_text", &quoted.to_string())
+                } else {
+                    Ok(())
                 }
             }
         }
@@ -130,17 +131,21 @@ impl Fields<'_> {
             key.push('_');
         }
         let _ = write!(self.written, ",{}={value}", escape(&key, ",= "));
-        match self.written.len() > MAX_LINE_BYTES {
-            true => Err(NoPoint::TooLong),
-            false => Ok(()),
+        if self.written.len() > MAX_LINE_BYTES {
+            Err(NoPoint::TooLong)
+        } else {
+            Ok(())
         }
     }
 }
 
 /// Quotes the integers in valid JSON that a float could round. Returns `None` if there are none.
 fn quote_long_integers(json: &str) -> Option<String> {
-    let (bytes, mut quoted) = (json.as_bytes(), String::new());
-    let (mut at, mut copied, mut is_in_string) = (0, 0, false);
+    let bytes = json.as_bytes();
+    let mut quoted = String::new();
+    let mut at = 0;
+    let mut copied = 0;
+    let mut is_in_string = false;
     while let Some(byte) = bytes.get(at) {
         let start = at;
         at += 1;

@@ -112,7 +112,8 @@ impl Shared {
         require(client.read_u8().await? == SOCKS)?;
         require(read_counted(client).await?.contains(&BY_PASSWORD))?;
         client.write_all(&[SOCKS, BY_PASSWORD]).await?;
-        let (version, _name) = (client.read_u8().await?, read_counted(client).await?);
+        let version = client.read_u8().await?;
+        let _name = read_counted(client).await?;
         // Compare digests, so that timing does not leak the password.
         let given = digest(&SHA256, &read_counted(client).await?);
         require(given.as_ref() == digest(&SHA256, self.password.as_bytes()).as_ref())?;

@@ -59,7 +59,8 @@ impl Connection {
     ) -> Result<Self, Failure> {
         let opening = Box::pin(async {
             let (stream, info) = greet(dialer, server, tls).await?;
-            let (meter, mut random) = (Meter::default(), [0; 15]);
+            let meter = Meter::default();
+            let mut random = [0; 15];
             let drawn = SystemRandom::new().fill(&mut random);
             drawn.map_err(|_| {
                 Failure::new(FailureKind::InternalError, "the node has no random numbers")
@@ -106,7 +107,9 @@ impl Connection {
 
     /// Queues a message; [`Self::next_reply`] sends it.
     pub(super) fn publish(&mut self, subject: &str, index: usize, headers: &str, body: &[u8]) {
-        let (inbox, batch, total) = (&self.inbox, self.batch, headers.len() + body.len());
+        let inbox = &self.inbox;
+        let batch = self.batch;
+        let total = headers.len() + body.len();
         let _ = write!(
             self.out,
             "HPUB {subject} {inbox}.{batch}.{index} {} {total}\r\n{headers}",
@@ -167,9 +170,10 @@ impl Connection {
             .read_exact(&mut bytes)
             .await
             .map_err(transient)?;
-        let reply = match bytes[..headers].starts_with(b"NATS/1.0 503") {
-            true => Reply::NoResponders,
-            false => Reply::Payload(bytes[headers..total].to_vec()),
+        let reply = if bytes[..headers].starts_with(b"NATS/1.0 503") {
+            Reply::NoResponders
+        } else {
+            Reply::Payload(bytes[headers..total].to_vec())
         };
         Ok(Incoming::Message(subject.to_owned(), reply))
     }
@@ -193,14 +197,16 @@ async fn greet(
             format!("{server} has no TLS; nats:// does without"),
         ));
     }
-    match is_required || info.tls_required {
-        true => Ok((tls.handshake(server, plain.into_inner()).await?, info)),
-        false => Ok((Box::new(plain), info)),
+    if is_required || info.tls_required {
+        Ok((tls.handshake(server, plain.into_inner()).await?, info))
+    } else {
+        Ok((Box::new(plain), info))
     }
 }
 
 async fn read_line(stream: &mut (impl AsyncBufRead + Unpin)) -> Result<String, Failure> {
-    let (mut limited, mut line) = (stream.take(MAX_INCOMING_BYTES as u64), Vec::new());
+    let mut limited = stream.take(MAX_INCOMING_BYTES as u64);
+    let mut line = Vec::new();
     limited
         .read_until(b'\n', &mut line)
         .await
@@ -228,9 +234,10 @@ fn refusal(line: &str) -> Failure {
             "the user must be allowed to publish to the subject and to subscribe to _INBOX.>";
         return Failure::new(FailureKind::Unauthorized, format!("{reason}; {rights}"));
     }
-    match lower.contains("authorization") || lower.contains("authentication") {
-        true => Failure::new(FailureKind::Unauthorized, lower),
-        false => Failure::new(FailureKind::Transient, reason),
+    if lower.contains("authorization") || lower.contains("authentication") {
+        Failure::new(FailureKind::Unauthorized, lower)
+    } else {
+        Failure::new(FailureKind::Transient, reason)
     }
 }
 

@@ -38,7 +38,8 @@ impl Login {
             let is_block = lines[0].starts_with("---") && lines[2].starts_with("---");
             (is_block && !lines[1].is_empty() && !lines[1].contains(' ')).then_some(lines[1])
         });
-        let (jwt, seed) = (blocks.next()?, blocks.next()?);
+        let jwt = blocks.next()?;
+        let seed = blocks.next()?;
         Some(Self::Credentials(
             jwt.to_owned(),
             Box::new(KeyPair::from_seed(seed).ok()?),

@@ -20,7 +20,8 @@ pub(crate) struct Settings {
 
 impl Settings {
     pub(crate) fn parse(endpoint: &Endpoint) -> Result<Self, InvalidSetting> {
-        let (url, mut config) = (first_url(endpoint)?, Config::new());
+        let url = first_url(endpoint)?;
+        let mut config = Config::new();
         config
             .user(endpoint.username.as_deref().unwrap_or_default())
             .application_name("roost")

@@ -157,10 +157,8 @@ async fn a_broker_without_mqtt_5_is_spoken_to_in_3_1_1() {
         packets
     };
     let hub = async {
-        let (sinks, to) = (
-            Sinks::new(RoutingConfig::default()),
-            destination(EndpointKind::Mqtt, json!({"url": url, "topic": "t"})),
-        );
+        let sinks = Sinks::new(RoutingConfig::default());
+        let to = destination(EndpointKind::Mqtt, json!({"url": url, "topic": "t"}));
         let mut sink = sinks.connect(&to).await.unwrap();
         sink.send(&[message("d", &[], "1")], Timestamp(0))
             .await
@@ -215,10 +213,8 @@ async fn a_part_is_tried_again_and_an_upload_that_is_given_up_is_aborted() {
     let hub = async {
         let members =
             json!({"url": "s3://b", "serviceUrl": service, "username": "u", "password": "p"});
-        let (sinks, to) = (
-            Sinks::new(RoutingConfig::default()),
-            destination(EndpointKind::Objects, members),
-        );
+        let sinks = Sinks::new(RoutingConfig::default());
+        let to = destination(EndpointKind::Objects, members);
         let mut sink = sinks.connect(&to).await.unwrap();
         let page = vec![message("d", &[], &"x".repeat(200_000)); 50];
         sink.send(&page, Timestamp(0)).await.unwrap();

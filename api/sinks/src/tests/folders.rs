@@ -91,10 +91,8 @@ async fn a_json_line_keeps_digits_and_is_one_line_that_every_reader_takes() {
 #[tokio::test]
 async fn a_confined_hub_writes_only_into_its_own_folder() {
     let root = tempfile::tempdir().unwrap();
-    let (sinks, to) = (
-        sinks(root.path()),
-        destination(EndpointKind::Objects, json!({"url": "folder://a"})),
-    );
+    let sinks = sinks(root.path());
+    let to = destination(EndpointKind::Objects, json!({"url": "folder://a"}));
     let may_write = async |identity, is_enforced| {
         let confinement = Confinement {
             identity: Some(Timestamp(identity)),

@@ -2,7 +2,8 @@ use super::*;
 
 /// A frame as a client sends it.
 pub(crate) fn masked(first: u8, payload: &[u8]) -> Vec<u8> {
-    let (mut frame, mask) = (BytesMut::new(), [0x11, 0x22, 0x44, 0x88]);
+    let mut frame = BytesMut::new();
+    let mask = [0x11, 0x22, 0x44, 0x88];
     put_header(&mut frame, first, payload.len());
     frame[1] |= 0x80;
     frame.put_slice(&mask);
@@ -18,7 +19,8 @@ fn unmasked(first: u8, payload: &[u8]) -> Vec<u8> {
 
 /// The relayed frames with their payload bytes, and the other items, when `input` arrives in pieces of `step` bytes.
 fn decode_all(input: &[u8], step: usize) -> Result<(Vec<u8>, u32, Vec<Decoded>), Violation> {
-    let (mut decoder, mut found) = (Decoder::default(), (Vec::new(), 0, Vec::new()));
+    let mut decoder = Decoder::default();
+    let mut found = (Vec::new(), 0, Vec::new());
     for piece in input.chunks(step) {
         decoder.buffer().extend_from_slice(piece);
         while let Some(item) = decoder.decode()? {

@@ -26,7 +26,8 @@ type Refusal = (Status, String);
 /// Serves the stream of `roost tunnel`.
 pub(super) async fn multiplexed(socket: WebSocket, allowed: &[Allowed], id: &str) {
     tracing::info!(stream = id, "tunnel opened");
-    let (ending, allowed) = (socket.ending(), Arc::<[Allowed]>::from(allowed));
+    let ending = socket.ending();
+    let allowed = Arc::<[Allowed]>::from(allowed);
     let mut multiplexer = mux::multiplexer(socket, Mode::Server);
     let slots = Arc::new(Semaphore::new(MAX_AGENT_CONNECTIONS));
     let mut connections = JoinSet::new();

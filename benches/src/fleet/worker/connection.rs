@@ -38,11 +38,14 @@ impl<'a> Connection<'a> {
         attempt: usize,
         ramp: Option<SemaphorePermit<'a>>,
     ) -> Self {
-        let (orders, number, count) = (shared.orders(), shared.number(slot), shared.nodes.len());
+        let orders = shared.orders();
+        let number = shared.number(slot);
+        let count = shared.nodes.len();
         let nodes = Vec::from_iter((0..count).filter(|node| orders.avoided != Some(*node)));
-        let turn = match ramp.is_some() || attempt == 0 {
-            true => shared.assignment.first_turn.unwrap_or(number),
-            false => number / count + attempt,
+        let turn = if ramp.is_some() || attempt == 0 {
+            shared.assignment.first_turn.unwrap_or(number)
+        } else {
+            number / count + attempt
         };
         shared.states[slot].set(SlotState {
             node: nodes[turn % nodes.len()],
@@ -117,7 +120,8 @@ impl<'a> Connection<'a> {
 
     /// Counts an answer. Its wait counts only at a bystander.
     pub(super) fn answered(&self, offer: &Offer, is_accepted: bool) {
-        let (state, disturbance) = (self.state(), self.shared.orders().disturbance);
+        let state = self.state();
+        let disturbance = self.shared.orders().disturbance;
         let is_older = disturbance == 0 || state.disturbance < disturbance;
         let mut counts = self.shared.counts();
         counts.acknowledged += u64::from(is_accepted);

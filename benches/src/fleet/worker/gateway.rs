@@ -41,7 +41,8 @@ pub(super) async fn serve(
     tokio::time::timeout(HANDSHAKE_TIMEOUT, authenticated).await??;
 
     let mut links = Links::open(connection, &AMQP_HEADER);
-    let (mut batch, mut heartbeat) = (Vec::new(), Instant::now() + HEARTBEAT_INTERVAL);
+    let mut batch = Vec::new();
+    let mut heartbeat = Instant::now() + HEARTBEAT_INTERVAL;
     loop {
         socket.send(&mut links.output)?;
         let wake = links
@@ -77,7 +78,8 @@ async fn authenticate(
     socket: &mut TlsSocket,
     input: &mut BytesMut,
 ) -> anyhow::Result<()> {
-    let (policy, host) = (connection.policy()?, &connection.shared.policy.host);
+    let policy = connection.policy()?;
+    let host = &connection.shared.policy.host;
     let response = match connection.temporary() {
         Some(Temporary::ExpiresAt(_)) => {
             let resource = encode_resource(host, &[]);

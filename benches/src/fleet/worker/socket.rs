@@ -76,15 +76,11 @@ async fn connect(
     timeout: Duration,
 ) -> anyhow::Result<(Client, Identity)> {
     let shared = connection.shared;
-    let (name, host) = (
-        device_name(shared.number(connection.slot)),
-        &shared.policy.host,
-    );
+    let name = device_name(shared.number(connection.slot));
+    let host = &shared.policy.host;
     let identity = Identity::device(name.parse()?);
-    let (resource, expiry) = (
-        encode_resource(host, &["devices", &name]),
-        connection.token_expiry(),
-    );
+    let resource = encode_resource(host, &["devices", &name]);
+    let expiry = connection.token_expiry();
     let token = match connection.temporary() {
         Some(Temporary::Policy(_)) => {
             let policy = connection.policy()?;

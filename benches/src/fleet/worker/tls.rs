@@ -38,9 +38,10 @@ impl TlsSocket {
 
     /// Waits until there may be something to receive, or room for what could not be sent.
     pub(super) async fn ready(&self) -> io::Result<()> {
-        let interest = match self.tls.wants_write() {
-            true => Interest::READABLE | Interest::WRITABLE,
-            false => Interest::READABLE,
+        let interest = if self.tls.wants_write() {
+            Interest::READABLE | Interest::WRITABLE
+        } else {
+            Interest::READABLE
         };
         self.socket.0.ready(interest).await.map(drop)
     }
@@ -69,10 +70,8 @@ impl TlsSocket {
                 Ok(0) => bail!("the node has closed the connection"),
                 read => read?,
             };
-            let (start, count) = (
-                input.len(),
-                self.tls.process_new_packets()?.plaintext_bytes_to_read(),
-            );
+            let start = input.len();
+            let count = self.tls.process_new_packets()?.plaintext_bytes_to_read();
             input.resize(start + count, 0);
             self.tls.reader().read_exact(&mut input[start..])?;
         }

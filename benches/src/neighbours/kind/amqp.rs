@@ -46,7 +46,8 @@ impl<F: FnMut() -> anyhow::Result<()> + Send> Request for Blocking<F> {
 
 /// A new connection on which each device gets its link for telemetry.
 pub(super) fn gateway(node: &Node, size: Size) -> impl Request + use<> {
-    let (node, addresses) = (node.clone(), device_addresses(size, "events"));
+    let node = node.clone();
+    let addresses = device_addresses(size, "events");
     Blocking(move || attach_senders(&mut node.peer()?, FIRST, &addresses))
 }
 
@@ -54,7 +55,8 @@ pub(super) fn gateway(node: &Node, size: Size) -> impl Request + use<> {
 pub(super) fn tokens(node: &Node, size: Size) -> impl Request + use<> {
     let request = |number| token_request(node, &[&format!("%{number:0100}")]);
     let requests: Vec<Bytes> = (0..size.of(TOKENS)).map(request).collect();
-    let (node, addresses) = (node.clone(), vec![COMMANDS.to_owned(); requests.len()]);
+    let node = node.clone();
+    let addresses = vec![COMMANDS.to_owned(); requests.len()];
     Blocking(move || {
         let mut peer = node.peer()?;
         put_tokens(&mut peer, &requests)?;

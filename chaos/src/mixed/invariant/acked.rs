@@ -11,7 +11,8 @@ type Made = BTreeMap<Mark, Vec<u64>>;
 /// An acknowledged write made the version that its acknowledgement named. No write was done twice, and
 /// none that was refused was done at all.
 pub(super) fn check(facts: &Facts<'_>, findings: &mut Findings) {
-    let (ledger, history) = (facts.ledger, facts.history);
+    let ledger = facts.ledger;
+    let history = facts.history;
     let desired = made(history.desired());
     for journal in &ledger.desired {
         compare(

@@ -30,7 +30,8 @@ pub(super) fn check(facts: &Facts<'_>, findings: &mut Findings) {
                 twin["version"]
             ));
         }
-        let (desired, reported) = (history.desired().last(), history.reported().last());
+        let desired = history.desired().last();
+        let reported = history.reported().last();
         same(node, "desired", twin, desired, broken);
         same(node, "reported", twin, reported, broken);
     }

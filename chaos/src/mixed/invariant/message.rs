@@ -194,7 +194,8 @@ mod tests {
             id: "a".to_owned(),
             connection,
         };
-        let (first, second) = (delivery(0), delivery(1));
+        let first = delivery(0);
+        let second = delivery(1);
         assert!(!twice_on_one_connection(&[&first, &second]));
         assert!(twice_on_one_connection(&[&first, &second, &second]));
     }

@@ -9,8 +9,10 @@ use crate::mixed::workload::entry::count;
 /// another was told of a count reads that or a later one, whatever node is asked, and all nodes have the same in
 /// the end.
 pub(super) fn check(facts: &Facts<'_>, findings: &mut Findings) {
-    let (mut tags, mut counts) = (BTreeSet::new(), BTreeSet::new());
-    let (mut told, mut unknown) = (Vec::new(), 0);
+    let mut tags = BTreeSet::new();
+    let mut counts = BTreeSet::new();
+    let mut told = Vec::new();
+    let mut unknown = 0;
     for journal in &facts.ledger.entries {
         for attempt in journal.attempts().iter() {
             let write = match &attempt.asked {

@@ -9,7 +9,8 @@ use crate::mixed::ledger::Access;
 /// until somebody enables it, and its session is cut.
 pub(super) fn check(facts: &Facts<'_>, findings: &mut Findings) {
     let ledger = facts.ledger;
-    let (access, visits) = (ledger.access.attempts(), ledger.visits.all());
+    let access = ledger.access.attempts();
+    let visits = ledger.visits.all();
     for (index, visit) in visits.iter().enumerate() {
         if is_shut(&access, visit.asked, visit.since) {
             let what = format!("session {index} was granted to a device that is disabled");

@@ -7,7 +7,8 @@ use crate::mixed::workload::swap::SHARED;
 /// counted up by one each time, and by nobody without saying so.
 pub(super) fn check(facts: &Facts<'_>, findings: &mut Findings) {
     let mut tags = BTreeSet::new();
-    let (mut acked, mut unknown) = (0, 0);
+    let mut acked = 0;
+    let mut unknown = 0;
     for journal in &facts.ledger.swaps {
         for attempt in journal.attempts().iter() {
             if attempt.acked().is_some() {

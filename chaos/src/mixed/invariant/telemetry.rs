@@ -17,7 +17,8 @@ fn first_missing(acked: &[bool], stored: &[Run]) -> Option<String> {
     let number = |number: u64| usize::try_from(number).unwrap_or(usize::MAX);
     let mut next = 0;
     for run in stored {
-        let (first, end) = (number(run.first), number(run.end));
+        let first = number(run.first);
+        let end = number(run.end);
         if end > acked.len() {
             return Some(format!("message {} was stored, which nobody sent", end - 1));
         }

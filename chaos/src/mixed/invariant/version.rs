@@ -18,7 +18,9 @@ pub(super) struct Told {
 /// writes makes a later one: versions never go back, whatever node is asked.
 pub(super) fn check(facts: &Facts<'_>, findings: &mut Findings) {
     let ledger = facts.ledger;
-    let (mut desired, mut reported, mut whole) = (Vec::new(), Vec::new(), Vec::new());
+    let mut desired = Vec::new();
+    let mut reported = Vec::new();
+    let mut whole = Vec::new();
     let mut add = |attempt: (Instant, Instant), seen: &Seen, write: bool| {
         let (begun, ended) = attempt;
         let told = |version, write| Told {
@@ -76,7 +78,8 @@ fn acked<Q, A>(attempt: &Attempt<Q, A>) -> Option<((Instant, Instant), &A)> {
 
 /// The first one who was told less than another before.
 pub(super) fn first_step_back(name: &str, told: Vec<Told>) -> Option<String> {
-    let (mut by_begin, mut by_end) = (told.clone(), told);
+    let mut by_begin = told.clone();
+    let mut by_end = told;
     by_begin.sort_unstable_by_key(|told| told.begun);
     by_end.sort_unstable_by_key(|told| told.ended);
     let mut ended = by_end.into_iter().peekable();

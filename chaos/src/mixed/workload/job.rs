@@ -32,7 +32,8 @@ pub(in crate::mixed) async fn schedule(
     let mut number = 0;
     while turns.next().await {
         number += 1;
-        let (path, begun) = (format!("/jobs/v2/mixed-{number}"), Instant::now());
+        let path = format!("/jobs/v2/mixed-{number}");
+        let begun = Instant::now();
         // A shifted clock must not end it.
         let job = json!({"type": "scheduleUpdateTwin", "queryCondition": CONDITION, "maxExecutionTimeInSeconds": u32::MAX,
             "updateTwin": {"properties": {"desired": {"job": number}}},

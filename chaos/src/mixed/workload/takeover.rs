@@ -32,7 +32,9 @@ pub(in crate::mixed) async fn contend(
             continue;
         };
         let index = ledger.rivals.begin(route.node, asked);
-        let (ledger, topic, stage) = (Arc::clone(&ledger), topic.clone(), stage.clone());
+        let ledger = Arc::clone(&ledger);
+        let topic = topic.clone();
+        let stage = stage.clone();
         let turns = Turns::every(SEND, stage.clone());
         sessions.spawn(async move {
             let rivals = &ledger.rivals;

@@ -25,7 +25,8 @@ pub(in crate::mixed) async fn write(
     mut back_end: BackEnd,
     mut turns: Turns,
 ) {
-    let (path, mut number) = (format!("/devices/{device}/files"), 0);
+    let path = format!("/devices/{device}/files");
+    let mut number = 0;
     while turns.next().await {
         number += 1;
         let blob = json!({"blobName": (number % NAMES).to_string()});
@@ -50,7 +51,8 @@ pub(in crate::mixed) async fn write(
 }
 
 async fn put(back_end: &mut BackEnd, url: &str, number: u64) -> bool {
-    let (bytes, mut list) = (content(number), "<BlockList>".to_owned());
+    let bytes = content(number);
+    let mut list = "<BlockList>".to_owned();
     for (id, block) in BLOCK_IDS.iter().zip(bytes.chunks(bytes.len().div_ceil(3))) {
         let url = format!("{url}&comp=block&blockid={id}");
         if !retry(back_end, |node| {
@@ -62,7 +64,8 @@ async fn put(back_end: &mut BackEnd, url: &str, number: u64) -> bool {
         }
         list.extend(["<Latest>", id, "</Latest>"]);
     }
-    let (url, list) = (format!("{url}&comp=blocklist"), list + "</BlockList>");
+    let url = format!("{url}&comp=blocklist");
+    let list = list + "</BlockList>";
     retry(back_end, |node| {
         node.request(Method::PUT, &url).body(list.clone())
     })

@@ -20,7 +20,8 @@ pub(super) async fn strike(scene: &mut Scene) -> anyhow::Result<Hit> {
         Err(why) => return Ok(Hit::skipped(why)),
     };
     let folder = disks.folder(place);
-    let (mut slowest, mut times) = (Duration::ZERO, 0);
+    let mut slowest = Duration::ZERO;
+    let mut times = 0;
     let mut ticks = interval(EVERY);
     let begun = Instant::now();
     while begun.elapsed() < scene.holds_for() {

@@ -102,7 +102,8 @@ fn tear(bytes: &mut [u8], write: &Range<usize>, chance: &mut Chance) -> String {
             torn.push((number + 1).to_string());
         }
     }
-    let (numbers, all) = (torn.join(", "), pages.len());
+    let numbers = torn.join(", ");
+    let all = pages.len();
     let length = write.len();
     format!("page {numbers} of {all} under the last write ({length} bytes)")
 }

@@ -89,7 +89,8 @@ impl Stored {
             let Some(event) = witness.first_event(partition, &from).await? else {
                 continue;
             };
-            let (dated, end) = (event.enqueued_at()?, now());
+            let dated = event.enqueued_at()?;
+            let end = now();
             let allowed = begin.saturating_sub(DATED_WITHIN)..=end.saturating_add(DATED_WITHIN);
             ensure!(
                 allowed.contains(&dated),
@@ -112,9 +113,10 @@ pub(super) async fn is_off_by(scene: &Scene, place: u64, ahead: i32) -> anyhow::
     until("a node's clock", SEEN, async || {
         let told = probes.clock_ahead().await;
         let told = told.map_err(|error| format!("{error:#}"))?;
-        match (told - i64::from(ahead)).abs() <= CLOSE.into() {
-            true => Ok(()),
-            false => Err(format!("it is {told} s off")),
+        if (told - i64::from(ahead)).abs() <= CLOSE.into() {
+            Ok(())
+        } else {
+            Err(format!("it is {told} s off"))
         }
     })
     .await
@@ -134,9 +136,10 @@ pub(super) async fn others_tell(scene: &Scene, place: u64, ahead: i32) -> anyhow
             async || {
                 let told = probes.metric(&metric).await;
                 let told = told.map_err(|error| format!("{error:#}"))?;
-                match (told - f64::from(ahead)).abs() <= CLOSE.into() {
-                    true => Ok(()),
-                    false => Err(format!("{metric} is {told}")),
+                if (told - f64::from(ahead)).abs() <= CLOSE.into() {
+                    Ok(())
+                } else {
+                    Err(format!("{metric} is {told}"))
                 }
             },
         )

@@ -125,7 +125,8 @@ impl Disks {
     }
 
     fn mount(&self, place: u64) -> anyhow::Result<()> {
-        let (image, folder) = (text(&self.image(place)), text(&self.folder(place)));
+        let image = text(&self.image(place));
+        let folder = text(&self.folder(place));
         let options = "loop,errors=remount-ro";
         run(&["mount", "-t", "ext4", "-o", options, &image, &folder])?;
         // Past the machine's cache, as disks are: else an fsync of one file waits for all that was written to others.

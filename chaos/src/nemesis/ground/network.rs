@@ -41,7 +41,8 @@ impl Network {
         run(&["ip", "address", "add", &own, "dev", &bridge])?;
         run(&["ip", "link", "set", &bridge, "up"])?;
         for place in 1..=places {
-            let (space, outer) = (network.space(place), network.outer(place));
+            let space = network.space(place);
+            let outer = network.outer(place);
             let address = format!("{}/24", network.address(place));
             run(&["ip", "netns", "add", &space])?;
             let mut pair = vec!["ip", "link", "add", &outer, "type", "veth"];
@@ -82,10 +83,8 @@ impl Network {
         verb: &str,
         ip: IpAddr,
     ) -> anyhow::Result<()> {
-        let (space, address) = (
-            self.space(place),
-            format!("{ip}/{}", if ip.is_ipv4() { 24 } else { 64 }),
-        );
+        let space = self.space(place);
+        let address = format!("{ip}/{}", if ip.is_ipv4() { 24 } else { 64 });
         let mut words = vec!["ip", "-n", &space, "address", verb, &address, "dev", PORT];
         words.extend(ip.is_ipv6().then_some("nodad"));
         run(&words).map(drop)

@@ -26,7 +26,8 @@ impl Wire {
     /// # Errors
     /// Interfaces cannot be made, or the program does not start.
     pub(super) fn lay(bridge: &str, outer: &str, words: &[&str]) -> anyhow::Result<Self> {
-        let (instead, end) = (format!("{outer}w"), format!("{outer}x"));
+        let instead = format!("{outer}w");
+        let end = format!("{outer}x");
         run(&[
             "ip", "link", "add", &instead, "type", "veth", "peer", "name", &end,
         ])?;

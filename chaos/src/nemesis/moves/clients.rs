@@ -47,7 +47,8 @@ pub(super) struct IdleDevices(JoinSet<Instant>);
 
 impl Clients {
     pub(super) async fn start(site: &Site, plan: &Plan) -> anyhow::Result<Clients> {
-        let (owner, trust) = (site.fleet.service(site.via)?, site.fleet.trust()?);
+        let owner = site.fleet.service(site.via)?;
+        let trust = site.fleet.trust()?;
         let address = SocketAddr::new(site.address(), 8883);
         let devices = async |prefix: &str, count: usize| {
             let mut devices = Vec::new();
@@ -67,7 +68,8 @@ impl Clients {
         let publishers = publishers
             .iter()
             .map(|device| Publisher::new(device, &trust, [(0, address)], 16));
-        let (latencies, mut timers) = (Latencies::default(), JoinSet::new());
+        let latencies = Latencies::default();
+        let mut timers = JoinSet::new();
         for device in devices("timer", TIMERS).await? {
             timers.spawn(time_acknowledgements(
                 device,
@@ -129,7 +131,8 @@ impl Clients {
     /// Stops them, and holds what was acknowledged against what is stored.
     pub(super) async fn finish(mut self, site: &Site) -> anyhow::Result<(Vec<Journal>, Findings)> {
         self.timers.shutdown().await;
-        let (journals, acked_of_sdk) = (self.load.finish().await, self.sdk.finish().await?);
+        let journals = self.load.finish().await;
+        let acked_of_sdk = self.sdk.finish().await?;
         let nodes = [site.fleet.service(site.via)?].into();
         let mut stored = Reading::start_at(&nodes, self.firsts.iter().copied().map(Some))
             .finish()

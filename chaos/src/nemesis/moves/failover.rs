@@ -102,9 +102,10 @@ async fn measure(
     let begin = Instant::now();
     strike(site, step, &victims, ip).await?;
     let keeps_connections = matches!(step, Step::MetaLeader | Step::CableBriefly);
-    let idle_told = match keeps_connections {
-        true => None,
-        false => Some(idle.until_told().await? - begin),
+    let idle_told = if keeps_connections {
+        None
+    } else {
+        Some(idle.until_told().await? - begin)
     };
     if step == Step::NoMajority {
         until_unserved(&prober).await?;

@@ -38,10 +38,8 @@ pub(super) async fn run(site: &mut Site) -> anyhow::Result<()> {
         )
         .await?;
     }
-    let (own, spare) = (
-        site.address().to_string(),
-        network.address(SPARE).to_string(),
-    );
+    let own = site.address().to_string();
+    let spare = network.address(SPARE).to_string();
     assert_refused(site, &["hub", "address", "add", HUB, &own], "already").await?;
     assert_refused(
         site,
@@ -84,7 +82,8 @@ async fn keeper_obeys_its_user_only(site: &mut Site) -> anyhow::Result<()> {
         .into_iter()
         .find(|id| *id != holder)
         .unwrap_or(holder);
-    let (address, to) = (site.address().to_string(), other.to_string());
+    let address = site.address().to_string();
+    let to = other.to_string();
     let words = ["hub", "address", "move", HUB, &address, "--to", &to];
     site.kill_keeper(other).await?;
     assert_refused(site, &words, "`roost addresses` does not answer").await?;

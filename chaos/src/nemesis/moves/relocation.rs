@@ -36,10 +36,8 @@ async fn begin(site: &Site, rate: &str) -> anyhow::Result<()> {
 
 /// Waits until the move has come so far, or has ended.
 async fn until_progress(site: &Site, is_so: impl Fn(&MoveProgress) -> bool) -> anyhow::Result<()> {
-    let (owner, path) = (
-        site.fleet.service(site.via)?,
-        format!("/admin/hubs/{HUB}/move"),
-    );
+    let owner = site.fleet.service(site.via)?;
+    let path = format!("/admin/hubs/{HUB}/move");
     until("a move that goes on", MOVING, async || {
         let answer = owner.authorized(Method::GET, &path).send().await?;
         if answer.status() != 404 {
@@ -107,7 +105,8 @@ pub(super) async fn undisturbed(
     plan: &Plan,
 ) -> anyhow::Result<Row> {
     let ip = site.address();
-    let (idle, before) = (clients.connect_idle(ip).await?, Instant::now());
+    let idle = clients.connect_idle(ip).await?;
+    let before = Instant::now();
     let usual_span = USUAL * (1 + (plan.event_bytes / 2_000_000_000) as u32);
     // The baseline latency is only reported, so a run without timing goals takes a short sample.
     sleep(if plan.holds_goals {
@@ -121,10 +120,8 @@ pub(super) async fn undisturbed(
     begin(site, &plan.move_rate).await?;
     until_progress(site, |progress| progress.phase != MovePhase::Copying).await?;
     let switched = Instant::now();
-    let (sniffer, prober) = (
-        Sniffer::start(&site.network.bridge(), ip)?,
-        Prober::start(ip).await?,
-    );
+    let sniffer = Sniffer::start(&site.network.bridge(), ip)?;
+    let prober = Prober::start(ip).await?;
     until_progress(site, |_| false).await?;
     let ended = Instant::now();
     let idle_told = idle.until_told().await?.saturating_duration_since(ended);

@@ -80,7 +80,8 @@ impl Site {
 
     /// Starts a command in a node's namespace, with the settings for addresses.
     pub(super) fn launcher(&self, id: u64) -> Vec<String> {
-        let (v4, v6) = (self.network.address(0), self.network.address_v6(0));
+        let v4 = self.network.address(0);
+        let v6 = self.network.address_v6(0);
         let socket = self.fleet.folder().join(format!("keeper-{id}.sock"));
         let settings = [
             "env".to_owned(),
@@ -114,7 +115,8 @@ impl Site {
 
     /// With further settings, as variables.
     pub(super) fn start_keeper(&mut self, id: u64, settings: &[&str]) -> anyhow::Result<()> {
-        let (folder, words) = (self.fleet.folder(), self.launcher(id));
+        let folder = self.fleet.folder();
+        let words = self.launcher(id);
         let log = File::options()
             .create(true)
             .append(true)

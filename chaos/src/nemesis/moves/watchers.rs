@@ -38,13 +38,16 @@ pub(super) struct Sniffer(Child);
 impl Prober {
     /// Returns once a request was served.
     pub(super) async fn start(ip: IpAddr) -> anyhow::Result<Prober> {
-        let (served, mut task) = (Arc::<Mutex<Vec<_>>>::default(), JoinSet::new());
+        let served = Arc::<Mutex<Vec<_>>>::default();
+        let mut task = JoinSet::new();
         let noted = Arc::clone(&served);
         task.spawn(async move {
-            let (mut tick, mut requests) = (interval(EVERY), JoinSet::new());
+            let mut tick = interval(EVERY);
+            let mut requests = JoinSet::new();
             loop {
                 tick.tick().await;
-                let (noted, begun) = (Arc::clone(&noted), Instant::now());
+                let noted = Arc::clone(&noted);
+                let begun = Instant::now();
                 requests.spawn(async move {
                     if let Ok(Ok(())) = timeout(ANSWER, ask((ip, 9600).into())).await {
                         noted.lock().push((begun, Instant::now()));

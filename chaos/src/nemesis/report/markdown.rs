@@ -26,8 +26,11 @@ pub(super) fn render(report: &Report) -> String {
     );
     page.push_str("\n| fault | longest (median) pause at other nodes | at nodes that were hit | longest time without writes of a partition | broken connections at other nodes |\n|---|---|---|---|---|\n");
     for one in &report.availability.glimpses {
-        let (others, hit, dropped) = (pauses(&one.others), pauses(&one.hit), one.dropped.len());
-        let (fault, gap) = (one.fault, one.gap.as_millis());
+        let others = pauses(&one.others);
+        let hit = pauses(&one.hit);
+        let dropped = one.dropped.len();
+        let fault = one.fault;
+        let gap = one.gap.as_millis();
         let _ = writeln!(
             page,
             "| {fault} | {others} | {hit} | {gap} ms | {dropped} |"
@@ -65,7 +68,8 @@ fn faults(report: &Report, page: &mut String) {
 }
 
 fn pauses(stalls: &Stalls) -> String {
-    let (longest, median) = (stalls.longest.as_millis(), stalls.median.as_millis());
+    let longest = stalls.longest.as_millis();
+    let median = stalls.median.as_millis();
     format!("{longest} ({median}) ms")
 }
 

@@ -44,7 +44,8 @@ impl Timeline {
         operations: &[Operation],
     ) -> Self {
         let since = |at: Instant| at.saturating_duration_since(begin);
-        let (mut acked, mut failed) = (Vec::new(), Vec::new());
+        let mut acked = Vec::new();
+        let mut failed = Vec::new();
         for journal in journals {
             let first = since(journal.begin).as_secs();
             for (second, acks) in (first..).zip(&journal.by_second) {
@@ -87,7 +88,8 @@ impl Timeline {
         faults.sort_unstable();
         faults.dedup();
         let rows = f64::from(u32::try_from(faults.len()).unwrap_or(u32::MAX)) * ROW;
-        let (width, height) = (LEFT + WIDTH + 20.0, 2.0 * HEIGHT + rows + 110.0);
+        let width = LEFT + WIDTH + 20.0;
+        let height = 2.0 * HEIGHT + rows + 110.0;
         let mut svg = format!(
             "<svg xmlns=\"http://www.w3.org/2000/svg\" viewBox=\"0 0 {width} {height}\" \
              font-family=\"sans-serif\" font-size=\"11\">\n\
@@ -131,7 +133,9 @@ impl Timeline {
         let color = COLORS[row % COLORS.len()];
         let row = f64::from(u32::try_from(row).unwrap_or(u32::MAX));
         let y = bottom + row * ROW;
-        let (begun, ended, healed) = (self.x(bar.begun), self.x(bar.ended), self.x(bar.healed));
+        let begun = self.x(bar.begun);
+        let ended = self.x(bar.ended);
+        let healed = self.x(bar.healed);
         let mut area = |x: f64, width: f64, y: f64, height: f64, opacity: f64| {
             let _ = writeln!(
                 svg,
@@ -143,7 +147,8 @@ impl Timeline {
         area(begun, ended - begun, y, ROW - 3.0, 1.0);
         area(ended, healed - ended, y, ROW - 3.0, 0.35);
         area(begun, ended - begun, 20.0, bottom - 30.0, 0.08);
-        let (name, y) = (bar.fault.name(), y + ROW - 5.0);
+        let name = bar.fault.name();
+        let y = y + ROW - 5.0;
         let _ = writeln!(
             svg,
             "<text x=\"{:.1}\" y=\"{y:.1}\" text-anchor=\"end\" fill=\"{color}\">{name}</text>",

@@ -96,7 +96,8 @@ pub(in crate::sim) fn leftovers(node: &SimNode, hub: UnitId) -> Vec<String> {
         left.push("its storage".to_owned());
     }
     // The keys of a partition begin with its group.
-    let (from, to) = (first.0.to_be_bytes(), end.0.to_be_bytes());
+    let from = first.0.to_be_bytes();
+    let to = end.0.to_be_bytes();
     for (id, table) in roost_partition::tables().iter().enumerate() {
         if !matches!(
             storage.state().first_from(TableId(id), &from, &to),
@@ -182,7 +183,8 @@ mod tests {
 
     #[test]
     fn a_foreign_key_that_is_accepted_and_a_foreign_session_that_is_seen_are_breaches() {
-        let (story, audit) = (Story::new(), Audit::default());
+        let story = Story::new();
+        let audit = Audit::default();
         let attach = Call::AttachWithForeignKey {
             device: device(),
             key_of: UnitId(9),

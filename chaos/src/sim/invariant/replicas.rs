@@ -14,7 +14,8 @@ pub(in crate::sim) fn check(world: &World, hub: UnitId, thorough: bool) -> Vec<S
     let mut known: BTreeMap<_, (NodeId, u64)> = BTreeMap::new();
     for node in world.nodes.values() {
         for handle in node.replicas(hub) {
-            let (reader, partition) = (handle.reader(), handle.id());
+            let reader = handle.reader();
+            let partition = handle.id();
             let place = (partition, reader.position());
             match reader.fingerprint() {
                 Err(error) => breaches.push(format!(

@@ -10,8 +10,10 @@ pub(super) fn check(_operations: &[Operation], audit: &Audit) -> Vec<String> {
     let Some(routed) = &audit.routed else {
         return Vec::new();
     };
-    let (mut breaches, refused) = (Vec::new(), &routed.received.refused);
-    let (mut arrived, mut newest) = (BTreeSet::new(), BTreeMap::new());
+    let mut breaches = Vec::new();
+    let refused = &routed.received.refused;
+    let mut arrived = BTreeSet::new();
+    let mut newest = BTreeMap::new();
     for (place @ (partition, sequence), number) in &routed.received.taken {
         let stored = audit.events.get(place);
         if stored.is_some_and(|event| event.number != *number) {
@@ -28,7 +30,8 @@ pub(super) fn check(_operations: &[Operation], audit: &Audit) -> Vec<String> {
         }
     }
     for event in audit.events.values() {
-        let (number, is_refused) = (event.number, refused.contains(&event.number));
+        let number = event.number;
+        let is_refused = refused.contains(&event.number);
         let is_dead = routed.dead_letters.contains(&event.place);
         if is_dead && !is_refused {
             breaches.push(format!(
@@ -57,7 +60,8 @@ mod tests {
     fn a_lost_an_overtaken_and_a_wrongly_dead_lettered_event_are_found() {
         let place = |number: &u64| (PartitionId(0), SequenceNumber(*number));
         let breaches = |taken: &[u64], refused: &[u64], dead: &[u64]| {
-            let (mut audit, mut routed) = (Story::new().stored(3), Routed::default());
+            let mut audit = Story::new().stored(3);
+            let mut routed = Routed::default();
             routed.received.taken = taken.iter().map(|one| (place(one), *one)).collect();
             routed.received.refused.extend(refused);
             routed.dead_letters = dead.iter().map(place).collect();

@@ -94,9 +94,12 @@ impl Fault {
                 let nodes: Vec<NodeId> = world.nodes.keys().copied().collect();
                 let free = |node: &NodeId| !others.iter().any(|other| other.keeps_down(*node));
                 let mut ended = nodes.into_iter().filter(|node| self.keeps_down(*node));
-                ended.try_for_each(|node| match free(&node) {
-                    true => world.start(node),
-                    false => Ok(()),
+                ended.try_for_each(|node| {
+                    if free(&node) {
+                        world.start(node)
+                    } else {
+                        Ok(())
+                    }
                 })?;
             }
             // The effects of these faults are not undone.

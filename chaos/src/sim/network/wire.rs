@@ -99,7 +99,8 @@ impl Wire {
 
     pub(super) fn deliver(&self, now: u64, paths: &mut Paths) {
         for (side, direction) in self.directions.lock().iter_mut().enumerate() {
-            let (from, to) = (self.nodes[side], self.nodes[1 - side]);
+            let from = self.nodes[side];
+            let to = self.nodes[1 - side];
             while let Some(segment) = direction.written.pop_front() {
                 let due = now + paths.delay(from, to);
                 let last = direction.flying.back().map_or(0, |(due, _)| *due);

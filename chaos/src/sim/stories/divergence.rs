@@ -23,7 +23,8 @@ fn rows_that_differ_are_named_in_the_status_until_they_agree_again() {
     let _in_place = InPlace::enter();
     let mut world = formed(1, "scrub");
     // A checkpoint in the first copy of partition 1, which no entry has written.
-    let (table, group) = (TableId(4), partition_group(FIRST_UNIT, PartitionId(1)));
+    let table = TableId(4);
+    let group = partition_group(FIRST_UNIT, PartitionId(1));
     let key = [&group.0.to_be_bytes()[..], &[0; 4], b"stray"].concat();
     let change_node_2 = |world: &World, change: &dyn Fn(&mut Batch)| {
         let mut batch = Batch::default();

@@ -80,7 +80,8 @@ pub(super) fn leader_among(
 #[test]
 fn a_node_that_stops_is_handed_nothing_back() {
     let _in_place = InPlace::enter();
-    let (stopping, others) = (NodeId(1), [2, 3].map(NodeId));
+    let stopping = NodeId(1);
+    let others = [2, 3].map(NodeId);
     for seed in 1..=3 {
         let mut world = formed(seed, &format!("back-{seed}"));
         pass(&mut world, SETTLED);

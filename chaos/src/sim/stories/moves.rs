@@ -15,7 +15,8 @@ const NEW: [u64; 3] = [4, 5, 6];
 
 fn start_keepers(world: &World) {
     for node in world.nodes.values() {
-        let (cluster, keeper) = (cluster(world, node.id().get()), world.lan.keeper(node));
+        let cluster = cluster(world, node.id().get());
+        let keeper = world.lan.keeper(node);
         node.spawn(async move { cluster.hold_addresses(keeper) });
     }
 }
@@ -210,7 +211,8 @@ fn a_virtual_machine_that_wakes_up_lets_go_of_an_address_that_has_moved() {
 fn a_hub_whose_replicas_cannot_be_opened_is_not_taken_for_one_that_has_left() {
     let _in_place = InPlace::enter();
     let (mut world, _workload) = inhabited(1, "unopened");
-    let (node, tables) = (NodeId(1), roost_partition::tables());
+    let node = NodeId(1);
+    let tables = roost_partition::tables();
     let table = TableId(
         tables
             .iter()

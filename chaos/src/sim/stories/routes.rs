@@ -130,7 +130,8 @@ fn messages_wait_for_an_endpoint_that_refuses_all_and_then_arrive_once_and_in_or
 fn every_valid_message_arrives_in_order_through_failures_throttling_and_a_dead_leader() {
     let _in_place = InPlace::enter();
     for seed in 1..=3 {
-        let (mut story, mut random) = (Story::begin(seed, "routes"), Random::new(seed, "endpoint"));
+        let mut story = Story::begin(seed, "routes");
+        let mut random = Random::new(seed, "endpoint");
         for round in 0..10 {
             let all = [
                 Behaviour::Works,
@@ -147,7 +148,8 @@ fn every_valid_message_arrives_in_order_through_failures_throttling_and_a_dead_l
                 story.world.start(story.leader).unwrap();
             }
         }
-        let (mut taken, mut seen) = (story.recover(200), BTreeSet::new());
+        let mut taken = story.recover(200);
+        let mut seen = BTreeSet::new();
         taken.retain(|number| seen.insert(*number));
         assert_eq!(taken, valid(200), "seed {seed}");
     }

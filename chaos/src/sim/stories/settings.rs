@@ -12,7 +12,8 @@ fn a_consumer_group_that_was_made_is_known_at_every_node() {
     let hub = |world: &World, node| world.nodes[&node].services().unwrap().system.hub();
     for number in 0..5 {
         let name = format!("group-{number}");
-        let (client, created) = (hub(&world, NodeId(2)), name.clone());
+        let client = hub(&world, NodeId(2));
+        let created = name.clone();
         let made = done(&world.nodes[&NodeId(2)], async move {
             client.create_consumer_group(&created).await.unwrap();
         });

@@ -16,7 +16,8 @@ use crate::uploads::content;
 const NAMES_PER_CLIENT: u64 = 3;
 
 pub(super) async fn run(mut client: Client) {
-    let (device, folder) = (client.pick_device(), client.next_value());
+    let device = client.pick_device();
+    let folder = client.next_value();
     let hub = client.services.system.hub();
     while !client.is_stopping() {
         let blob = format!("{folder}/{}", client.random.between(1, NAMES_PER_CLIENT));
@@ -64,7 +65,8 @@ async fn upload(
 }
 
 async fn write(upload: &OpenUpload, bytes: &[u8], in_blocks: bool) -> anyhow::Result<()> {
-    let (headers, condition) = (FileHeaders::default(), FileCondition::None);
+    let headers = FileHeaders::default();
+    let condition = FileCondition::None;
     if !in_blocks {
         upload.put_whole(body(bytes), headers, condition).await?;
         return Ok(());

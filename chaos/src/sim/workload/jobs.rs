@@ -47,7 +47,8 @@ async fn keep_jobs_for_ever(hub: &HubClient) -> anyhow::Result<()> {
 }
 
 async fn schedule(client: &mut Client, may_time_jump: bool) -> anyhow::Result<()> {
-    let (hub, fleet) = (client.services.system.hub(), client.next_value());
+    let hub = client.services.system.hub();
+    let fleet = client.next_value();
     if may_time_jump {
         keep_jobs_for_ever(&hub).await?;
     }
@@ -96,7 +97,8 @@ async fn schedule(client: &mut Client, may_time_jump: bool) -> anyhow::Result<()
 
 /// The invariant `methods` finds one that is performed twice.
 async fn call_method(client: &mut Client, hub: &HubClient) -> anyhow::Result<()> {
-    let (device, number) = (client.pick_device(), client.next_value());
+    let device = client.pick_device();
+    let number = client.next_value();
     let open = client.begin(Call::Invoke {
         device: device.name,
         number,
@@ -131,7 +133,8 @@ pub(super) async fn audit(
     let may_be_removed = time_error.as_secs() >= JobSettings::default().job_history_seconds.into();
     let (fleets, mut breaches) = (shared.fleets.lock().clone(), Vec::new());
     for (number, fleet) in fleets {
-        let (mut completed, mut removed) = (Vec::new(), Vec::new());
+        let mut completed = Vec::new();
+        let mut removed = Vec::new();
         for (job, is_acknowledged) in fleet.jobs {
             let Some(view) = hub.job(&id(job)?).await? else {
                 if may_be_removed {
@@ -145,7 +148,8 @@ pub(super) async fn audit(
             let done = format!(
                 "SELECT deviceId FROM devices.jobs WHERE jobId = '{job}' AND status = 'completed'"
             );
-            let (done, counts) = (rows(hub, &done).await?, view.job.counts);
+            let done = rows(hub, &done).await?;
+            let counts = view.job.counts;
             // A clock that is wrong may end a job early.
             let is_whole = counts.succeeded == fleet.devices.len() as u64
                 || view.job.ended_at >= Some(view.spec.end_at());
@@ -161,10 +165,8 @@ pub(super) async fn audit(
             let own = completed
                 .iter()
                 .filter(|(_, record)| record["deviceId"] == twin["deviceId"]);
-            let (own, desired) = (
-                Vec::from_iter(own.map(|(job, _)| job)),
-                &twin["properties"]["desired"],
-            );
+            let own = Vec::from_iter(own.map(|(job, _)| job));
+            let desired = &twin["properties"]["desired"];
             // The records of a removed job are gone, so only the twin tells whether the job reached it.
             let unrecorded = removed
                 .iter()

@@ -23,11 +23,13 @@ impl Workload {
             return Ok(vec!["no node serves the hub".to_owned()]);
         };
         let last = Arc::new(Mutex::new(Err("no answer".to_owned())));
-        let (filled, shared) = (Arc::clone(&last), Arc::clone(&self.shared));
+        let filled = Arc::clone(&last);
+        let shared = Arc::clone(&self.shared);
         // Where clocks may be wrong together, jobs are kept for ever.
-        let time_error = match world.conditions.clocks_together {
-            true => Duration::ZERO,
-            false => world.timekeeping.largest_error(),
+        let time_error = if world.conditions.clocks_together {
+            Duration::ZERO
+        } else {
+            world.timekeeping.largest_error()
         };
         node.spawn(async move {
             while filled.lock().is_err() {

@@ -113,9 +113,10 @@ async fn send(client: &Client, device: &Device) -> bool {
         Ok(receipt) => receipt.await.is_ok(),
         Err(_) => false,
     };
-    open.end(match stored {
-        true => Outcome::Done(Value::Nothing),
-        false => Outcome::Unknown,
+    open.end(if stored {
+        Outcome::Done(Value::Nothing)
+    } else {
+        Outcome::Unknown
     });
     session.detach(Departure::Clean).await;
     stored

@@ -45,9 +45,10 @@ pub(super) async fn attach(client: &Client, device: &Device) -> Option<Session> 
 pub(super) async fn attach_somehow(client: &mut Client, device: &Device) -> Option<Session> {
     let now = client.now();
     let by = Duration::from_millis(client.random.magnitude(SHORTEST_TOKEN, LONGEST_TOKEN));
-    let expires_at = match client.random.chance(95) {
-        true => now.saturating_add(by),
-        false => now.saturating_sub(by),
+    let expires_at = if client.random.chance(95) {
+        now.saturating_add(by)
+    } else {
+        now.saturating_sub(by)
     };
     attach_until(client, device, expires_at).await
 }

@@ -30,7 +30,8 @@ const SEND_TIMEOUT: Duration = Duration::from_secs(10);
 
 /// Sends the list of connections to each other node of the hub whenever it has changed, or that node has restarted.
 pub(super) async fn publish(shared: &Shared, daemon: &dyn AddressKeeper, ip: IpAddr) {
-    let (mut listed, mut delivered) = (Vec::new(), BTreeMap::new());
+    let mut listed = Vec::new();
+    let mut delivered = BTreeMap::new();
     loop {
         sleep(PUBLISH_INTERVAL + INTERVAL_PER_CONNECTION * listed.len() as u32).await;
         let Ok(mut connections) = daemon.connections(ip).await else {

@@ -154,7 +154,8 @@ impl Shared {
         if let MetaOutcome::Rejected(rejection) = moved {
             return Err(rejection.into());
         }
-        let (hub, from) = (meta.hub_label(record.unit), record.holder);
+        let hub = meta.hub_label(record.unit);
+        let from = record.holder;
         tracing::info!(hub, address = %ip, "a floating IP moves from node {from} to node {to}: {why}");
         Ok(())
     }
@@ -163,7 +164,8 @@ impl Shared {
     /// all have moved.
     pub(crate) async fn bring_addresses_home(&self, unit: UnitId) -> bool {
         let meta = self.meta_state();
-        let (home, states) = (meta.nodes_of(unit), self.holders_states(&meta).await);
+        let home = meta.nodes_of(unit);
+        let states = self.holders_states(&meta).await;
         for (ip, record) in meta.addresses_of(unit) {
             if !home.contains(&record.holder) {
                 // The next call retries, and the move's progress reports the address.
@@ -188,11 +190,9 @@ pub(crate) async fn replace_lost_holders(shared: Arc<Shared>) {
     let Some(group) = shared.meta_group() else {
         return;
     };
-    let (mut meta, mut role, mut links) = (
-        shared.meta_state.clone(),
-        group.role.clone(),
-        shared.network.links(),
-    );
+    let mut meta = shared.meta_state.clone();
+    let mut role = group.role.clone();
+    let mut links = shared.network.links();
     let mut last_change = Instant::now();
     while meta
         .wait_for(|meta| !meta.addresses.is_empty())

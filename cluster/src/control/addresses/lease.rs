@@ -176,7 +176,8 @@ impl Holder {
     /// Holds the address until renewal fails, and returns the error.
     async fn keep(&self, was_handed_over: bool) -> KeeperError {
         let beside = async {
-            let (shared, daemon) = (&self.shared, &*self.daemon);
+            let shared = &self.shared;
+            let daemon = &*self.daemon;
             let connections = async {
                 // A holder that hands over ends its connections itself.
                 connections::tickle(shared, daemon, self.ip, !was_handed_over).await;
@@ -227,7 +228,8 @@ impl Holder {
         if std::mem::replace(&mut *self.lease.state.lock(), state.clone()) == state {
             return;
         }
-        let (hub, address) = (&self.hub, self.ip);
+        let hub = &self.hub;
+        let address = self.ip;
         match &state {
             AddressState::Able | AddressState::Taking => {}
             AddressState::Held => tracing::info!(hub, %address, "this node holds a floating IP"),

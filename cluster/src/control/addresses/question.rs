@@ -89,16 +89,16 @@ impl Shared {
         deadline: Duration,
     ) -> Option<T> {
         let question = Bytes::from(codec::encode(VERSION, &question));
-        let answer = match node == self.me {
-            true => timeout(deadline, answer(self, node, question))
+        let answer = if node == self.me {
+            timeout(deadline, answer(self, node, question))
                 .await
                 .ok()?
-                .ok()?,
-            false => self
-                .network
+                .ok()?
+        } else {
+            self.network
                 .call(node, message_kinds::ADDRESSES, question, deadline)
                 .await
-                .ok()?,
+                .ok()?
         };
         Some(codec::decode(VERSION, &answer).ok()?.1)
     }

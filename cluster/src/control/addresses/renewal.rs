@@ -60,9 +60,10 @@ async fn run(shared: Arc<Shared>, daemon: Arc<dyn AddressKeeper>) {
             meta.changed().await
         } else {
             let is_all_granted = renew(&shared, leases).await;
-            let interval = match is_all_granted || last_begun.elapsed() > INITIAL_RETRY_PERIOD {
-                true => RENEWAL_INTERVAL,
-                false => INITIAL_RETRY_DELAY,
+            let interval = if is_all_granted || last_begun.elapsed() > INITIAL_RETRY_PERIOD {
+                RENEWAL_INTERVAL
+            } else {
+                INITIAL_RETRY_DELAY
             };
             timeout(interval, meta.changed()).await.unwrap_or(Ok(()))
         };
@@ -138,7 +139,8 @@ mod tests {
             yes: BTreeMap::new(),
         };
         for (voter, index, epoch) in answers {
-            let (membership, addresses) = ((1, *index), vec![(ip, *epoch)]);
+            let membership = (1, *index);
+            let addresses = vec![(ip, *epoch)];
             tally.count(
                 *voter,
                 Grants {

@@ -54,7 +54,8 @@ impl PeerClock {
         asked: Duration,
         answered: Duration,
     ) {
-        let (asked, answered) = (millis(asked) as i64, millis(answered) as i64);
+        let asked = millis(asked) as i64;
+        let answered = millis(answered) as i64;
         let round = Round {
             ahead: millis(reading.uptime) as i64 - (asked + answered) / 2,
             error: (answered - asked) / 2 + 1,

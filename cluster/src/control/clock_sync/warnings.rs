@@ -73,9 +73,10 @@ impl ClockSkewWarnings {
 fn warn(node: NodeId, offset: i64) {
     let by = distance(offset);
     const ADVICE: &str = "no timestamp is taken from it; check its NTP";
-    match offset.unsigned_abs() > SERIOUS_SKEW_MS {
-        true => tracing::error!("the clock of node {node} is {by} the cluster's time: {ADVICE}"),
-        false => tracing::warn!("the clock of node {node} is {by} the cluster's time: {ADVICE}"),
+    if offset.unsigned_abs() > SERIOUS_SKEW_MS {
+        tracing::error!("the clock of node {node} is {by} the cluster's time: {ADVICE}")
+    } else {
+        tracing::warn!("the clock of node {node} is {by} the cluster's time: {ADVICE}")
     }
 }
 

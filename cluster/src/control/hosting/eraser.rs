@@ -52,7 +52,8 @@ impl Eraser {
 
 async fn run(storage: Storage, mut states: watch::Receiver<Arc<MetaState>>) {
     while states.changed().await.is_ok() {
-        let (storage, meta) = (storage.clone(), states.borrow_and_update().clone());
+        let storage = storage.clone();
+        let meta = states.borrow_and_update().clone();
         if let Err(error) = blocking::run(move || erase_deleted_hubs(&storage, &meta))
             .await
             .flatten()

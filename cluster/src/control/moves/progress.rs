@@ -45,9 +45,10 @@ impl MoveProgress {
         let mut waiting_for = BTreeSet::new();
         let mut partitions_done = 0;
         for (number, learners) in (0..).zip(&moving.learners) {
-            let wanted = match is_copying {
-                true => learners,
-                false => meta.replicas(moving.unit, PartitionId(number)),
+            let wanted = if is_copying {
+                learners
+            } else {
+                meta.replicas(moving.unit, PartitionId(number))
             };
             let wanted: BTreeSet<NodeId> = wanted.iter().copied().collect();
             let away = wanted.iter().filter(|node| !reports.contains_key(node));
@@ -56,14 +57,16 @@ impl MoveProgress {
                 waiting_for.insert(format!("a leader of partition {number}"));
                 continue;
             };
-            partitions_done += usize::from(match is_copying {
-                true => wanted.is_subset(&lead.caught_up),
-                false => lead.voters == wanted && wanted.contains(&leader),
+            partitions_done += usize::from(if is_copying {
+                wanted.is_subset(&lead.caught_up)
+            } else {
+                lead.voters == wanted && wanted.contains(&leader)
             });
         }
-        let copies = match is_copying {
-            true => copies(meta, moving, reports),
-            false => Vec::new(),
+        let copies = if is_copying {
+            copies(meta, moving, reports)
+        } else {
+            Vec::new()
         };
         if moving.phase == MovePhase::Addresses {
             let home = meta.nodes_of(moving.unit);
@@ -99,9 +102,10 @@ pub(super) fn copies(meta: &MetaState, moving: &Move, reports: &Reports) -> Vec<
         let lead = leader_of(number, reports).map(|(_, lead)| lead);
         for node in learners.iter().filter(|node| !present.contains(node)) {
             let own = replicas(number, reports).find(|(at, _)| at == node);
-            let bytes_done = match lead.is_some_and(|lead| lead.caught_up.contains(node)) {
-                true => bytes,
-                false => own.map_or(0.0, |(_, own)| own.bytes.max(own.received_bytes).min(bytes)),
+            let bytes_done = if lead.is_some_and(|lead| lead.caught_up.contains(node)) {
+                bytes
+            } else {
+                own.map_or(0.0, |(_, own)| own.bytes.max(own.received_bytes).min(bytes))
             };
             copies.push(NewReplica {
                 node: *node,

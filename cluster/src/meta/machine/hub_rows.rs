@@ -60,7 +60,8 @@ pub(super) fn write(
         let (from, to) = range(group);
         batch.delete_range(META_TABLE, &from, &to);
     }
-    let (empty, none) = (MetaState::default(), Arc::<Documents>::default());
+    let empty = MetaState::default();
+    let none = Arc::<Documents>::default();
     let before = before.unwrap_or(&empty);
     let mut rows = Rows {
         batch,
@@ -179,7 +180,8 @@ mod tests {
         old.level = Level::ROUTES;
         let (mut machine, state) = founded(&store, &old);
         assert_eq!(rows(&store), 0);
-        let (level, asked) = (Level::DOCUMENTS, old.nodes.keys().copied().collect());
+        let level = Level::DOCUMENTS;
+        let asked = old.nodes.keys().copied().collect();
         for (command, expected) in [
             (MetaCommand::Raise { level, asked }, 2),
             (put_document(UnitId(0), "a", Some(3), None), 3),

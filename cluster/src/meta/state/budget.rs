@@ -40,9 +40,10 @@ impl MetaState {
                 &after,
             ))
         };
-        match after.settings_bytes(unit) <= self.settings_bytes(unit) || is_readable() {
-            true => Ok(()),
-            false => Err(MetaRejection::TooLargeBeforeUpgrade),
+        if after.settings_bytes(unit) <= self.settings_bytes(unit) || is_readable() {
+            Ok(())
+        } else {
+            Err(MetaRejection::TooLargeBeforeUpgrade)
         }
     }
 
@@ -122,7 +123,8 @@ mod tests {
 
         state.level = Level::DOCUMENTS;
         assert!(state.try_apply(grow(1, 'a')).is_ok());
-        let (unit, name) = (UnitId(0), "a".repeat(1_000_000));
+        let unit = UnitId(0);
+        let name = "a".repeat(1_000_000);
         let shrink = MetaCommand::DeleteConsumerGroup { unit, name };
         assert!(state.try_apply(shrink).is_ok());
     }

@@ -87,7 +87,8 @@ mod tests {
 
     #[test]
     fn a_document_replaces_only_the_version_that_it_was_made_from_and_goes_with_its_hub() {
-        let (mut state, unit) = (with_hubs(&[1, 1]), UnitId(1));
+        let mut state = with_hubs(&[1, 1]);
+        let unit = UnitId(1);
         let mut put = |id, bytes, read: Option<u64>| {
             state.try_apply(put_document(unit, id, bytes, read.map(ETag)))
         };

@@ -95,14 +95,16 @@ impl MetaState {
             return Err(MetaRejection::AnotherMove(name.to_string()));
         }
         self.check_home(&to, record.replication)?;
-        let is_there = match to.is_empty() {
-            true => !self.homes.contains_key(&unit),
-            false => to == self.nodes_of(unit),
+        let is_there = if to.is_empty() {
+            !self.homes.contains_key(&unit)
+        } else {
+            to == self.nodes_of(unit)
         };
         if is_there {
             return Err(MetaRejection::AlreadyThere);
         }
-        let (others, weight) = (self.load_without(Some(unit)), self.usage.weight(unit));
+        let others = self.load_without(Some(unit));
+        let weight = self.usage.weight(unit);
         self.moving = Some(Move {
             id: self.revision + 1,
             unit,
@@ -161,9 +163,10 @@ impl MetaState {
     }
 
     pub(super) fn set_home(&mut self, unit: UnitId, home: BTreeSet<NodeId>) {
-        match home.is_empty() {
-            true => self.homes.remove(&unit),
-            false => self.homes.insert(unit, home),
+        if home.is_empty() {
+            self.homes.remove(&unit)
+        } else {
+            self.homes.insert(unit, home)
         };
     }
 
@@ -183,14 +186,13 @@ impl MetaState {
     /// Replans every hub for the current nodes, counting the load of the hubs planned before it. Confined hubs go
     /// first, since they have fewer options.
     pub(crate) fn place(&mut self) {
-        let (mut load, anywhere) = (self.no_load(), BTreeSet::new());
+        let mut load = self.no_load();
+        let anywhere = BTreeSet::new();
         let mut units = Vec::from_iter(&mut self.units);
         units.sort_by_key(|(id, _)| !self.homes.contains_key(id));
         for (id, unit) in units {
-            let (home, weight) = (
-                self.homes.get(id).unwrap_or(&anywhere),
-                self.usage.weight(*id),
-            );
+            let home = self.homes.get(id).unwrap_or(&anywhere);
+            let weight = self.usage.weight(*id);
             unit.placement = load.plan(&unit.placement, home, unit.replication, weight);
             match self.moving.as_mut().filter(|moving| moving.unit == *id) {
                 Some(moving) if moving.phase == MovePhase::Copying => {

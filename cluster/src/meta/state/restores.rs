@@ -164,8 +164,10 @@ mod tests {
             incarnation: Incarnation(1),
             ..Start::default()
         };
-        let (revision, node) = (state.revision, NodeId(2));
-        let (address, at) = (String::new(), Timestamp(1));
+        let revision = state.revision;
+        let node = NodeId(2);
+        let address = String::new();
+        let at = Timestamp(1);
         state
             .try_apply(MetaCommand::Announce {
                 node,

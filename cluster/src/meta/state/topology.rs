@@ -87,7 +87,8 @@ impl MetaState {
         }
         let known = overdue.iter().filter(|node| self.nodes.contains_key(node));
         self.topology.evacuated.extend(known);
-        let (mut load, anywhere) = (self.load_without(None), BTreeSet::new());
+        let mut load = self.load_without(None);
+        let anywhere = BTreeSet::new();
         let outage = Outage { down, no_room };
         for (id, unit) in &mut self.units {
             let home = self.homes.get(id).unwrap_or(&anywhere);
@@ -121,16 +122,18 @@ impl MetaState {
         while voters.len() < count {
             let others = self.nodes.keys().filter(|node| !voters.contains(*node));
             let next = others.copied().min_by_key(|node| {
-                let (is_avoided, is_new) = (topology.avoids(*node), !present.contains(node));
+                let is_avoided = topology.avoids(*node);
+                let is_new = !present.contains(node);
                 let neighbours = topology.neighbours(*node, &voters);
                 (*node != leader, is_avoided, neighbours, is_new, *node)
             });
             voters.extend(next);
         }
         let fewest = &voters[..count.min(MIN_META_VOTERS)];
-        match topology.depends_on_one_zone(&voters) && !topology.depends_on_one_zone(fewest) {
-            true => fewest.to_vec(),
-            false => voters,
+        if topology.depends_on_one_zone(&voters) && !topology.depends_on_one_zone(fewest) {
+            fewest.to_vec()
+        } else {
+            voters
         }
     }
 }

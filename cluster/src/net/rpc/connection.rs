@@ -146,9 +146,10 @@ impl Connection {
         is_urgent: bool,
     ) -> Result<(Pending<'_>, oneshot::Receiver<Answer>), CallError> {
         let cost = call_cost(payload.len(), self.call_window);
-        let window = match is_urgent {
-            true => &self.urgent_unanswered,
-            false => &self.unanswered,
+        let window = if is_urgent {
+            &self.urgent_unanswered
+        } else {
+            &self.unanswered
         };
         let credit = window.acquire_many(cost).await;
         let credit = credit.map_err(|_| CallError::Unreachable)?;

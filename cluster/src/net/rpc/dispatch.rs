@@ -38,9 +38,10 @@ impl Connection {
 
     fn on_call(self: &Arc<Self>, frame: Frame) -> Result<(), Violation> {
         let acceptor = self.acceptor_for(frame.kind)?;
-        let slots = match acceptor.is_urgent_call(frame.detail) {
-            true => &self.urgent_slots,
-            false => &self.slots,
+        let slots = if acceptor.is_urgent_call(frame.detail) {
+            &self.urgent_slots
+        } else {
+            &self.slots
         };
         match slots.enter(frame.payload.len()) {
             Some(slot) => {

@@ -69,7 +69,8 @@ impl Link {
             LinkLane::Bulk | LinkLane::Tunnel => State::Idle,
         };
         let state = watch::Sender::new(first);
-        let (wanted, nudged) = (Notify::new(), Notify::new());
+        let wanted = Notify::new();
+        let nudged = Notify::new();
         Link {
             id,
             to,

@@ -34,7 +34,8 @@ async fn accept_all(core: Arc<Core>) {
         match core.transport.accept_from().await {
             Ok(_) if *core.suspended.borrow() => {}
             Ok((peer, incoming)) => {
-                let (task_core, stop) = (core.clone(), core.stop.clone());
+                let task_core = core.clone();
+                let stop = core.stop.clone();
                 core.tasks.spawn(async move {
                     let welcomed = welcome(&task_core, incoming);
                     let Some(greeted) = stop.run_until_cancelled(welcomed).await else {
@@ -128,7 +129,8 @@ async fn serve(core: &Arc<Core>, serving: Serving) {
         connection: &connection,
     };
     let options = &core.options;
-    let (ping_every, dead_after) = (options.ping_every, options.dead_after);
+    let ping_every = options.ping_every;
+    let dead_after = options.dead_after;
     let mut running = pin!(reader::run(
         &connection,
         greeted.io,

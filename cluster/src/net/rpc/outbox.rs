@@ -103,9 +103,10 @@ impl Outbox {
     }
 
     fn semaphore(&self, is_urgent: bool) -> Arc<Semaphore> {
-        match is_urgent {
-            true => self.urgent_room.clone(),
-            false => self.room.clone(),
+        if is_urgent {
+            self.urgent_room.clone()
+        } else {
+            self.room.clone()
         }
     }
 
@@ -132,9 +133,10 @@ impl Outbox {
             Hold::Room { is_urgent, .. } | Hold::Answer { is_urgent, .. } => is_urgent,
         };
         let was_empty = queue.urgent.is_empty() && queue.frames.is_empty();
-        match is_urgent {
-            true => queue.urgent.push_back(Outbound { frame, hold }),
-            false => queue.frames.push_back(Outbound { frame, hold }),
+        if is_urgent {
+            queue.urgent.push_back(Outbound { frame, hold })
+        } else {
+            queue.frames.push_back(Outbound { frame, hold })
         }
         drop(queue);
         if was_empty {

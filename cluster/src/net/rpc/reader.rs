@@ -129,7 +129,8 @@ async fn read(
     lateness: &Lateness,
 ) -> Ended {
     let mut closed = pin!(connection.closed().cancelled());
-    let (mut heard, mut late_before) = (Instant::now(), lateness.total());
+    let mut heard = Instant::now();
+    let mut late_before = lateness.total();
     let mut silence = pin!(sleep_until(heard + dead_after));
     let mut bytes = 0;
     loop {

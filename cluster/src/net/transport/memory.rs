@@ -116,7 +116,8 @@ impl MemoryNetwork {
 
     fn connect(&self, from: NodeId, to: NodeId, address: &str) -> io::Result<PeerStream> {
         let mut state = self.state.lock();
-        let (there, back) = (state.path(from, to), state.path(to, from));
+        let there = state.path(from, to);
+        let back = state.path(to, from);
         if there == Path::Cut || back == Path::Cut {
             return Err(io::ErrorKind::ConnectionRefused.into());
         }

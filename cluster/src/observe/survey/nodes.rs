@@ -64,13 +64,10 @@ fn rescue_advice(meta: &MetaState, reports: &Reports) -> impl Iterator<Item = St
     }
     hubs.into_iter().map(|(unit, down)| {
         let hub = meta.hub_label(unit);
-        match down.iter().any(|node| meta.nodes.contains_key(node)) {
-            true => format!(
+        if down.iter().any(|node| meta.nodes.contains_key(node)) { format!(
                 "{hub} has lost its quorum: bring {} back; if the data there is gone for good, run `roost hub rescue {hub}`",
                 list_nodes(down)
-            ),
-            false => format!("{hub} has lost its quorum with nodes that were removed: run `roost hub rescue {hub}`"),
-        }
+            ) } else { format!("{hub} has lost its quorum with nodes that were removed: run `roost hub rescue {hub}`") }
     })
 }
 

@@ -53,7 +53,8 @@ pub(crate) fn put_vote(out: &mut BytesMut, vote: &Vote) {
 }
 
 pub(crate) fn get_vote(from: &mut Bytes) -> Result<Vote, Malformed> {
-    let (term, voted_for) = (from.try_get_u64_le()?, from.try_get_u64_le()?);
+    let term = from.try_get_u64_le()?;
+    let voted_for = from.try_get_u64_le()?;
     let committed = from.try_get_u8()? != 0;
     Ok(Vote {
         leader_id: leader_id_std::LeaderId { term, voted_for },

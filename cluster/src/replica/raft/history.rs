@@ -104,11 +104,11 @@ impl History {
             if mark.is_committed && own_committed.iter().flatten().any(is_out_of_order) {
                 return Ok(Some(mark.at.index));
             }
-            let differs = read(log, mark.at.index)?.is_some_and(|own| match own.at == mark.at {
-                true => mark
-                    .checksum
-                    .is_some_and(|checksum| checksum != own.checksum),
-                false => {
+            let differs = read(log, mark.at.index)?.is_some_and(|own| {
+                if own.at == mark.at {
+                    mark.checksum
+                        .is_some_and(|checksum| checksum != own.checksum)
+                } else {
                     mark.is_committed && committed.is_some_and(|end| own.at.index <= end.index)
                 }
             });
@@ -268,7 +268,8 @@ mod tests {
             ("1 2 | 2a", "1 2 2c 2d |", true),
             ("1 2 2a 3 |", "1 2 2c 3 |", true),
         ] {
-            let (a, b) = (logs.of(one).await, logs.of(other).await);
+            let a = logs.of(one).await;
+            let b = logs.of(other).await;
             assert_eq!(contradict(&a, &b), expected, "{one} against {other}");
         }
     }
@@ -276,7 +277,8 @@ mod tests {
     #[tokio::test]
     async fn two_leaders_of_one_term_contradict_each_other_but_two_candidates_do_not() {
         let mut logs = Logs::new();
-        let (mut one, mut other) = (logs.of("1 1a 2 |").await, logs.of("1 1a 2 2b |").await);
+        let mut one = logs.of("1 1a 2 |").await;
+        let mut other = logs.of("1 1a 2 2b |").await;
         one.save_vote(&Vote::new_committed(2, 1)).await.unwrap();
         other.save_vote(&Vote::new(2, 2)).await.unwrap();
         assert!(!contradict(&one, &other));

@@ -69,9 +69,10 @@ impl LogStore {
         let (Some(first), Some(last)) = (self.log.first_index(), self.log.last_index()) else {
             return Ok(None);
         };
-        let before = match first < last {
-            true => Some(self.entry(last - 1)?.log_id()),
-            false => self.purged()?,
+        let before = if first < last {
+            Some(self.entry(last - 1)?.log_id())
+        } else {
+            self.purged()?
         };
         Ok(Some((before, self.entry(last)?)))
     }

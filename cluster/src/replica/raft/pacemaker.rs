@@ -43,7 +43,8 @@ impl Pacemaker {
         if was_late {
             self.excuse_stall();
         }
-        let (leads, hears_leader) = (raft.is_leader(), self.count_beat());
+        let leads = raft.is_leader();
+        let hears_leader = self.count_beat();
         raft.runtime_config().tick(!leads && !hears_leader);
         if leads {
             // A replica whose queue is full misses this beat, and holds up no other.

@@ -282,7 +282,8 @@ impl RaftServer {
             .map_err(io::Error::other)??;
         let (mut sender, mut receiver) = stream.split();
         while let Some(chunk) = receiver.recv().await.map_err(io::Error::other)? {
-            let (bytes, since) = (chunk.len(), Instant::now());
+            let bytes = chunk.len();
+            let since = Instant::now();
             *self.received.entry(group).or_default() += bytes as u64;
             metrics::snapshot_bytes_received(bytes as u64);
             import =

@@ -155,9 +155,10 @@ impl RaftStateMachine<TypeConfig> for StateMachine {
             batch.push((position(&entry.log_id()), payload(entry.payload)));
             responders.push(responder);
         }
-        let replies = match command_bytes(&batch) > LONG_BATCH_BYTES {
-            true => blocking::here(|| self.machine.apply(batch)),
-            false => self.machine.apply(batch),
+        let replies = if command_bytes(&batch) > LONG_BATCH_BYTES {
+            blocking::here(|| self.machine.apply(batch))
+        } else {
+            self.machine.apply(batch)
         }?;
         for (responder, reply) in responders.into_iter().zip(replies) {
             if let Some(responder) = responder {

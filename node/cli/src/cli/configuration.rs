@@ -180,9 +180,10 @@ impl Common {
 impl Named {
     fn report(&self, verb: &str, document: &Value) -> anyhow::Result<()> {
         let paint = Paint::stdout();
-        match self.common.json {
-            true => say!("{}", pretty_json(document)?),
-            false => say!("{} {}", paint.good(verb), paint.name(&self.id)),
+        if self.common.json {
+            say!("{}", pretty_json(document)?)
+        } else {
+            say!("{} {}", paint.good(verb), paint.name(&self.id))
         }
         Ok(())
     }
@@ -206,9 +207,10 @@ impl Fields {
             .connect()?
             .create_or_preview(&["configurations", id], &body, is_dry_run)
             .await?;
-        match is_dry_run {
-            true => print_preview(&created, common.json),
-            false => self.named.report("created", &created),
+        if is_dry_run {
+            print_preview(&created, common.json)
+        } else {
+            self.named.report("created", &created)
         }
     }
 
@@ -268,12 +270,13 @@ fn read_content(given: &RawValue, is_for_modules: bool) -> anyhow::Result<RawObj
             given.to_owned(),
         )]));
     }
-    let paths = match object
+    let paths = if object
         .keys()
         .any(|key| key.starts_with("properties.desired"))
     {
-        true => given.to_owned(),
-        false => RawValue::from_string(format!(r#"{{"properties.desired":{}}}"#, given.get()))?,
+        given.to_owned()
+    } else {
+        RawValue::from_string(format!(r#"{{"properties.desired":{}}}"#, given.get()))?
     };
     let kind = if is_for_modules {
         "moduleContent"
@@ -293,13 +296,14 @@ async fn set_modules(device: &DeviceId, content: &str, common: &Common) -> anyho
     let client = common.connect()?;
     client.send_json(Method::POST, &path, &content).await?;
     let paint = Paint::stdout();
-    match common.json {
-        true => say!("{}", pretty_json(&json!({"deviceId": device.as_str()}))?),
-        false => say!(
+    if common.json {
+        say!("{}", pretty_json(&json!({"deviceId": device.as_str()}))?)
+    } else {
+        say!(
             "{} the modules of {}",
             paint.good("set"),
             paint.name(device)
-        ),
+        )
     }
     Ok(())
 }

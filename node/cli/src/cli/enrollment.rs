@@ -126,10 +126,8 @@ impl EnrollmentArgs {
             EnrollmentCommand::Export { file, common } => {
                 let count = export_enrollments(&common.connect()?, &file).await?;
                 // The enrollments may be on standard output.
-                let (done, file) = (
-                    Paint::stderr().good("exported"),
-                    files::shown(&file, "output"),
-                );
+                let done = Paint::stderr().good("exported");
+                let file = files::shown(&file, "output");
                 eprintln!("{done} {count} enrollments to {file}");
                 Ok(())
             }
@@ -222,12 +220,13 @@ async fn derive_key(
         format!("the group {group:?} has certificates: only a group with keys derives keys")
     })?;
     let key = roost_provisioning::derive_key(&SymmetricKey::from_base64(&key)?, id).to_base64();
-    match common.json {
-        true => say!(
+    if common.json {
+        say!(
             "{}",
             pretty_json(&json!({"registrationId": id, "key": key}))?
-        ),
-        false => say!("{key}"),
+        )
+    } else {
+        say!("{key}")
     }
     Ok(())
 }

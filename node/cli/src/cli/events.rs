@@ -108,7 +108,8 @@ impl EventsArgs {
     }
 
     async fn print_pages(&self, client: &ServiceClient) -> anyhow::Result<()> {
-        let (query, mut last) = (self.query(), StreamPosition::default());
+        let query = self.query();
+        let mut last = StreamPosition::default();
         let mut left = self.since.map_or(usize::from(self.last), |_| usize::MAX);
         loop {
             let mut pairs: Vec<_> = query
@@ -154,9 +155,10 @@ impl EventsArgs {
     }
 
     fn print(&self, operation: &Received<Operation>) -> anyhow::Result<()> {
-        match self.json {
-            true => say!("{}", json(operation)?),
-            false => say!("{}", line(operation, Paint::stdout())),
+        if self.json {
+            say!("{}", json(operation)?)
+        } else {
+            say!("{}", line(operation, Paint::stdout()))
         }
         Ok(())
     }
@@ -173,11 +175,10 @@ fn since(text: &str) -> Result<Timestamp, String> {
 }
 
 fn explained(error: ServiceError) -> anyhow::Error {
-    match error.is_not_found() {
-        true => anyhow::anyhow!(
-            "this node runs a release without the feed: upgrade it, or read its log"
-        ),
-        false => error.into(),
+    if error.is_not_found() {
+        anyhow::anyhow!("this node runs a release without the feed: upgrade it, or read its log")
+    } else {
+        error.into()
     }
 }
 
@@ -214,10 +215,8 @@ fn line(operation: &Operation, paint: Paint) -> String {
         "Error" => paint.bad(level),
         _ => paint.strong(level),
     };
-    let (category, name) = (
-        one_line(&operation.category),
-        one_line(&operation.operation),
-    );
+    let category = one_line(&operation.category);
+    let name = one_line(&operation.operation);
     let time = paint.faint(one_line(&time));
     let mut text = format!(
         "{time}  {level}  node {}  {category}  {name}",

@@ -38,7 +38,8 @@ impl ExportArgs {
     pub(super) async fn execute(self) -> anyhow::Result<()> {
         let client = ServiceClient::new(&self.target.resolve()?)?;
         let exported = transfer::export(&client, &self.file, self.exclude_keys).await?;
-        let (lines, file) = (exported.lines, &self.file);
+        let lines = exported.lines;
+        let file = &self.file;
         let summary = format!(
             "{lines} devices and modules to {}",
             files::shown(file, "output")

@@ -101,7 +101,8 @@ impl ImportArgs {
         let failed = imported.failed + imported.unlisted;
         if failed > 0 {
             keys.iter().for_each(|keys| eprintln!("{keys}"));
-            let (errors_file, causes) = (files::shown(&errors, "output"), &imported.causes);
+            let errors_file = files::shown(&errors, "output");
+            let causes = &imported.causes;
             bail!("{failed} of {all} failed; {errors_file} says which and why{causes}");
         }
         let keys = keys.map(|keys| format!("; {keys}")).unwrap_or_default();

@@ -114,10 +114,8 @@ impl Common {
 
 impl Named {
     async fn control(&self, verb: &str) -> anyhow::Result<()> {
-        let (client, path) = (
-            self.common.connect()?,
-            ["jobs", "v2", self.id.as_str(), verb],
-        );
+        let client = self.common.connect()?;
+        let path = ["jobs", "v2", self.id.as_str(), verb];
         let job = client
             .send_json(Method::POST, &path, &json!({}))
             .await?
@@ -156,16 +154,15 @@ impl Named {
             self.id.as_str().replace('\'', "''")
         );
         query.extend(status.map(|status| format!(" AND status = '{status}'")));
-        let (mut table, mut token) = (
-            Table::new(["device", "status", "wave", "attempts", "outcome"]),
-            None,
-        );
+        let mut table = Table::new(["device", "status", "wave", "attempts", "outcome"]);
+        let mut token = None;
         loop {
             let page = client.query(&query, PAGE_RECORDS, token.as_deref()).await?;
             for record in &page.rows {
-                match self.common.json {
-                    true => say!("{}", json(record)?),
-                    false => table.row(show::record(record)),
+                if self.common.json {
+                    say!("{}", json(record)?)
+                } else {
+                    table.row(show::record(record))
                 }
             }
             token = page.continuation;

@@ -74,9 +74,10 @@ fn groups(groups: &[ConsumerGroupLag]) -> Table {
                 .map_or_else(|| "-".to_owned(), |events| events.to_string()),
             age(group.age_seconds),
             readers.to_string(),
-            match bases.is_empty() {
-                true => "unknown: no checkpoint and no reader".to_owned(),
-                false => bases.join(", "),
+            if bases.is_empty() {
+                "unknown: no checkpoint and no reader".to_owned()
+            } else {
+                bases.join(", ")
             },
         ]);
     }

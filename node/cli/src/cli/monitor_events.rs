@@ -215,7 +215,8 @@ impl MonitorEventsArgs {
     }
 
     fn wants(&self, event: &Value) -> bool {
-        let (device, source) = (render::device_of(event), render::source_of(event));
+        let device = render::device_of(event);
+        let source = render::source_of(event);
         let contains = |text: &String| render::searchable(event).contains(&text.to_lowercase());
         (self.device.is_empty() || self.device.iter().any(|wanted| wanted.as_str() == device))
             && (self.source.is_empty() || self.source.iter().any(|wanted| wanted.name() == source))

@@ -138,7 +138,8 @@ fn print(client: &ServiceClient, policy: &Policy) {
         ("secondary", &policy.secondary_key),
     ] {
         let Some(key) = key else { continue };
-        let (host, name) = (client.host(), &policy.key_name);
+        let host = client.host();
+        let name = &policy.key_name;
         let own = format!("HostName={host};SharedAccessKeyName={name};SharedAccessKey={key}");
         say!("  {label:<11}{}", one_line(&own));
     }

@@ -175,7 +175,8 @@ async fn list(client: &ServiceClient, json: bool) -> anyhow::Result<()> {
 }
 
 fn test(profile: &Profile, device: &DeviceId, filter: &Filter) -> anyhow::Result<()> {
-    let (rights, topic) = (Rights::new(profile, device)?, filter.as_str());
+    let rights = Rights::new(profile, device)?;
+    let topic = filter.as_str();
     match (check_topic(topic), rights.check_publish(topic)) {
         (Err(error), _) => say!("publish    refused: a topic {error}"),
         (Ok(()), Err(refusal)) => say!("publish    refused: {refusal}"),

@@ -86,9 +86,10 @@ impl Common {
         document: &impl serde::Serialize,
     ) -> anyhow::Result<()> {
         let paint = Paint::stdout();
-        match self.json {
-            true => say!("{}", pretty_json(document)?),
-            false => say!("{} {}", paint.good(verb), paint.name(one_line(name))),
+        if self.json {
+            say!("{}", pretty_json(document)?)
+        } else {
+            say!("{} {}", paint.good(verb), paint.name(one_line(name)))
         }
         Ok(())
     }
@@ -126,7 +127,8 @@ impl ProvisioningArgs {
                 let link = NewLink {
                     connection_string: Some(secret.into_owned()),
                 };
-                let (client, path) = (common.connect()?, ["admin", "provisioning", "links", &name]);
+                let client = common.connect()?;
+                let path = ["admin", "provisioning", "links", &name];
                 let status: ProvisioningStatus = client
                     .send_json(Method::PUT, &path, &link)
                     .await?

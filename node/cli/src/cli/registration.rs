@@ -66,7 +66,8 @@ impl RegistrationArgs {
 
 async fn list(group: Option<&str>, common: &Common) -> anyhow::Result<()> {
     let client = common.connect()?;
-    let (mut all, mut after) = (Vec::new(), None::<String>);
+    let mut all = Vec::new();
+    let mut after = None::<String>;
     loop {
         let mut query = vec![("max", "1000")];
         query.extend(group.map(|group| ("group", group)));

@@ -117,7 +117,8 @@ impl RescueArgs {
             .commit(clock::after(Duration::ZERO))
             .await
             .context("nothing was rescued")?;
-        let (me, before) = (config.cluster.node_id, before.display());
+        let me = config.cluster.node_id;
+        let before = before.display();
         say!(
             "{}: node {me} is a cluster of its own, and has the only replica",
             Paint::stdout().good("rescued")

@@ -103,10 +103,8 @@ impl RestoreArgs {
         match &self.config {
             Some(config) => self.restore_hubs(&NodeConfig::load(config)?).await,
             None if self.cluster => {
-                let (client, options) = (
-                    ServiceClient::new(&self.target.resolve_cluster()?)?,
-                    self.options(),
-                );
+                let client = ServiceClient::new(&self.target.resolve_cluster()?)?;
+                let options = self.options();
                 upload::restore(&client, self.input, options).await
             }
             None => self.restore_devices().await,
@@ -140,7 +138,8 @@ impl RestoreArgs {
         let dir = &config.storage.dir;
         let failed = || format!("nothing was restored into {}", dir.display());
         let restore = Restore::begin(dir)?;
-        let (mut hubs, mut summaries) = (Vec::new(), Vec::new());
+        let mut hubs = Vec::new();
+        let mut summaries = Vec::new();
         let inputs = [&self.input.file].into_iter().chain(&self.further);
         for (file, hub) in inputs.zip((0..).map(UnitId)) {
             let backup = self.input.with_file(file).read(|found| {
@@ -207,11 +206,9 @@ impl RestoreArgs {
         let imported = Import::of_lines(client, lines, &self.input.file, Path::new(ERRORS))?
             .run()
             .await?;
-        let (failed, all, causes) = (
-            imported.failed + imported.unlisted,
-            imported.all,
-            imported.causes,
-        );
+        let failed = imported.failed + imported.unlisted;
+        let all = imported.all;
+        let causes = imported.causes;
         ensure!(
             failed == 0,
             "{failed} of {all} failed; {ERRORS} says which and why{causes}"
@@ -235,7 +232,8 @@ impl RestoreArgs {
             }
             Ok(())
         })?;
-        let (mut identities, mut logins) = (BTreeMap::new(), BTreeMap::new());
+        let mut identities = BTreeMap::new();
+        let mut logins = BTreeMap::new();
         // A partition's twins come after its identities.
         for (_, row) in wanted {
             if let Some(record) = row.identity()? {
@@ -283,10 +281,8 @@ async fn warn_of_enabling(client: &ServiceClient, identities: &[ExportedIdentity
 
 /// Rejects home nodes outside the new cluster and, if there are other hubs, a hub name that is a node's address.
 fn check_nodes(backup: &Backup, config: &NodeConfig, has_other_hubs: bool) -> anyhow::Result<()> {
-    let (cluster, name) = (
-        &config.cluster,
-        &backup.hub.unit.settings.configuration.name,
-    );
+    let cluster = &config.cluster;
+    let name = &backup.hub.unit.settings.configuration.name;
     let is_listed = |node: &&NodeId| {
         **node == cluster.me() || cluster.peers.iter().any(|peer| peer.id == node.get())
     };

@@ -213,9 +213,10 @@ fn check_condition(text: &str) -> anyhow::Result<()> {
     let marks = "^".repeat(error.end.column.saturating_sub(error.start.column).max(1));
     let indent = " ".repeat(error.start.column - 1);
     // A leading dot suggests that the shell expanded `$body` in "$body.t".
-    let hint = match text.trim_start().starts_with('.') || text.contains(" .") {
-        true => "\nin single quotes the shell leaves $body and $twin alone",
-        false => "",
+    let hint = if text.trim_start().starts_with('.') || text.contains(" .") {
+        "\nin single quotes the shell leaves $body and $twin alone"
+    } else {
+        ""
     };
     bail!(
         "invalid condition in {error}\n  {}\n  {indent}{marks}{hint}",

@@ -119,7 +119,10 @@ fn a_capital_m_is_refused_with_suggestions() {
 
 /// Splits a line into words as a shell does, up to a pipe, a redirection, the next command or two spaces.
 fn words(line: &str) -> Vec<String> {
-    let (mut words, mut word, mut quote, mut spaces) = (Vec::new(), None, None, 0);
+    let mut words = Vec::new();
+    let mut word = None;
+    let mut quote = None;
+    let mut spaces = 0;
     for letter in line.chars() {
         match (quote, letter) {
             (Some(open), letter) if letter == open => quote = None,

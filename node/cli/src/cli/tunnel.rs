@@ -109,10 +109,8 @@ impl ListArgs {
 
 impl CloseArgs {
     async fn execute(self) -> anyhow::Result<()> {
-        let (client, id) = (
-            ServiceClient::new(&self.target.resolve()?)?,
-            self.id.to_string(),
-        );
+        let client = ServiceClient::new(&self.target.resolve()?)?;
+        let id = self.id.to_string();
         client.delete(&["admin", "streams", &id]).await?;
         say!("closed {id}");
         Ok(())

@@ -59,7 +59,8 @@ pub(super) fn prepare(
     if rsa.key().is_file() {
         rsa.issue(&authority)?;
     }
-    let (peers, routed) = (peers(nodes), directory.join("routed"));
+    let peers = peers(nodes);
+    let routed = directory.join("routed");
     files::create_folder(&routed)?;
     let hub = hub(settings, &names, policies_file)?;
     for node in nodes {

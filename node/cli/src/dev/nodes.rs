@@ -46,9 +46,10 @@ impl DevNode {
 
     /// Returns the sockets of its listener for MQTT without TLS, if it has one.
     pub(super) fn plaintext_sockets(&self) -> Vec<SocketAddr> {
-        match self.takes_plaintext {
-            true => self.client_sockets(PLAINTEXT_PORT),
-            false => Vec::new(),
+        if self.takes_plaintext {
+            self.client_sockets(PLAINTEXT_PORT)
+        } else {
+            Vec::new()
         }
     }
 

@@ -23,8 +23,9 @@ pub(super) fn load_or_create(
     }
     let policies = Policies::load(path)?;
     let mut stored = policies.clone().into_map().into_values();
-    match stored.all(|policy| policy.primary == *key) {
-        true => Ok(policies),
-        false => Err(DevError::OtherKey(path.to_owned())),
+    if stored.all(|policy| policy.primary == *key) {
+        Ok(policies)
+    } else {
+        Err(DevError::OtherKey(path.to_owned()))
     }
 }

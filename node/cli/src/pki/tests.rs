@@ -215,7 +215,8 @@ fn an_rsa_certificate_is_trusted_as_any_other() {
 
 #[test]
 fn an_external_ca_signs_if_its_key_matches() {
-    let (mine, other) = (tempfile::tempdir().unwrap(), tempfile::tempdir().unwrap());
+    let mine = tempfile::tempdir().unwrap();
+    let other = tempfile::tempdir().unwrap();
     for folder in [&mine, &other] {
         Authority::create_for_devices(folder.path(), "test", KeyKind::P256).unwrap();
     }

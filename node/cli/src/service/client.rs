@@ -281,7 +281,8 @@ impl ServiceClient {
         if status.is_success() {
             return Ok(Answer { response, dial });
         }
-        let (headers, url) = (response.headers().clone(), response.url().clone());
+        let headers = response.headers().clone();
+        let url = response.url().clone();
         let body = response.text().await.unwrap_or_default();
         let refusal = Refusal::new(status, &body).with_headers(&headers);
         Err(ServiceError::Refused(refusal.with_path(url.path())))

@@ -22,13 +22,12 @@ impl ServiceClient {
         body: &(impl Serialize + Sync),
         is_dry_run: bool,
     ) -> Result<Value, ServiceError> {
-        let request = match is_dry_run {
-            true => self
-                .request(Method::PUT, path, &[("dryRun", "true")])
-                .timeout(DRY_RUN_TIMEOUT),
-            false => self
-                .request(Method::PUT, path, &[])
-                .timeout(REQUEST_TIMEOUT),
+        let request = if is_dry_run {
+            self.request(Method::PUT, path, &[("dryRun", "true")])
+                .timeout(DRY_RUN_TIMEOUT)
+        } else {
+            self.request(Method::PUT, path, &[])
+                .timeout(REQUEST_TIMEOUT)
         };
         self.send(request.json(body)).await?.json().await
     }
@@ -38,7 +37,8 @@ impl ServiceClient {
     /// # Errors
     /// The hub cannot be reached or refuses.
     pub(crate) async fn list_jobs(&self, status: &str) -> Result<Vec<Value>, ServiceError> {
-        let (mut jobs, mut token) = (Vec::new(), String::new());
+        let mut jobs = Vec::new();
+        let mut token = String::new();
         loop {
             let request = self.request(
                 Method::GET,

@@ -50,7 +50,8 @@ impl ServerCertVerifier for Given {
         now: UnixTime,
     ) -> Result<ServerCertVerified, rustls::Error> {
         if !self.given.iter().any(|given| given == end_entity) {
-            let (authorities, chain) = (&self.authorities, intermediates);
+            let authorities = &self.authorities;
+            let chain = intermediates;
             return authorities.verify_server_cert(
                 end_entity,
                 chain,

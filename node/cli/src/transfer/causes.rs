@@ -87,7 +87,8 @@ impl fmt::Display for Causes {
             } else {
                 ""
             };
-            let (message, lines) = (one_line(&cause.message), lines.join(", "));
+            let message = one_line(&cause.message);
+            let lines = lines.join(", ");
             write!(f, "\n  {} × {message} ({noun} {lines}{more})", cause.count)?;
         }
         if rest > 0 {

@@ -53,7 +53,8 @@ pub(crate) async fn export_enrollments(client: &ServiceClient, file: &Path) -> a
             (Box::new(part.create().map_err(cannot)?), Some(part))
         }
     };
-    let (mut out, mut count) = (BufWriter::new(out), 0);
+    let mut out = BufWriter::new(out);
+    let mut count = 0;
     for is_group in [true, false] {
         let mut continuation = None::<String>;
         loop {
@@ -88,7 +89,8 @@ pub(crate) async fn import_enrollments(
     file: &Path,
 ) -> anyhow::Result<(u64, u64)> {
     let mut source = Source::open(file, 1)?;
-    let (mut batch, mut counts) = (Batch::default(), Counts::default());
+    let mut batch = Batch::default();
+    let mut counts = Counts::default();
     let end = loop {
         let items = match source.next().await {
             Piece::Items(items) => items,
@@ -123,7 +125,8 @@ pub(crate) async fn import_enrollments(
         );
     }
     if let Some(reason) = end.broken {
-        let (count, file) = (counts.imported, files::shown(file, "input"));
+        let count = counts.imported;
+        let file = files::shown(file, "input");
         bail!("cannot read the rest of {file}, after {count} imported enrollments: {reason}");
     }
     Ok((counts.imported, counts.failed))
@@ -183,9 +186,10 @@ impl Batch {
             mode: Some("update".to_owned()),
             ..BulkEnrollmentOperation::default()
         };
-        match self.is_group {
-            true => operation.enrollment_groups = documents,
-            false => operation.enrollments = documents,
+        if self.is_group {
+            operation.enrollment_groups = documents
+        } else {
+            operation.enrollments = documents
         }
         let path = [enrollments_path(self.is_group)];
         let mut tries = 1;

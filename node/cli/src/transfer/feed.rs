@@ -195,7 +195,8 @@ impl Waiting {
 
     fn chunk(&self, next: u64) -> Option<(Bytes, u64)> {
         let from = usize::try_from(next.saturating_sub(self.first)).ok()?;
-        let (mut text, mut number) = (Vec::new(), next.max(self.first));
+        let mut text = Vec::new();
+        let mut number = next.max(self.first);
         for entry in self.entries.range(from.min(self.entries.len())..) {
             // An invalid document becomes an empty line, which the hub skips.
             if let Ok(document) = &entry.item.document {

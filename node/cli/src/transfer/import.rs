@@ -182,7 +182,8 @@ impl Import {
     async fn attempt(&mut self, bar: &Bar) -> anyhow::Result<End> {
         let (first, body) = self.feed.body();
         let first = first.to_string();
-        let (path, query) = (["admin", "import"], [("firstLine", first.as_str())]);
+        let path = ["admin", "import"];
+        let query = [("firstLine", first.as_str())];
         let answer = self.client.upload(&path, &query, Body::wrap_stream(body));
         let response = match answer.await {
             Ok(response) => response,

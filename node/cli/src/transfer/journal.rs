@@ -118,7 +118,8 @@ mod tests {
     #[test]
     fn a_link_to_earlier_errors_stays() {
         let folder = tempfile::tempdir().unwrap();
-        let (path, target) = (folder.path().join("errors"), folder.path().join("target"));
+        let path = folder.path().join("errors");
+        let target = folder.path().join("target");
         fs::write(&target, "of an earlier import").unwrap();
         std::os::unix::fs::symlink(&target, &path).unwrap();
         let mut journal = Journal::new(&path, 1).unwrap();

@@ -95,7 +95,8 @@ fn check(path: &Path) -> Result<(), FileError> {
         return Ok(());
     }
     let mut input = files::open(path)?;
-    let (mut decoder, mut text) = (Decoder::default(), String::new());
+    let mut decoder = Decoder::default();
+    let mut text = String::new();
     let mut bytes = vec![0; CHUNK_BYTES];
     loop {
         let read = input.read(&mut bytes);
@@ -133,7 +134,8 @@ impl Reader {
 
     /// Reads and sends all documents. The error says why reading stopped early.
     fn read_all(&mut self, mut input: impl Read) -> Result<(), String> {
-        let (mut decoder, mut text) = (Decoder::default(), String::new());
+        let mut decoder = Decoder::default();
+        let mut text = String::new();
         let mut bytes = vec![0; CHUNK_BYTES];
         loop {
             let read = match input.read(&mut bytes) {

@@ -242,7 +242,10 @@ mod tests {
     #[test]
     fn frames_that_are_missing_swapped_or_behind_the_end_are_damage() {
         let whole = written();
-        let (front, one, two, end) = (&whole[..14], &whole[14..28], &whole[28..42], &whole[42..]);
+        let front = &whole[..14];
+        let one = &whole[14..28];
+        let two = &whole[28..42];
+        let end = &whole[42..];
         for parts in [
             &[front, two, end][..],
             &[front, two, one, end],

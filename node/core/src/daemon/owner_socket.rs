@@ -159,15 +159,17 @@ async fn answer_request(mut stream: UnixStream, cluster: &Cluster) -> anyhow::Re
         .read_to_end(&mut bytes)
         .await?;
     let request: KeyRequest = serde_json::from_slice(&bytes)?;
-    let found = match super::log::is_full() {
-        true => Err(NoSuchKey::AuditLogFull),
-        false => request.look_up(&cluster.meta().borrow()),
+    let found = if super::log::is_full() {
+        Err(NoSuchKey::AuditLogFull)
+    } else {
+        request.look_up(&cluster.meta().borrow())
     };
     if let Ok(found) = &found {
         let uid = stream.peer_cred().ok().map(|caller| caller.uid());
-        let whose = match request.is_for_cluster() {
-            true => "cluster",
-            false => request.policy.as_deref().unwrap_or("owner"),
+        let whose = if request.is_for_cluster() {
+            "cluster"
+        } else {
+            request.policy.as_deref().unwrap_or("owner")
         };
         tracing::info!(target: "audit", result = "done", by = "local user", uid, hub = %found.host, "recover {whose} key");
     }

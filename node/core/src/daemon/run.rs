@@ -158,7 +158,8 @@ async fn start_cluster(config: &NodeConfig) -> anyhow::Result<Cluster> {
         LaunchOptions::default()
             .runtime(runtime)
             .disk_timeouts(&config.node)
-            .zone(config.node.zone.clone()).placement_reserve_bytes(config.node.placement_reserve_bytes),
+            .zone(config.node.zone.clone())
+            .placement_reserve_bytes(config.node.placement_reserve_bytes),
     );
     Ok(cluster.await?)
 }

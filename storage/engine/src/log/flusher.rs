@@ -205,10 +205,8 @@ fn delete_entries(
     indexes: &Range<u64>,
 ) {
     if !indexes.is_empty() {
-        let (from, to) = (
-            entry_key(group, indexes.start),
-            entry_key(group, indexes.end),
-        );
+        let from = entry_key(group, indexes.start);
+        let to = entry_key(group, indexes.end);
         batch.delete_range_cf(entries, from, to);
     }
 }

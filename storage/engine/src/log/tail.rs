@@ -190,7 +190,8 @@ impl Tail {
             .as_ref()
             .is_some_and(|purged| first <= purged.upto);
         if purged || (!self.range.is_empty() && first != self.range.end) {
-            let (start, next) = (self.range.start, self.range.end);
+            let start = self.range.start;
+            let next = self.range.end;
             let text = format!("cannot append at {first} to a log that holds {start}..{next}");
             return Err(EngineError::refused(text));
         }

@@ -26,7 +26,8 @@ impl LogStore {
         db.flush_cfs_opt(&[entries, marks], &flush)?;
         let mut compact = CompactOptions::default();
         compact.set_exclusive_manual_compaction(false);
-        let (from, to) = (layout::entry_key(first, 0), layout::end_of(last));
+        let from = layout::entry_key(first, 0);
+        let to = layout::end_of(last);
         db.compact_range_cf_opt(entries, Some(from), Some(to), &compact);
         Ok(())
     }

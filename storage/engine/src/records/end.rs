@@ -153,7 +153,8 @@ impl Reader {
     }
 
     fn end(&self) -> End {
-        let (whole, length) = (self.whole, self.begin);
+        let whole = self.whole;
+        let length = self.begin;
         if whole == length {
             End::Whole
         } else if self.contents == Contents::Edits && self.last.is_none() {

@@ -58,9 +58,10 @@ impl Families {
         cache: &Cache,
     ) -> Result<Families, EngineError> {
         let database = options.database()?;
-        let stored = match path.join("CURRENT").try_exists()? {
-            true => Database::list_cf(&database, path)?,
-            false => Vec::new(),
+        let stored = if path.join("CURRENT").try_exists()? {
+            Database::list_cf(&database, path)?
+        } else {
+            Vec::new()
         };
         let shards = || {
             stored

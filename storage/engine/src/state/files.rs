@@ -115,7 +115,8 @@ impl StateStore {
         if from >= to {
             return Ok(0);
         }
-        let (db, family) = (self.db(), &self.family(table, from)?);
+        let db = self.db();
+        let family = &self.family(table, from)?;
         let sizes = db.get_approximate_sizes_cf(family, &[Range::new(from, to)]);
         let rows = sizes.first().copied().unwrap_or(0);
         let all = db

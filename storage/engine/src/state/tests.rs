@@ -204,7 +204,8 @@ fn callers_that_wait_for_a_flush_share_the_next_one() {
 
 /// Files of the small table; each flush that finds something adds one.
 fn files_of(store: &StateStore) -> u64 {
-    let (db, family) = (store.db(), &store.family(SMALL, b"").unwrap());
+    let db = store.db();
+    let family = &store.family(SMALL, b"").unwrap();
     db.property_int_value_cf(family, "rocksdb.num-files-at-level0")
         .unwrap()
         .unwrap()

@@ -56,9 +56,10 @@ impl Decoder {
             return Ok(None);
         };
         let Some(block) = manifest.blocks().get(self.block) else {
-            return match input.is_empty() {
-                true => Ok(None),
-                false => Err(self.invalid("bytes follow its end")),
+            return if input.is_empty() {
+                Ok(None)
+            } else {
+                Err(self.invalid("bytes follow its end"))
             };
         };
         let wanted = (block.size - self.chunker.size()).min(input.len() as u64) as usize;

@@ -166,7 +166,8 @@ impl Disk {
         if manifest.blocks().is_empty() {
             return Ok(());
         }
-        let (folder, name) = (self.upload_folder(key), names::manifest(manifest.digest()));
+        let folder = self.upload_folder(key);
+        let name = names::manifest(manifest.digest());
         let shard = self.shard(shard_of(key));
         let mut is_new = false;
         // The reserve of free bytes is not checked: the blocks are here, and are useless without their list.

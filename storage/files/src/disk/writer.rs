@@ -127,7 +127,8 @@ impl BlockWriter {
     }
 
     fn publish(&mut self, disk: &Disk, block: &BlockRef, stamp: u64) -> Result<(), Refusal> {
-        let (folder, name) = (disk.upload_folder(self.key), names::block(block));
+        let folder = disk.upload_folder(self.key);
+        let name = names::block(block);
         let shard = disk.shard(shard_of(self.key));
         let mut shard = shard.lock();
         let ledger = shard.ledgers.load(self.key.upload, &folder)?;

@@ -26,7 +26,8 @@ async fn an_export_recreates_its_content_in_a_stopped_node_and_in_a_running_clus
             bytes,
         ));
     }
-    let (stopped, running) = (Network::new(), Network::new());
+    let stopped = Network::new();
+    let running = Network::new();
     running.set(3, State::Dead);
     for (content, bytes) in files {
         let export = collect(source.store(4).export(PARTITION, content))

@@ -11,10 +11,8 @@ fn spawn_stopped_client(
     store: &FileStore,
     number: u16,
 ) -> tokio::task::JoinHandle<Result<Block, WriteError>> {
-    let (store, body) = (
-        store.clone(),
-        body(&data(1, CHUNK_BYTES * 5 / 2)).chain(stream::pending()),
-    );
+    let store = store.clone();
+    let body = body(&data(1, CHUNK_BYTES * 5 / 2)).chain(stream::pending());
     tokio::spawn(async move {
         store
             .put_block(
@@ -173,7 +171,8 @@ async fn a_body_is_read_no_faster_than_the_majority_writes() {
     let network = Network::with(limits);
     network.set(2, State::Stalled);
     network.set(3, State::Stalled);
-    let (taken, chunk) = (AtomicUsize::new(0), data(1, CHUNK_BYTES));
+    let taken = AtomicUsize::new(0);
+    let chunk = data(1, CHUNK_BYTES);
     let endless = stream::repeat_with(|| {
         taken.fetch_add(1, Ordering::Relaxed);
         Ok(chunk.clone())

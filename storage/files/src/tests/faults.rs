@@ -7,10 +7,8 @@ use crate::{Ensured, Options, Pipe, ReadError, Verified};
 
 /// A body that runs `action` after its first chunk.
 fn interrupted(bytes: &Bytes, action: impl FnOnce()) -> impl Stream<Item = io::Result<Bytes>> {
-    let (first, second) = (
-        bytes.slice(..CHUNK_BYTES + 1),
-        bytes.slice(CHUNK_BYTES + 1..),
-    );
+    let first = bytes.slice(..CHUNK_BYTES + 1);
+    let second = bytes.slice(CHUNK_BYTES + 1..);
     let middle = stream::once(async move {
         action();
         Ok(Bytes::new())
@@ -40,7 +38,8 @@ fn small_buffers() -> Options {
 async fn a_replica_that_dies_or_stalls_in_a_write_holds_nothing_up_and_is_repaired() {
     for state in [State::Dead, State::Stalled] {
         let network = Network::with(small_buffers());
-        let (store, bytes) = (network.store(1), data(1, 40 * CHUNK_BYTES));
+        let store = network.store(1);
+        let bytes = data(1, 40 * CHUNK_BYTES);
         let body = interrupted(&bytes, || network.set(3, state));
         let (content, _) = store
             .put_whole(PARTITION, upload(2), body, expect(UNLIMITED, 1))
@@ -104,7 +103,8 @@ async fn a_write_without_a_majority_says_who_failed() {
 #[tokio::test]
 async fn a_move_needs_a_majority_of_both_sets() {
     let network = Network::new();
-    let (store, bytes) = (network.store(1), data(1, 4 * CHUNK_BYTES));
+    let store = network.store(1);
+    let bytes = data(1, 4 * CHUNK_BYTES);
     network.set_voters(&[&[1, 2, 3], &[3, 4, 5]]);
     network.set(4, State::Dead);
     network.set(5, State::Dead);

@@ -171,7 +171,8 @@ impl Peers for View {
     }
 
     fn open(&self, node: NodeId) -> BoxFuture<'static, io::Result<Pipe>> {
-        let (network, me) = (self.network.upgrade(), self.me);
+        let network = self.network.upgrade();
+        let me = self.me;
         assert_ne!(node.0, me);
         Box::pin(async move {
             let is_alive =
@@ -180,7 +181,8 @@ impl Peers for View {
                 .filter(is_alive)
                 .ok_or(io::ErrorKind::ConnectionRefused)?;
             let (near, far) = Pipe::pair(4);
-            let (store, far) = (network.store(node.0), network.guard(far, [me, node.0]));
+            let store = network.store(node.0);
+            let far = network.guard(far, [me, node.0]);
             tokio::spawn(async move { store.serve(NodeId(me), far).await });
             Ok(network.guard(near, [me, node.0]))
         })

@@ -97,7 +97,8 @@ async fn ranges_cross_chunks_and_blocks() {
 #[tokio::test]
 async fn a_body_that_fails_its_md5_or_breaks_leaves_nothing() {
     let network = Network::new();
-    let (store, bytes) = (network.store(1), data(1, 3 * CHUNK_BYTES));
+    let store = network.store(1);
+    let bytes = data(1, 3 * CHUNK_BYTES);
     let md5: [u8; 16] = Md5::digest(&bytes).into();
     let with_md5 = |md5| Expect {
         md5: Some(md5),

@@ -124,8 +124,9 @@ impl Streams {
         let capacity = shared.options.peer_buffer_bytes / CHUNK_BYTES + 2;
         let open = |node: NodeId| {
             let (queue, queued) = mpsc::channel(capacity);
-            let (own, request, report) =
-                (shared.clone(), protocol::encode(request), report.clone());
+            let own = shared.clone();
+            let request = protocol::encode(request);
+            let report = report.clone();
             shared.runtime.spawn(async move {
                 let outcome = feeder::feed(&own, node, &request, queued).await;
                 let _ = report.try_send((node, outcome));
@@ -164,7 +165,8 @@ impl Streams {
                 is_last,
             });
         };
-        let (mut full, mut waiting) = (Vec::new(), FuturesUnordered::new());
+        let mut full = Vec::new();
+        let mut waiting = FuturesUnordered::new();
         for (&node, target) in &self.targets {
             let buffer = target.replica.buffer.clone();
             match buffer.clone().try_acquire_many_owned(cost) {
@@ -182,7 +184,8 @@ impl Streams {
             if full.is_empty() {
                 return Ok(());
             }
-            let (grace, since) = (self.grace_for(&full), Instant::now());
+            let grace = self.grace_for(&full);
+            let since = Instant::now();
             tokio::select! {
                 biased;
                 Some((node, Ok(room))) = waiting.next() => {

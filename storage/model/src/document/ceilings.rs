@@ -62,7 +62,8 @@ impl Ceilings {
     pub fn changed(&self, changes: &Map<String, Value>) -> Result<Self, InvalidConfiguration> {
         let sample = HubName::parse("hub").map_err(|error| invalid("name", error))?;
         let sample = HubConfiguration::new(sample);
-        let (known, mut changed) = (values(&sample), self.clone());
+        let known = values(&sample);
+        let mut changed = self.clone();
         let rates = section_values(&ThrottleSettings::default());
         for (setting, value) in changes {
             let is_rate = rates.contains_key(setting);
@@ -146,7 +147,8 @@ impl Ceilings {
         before: &HubConfiguration,
         after: &HubConfiguration,
     ) -> Option<(String, String)> {
-        let (before, after) = (values(before), values(after));
+        let before = values(before);
+        let after = values(after);
         let (setting, limit) = self.0.iter().find(|(setting, limit)| {
             after.get(*setting) > Some(*limit) && after.get(*setting) > before.get(*setting)
         })?;
@@ -263,7 +265,8 @@ mod tests {
     fn lowering_gives_a_valid_configuration_at_the_ceilings() {
         let limit =
             json!({AGE: "2h", SIZE: 20_000_001, LONGEST_TTL: 60, "limits.max_policies": 99});
-        let (limit, before) = (ceilings(&limit).unwrap(), hub(&json!({})));
+        let limit = ceilings(&limit).unwrap();
+        let before = hub(&json!({}));
         let after = before.changed(&limit.lowering(&before)).unwrap();
         assert_eq!(after.retention.age, Duration::from_secs(7200));
         assert_eq!(after.retention.partition_size.bytes(), 20_000_001);

@@ -126,11 +126,12 @@ impl DeviceConfiguration {
                 || byte.is_ascii_digit()
                 || b"-:.+%_#*?!(),=@;$'".contains(&byte)
         };
-        match (1..=MAX_ID_CHARS).contains(&id.len()) && id.bytes().all(is_allowed) {
-            true => Ok(()),
-            false => Err(invalid(format!(
+        if (1..=MAX_ID_CHARS).contains(&id.len()) && id.bytes().all(is_allowed) {
+            Ok(())
+        } else {
+            Err(invalid(format!(
                 "invalid configuration id {id:.130?}: must be 1 to {MAX_ID_CHARS} characters of a-z, 0-9 and -:.+%_#*?!(),=@;$'"
-            ))),
+            )))
         }
     }
 
@@ -213,9 +214,10 @@ impl DeviceConfiguration {
     /// into its properties, so that other properties are preserved.
     fn paths(&self) -> Result<Paths, InvalidDocument> {
         let (_, paths) = read_paths(&self.content)?;
-        match paths.is_empty() {
-            true => Err(invalid("invalid content: it must set at least one path")),
-            false => Ok(paths),
+        if paths.is_empty() {
+            Err(invalid("invalid content: it must set at least one path"))
+        } else {
+            Ok(paths)
         }
     }
 }
@@ -227,7 +229,8 @@ type Paths = Vec<(Vec<String>, Value)>;
 fn read_paths(content: &str) -> Result<(bool, Paths), InvalidDocument> {
     let malformed = |error| invalid(format!("invalid content: {error}"));
     let entries: BTreeMap<String, &RawValue> = serde_json::from_str(content).map_err(malformed)?;
-    let (is_whole, mut paths) = (entries.contains_key(DESIRED), Paths::new());
+    let is_whole = entries.contains_key(DESIRED);
+    let mut paths = Paths::new();
     for (key, value) in entries {
         let below = key
             .strip_prefix(DESIRED)

@@ -133,7 +133,8 @@ fn thumbprints_have_40_or_64_hexadecimal_digits() {
 
 #[test]
 fn a_thumbprint_is_read_as_other_programs_show_it() {
-    let (lower, upper) = (SHA1.to_ascii_lowercase(), SHA1.to_ascii_uppercase());
+    let lower = SHA1.to_ascii_lowercase();
+    let upper = SHA1.to_ascii_uppercase();
     let pairs = |between: &str| {
         let digits: Vec<char> = SHA1.chars().collect();
         let pairs = digits.chunks(2).map(|pair| pair.iter().collect::<String>());

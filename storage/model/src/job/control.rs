@@ -137,13 +137,13 @@ impl Job {
                 return None;
             }
         };
-        let allowance = match self.allowances.is_empty() {
-            true => u64::MAX,
-            false => self
-                .allowances
+        let allowance = if self.allowances.is_empty() {
+            u64::MAX
+        } else {
+            self.allowances
                 .get(usize::from(partition.get()))
                 .copied()
-                .unwrap_or(0),
+                .unwrap_or(0)
         };
         Some(Directive {
             revision: self.revision,

@@ -145,7 +145,8 @@ pub fn named_files(json: &str) -> Vec<String> {
 
 /// Replaces each placeholder in `json` with its link, preserving all other bytes.
 pub fn with_links(json: &str, link: impl Fn(&str) -> Option<FileLink>) -> String {
-    let (mut filled, mut copied) = (String::new(), 0);
+    let mut filled = String::new();
+    let mut copied = 0;
     for (range, name) in placeholders(json) {
         if let Some(Ok(link)) = link(&name).as_ref().map(serde_json::to_string) {
             filled.extend([&json[copied..range.start], &link]);

@@ -199,7 +199,8 @@ impl Rollout {
 
     fn fault_of_waves(&self) -> Option<&'static str> {
         let (last, before) = self.waves.split_last()?;
-        let (mut count, mut share) = (0, 0);
+        let mut count = 0;
+        let mut share = 0;
         let mut grows = self.waves.iter().map(|wave| match *wave {
             Wave::Count(next) => std::mem::replace(&mut count, next) < next,
             Wave::Share(next) => std::mem::replace(&mut share, next) < next,

@@ -60,10 +60,12 @@ impl Window {
         let today = usize::try_from(local.weekday().to_monday_zero_offset()).ok()?;
         let begins_on =
             |day| self.days.is_empty() || self.days.iter().any(|name| weekday(name) == Some(day));
-        let (from, to) = (minutes(&self.from)?, minutes(&self.to)?);
-        Some(match from < to {
-            true => (from..to).contains(&now) && begins_on(today),
-            false => now >= from && begins_on(today) || now < to && begins_on((today + 6) % 7),
+        let from = minutes(&self.from)?;
+        let to = minutes(&self.to)?;
+        Some(if from < to {
+            (from..to).contains(&now) && begins_on(today)
+        } else {
+            now >= from && begins_on(today) || now < to && begins_on((today + 6) % 7)
         })
     }
 

@@ -124,7 +124,8 @@ impl FromStr for PasswordHash {
 
 impl fmt::Display for PasswordHash {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let (salt, hash) = (STANDARD.encode(&self.salt), STANDARD.encode(self.hash));
+        let salt = STANDARD.encode(&self.salt);
+        let hash = STANDARD.encode(self.hash);
         match self.iterations {
             0 => write!(f, "$6${salt}${hash}"),
             iterations => write!(f, "$7${iterations}${salt}${hash}"),

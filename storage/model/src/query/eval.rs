@@ -45,7 +45,8 @@ pub(super) fn eval<'v, P>(expr: &'v Expr<P>, look: &impl Fn(&P) -> Value<'v>) ->
             _ => Value::Undefined,
         },
         Expr::Text(function, left, right) => {
-            let (left, right) = (eval(left, look), eval(right, look));
+            let left = eval(left, look);
+            let right = eval(right, look);
             let texts = left.as_text().zip(right.as_text());
             Value::truth(texts.map(|(text, part)| function.holds(text, part)))
         }

@@ -21,7 +21,8 @@ impl ExactSum {
     /// Adds a finite number.
     pub(super) fn add(&mut self, number: f64) {
         let bits = number.to_bits();
-        let (exponent, fraction) = ((bits >> 52) & 0x7ff, bits & ((1 << 52) - 1));
+        let exponent = (bits >> 52) & 0x7ff;
+        let fraction = bits & ((1 << 52) - 1);
         let (digits, power) = match exponent {
             0 => (fraction, 0),
             _ => (fraction | (1 << 52), exponent as u16 - 1),

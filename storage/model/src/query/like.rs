@@ -186,7 +186,8 @@ fn first_match(text: &[(usize, char)], piece: &[Option<char>]) -> Option<usize> 
     for (offset, char) in piece.iter().enumerate() {
         let Some(char) = char else { continue };
         let bits = found.get(char)?;
-        let (word, bit) = (offset / 64, offset % 64);
+        let word = offset / 64;
+        let bit = offset % 64;
         let bits = |at: usize| bits.get(at).copied().unwrap_or(0);
         for (at, left) in left.iter_mut().enumerate() {
             let behind = match bit {
@@ -278,7 +279,8 @@ mod tests {
             let gap = gap % pattern.len();
             pattern[gap] = '_';
             let pattern: String = pattern.into_iter().collect();
-            let (found, missed) = (format!("%{pattern}%"), format!("%{pattern}c%"));
+            let found = format!("%{pattern}%");
+            let missed = format!("%{pattern}c%");
             prop_assert!(like(&text, &found));
             prop_assert!(!like(&text, &missed));
         }

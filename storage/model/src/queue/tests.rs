@@ -41,7 +41,8 @@ fn locked(expires_at: u64, lock: Lock) -> QueuedMessage {
 #[test]
 fn availability_depends_on_lock_and_expiry() {
     use Availability::{Expired, Held, Ready};
-    let (here, gone) = (Some(SESSION), None);
+    let here = Some(SESSION);
+    let gone = None;
     let table = [
         ("waits", message(100), 99, gone, Ready),
         ("waits at its end", message(100), 100, gone, Expired),
@@ -129,7 +130,8 @@ fn availability_depends_on_lock_and_expiry() {
 fn each_settlement_has_the_expected_outcome() {
     use DeadLetterReason::{DeliveryCountExceeded, Rejected};
     let held = lock(1, 50, SESSION);
-    let (right, wrong) = (held.token, LockToken::new(1, 0, 2));
+    let right = held.token;
+    let wrong = LockToken::new(1, 0, 2);
     let table = [
         (
             "complete",
@@ -348,8 +350,11 @@ struct Model {
 proptest! {
     #[test]
     fn a_message_behaves_as_its_model(expires in 1u64..200, steps in prop::collection::vec(step(), 0..40)) {
-        let (mut message, mut model) = (message(expires), Model::default());
-        let (mut at, mut session, mut seed) = (0u64, Some(1u64), 0u64);
+        let mut message = message(expires);
+        let mut model = Model::default();
+        let mut at = 0u64;
+        let mut session = Some(1u64);
+        let mut seed = 0u64;
         for step in steps {
             let current = session.map(ConnectionEpoch);
             match step {

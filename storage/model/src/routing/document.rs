@@ -183,9 +183,10 @@ impl Routing {
             return Err(InvalidRule::NoEndpoint);
         }
         enrichment.endpoint_names.iter().try_for_each(|name| {
-            match name.eq_ignore_ascii_case(BUILT_IN_ENDPOINT) {
-                true => Err(InvalidRule::EnrichedStream),
-                false => self.check_endpoint_exists(name),
+            if name.eq_ignore_ascii_case(BUILT_IN_ENDPOINT) {
+                Err(InvalidRule::EnrichedStream)
+            } else {
+                self.check_endpoint_exists(name)
             }
         })
     }
@@ -248,10 +249,11 @@ fn check_names<'n>(
 }
 
 fn no_cosmos<'de, D: Deserializer<'de>>(deserializer: D) -> Result<(), D::Error> {
-    match null_as_default::<D, Vec<IgnoredAny>>(deserializer)?.is_empty() {
-        true => Ok(()),
-        false => Err(serde::de::Error::custom(
+    if null_as_default::<D, Vec<IgnoredAny>>(deserializer)?.is_empty() {
+        Ok(())
+    } else {
+        Err(serde::de::Error::custom(
             "this hub cannot route to Cosmos DB",
-        )),
+        ))
     }
 }

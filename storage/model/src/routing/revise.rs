@@ -46,7 +46,8 @@ impl HubRouting {
             self.complete(kind, endpoint)
                 .map_err(|error| InvalidRouting::of("endpoint", &endpoint.name, error))?;
         }
-        let (mut lanes, mut last_lane) = (self.confinement_marks(&document, now), self.last_lane);
+        let mut lanes = self.confinement_marks(&document, now);
+        let mut last_lane = self.last_lane;
         for (kind, endpoint) in document.endpoints.iter() {
             let key = endpoint.name.to_ascii_lowercase();
             if kind == EndpointKind::Nats && self.has_short_ids(&key) {

@@ -23,10 +23,8 @@ impl Sample {
         application: BTreeMap<String, String>,
         system: BTreeMap<String, String>,
     ) -> Self {
-        let (content_type, encoding) = (
-            find(&system, "contentType"),
-            find(&system, "contentEncoding"),
-        );
+        let content_type = find(&system, "contentType");
+        let encoding = find(&system, "contentEncoding");
         let declared = declared_encoding(content_type, encoding);
         Self {
             body: declared

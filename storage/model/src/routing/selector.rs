@@ -113,9 +113,10 @@ impl CompiledRoute {
     }
 
     fn evaluate(&self, message: &Message, twin: &Json) -> Truth {
-        match self.source == message.source {
-            true => self.condition.evaluate(message, twin),
-            false => Truth::False,
+        if self.source == message.source {
+            self.condition.evaluate(message, twin)
+        } else {
+            Truth::False
         }
     }
 }

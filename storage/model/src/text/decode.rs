@@ -55,7 +55,8 @@ struct Begun {
 /// # Errors
 /// Fails if the bytes are not text, or their encoding cannot be detected.
 pub fn decode(bytes: &[u8]) -> Result<String, InvalidText> {
-    let (mut decoder, mut text) = (Decoder::default(), String::new());
+    let mut decoder = Decoder::default();
+    let mut text = String::new();
     decoder.push(bytes, &mut text)?;
     decoder.finish(&mut text)?;
     Ok(text)

@@ -231,7 +231,8 @@ impl Documents {
     fn unclosed(&mut self, list: Option<u64>) -> Option<Found> {
         let line = list.filter(|_| self.ended)?;
         self.form = Form::Loose;
-        let (column, cause) = (1, NotJson::CutOff);
+        let column = 1;
+        let cause = NotJson::CutOff;
         let fault = InvalidDocument {
             line,
             column,
@@ -241,7 +242,8 @@ impl Documents {
     }
 
     fn fault(&self, cause: NotJson) -> InvalidDocument {
-        let (line, column) = (self.cursor.line(), self.cursor.column() + 1);
+        let line = self.cursor.line();
+        let column = self.cursor.column() + 1;
         InvalidDocument {
             line,
             column,
@@ -253,7 +255,8 @@ impl Documents {
         let line = self.cursor.line();
         match value(self.cursor.rest(), line, self.ended) {
             Ok(value) if value.starts_with('{') => {
-                let (bytes, text) = (value.len(), on_one_line(value).into_owned());
+                let bytes = value.len();
+                let text = on_one_line(value).into_owned();
                 Some(self.document(line, bytes, text))
             }
             Ok(_) => Some(self.recover(self.fault(NotJson::NoObject))),
@@ -269,7 +272,8 @@ impl Documents {
 
     /// Parses a quoted document: a spreadsheet cell or a JSON string.
     fn next_cell(&mut self) -> Option<Found> {
-        let (line, rest) = (self.cursor.line(), self.cursor.rest());
+        let line = self.cursor.line();
+        let rest = self.cursor.rest();
         let escaped = rest.strip_prefix("\"{\\").is_some();
         let cell: Option<(Cow<'_, str>, usize)> = if escaped {
             let mut texts = serde_json::Deserializer::from_str(rest).into_iter::<String>();
@@ -340,7 +344,8 @@ impl Documents {
     fn next_row(&mut self) -> Option<Found> {
         loop {
             self.cursor.skip(|c| c == '\n');
-            let (line, rest) = (self.cursor.line(), self.cursor.rest());
+            let line = self.cursor.line();
+            let rest = self.cursor.rest();
             let Form::Table(table) = &self.form else {
                 return None;
             };
@@ -367,7 +372,8 @@ impl Documents {
     fn next_entry(&mut self) -> Option<Found> {
         loop {
             self.cursor.skip(|c| is_blank(c) || c == ',');
-            let (line, ended) = (self.cursor.line(), self.ended);
+            let line = self.cursor.line();
+            let ended = self.ended;
             let rest = self.cursor.rest();
             let all = rest.len();
             let Form::State(state) = &mut self.form else {

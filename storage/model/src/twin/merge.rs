@@ -15,8 +15,10 @@ pub(super) fn object(
 ) -> Result<(), Malformed> {
     put_head(out, OBJECT, stamp);
     put_block(out, |out| {
-        let (mut olds, mut news) = (Cursor(old), Cursor(patch));
-        let (mut before, mut change) = (olds.next_entry()?, news.next_entry()?);
+        let mut olds = Cursor(old);
+        let mut news = Cursor(patch);
+        let mut before = olds.next_entry()?;
+        let mut change = news.next_entry()?;
         loop {
             match (before, change) {
                 (None, None) => return Ok(()),
@@ -49,8 +51,10 @@ pub(super) fn object(
 pub(super) fn replacement(out: &mut Vec<u8>, old: &[u8], new: &[u8]) -> Result<(), Malformed> {
     put_head(out, OBJECT, None);
     put_block(out, |out| {
-        let (mut olds, mut news) = (Cursor(old), Cursor(new));
-        let (mut before, mut after) = (olds.next_entry()?, news.next_entry()?);
+        let mut olds = Cursor(old);
+        let mut news = Cursor(new);
+        let mut before = olds.next_entry()?;
+        let mut after = news.next_entry()?;
         loop {
             match (before, after) {
                 (None, None) => return Ok(()),

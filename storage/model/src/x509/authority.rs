@@ -118,7 +118,8 @@ impl CertificateAuthority {
             return Err(InvalidAuthority::OtherCode);
         }
         facts.check_validity(now)?;
-        let (authority, leaf) = (parse(&self.certificate)?, parse(certificate)?);
+        let authority = parse(&self.certificate)?;
+        let leaf = parse(certificate)?;
         let algorithm = &leaf.signature_algorithm.algorithm;
         let weak = *algorithm == OID_PKCS1_SHA1WITHRSA || *algorithm == OID_SHA1_WITH_RSA;
         let signed = leaf.verify_signature(Some(authority.public_key())).is_ok();

@@ -133,7 +133,8 @@ mod tests {
     fn a_certificate_is_valid_between_its_dates_both_included() {
         let facts = CertificateFacts::read(&testing::self_signed("dev1")).unwrap();
         assert_eq!(facts.check_validity(testing::NOW), Ok(()));
-        let (first, last) = (facts.not_before, facts.not_after);
+        let first = facts.not_before;
+        let last = facts.not_after;
         assert!(facts.check_validity(first).is_ok() && facts.check_validity(last).is_ok());
         let early = first.saturating_sub(std::time::Duration::from_secs(1));
         assert_eq!(

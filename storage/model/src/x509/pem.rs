@@ -216,7 +216,8 @@ mod tests {
 
     #[test]
     fn one_certificate_is_taken_where_one_is_wanted() {
-        let (one, other) = (testing::Ca::new("one"), testing::Ca::new("other"));
+        let one = testing::Ca::new("one");
+        let other = testing::Ca::new("other");
         let twice = one.pem() + &one.pem();
         assert_eq!(certificate_from(twice.as_bytes()).as_deref(), Ok(one.der()));
         let both = one.pem() + &other.pem();
@@ -232,7 +233,8 @@ mod tests {
                 .pem()
                 .replace("CERTIFICATE", "X509 CRL")
         };
-        let (old, new) = (list("old"), list("new"));
+        let old = list("old");
+        let new = list("new");
         assert!(crl_from(old.repeat(2).as_bytes()).is_ok());
         let both = old + &new;
         assert_eq!(crl_from(both.as_bytes()), Err(InvalidPem::SeveralLists(2)));

@@ -98,7 +98,8 @@ impl Ca {
         let (_, whole) = Any::from_der(&newer).unwrap();
         let (rest, body) = Any::from_der(whole.data).unwrap();
         let (_, algorithm) = Any::from_der(rest).unwrap();
-        let (mut fields, mut kept) = (body.data, Vec::new());
+        let mut fields = body.data;
+        let mut kept = Vec::new();
         while let Ok((behind, _)) = Any::from_der(fields) {
             let field = &fields[..fields.len() - behind.len()];
             // Drop the version and the extensions.

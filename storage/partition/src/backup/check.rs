@@ -78,11 +78,12 @@ pub(super) fn counters(row: &PartitionRow) -> Result<(), PartitionError> {
     let is_ordered = row.begin <= row.next
         && row.trimmed_bytes <= row.appended_bytes
         && row.feedback_begin <= row.feedback_next;
-    match is_ordered && counters.iter().all(|counter| *counter <= HIGHEST_COUNTER) {
-        true => Ok(()),
-        false => Err(PartitionError::row(
+    if is_ordered && counters.iter().all(|counter| *counter <= HIGHEST_COUNTER) {
+        Ok(())
+    } else {
+        Err(PartitionError::row(
             "partition",
             "its counters are out of range",
-        )),
+        ))
     }
 }

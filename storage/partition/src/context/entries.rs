@@ -29,7 +29,8 @@ impl Context<'_> {
 
     /// Deletes the entries whose keys begin with `prefix`, and returns the rest of each key.
     pub(crate) fn delete_entries(&mut self, prefix: &Key) -> Result<Vec<Vec<u8>>, PartitionError> {
-        let (from, to) = (entry::tail(prefix), entry::end_of_prefix(prefix));
+        let from = entry::tail(prefix);
+        let to = entry::end_of_prefix(prefix);
         let rows = self.tx.rows(PARTITION, &from, &to);
         let tails = rows
             .map(|row| Ok(row?.0))
@@ -97,11 +98,10 @@ impl Context<'_> {
 
     /// Fails with [`Rejection::Moving`] if the identity's device has a [`MoveLock`].
     pub(crate) fn check_not_moving(&self, record: &IdentityRecord) -> Result<(), Stop> {
-        let lock = match record.identity.is_module() {
-            true => {
-                MoveLock::of(&self.existing(&Identity::device(record.identity.device.clone()))?)
-            }
-            false => MoveLock::of(record),
+        let lock = if record.identity.is_module() {
+            MoveLock::of(&self.existing(&Identity::device(record.identity.device.clone()))?)
+        } else {
+            MoveLock::of(record)
         };
         if let Some(MoveLock { key, value }) = lock
             && let Some(row) = self.tx.get(PARTITION, &entry::tail(&key))?
@@ -117,7 +117,8 @@ impl Context<'_> {
         &mut self,
         record: &IdentityRecord,
     ) -> Result<(), PartitionError> {
-        let (identity, device) = (&record.identity, &record.identity.device);
+        let identity = &record.identity;
+        let device = &record.identity.device;
         self.delete_entry(&entry::key_of_identity(Keyspace::History, identity));
         self.delete_entry(&entry::key_of_identity(Keyspace::RetainedRefusal, identity));
         if identity.is_module() {

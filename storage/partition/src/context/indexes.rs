@@ -23,7 +23,8 @@ impl Context<'_> {
         };
         for index in &self.catalog.indexes {
             let entry = |twin: &TwinRef<'_>| index::entry_of(index.id, &index.path, twin, key);
-            let (before, after) = (entry(&old), entry(new));
+            let before = entry(&old);
+            let after = entry(new);
             if before == after {
                 continue;
             }

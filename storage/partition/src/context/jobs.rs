@@ -46,9 +46,10 @@ impl Context<'_> {
 
     pub(crate) fn put_share(&mut self, share: &JobShare) {
         self.put_job_row(&Kind::Share.of(&share.id), share);
-        match share.is_done() {
-            true => self.tx.delete(PARTITION, &Kind::OpenShare.of(&share.id)),
-            false => self.put_job_row(&Kind::OpenShare.of(&share.id), &share.id),
+        if share.is_done() {
+            self.tx.delete(PARTITION, &Kind::OpenShare.of(&share.id))
+        } else {
+            self.put_job_row(&Kind::OpenShare.of(&share.id), &share.id)
         }
     }
 

@@ -35,7 +35,8 @@ impl Context<'_> {
         let key = Key::new(Keyspace::Retained, topic.as_str());
         let before: Option<Retained> = self.entry(&key)?;
         let own = before.as_ref().filter(|before| before.device == device);
-        let (used, size) = (self.retained_usage(&device)?, record.raw().len() as u64);
+        let used = self.retained_usage(&device)?;
+        let size = record.raw().len() as u64;
         let freed = own.map_or(0, size_of_row);
         let limits = self.entry(&entry::retained_limits_key())?;
         let limits: RetainedLimits =
@@ -62,7 +63,8 @@ impl Context<'_> {
             &entry::key_of_device(Keyspace::RetainedUsage, &device),
             &usage,
         );
-        let (enqueued_at, record) = (self.enqueue_time(), record.clone());
+        let enqueued_at = self.enqueue_time();
+        let record = record.clone();
         self.put_entry(
             &key,
             &Retained {
@@ -114,7 +116,8 @@ impl Context<'_> {
 
     /// Records the refusal, so that a resend is not acknowledged as a duplicate.
     pub(crate) fn note_refused(&mut self, record: &Record) -> Result<(), PartitionError> {
-        let (epoch, last) = (record.epoch(), record.sequence());
+        let epoch = record.epoch();
+        let last = record.sequence();
         let first = self
             .refused_records(record)?
             .map_or(last, |refused| refused.first);

@@ -80,7 +80,8 @@ pub(crate) fn count(
 ) -> Result<usize, PartitionError> {
     let mut count = 0;
     for prefix in prefixes {
-        let (from, to) = (at.key(prefix), at.key(&end_of(prefix)));
+        let from = at.key(prefix);
+        let to = at.key(&end_of(prefix));
         view.walk(&[(INDEX, &from, &to)], |mut cursors| {
             for rows in &mut cursors {
                 while count < limit && rows.key().is_some() {

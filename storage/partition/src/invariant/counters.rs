@@ -10,8 +10,11 @@ use crate::reader::Reader;
 
 pub(super) fn check(reader: &Reader, found: &mut Findings) -> Result<(), PartitionError> {
     let row = reader.row();
-    let (mut devices, mut disabled, mut modules) = (0, 0, 0);
-    let (mut etags, mut generations) = (BTreeSet::new(), BTreeSet::new());
+    let mut devices = 0;
+    let mut disabled = 0;
+    let mut modules = 0;
+    let mut etags = BTreeSet::new();
+    let mut generations = BTreeSet::new();
     for record in reader.identities(None, usize::MAX)? {
         let name = || record.identity.to_string();
         found.require(etags.insert(record.etag), "entity tags are unique", name);

@@ -25,7 +25,8 @@ pub(super) fn check(reader: &Reader, found: &mut Findings) -> Result<(), Partiti
     let row = reader.row();
     let kept = rows(reader, found)?;
     let mut due = BTreeSet::new();
-    let (mut queued, mut dead) = (0, 0);
+    let mut queued = 0;
+    let mut dead = 0;
     for (key, queue) in &kept {
         let name = || key.escape_ascii().to_string();
         let record = reader.identity(&identity::parse_key(key)?)?;

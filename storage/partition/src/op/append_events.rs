@@ -57,12 +57,11 @@ impl AppendEvents {
                 } else {
                     sessions.admit(record.identity_key(), record.epoch(), record.sequence(), at)
                 };
-                let verdict = match Publish::is_retained(&record) {
-                    true => {
-                        let sequence = SequenceNumber(base.get() + u64::from(filter.stored));
-                        retain(&record, sequence, verdict, &sessions, context)?
-                    }
-                    false => verdict,
+                let verdict = if Publish::is_retained(&record) {
+                    let sequence = SequenceNumber(base.get() + u64::from(filter.stored));
+                    retain(&record, sequence, verdict, &sessions, context)?
+                } else {
+                    verdict
                 };
                 filter.push(record.raw(), verdict == Verdict::Store);
                 match verdict {

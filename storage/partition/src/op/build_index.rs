@@ -46,7 +46,8 @@ impl BuildIndex {
         let Progress::UpTo(done) = &index.progress else {
             return Ok(IndexStep::Built);
         };
-        let (id, mut from) = (index.id, done.clone());
+        let id = index.id;
+        let mut from = done.clone();
         if !from.is_empty() {
             from.push(0);
         }

@@ -59,7 +59,9 @@ impl Connect {
         let mut connections: Vec<Connection> = context.entry(&key)?.unwrap_or_default();
         history::complete(&mut connections, &owner, attached_epoch);
 
-        let (node, protocol, model) = (attach.node, attach.protocol, attach.model_id.clone());
+        let node = attach.node;
+        let protocol = attach.protocol;
+        let model = attach.model_id.clone();
         let credential = CredentialKind::of(attach.auth, &attach.grant);
         let attached = attach.begin_session(&record, context)?;
         let replaced = attached.replaced.as_ref().map(|session| session.epoch);
@@ -70,7 +72,8 @@ impl Connect {
             connection.end = Some((context.at, ConnectionEnd::Replaced(peer.clone(), node)));
         }
         connections.drain(..connections.len().saturating_sub(KEPT_CONNECTIONS - 1));
-        let (epoch, from) = (attached.epoch, context.at);
+        let epoch = attached.epoch;
+        let from = context.at;
         connections.push(Connection {
             epoch,
             from,

@@ -133,7 +133,8 @@ fn record(
     let mut row = context.row;
     let generation = row.next_generation(context.at);
     let device = &draft.identity.device;
-    let (given, parents) = (draft.device_scope, draft.parent_scopes);
+    let given = draft.device_scope;
+    let parents = draft.parent_scopes;
     let scopes = if edge {
         Scopes::of_edge(device, generation, None, given, parents)?
     } else {

@@ -98,7 +98,8 @@ impl Prepared<'_> {
         context: &mut Context<'_>,
     ) -> Result<Option<DesiredChange>, PartitionError> {
         let new = self.twin.view();
-        let (desired_version, reported_version) = (new.desired_version, new.reported_version);
+        let desired_version = new.desired_version;
+        let reported_version = new.reported_version;
         let notice = ChangeNotice {
             version: new.version,
             tags: self.tags.as_deref(),

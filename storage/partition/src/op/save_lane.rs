@@ -31,7 +31,8 @@ pub struct SaveLaneDeadLetters {
 impl SaveLaneDeadLetters {
     pub(crate) fn apply(self, context: &mut Context<'_>) -> Result<(), Stop> {
         let tail = |sequence| lane::dead_letter_tail(self.lane, sequence);
-        let (from, to) = (tail(SequenceNumber::FIRST), tail(context.row.begin));
+        let from = tail(SequenceNumber::FIRST);
+        let to = tail(context.row.begin);
         let expired = context
             .tx
             .rows(PARTITION, &from, &to)

@@ -108,7 +108,8 @@ impl Partition {
             .put_unread(PARTITION, &partition_row::TAIL, &context.row.encode());
         let hub = (self.settings.hub_label)();
         context.tally.publish(hub, answers.len());
-        let (row, batch) = (context.row, context.tx.into_batch());
+        let row = context.row;
+        let batch = context.tx.into_batch();
         Ok(Prepared {
             row,
             catalog: context.catalog,

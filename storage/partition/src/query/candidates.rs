@@ -77,10 +77,8 @@ fn records(
         .map(|after| job::Kind::Record.tail(&[after, &[0]].concat()))
         .unwrap_or_default();
     for range in ranges.iter().filter(|range| next < range.end) {
-        let (from, to) = (
-            source.prefix.key((&range.start).max(&next)),
-            source.prefix.key(&range.end),
-        );
+        let from = source.prefix.key((&range.start).max(&next));
+        let to = source.prefix.key(&range.end);
         let flow = source
             .view
             .walk(&[(PARTITION, &from, &to)], |mut cursors| {

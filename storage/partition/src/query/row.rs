@@ -34,7 +34,9 @@ impl<'a> Row<'a> {
         source: &'a RowSource<'a>,
         candidate: &Candidate<'a>,
     ) -> Result<Self, PartitionError> {
-        let (mut key, mut twin, json) = (candidate.key, candidate.twin, OnceCell::new());
+        let mut key = candidate.key;
+        let mut twin = candidate.twin;
+        let json = OnceCell::new();
         if let Some(record) = twin.take_if(|_| source.has_records) {
             let id;
             (id, key) = job::split_record_key(key)?;

@@ -144,7 +144,9 @@ impl Reader {
             index: None,
         };
         self.with_source(|source| {
-            let (mut found, mut seen, mut cursor) = (Vec::new(), 0, Ok(None));
+            let mut found = Vec::new();
+            let mut seen = 0;
+            let mut cursor = Ok(None);
             let walked = candidates::walk(source, &plan, Some(after), &mut |candidate| {
                 let row = Row::new(source, &candidate).and_then(|row| {
                     Ok(TwinRow {

@@ -48,9 +48,10 @@ impl Reader {
             next = header.next_sequence();
             next < range.end && page.len() < bytes
         })?;
-        match page.is_empty() {
-            true => Err(PartitionError::EventMissing(from)),
-            false => Ok(Some((page.freeze(), next))),
+        if page.is_empty() {
+            Err(PartitionError::EventMissing(from))
+        } else {
+            Ok(Some((page.freeze(), next)))
         }
     }
 }

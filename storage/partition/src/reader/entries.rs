@@ -30,12 +30,11 @@ impl Reader {
     ) -> Result<Vec<Entry>, PartitionError> {
         let next =
             after.map(|after| entry::tail(&Key::new(prefix.keyspace, [after, &[0]].concat())));
-        let (from, to) = (
-            entry::tail(prefix).max(next.unwrap_or_default()),
-            entry::end_of_prefix(prefix),
-        );
+        let from = entry::tail(prefix).max(next.unwrap_or_default());
+        let to = entry::end_of_prefix(prefix);
         self.read(|rows, _| {
-            let (mut found, mut bytes) = (Vec::new(), 0);
+            let mut found = Vec::new();
+            let mut bytes = 0;
             for row in rows.scan(PARTITION, (&from).min(&to), &to).take(limit) {
                 let (tail, value) = row?;
                 found.push(entry::decode(
@@ -53,7 +52,8 @@ impl Reader {
 
     /// Returns the number of entries that begin with `prefix`. It reads them all.
     pub fn count_entries(&self, prefix: &Key) -> Result<u64, PartitionError> {
-        let (from, to) = (entry::tail(prefix), entry::end_of_prefix(prefix));
+        let from = entry::tail(prefix);
+        let to = entry::end_of_prefix(prefix);
         self.read(|rows, _| {
             rows.scan(PARTITION, &from, &to)
                 .map(|row| row.map(|_| 1))

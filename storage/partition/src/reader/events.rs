@@ -65,7 +65,8 @@ impl Reader {
             }
             let first = event::batch_of(rows, row.begin, at)?;
             let more = event::scan(rows, first.header.next_sequence(), row.next);
-            let (mut events, mut bytes) = (0, 0);
+            let mut events = 0;
+            let mut bytes = 0;
             for batch in std::iter::once(Ok(first)).chain(more) {
                 let batch = batch?;
                 if event::is_gap(&batch) && batch.header.base_sequence <= at {
@@ -98,7 +99,8 @@ impl Reader {
                 return Ok(row.next);
             }
             // Enqueue times are monotonic, so use binary search.
-            let (mut low, mut high) = (row.begin, row.next);
+            let mut low = row.begin;
+            let mut high = row.next;
             while low < high {
                 let middle = SequenceNumber(low.get() + (high.get() - low.get()) / 2);
                 let header = event::batch_of(rows, row.begin, middle)?.header;

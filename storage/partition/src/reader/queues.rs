@@ -66,7 +66,8 @@ impl Reader {
         });
         let (from, to) = queue::messages_from(&key, first);
         self.read(|rows, _| {
-            let (mut messages, mut bytes) = (Vec::new(), 0);
+            let mut messages = Vec::new();
+            let mut bytes = 0;
             for row in rows.scan(QUEUE, &from, &to).take(limit) {
                 let (tail, value) = row?;
                 let sequence = queue::sequence_of(&tail)?;
@@ -106,7 +107,8 @@ impl Reader {
         });
         let (from, to) = queue::dead_letters_from(&key, first);
         self.read(|rows, _| {
-            let (mut letters, mut bytes) = (Vec::new(), 0);
+            let mut letters = Vec::new();
+            let mut bytes = 0;
             for row in rows.scan(QUEUE, &from, &to).take(limit) {
                 let (tail, value) = row?;
                 let sequence = queue::sequence_of(&tail)?;
@@ -177,7 +179,8 @@ impl Reader {
     /// # Errors
     /// Fails on a database error.
     pub fn has_expired(&self, from: Timestamp, at: Timestamp) -> Result<bool, PartitionError> {
-        let (from, to) = (queue_expiry::from(from), queue_expiry::after(at));
+        let from = queue_expiry::from(from);
+        let to = queue_expiry::after(at);
         self.read(|rows, _| {
             let first = rows.scan(QUEUE_EXPIRY, &from, &to).next().transpose()?;
             Ok(first.is_some())

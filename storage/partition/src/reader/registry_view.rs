@@ -65,7 +65,8 @@ impl RegistryView {
             true
         })?;
         self.from = next;
-        let (mut rows, mut size) = (Vec::with_capacity(records.len()), 0);
+        let mut rows = Vec::with_capacity(records.len());
+        let mut size = 0;
         for (tail, record) in records {
             if size >= bytes {
                 self.from = Some(tail);

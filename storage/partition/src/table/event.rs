@@ -54,7 +54,8 @@ pub(crate) fn batch_of(
     begin: SequenceNumber,
     sequence: SequenceNumber,
 ) -> Result<StoredBatch, PartitionError> {
-    let (from, to) = (tail(begin), tail(sequence.next()));
+    let from = tail(begin);
+    let to = tail(sequence.next());
     let (tail, value) = rows
         .last_before(EVENT, &from, &to)?
         .ok_or(PartitionError::EventMissing(sequence))?;

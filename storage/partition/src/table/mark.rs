@@ -45,7 +45,8 @@ impl Mark {
         rows: &Rows,
         sequence: SequenceNumber,
     ) -> Result<Option<Self>, PartitionError> {
-        let (from, to) = (tail(SequenceNumber::FIRST), tail(sequence.next()));
+        let from = tail(SequenceNumber::FIRST);
+        let to = tail(sequence.next());
         let row = rows.last_before(PARTITION, &from, &to)?;
         row.map(|(tail, value)| Self::decode(&tail, &value))
             .transpose()
@@ -53,7 +54,8 @@ impl Mark {
 
     /// Returns all marks, oldest first.
     pub(crate) fn all(rows: &Rows) -> impl Iterator<Item = Result<Self, PartitionError>> {
-        let (from, to) = (tail(SequenceNumber::FIRST), tail(SequenceNumber(u64::MAX)));
+        let from = tail(SequenceNumber::FIRST);
+        let to = tail(SequenceNumber(u64::MAX));
         rows.scan(PARTITION, &from, &to).map(|row| {
             let (tail, value) = row?;
             Self::decode(&tail, &value)

@@ -84,7 +84,8 @@ impl PartitionRow {
         let (_, row) = codec::decode::<Self>(VERSION, bytes)
             .map_err(|error| PartitionError::row("partition", error))?;
         if row.partition != partition {
-            let (expected, found) = (partition.get(), row.partition.get());
+            let expected = partition.get();
+            let found = row.partition.get();
             return Err(PartitionError::OtherPartition { expected, found });
         }
         Ok(row)

@@ -55,7 +55,8 @@ mod tests {
 
     #[test]
     fn copies_and_groups_do_not_overlap() {
-        let (first, second) = (Prefix::new(GroupId(7), 0), Prefix::new(GroupId(7), 1));
+        let first = Prefix::new(GroupId(7), 0);
+        let second = Prefix::new(GroupId(7), 1);
         assert_eq!(first.end(), second.start());
         let end = group_end(GroupId(7));
         assert!(Prefix::new(GroupId(7), u32::MAX).key(&[0xff; 40])[..] < end[..]);

@@ -46,7 +46,8 @@ mod tests {
     fn an_earlier_expiry_comes_first_and_reads_back() {
         let identity: Identity = "dev/mod".parse().unwrap();
         let key = identity_key(&identity);
-        let (early, late) = (tail(Timestamp(9), 300, &key), tail(Timestamp(10), 2, &key));
+        let early = tail(Timestamp(9), 300, &key);
+        let late = tail(Timestamp(10), 2, &key);
         assert!(early < late);
         assert!(from(Timestamp(10)).as_slice() <= late.as_slice());
         assert!(early.as_slice() < after(Timestamp(9)).as_slice());

@@ -37,7 +37,8 @@ impl Rows {
         from: &[u8],
         to: &[u8],
     ) -> impl Iterator<Item = Result<Row, PartitionError>> + use<'s> {
-        let (from, to) = (self.prefix.key(from), self.prefix.key(to));
+        let from = self.prefix.key(from);
+        let to = self.prefix.key(to);
         self.scan_keys(table, &from, &to)
     }
 
@@ -71,7 +72,8 @@ impl Rows {
         from: &[u8],
         to: &[u8],
     ) -> Result<Option<Row>, EngineError> {
-        let (from, to) = (self.prefix.key(from), self.prefix.key(to));
+        let from = self.prefix.key(from);
+        let to = self.prefix.key(to);
         let row = self.store.last_before(table, &from, &to)?;
         Ok(row.map(|(key, value)| (self.prefix.tail(&key).into(), value)))
     }

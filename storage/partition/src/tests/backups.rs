@@ -82,7 +82,8 @@ fn a_reader_who_was_ahead_of_the_backup_misses_no_new_event() {
     let reader = target.reader();
     let ahead = SequenceNumber(1_000_000);
     assert!(reader.events(ahead, 10, usize::MAX).unwrap().is_empty());
-    let (end, restored_at) = (reader.bounds().next, Timestamp(target.now.0 + 1));
+    let end = reader.bounds().next;
+    let restored_at = Timestamp(target.now.0 + 1);
     target.attach("dev");
     target.say("dev", "new");
     let found = reader.events(ahead, 10, usize::MAX).unwrap();
@@ -109,7 +110,8 @@ fn versions_and_tags_of_the_lost_hub_are_not_given_out_again() {
         );
         source.desire(name, r#"{"lost":1}"#);
         target.desire(name, r#"{"new":1}"#);
-        let (lost, new) = (twin(&source, name), twin(&target, name));
+        let lost = twin(&source, name);
+        let new = twin(&target, name);
         assert!(new.view().desired_version > lost.view().desired_version);
         assert_ne!(new.view().etag, lost.view().etag);
     }
@@ -119,7 +121,8 @@ fn versions_and_tags_of_the_lost_hub_are_not_given_out_again() {
 fn a_later_fork_of_an_old_copy_passes_the_forks_that_it_knows_nothing_of() {
     let day = |day| Timestamp::parse_iso(&format!("2025-02-{day}T00:00:00Z")).unwrap();
     let counters = |replica: &Replica| {
-        let (row, twin) = (replica.reader().row(), replica.reader().twin(&id("dev")));
+        let row = replica.reader().row();
+        let twin = replica.reader().twin(&id("dev"));
         let version = twin.unwrap().view().desired_version;
         [row.next.get(), row.last_etag.0, row.last_epoch.0, version]
     };
@@ -138,7 +141,8 @@ fn a_later_fork_of_an_old_copy_passes_the_forks_that_it_knows_nothing_of() {
     for (new, seen) in counters(&target).into_iter().zip(counters(&lost)) {
         assert!(new > seen, "{new} after {seen}");
     }
-    let (checkpoint, end) = (lost.reader().bounds().next, target.reader().bounds().next);
+    let checkpoint = lost.reader().bounds().next;
+    let end = target.reader().bounds().next;
     target.attach("dev");
     target.say("dev", "new");
     let found = target.reader().events(checkpoint, 10, usize::MAX).unwrap();

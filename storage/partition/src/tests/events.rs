@@ -86,7 +86,8 @@ fn refused_records_do_not_hinder_those_around_them() {
     replica.create("a");
     replica.create("b");
     let old = replica.attach("a").epoch;
-    let (a, b) = (replica.attach("a").epoch, replica.attach("b").epoch);
+    let a = replica.attach("a").epoch;
+    let b = replica.attach("b").epoch;
     let appended = replica.append(&[
         record("a", a, 1, "a1"),
         record("a", old, 1, "superseded"),
@@ -188,7 +189,8 @@ fn the_append_hook_fires_only_for_appends() {
     let heard = Arc::new(AtomicU64::new(u64::MAX));
     let calls = Arc::new(AtomicU64::new(0));
     let mut replica = Replica::new();
-    let (sink, counter) = (Arc::clone(&heard), Arc::clone(&calls));
+    let sink = Arc::clone(&heard);
+    let counter = Arc::clone(&calls);
     let settings = PartitionSettings {
         on_append: Arc::new(move |next| {
             sink.store(next.get(), Ordering::SeqCst);
@@ -257,7 +259,8 @@ proptest! {
         let mut replica = Replica::new();
         replica.create("dev");
         let epoch = replica.attach("dev").epoch;
-        let (mut times, mut next) = (Vec::new(), 1);
+        let mut times = Vec::new();
+        let mut next = 1;
         for (pause, count) in steps {
             replica.now.0 += pause;
             let records: Vec<_> =

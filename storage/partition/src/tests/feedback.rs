@@ -43,7 +43,8 @@ fn senders_hear_about_the_outcomes_that_they_asked_for() {
     }
     let (_, batch) = replica.feedback(Duration::ZERO).unwrap();
     let told: Vec<_> = batch.records.iter().map(|record| record.status).collect();
-    let (success, rejected) = (FeedbackStatus::Success, FeedbackStatus::Rejected);
+    let success = FeedbackStatus::Success;
+    let rejected = FeedbackStatus::Rejected;
     assert_eq!(told, [success, rejected, success, rejected]);
     assert_eq!(batch.records[0].original_message_id, None);
     replica.assert_sound();

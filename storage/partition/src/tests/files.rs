@@ -388,7 +388,8 @@ fn a_notification_waits_for_the_object_store_and_names_the_object() {
         url: "https://store/a".into(),
     };
     for etag in [replaced.etag, file.etag, file.etag] {
-        let (name, object) = (file.name.clone(), Some(object.clone()));
+        let name = file.name.clone();
+        let object = Some(object.clone());
         replica
             .change(FileCommand::MarkCopied(MarkFileCopied {
                 name,

@@ -25,7 +25,8 @@ fn step_by_step() -> (Replica, Vec<u64>) {
 fn the_rows_are_seen_as_of_an_entry_that_has_others_after_it() {
     let (donor, prints) = step_by_step();
     let mut other = Replica::new();
-    let (reader, index_waiters) = (other.reader(), other.reader());
+    let reader = other.reader();
+    let index_waiters = other.reader();
     let seen = thread::spawn(move || reader.fingerprint_at(5, VIEW_TIMEOUT).unwrap());
     while !index_waiters.shared.index_waiters.is_awaited() {
         thread::yield_now();

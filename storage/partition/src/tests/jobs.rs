@@ -25,7 +25,8 @@ fn spec_starting_at(start_at: Timestamp) -> JobSpec {
 
 #[test]
 fn no_target_is_due_in_a_range_that_ends_before_its_start() {
-    let (replica, id) = (Replica::new(), JobId::parse("update").unwrap());
+    let replica = Replica::new();
+    let id = JobId::parse("update").unwrap();
     let set_back = Timestamp(90_000)..=Timestamp(1_000);
     let page = replica.reader().running_targets(&id, set_back, &[], 10);
     assert_eq!(page.unwrap(), (Vec::new(), None));

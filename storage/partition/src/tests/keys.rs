@@ -26,7 +26,8 @@ fn own(updated: &Updated) -> SymmetricKeys {
 
 #[test]
 fn keys_are_replaced_or_change_places() {
-    let (old, fresh) = (symmetric(1), symmetric(7));
+    let old = symmetric(1);
+    let fresh = symmetric(7);
     for (which, primary, secondary) in [
         (WhichKey::Primary, &fresh.primary, &old.secondary),
         (WhichKey::Secondary, &old.primary, &fresh.secondary),

@@ -28,7 +28,8 @@ fn connect(
     let mut attach = attach(&device);
     (attach.identity, attach.protocol) = (id(name), plain::PROTOCOL);
     change(&mut attach);
-    let (peer, limits) = (format!("at {}", replica.now.0), Default::default());
+    let peer = format!("at {}", replica.now.0);
+    let limits = Default::default();
     match replica.run(Connect {
         attach,
         peer,
@@ -49,7 +50,9 @@ fn retained(topic: &str, payload: &'static str) -> Publish {
 }
 
 fn record(name: &str, epoch: ConnectionEpoch, sequence: u64, publish: Publish) -> Bytes {
-    let (identity, source, mut out) = (id(name), MessageSource::Telemetry, BytesMut::new());
+    let identity = id(name);
+    let source = MessageSource::Telemetry;
+    let mut out = BytesMut::new();
     let origin = Origin {
         identity: &identity,
         generation: Generation(0),

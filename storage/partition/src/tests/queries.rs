@@ -165,7 +165,8 @@ fn system_members_are_shown_as_in_the_twin() {
          properties.desired.$metadata.none AS n, properties.reported.$metadata AS e \
          FROM devices WHERE deviceId = 'c'",
     );
-    let (desired, reported) = (metadata("desired"), metadata("reported"));
+    let desired = metadata("desired");
+    let reported = metadata("reported");
     assert!(desired["rate"]["$lastUpdated"].is_string());
     assert!(reported["$lastUpdated"].is_string());
     assert_eq!(

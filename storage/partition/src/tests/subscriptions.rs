@@ -98,7 +98,8 @@ fn notifications_of_a_subscribed_device_can_be_sent_again() {
             .map(|change| (change.version, change.patch));
         Some(changes.collect::<Vec<_>>())
     };
-    let (b, a) = ((3, patch(r#"{"b":1}"#)), (4, patch(r#"{"a":null}"#)));
+    let b = (3, patch(r#"{"b":1}"#));
+    let a = (4, patch(r#"{"a":null}"#));
     assert_eq!(behind(&replica, 1), None);
     assert_eq!(behind(&replica, 2), Some(vec![b, a.clone()]));
     assert_eq!(behind(&replica, 3), Some(vec![a]));

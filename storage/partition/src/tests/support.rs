@@ -232,13 +232,15 @@ impl Replica {
 
     /// Asserts that both replicas have the same rows and in-memory state.
     pub(super) fn assert_equals(&self, other: &Self) {
-        let (ours, theirs) = (self.partition.dump(), other.partition.dump());
+        let ours = self.partition.dump();
+        let theirs = other.partition.dump();
         for (one, two) in ours.iter().zip(&theirs) {
             assert_eq!(one, two);
         }
         assert_eq!(ours.len(), theirs.len());
         assert_eq!(self.partition.applied(), other.partition.applied());
-        let (ours, theirs) = (self.reader(), other.reader());
+        let ours = self.reader();
+        let theirs = other.reader();
         assert_eq!(ours.sessions().unwrap(), theirs.sessions().unwrap());
         assert_eq!(ours.bounds(), theirs.bounds());
         assert_eq!(ours.fingerprint().unwrap(), theirs.fingerprint().unwrap());

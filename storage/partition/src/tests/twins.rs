@@ -229,7 +229,8 @@ fn twins_travel_in_a_snapshot() {
 #[test]
 fn a_move_lock_refuses_changes_of_twins_and_modules_until_the_device_is_enabled() {
     let mut replica = Replica::new();
-    let (device, module) = (replica.create("dev"), replica.create("dev/mod"));
+    let device = replica.create("dev");
+    let module = replica.create("dev/mod");
     let set_status = |status| UpdateIdentity {
         status,
         precondition: Precondition::None,

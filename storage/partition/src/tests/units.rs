@@ -20,7 +20,8 @@ fn fill(node: &mut Replica, unit: u16, count: u64) {
     node.create("dev");
     node.attach("dev");
     for number in 0..count {
-        let (name, seed) = (format!("d{number}"), number << 16 | u64::from(unit));
+        let name = format!("d{number}");
+        let seed = number << 16 | u64::from(unit);
         node.say("dev", &noise(seed, EVENT_BYTES));
         node.create(&name);
         node.desire(&name, &format!(r#"{{"text":"{}"}}"#, noise(seed, 4000)));
@@ -133,7 +134,8 @@ fn a_crash_and_a_copy_of_the_files_keep_a_hub_as_of_its_last_flush() {
 
 #[test]
 fn a_snapshot_goes_into_its_hubs_shard() {
-    let (mut donor, mut node) = (Replica::new(), Replica::new());
+    let mut donor = Replica::new();
+    let mut node = Replica::new();
     fill(&mut donor, 3, 10);
     fill(&mut node, 3, 1);
     node.adopt(&donor.export());

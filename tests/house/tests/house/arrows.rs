@@ -105,7 +105,8 @@ pub(super) fn product_imports() -> BTreeMap<String, Vec<Import>> {
 
 /// A crate's circles that are not tolerated, and its entries of `TOLERATED` that are no longer needed.
 pub(super) fn circle_offences(folder: &str, imports: Vec<Import>) -> Vec<String> {
-    let (mut graph, mut offences) = (ModuleGraph::new(imports), Vec::new());
+    let mut graph = ModuleGraph::new(imports);
+    let mut offences = Vec::new();
     for (_, from, to) in TOLERATED.iter().filter(|(of, ..)| *of == folder) {
         if !graph.is_in_circle(from, to) {
             offences.push(format!("{from} → {to} is tolerated, but closes no circle"));
@@ -123,7 +124,8 @@ pub(super) fn circle_offences(folder: &str, imports: Vec<Import>) -> Vec<String>
 pub(super) fn room_offences(floors: Floors, imports: &[Import]) -> Vec<String> {
     let floor = |room: &str| floors.iter().position(|rooms| rooms.contains(&room));
     let offences = imports.iter().filter_map(|import| {
-        let (from, to) = (&import.from[0], &import.to[0]);
+        let from = &import.from[0];
+        let to = &import.to[0];
         match (floor(from), floor(to)) {
             (None, _) => Some(format!("{from} has no floor in this test")),
             (_, None) => Some(format!("{to} has no floor in this test")),

@@ -67,7 +67,8 @@ impl ModuleGraph {
 
     /// Breadth-first search. The path includes both ends.
     fn shortest_path<'a>(&'a self, from: &'a str, to: &str) -> Option<Vec<&'a str>> {
-        let (mut seen, mut paths) = (BTreeSet::from([from]), VecDeque::from([vec![from]]));
+        let mut seen = BTreeSet::from([from]);
+        let mut paths = VecDeque::from([vec![from]]);
         while let Some(path) = paths.pop_front() {
             let last = *path.last()?;
             if last == to {

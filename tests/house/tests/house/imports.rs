@@ -63,7 +63,8 @@ pub(super) fn find<'a>(files: impl IntoIterator<Item = (&'a Path, &'a str)>) -> 
             let first = &mention.path[..mention.path.len().min(1)];
             let to = modules.resolve(from, &mention.path);
             if is_apart(&to) && !is_apart(&modules.resolve(from, first)) {
-                let (from, mention) = (from.clone(), mention.clone());
+                let from = from.clone();
+                let mention = mention.clone();
                 imports.push(Import { from, to, mention });
             }
         }
@@ -83,7 +84,8 @@ impl fmt::Display for Import {
 impl Modules {
     /// Reads to the end of the file, or to the closing brace of an inline module.
     fn read_module(&mut self, name: Segments, tokens: &mut Tokens<'_>) {
-        let (mut module, mut depth) = (Module::default(), 0);
+        let mut module = Module::default();
+        let mut depth = 0;
         while let Some(token) = tokens.peek(0) {
             if tokens.skip(&["use"]) {
                 module.read_use_tree(Vec::new(), tokens);
@@ -109,7 +111,8 @@ impl Modules {
     /// The module that a path leads to. Names that `from` or its ancestors only import are followed to their source;
     /// a path into another crate ends at `from` or an ancestor.
     fn resolve(&self, from: &[String], path: &[String]) -> Segments {
-        let (mut at, mut followed) = (from.to_vec(), 0);
+        let mut at = from.to_vec();
+        let mut followed = 0;
         let mut rest: Vec<&String> = path.iter().rev().collect();
         while let Some(segment) = rest.pop() {
             let child = [at.clone(), vec![segment.clone()]].concat();

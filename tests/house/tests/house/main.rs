@@ -239,7 +239,9 @@ fn source_files_stay_short() {
         tree::root().display()
     );
     let at = |percent: usize| sources[sources.len() * (100 - percent) / 100].lines;
-    let (longest, p95, median) = (sources[0].lines, at(95), at(50));
+    let longest = sources[0].lines;
+    let p95 = at(95);
+    let median = at(50);
     println!(
         "{} files: longest {longest}, p95 {p95}, median {median} lines",
         sources.len()

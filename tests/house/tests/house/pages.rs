@@ -124,7 +124,8 @@ fn retired_words(text: &str) -> Vec<String> {
 
 #[test]
 fn every_anchor_of_a_link_is_a_heading() {
-    let (pages, mut dead) = (pages(), Vec::new());
+    let pages = pages();
+    let mut dead = Vec::new();
     for (page, text) in &pages {
         for (file, anchor) in links(page, text) {
             if !anchor.is_empty()
@@ -141,7 +142,8 @@ fn every_anchor_of_a_link_is_a_heading() {
 
 #[test]
 fn the_index_lists_every_page_of_the_manual() {
-    let (pages, index) = (pages(), Path::new(INDEX));
+    let pages = pages();
+    let index = Path::new(INDEX);
     let listed = links(index, &pages[index]);
     let manual = pages
         .keys()

@@ -20,7 +20,8 @@ async fn a_link_to_nowhere_is_detached_and_the_others_stay() {
     let later = Timestamp(now().as_millis() + 3_600_000);
     let policy = owner(2).token(&[], later);
     assert_eq!(peer.put_token(&policy).unwrap(), 200);
-    let (missing, not_allowed) = ("amqp:not-found", "amqp:not-allowed");
+    let missing = "amqp:not-found";
+    let not_allowed = "amqp:not-allowed";
     let id = device.id.as_str();
     let stream = event_stream();
     let own = |rest: &str| format!("/devices/{id}/{rest}");

@@ -20,7 +20,8 @@ fn reader(hub: &OwnHub, device: &TestDevice) -> Peer {
     let mut peer = Peer::open(hub.node(1).amqp_address(), trust, PATIENCE).unwrap();
     let token = hub.owner().token(&[], from_now(PATIENCE));
     assert_eq!(peer.put_token(&token).unwrap(), 200);
-    let (stream, partition) = (device.credential.host.event_stream(), device.partition);
+    let stream = device.credential.host.event_stream();
+    let partition = device.partition;
     let address = format!("{stream}/ConsumerGroups/$Default/Partitions/{partition}");
     let attach = frames::attach(LINK, Role::Receiver, &address);
     peer.attached(&attach).unwrap();

@@ -224,7 +224,8 @@ async fn a_reader_that_takes_no_event_of_this_size_is_told_so() {
     let device = TestDevice::create("amqp-small").await;
     let mut sender = RawAmqp::device(node(0), &device);
     accepted(&mut sender, &[b'x'; 5_000]);
-    let (stream, partition) = (event_stream(), device.partition);
+    let stream = event_stream();
+    let partition = device.partition;
     let address = format!("{stream}/ConsumerGroups/$Default/Partitions/{partition}");
     let mut peer = back_end(0);
     let attach = Attach {

@@ -37,7 +37,8 @@ fn reader(group: &str, handle: u32, level: Option<i64>) -> Attach {
 
 async fn make_group(name: &str) {
     let path = format!("/messages/events/consumerGroups/{name}");
-    let (owner, body) = (owner(0), json!({}));
+    let owner = owner(0);
+    let body = json!({});
     let made = owner.call::<Value>(Method::PUT, &path, Some(&body));
     made.await.unwrap();
 }

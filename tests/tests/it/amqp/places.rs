@@ -107,12 +107,14 @@ async fn a_reader_behind_the_end_hears_where_that_is_and_one_at_the_end_waits() 
 async fn a_client_that_would_keep_a_refusal_to_itself_is_told_in_another_way() {
     let device = TestDevice::create("amqp-places-told").await;
     accepted(&mut RawAmqp::device(node(0), &device), b"the last one");
-    let (stream, number) = (event_stream(), device.partition);
+    let stream = event_stream();
+    let number = device.partition;
     let partition = format!("{stream}/ConsumerGroups/$Default/Partitions/{number}");
     let nobody = format!("{stream}/ConsumerGroups/nobody/Partitions/0");
     let old = "iothub-ehub-old-1-2/ConsumerGroups/$Default/Partitions/0";
     let beyond = "x-opt-offset > '9000000000000'";
-    let (stolen, missing) = ("amqp:link:stolen", "amqp:not-found");
+    let stolen = "amqp:link:stolen";
+    let missing = "amqp:not-found";
     for (product, place, group, entity) in [
         ("MSJSClient", ARGUMENT, missing, missing),
         ("azsdk-python-eventhubs", stolen, stolen, stolen),

@@ -61,10 +61,8 @@ async fn tokens_of_two_policies_for_the_hub_do_not_stand_for_one_another() {
 #[tokio::test]
 async fn a_policy_connects_all_devices_and_they_go_on_when_its_token_is_renewed() {
     let [_, policy] = policies();
-    let (stays, goes) = (
-        TestDevice::create("amqp-policy-stays").await,
-        TestDevice::create("amqp-policy-goes").await,
-    );
+    let stays = TestDevice::create("amqp-policy-stays").await;
+    let goes = TestDevice::create("amqp-policy-goes").await;
     let mut peers = [&stays, &goes].map(|device| {
         let mut peer = RawAmqp::open(node(1));
         put(&mut peer, &policy, &["devices"], SHORT);

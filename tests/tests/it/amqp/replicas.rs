@@ -169,7 +169,8 @@ async fn readers_load_no_leader_and_owners_stay_owners_when_nodes_are_killed() {
 
 /// What was acknowledged at one node is in the next page at every other.
 async fn every_node_tells_all_and_the_leader_reads_for_itself_only(ground: &Ground) {
-    let (leader, stranger) = (ground.leader, ground.stranger);
+    let leader = ground.leader;
+    let stranger = ground.stranger;
     let others: Vec<u64> = ground.followers.iter().copied().chain([stranger]).collect();
     let own_before = ground.pages(leader, "leader", "here").await;
     let mut said = Vec::new();

@@ -43,7 +43,9 @@ fn next_body(peer: &mut Peer) -> Value {
 fn subscribe_and_read(peer: &mut Peer) -> (u64, u64) {
     queue(peer, "PUT");
     queue(peer, "GET");
-    let (mut subscribed, mut read, mut changed) = (false, None, None);
+    let mut subscribed = false;
+    let mut read = None;
+    let mut changed = None;
     loop {
         let body = next_body(peer);
         subscribed |= body.is_null();
@@ -56,7 +58,8 @@ fn subscribe_and_read(peer: &mut Peer) -> (u64, u64) {
 }
 
 async fn keep_changing(device: &TestDevice) -> Infallible {
-    let (owner, path) = (owner(0), format!("/twins/{}", device.id));
+    let owner = owner(0);
+    let path = format!("/twins/{}", device.id);
     let patch = json!({"properties": {"desired": {"interval": 2}}});
     loop {
         let _: Value = owner

@@ -27,7 +27,8 @@ impl Witness {
         let process = process(index);
         let (stop, stopped) = mpsc::sync_channel(1);
         let sent = Arc::new(AtomicUsize::new(0));
-        let (own, counter) = (device.clone(), Arc::clone(&sent));
+        let own = device.clone();
+        let counter = Arc::clone(&sent);
         let sender = std::thread::spawn(move || {
             let mut peer = RawAmqp::device(node(index), &own);
             while stopped.recv_timeout(PACE) == Err(RecvTimeoutError::Timeout) {
@@ -65,9 +66,10 @@ impl Witness {
         let found = until("telemetry of the witness", SOON, async || {
             let sent = self.sent.load(Ordering::SeqCst);
             let alive = !self.sender.is_finished();
-            match sent >= count {
-                true => Ok(()),
-                false => Err(format!("{sent} of {count}, sender alive: {alive}")),
+            if sent >= count {
+                Ok(())
+            } else {
+                Err(format!("{sent} of {count}, sender alive: {alive}"))
             }
         });
         found.await.expect("the witness goes on");

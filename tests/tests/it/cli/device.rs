@@ -49,7 +49,8 @@ async fn devices_are_made_shown_given_other_keys_and_deleted() {
 #[tokio::test]
 async fn keys_and_connection_strings_come_from_files_and_pipes() {
     let folder = folder("keys");
-    let (first, second) = ("MDEyMzQ1Njc4OWFiY2RlZg==", "ZmVkY2JhOTg3NjU0MzIxMA==");
+    let first = "MDEyMzQ1Njc4OWFiY2RlZg==";
+    let second = "ZmVkY2JhOTg3NjU0MzIxMA==";
     let file = within(&folder, "secondary");
     std::fs::write(&file, format!("{second}\r\n")).unwrap();
     let create = ["device", "create", "cli-keys", "--primary-key"];

@@ -100,7 +100,8 @@ async fn devices_go_through_pipes_and_links() {
             .contains("\"id\":\"cli-piped\"")
     );
 
-    let (link, target) = (within(&folder, "latest"), within(&folder, "today"));
+    let link = within(&folder, "latest");
+    let target = within(&folder, "today");
     fs::write(&target, "old").unwrap();
     symlink("today", &link).unwrap();
     roost(&["export", &link]).await;

@@ -9,8 +9,10 @@ use crate::fixture::{NOTIFICATIONS, SOON, TestDevice, owner};
 
 #[tokio::test]
 async fn a_file_is_put_listed_fetched_and_deleted() {
-    let (folder, name) = (folder("stored-files"), "cli-files/März 100%+.bin");
-    let (source, copy) = (within(&folder, "fw.bin"), within(&folder, "copy.bin"));
+    let folder = folder("stored-files");
+    let name = "cli-files/März 100%+.bin";
+    let source = within(&folder, "fw.bin");
+    let copy = within(&folder, "copy.bin");
     let bytes = b"firmware 2.1\n".repeat(100_000);
     std::fs::write(&source, &bytes).unwrap();
 
@@ -86,7 +88,8 @@ async fn a_file_is_put_listed_fetched_and_deleted() {
 #[tokio::test]
 async fn watch_prints_an_upload_when_its_device_reports_it() {
     let _alone = NOTIFICATIONS.lock().await;
-    let (hub, device) = (owner(0), TestDevice::create("cli-watch").await);
+    let hub = owner(0);
+    let device = TestDevice::create("cli-watch").await;
     let mut watch = command(&["files", "watch"]).spawn().unwrap();
     let post = async |path: &str, body: Value| {
         let request = hub

@@ -18,7 +18,8 @@ fn own_lines(file: &str) -> Vec<Value> {
 #[tokio::test]
 async fn devices_go_into_the_hub_and_out_again() {
     let folder = folder("transfer");
-    let (devices, export) = (within(&folder, "in.txt"), within(&folder, "out.txt"));
+    let devices = within(&folder, "in.txt");
+    let export = within(&folder, "out.txt");
     let lines = [
         json!({"id": "cli-moved-1", "importMode": "create", "status": "enabled"}),
         json!({"id": "cli moved", "importMode": "create", "status": "enabled"}),

@@ -80,7 +80,8 @@ async fn change_events_applied_in_order_give_the_digital_twin_also_through_a_rou
             .await
             .unwrap();
     }
-    let (oven, plain) = (hub.device("oven").await, hub.device("plain").await);
+    let oven = hub.device("oven").await;
+    let plain = hub.device("plain").await;
     report(
         &mut connect(&hub, &plain.connect_packet()),
         &json!({"serial": "B1"}),

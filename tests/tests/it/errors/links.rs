@@ -36,7 +36,8 @@ async fn a_link_to_nothing_and_one_in_the_wrong_direction_are_told_apart() {
     let stream = event_stream();
     let nobody = format!("{stream}/ConsumerGroups/nobody/Partitions/0");
     let beyond = format!("{stream}/ConsumerGroups/$Default/Partitions/9999");
-    let (missing, not_allowed) = ("amqp:not-found", "amqp:not-allowed");
+    let missing = "amqp:not-found";
+    let not_allowed = "amqp:not-allowed";
     for (handle, role, address, condition, code) in [
         (
             10,

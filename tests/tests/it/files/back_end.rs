@@ -33,7 +33,8 @@ async fn receive(hub: &ServiceClient, device: &TestDevice) -> (String, String, V
 #[tokio::test]
 async fn a_success_is_notified_once_and_its_uri_is_readable_with_a_policy() {
     let _alone = NOTIFICATIONS.lock().await;
-    let (hub, device) = (service(1), TestDevice::create("files-notified").await);
+    let hub = service(1);
+    let device = TestDevice::create("files-notified").await;
     for (name, reports) in [
         ("failed", &[false][..]),
         ("a b", &[true, true]),
@@ -87,7 +88,8 @@ async fn a_success_is_notified_once_and_its_uri_is_readable_with_a_policy() {
 
 #[tokio::test]
 async fn a_stored_file_is_read_in_ranges_and_under_conditions() {
-    let (hub, path) = (service(0), "/admin/files/files-stored/a%20b/100%25.html");
+    let hub = service(0);
+    let path = "/admin/files/files-stored/a%20b/100%25.html";
     let put = hub
         .authorized(Method::PUT, path)
         .header("Content-Type", "text/html")
@@ -111,11 +113,9 @@ async fn a_stored_file_is_read_in_ranges_and_under_conditions() {
         ),
         ("text/html", "sandbox")
     );
-    let (etag, modified, other) = (
-        header(&whole, "etag"),
-        header(&whole, "last-modified"),
-        "\"bm9uZQ==\"",
-    );
+    let etag = header(&whole, "etag");
+    let modified = header(&whole, "last-modified");
+    let other = "\"bm9uZQ==\"";
     let tail = || get().header("Range", "bytes=-3");
     for (request, status, body) in [
         (tail(), 206, "789"),

@@ -8,7 +8,8 @@ use crate::fixture::{node, owner};
 
 #[tokio::test]
 async fn the_c_sdk_writes_blocks_with_a_doubly_encoded_name() {
-    let (hub, device) = (owner(1), TestDevice::create("files-c").await);
+    let hub = owner(1);
+    let device = TestDevice::create("files-c").await;
     for (name, spelled, size) in [
         ("logs/März.txt", "logs%2fM%25C3%25A4rz.txt", 10_000),
         ("empty", "empty", 0),

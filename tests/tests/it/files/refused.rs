@@ -9,10 +9,8 @@ const MD5_OF_ABC: &str = "kAFQmDzST7DWlj99KOF/cg==";
 
 #[tokio::test]
 async fn a_token_allows_its_own_file_and_nothing_else() {
-    let (device, other) = (
-        TestDevice::create("files-token").await,
-        TestDevice::create("files-token-2").await,
-    );
+    let device = TestDevice::create("files-token").await;
+    let other = TestDevice::create("files-token-2").await;
     let upload = Upload::start(owner(0), &device, "a.txt").await;
     let with = |path: &str, token: &str| {
         owner(1)
@@ -167,7 +165,8 @@ async fn a_client_that_stops_in_the_middle_leaves_the_earlier_file() {
 
 #[tokio::test]
 async fn a_device_is_told_what_is_wrong_with_its_start_or_its_report() {
-    let (hub, device) = (owner(0), TestDevice::create("files-start").await);
+    let hub = owner(0);
+    let device = TestDevice::create("files-start").await;
     let start = |name: &str| post(&hub, &device, "", &json!({ "blobName": name }));
     let longest = "n".repeat(roost_model::limits::MAX_FILE_NAME_CHARS - "files-start/".len());
     for name in ["", "../other/a", "a\nb", &format!("{longest}n")] {

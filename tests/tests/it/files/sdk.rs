@@ -40,10 +40,8 @@ async fn python_uploads_with_its_storage_client() {
 async fn node_uploads_and_its_back_end_is_notified() {
     let _alone = NOTIFICATIONS.lock().await;
     let device = TestDevice::create("files-node").await;
-    let (own, service) = (
-        device.credential.connection_string(),
-        &file().connection_strings.service,
-    );
+    let own = device.credential.connection_string();
+    let service = &file().connection_strings.service;
     node_js::run("file_upload.js", &[("device", &own), ("service", service)])
         .await
         .unwrap();

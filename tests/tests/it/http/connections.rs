@@ -61,9 +61,10 @@ async fn log_tells(peer: SocketAddr, why: &str) {
         let log = cluster().node_log(node(1).id);
         // Somebody else may have had the port before.
         let mut lines = log.lines().filter(|line| line.contains(&peer));
-        match lines.any(|line| line.contains("connection refused") && line.contains(why)) {
-            true => Ok(()),
-            false => Err(format!("nothing about {peer} and {why:?}")),
+        if lines.any(|line| line.contains("connection refused") && line.contains(why)) {
+            Ok(())
+        } else {
+            Err(format!("nothing about {peer} and {why:?}"))
         }
     });
     told.await.unwrap();

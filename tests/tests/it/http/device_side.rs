@@ -178,9 +178,10 @@ async fn strangers_do_not_learn_which_devices_there_are() {
         let mut answers = Vec::new();
         for id in ["https-known", "https-disabled", "https-nobody"] {
             let resource = roost_model::encode_resource(host, &["devices", id]);
-            let token = match has_token {
-                true => roost_model::sign(&resource, &strangers, end, None),
-                false => "x".to_owned(),
+            let token = if has_token {
+                roost_model::sign(&resource, &strangers, end, None)
+            } else {
+                "x".to_owned()
             };
             let path = format!("/devices/{id}/messages/events");
             let request = owner(1).request(Method::POST, &path).body("x");

@@ -102,7 +102,8 @@ async fn delete_second(site: &mut Site, lamp: &TestDevice) {
     let states = [1, 2, 3].map(|id| site.folder.join(format!("node-{id}/state")));
     assert!(states.iter().all(|state| bytes_in(state) > 20 * MIB));
     site.cluster().kill(3).unwrap();
-    let (first, second) = (site.hub(FIRST), site.hub(SECOND));
+    let first = site.hub(FIRST);
+    let second = site.hub(SECOND);
     for hub in [&first, &second] {
         let counted = async || {
             hub.owner
@@ -111,11 +112,10 @@ async fn delete_second(site: &mut Site, lamp: &TestDevice) {
         };
         until("new leaders", SOON, counted).await.unwrap();
     }
-    let (stays, goes) = (
-        first.create_device("meter").await,
-        second.create_device("meter").await,
-    );
-    let (mut bystander, mut mqtt) = (site.mqtt(1, &stays), site.mqtt(1, lamp));
+    let stays = first.create_device("meter").await;
+    let goes = second.create_device("meter").await;
+    let mut bystander = site.mqtt(1, &stays);
+    let mut mqtt = site.mqtt(1, lamp);
     let mut amqp = RawAmqp::device_with(&site.file.nodes[1], &goes, site.tls());
     let stream = second
         .owner
@@ -187,8 +187,10 @@ async fn trim_second(site: &Site) {
         "hub set aliases={} --hub {FIRST}",
         site.file.hostname
     ));
-    let (kept, trimmed) = (fill(site, FIRST).await, fill(site, SECOND).await);
-    let (first, second) = (site.hub(FIRST).owner, site.hub(SECOND).owner);
+    let kept = fill(site, FIRST).await;
+    let trimmed = fill(site, SECOND).await;
+    let first = site.hub(FIRST).owner;
+    let second = site.hub(SECOND).owner;
     let earliest = async |owner: &ServiceClient, partition| {
         let event = owner.first_event(partition, "from=earliest").await.unwrap();
         event.unwrap().sequence_number

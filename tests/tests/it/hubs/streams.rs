@@ -18,7 +18,8 @@ use crate::streams::raw::{StreamDevice, assert_carries, assert_closed, receive};
 /// A hub's owner at each node, and its device `lamp` at the last.
 async fn lamp_of(site: &Site, hub: &TestHub) -> (Vec<ServiceClient>, TestDevice, StreamDevice) {
     let owner = |node| ServiceClient::new(&site.file, node, &hub.key).unwrap();
-    let (device, trust) = (hub.create_device("lamp").await, site.file.trust().unwrap());
+    let device = hub.create_device("lamp").await;
+    let trust = site.file.trust().unwrap();
     let address = site.file.nodes[2].mqtt_address();
     let options = Trust::from_pem(&trust)
         .unwrap()
@@ -45,10 +46,12 @@ async fn each_hub_has_its_own_streams_and_limits() {
     let site = Site::start("hubs-streams", 41, 3);
     site.roost("cluster key");
     site.roost(&format!("hub create {SECOND} --nodes 1 --replication 1"));
-    let (first, second) = (site.hub(FIRST), site.hub(SECOND));
+    let first = site.hub(FIRST);
+    let second = site.hub(SECOND);
     let (owners, _, namesake) = lamp_of(&site, &first).await;
     let (waiting, late) = namesake.tickets(&owners[0]).await;
-    let (mut waiting, begun) = (waiting.open(&owners[1]).await.unwrap(), Instant::now());
+    let mut waiting = waiting.open(&owners[1]).await.unwrap();
+    let begun = Instant::now();
     let mut bystander = namesake.stream(&owners[0], &owners[1]).await;
 
     let set = |settings: &str| site.roost(&format!("hub set --hub {SECOND} {settings}"));
@@ -151,7 +154,8 @@ async fn assert_events(hub: &TestHub, device: &TestDevice) {
         if count == 6 { Ok(events) } else { Err(count) }
     });
     let events = stored.await.unwrap();
-    let (first, last) = (&events[0], &events[5]);
+    let first = &events[0];
+    let last = &events[5];
     assert_eq!(first.property("opType"), Some("streamOpened"));
     assert_eq!(last.property("opType"), Some("streamClosed"));
     assert_eq!(last.device(), "lamp");

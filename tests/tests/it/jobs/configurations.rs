@@ -25,10 +25,8 @@ async fn the_higher_priority_wins_a_path_and_a_device_that_leaves_loses_it() {
         json!({"properties.desired.layers.rate": 1}),
     );
     call(Method::PUT, "/configurations/layers-fast", fast).await;
-    let (twin, layers) = (
-        format!("/twins/{}", devices[0].id),
-        "/properties/desired/layers",
-    );
+    let twin = format!("/twins/{}", devices[0].id);
+    let layers = "/properties/desired/layers";
     wait_for(&twin, layers, json!({"rate": 60, "unit": "s"})).await;
 
     patch(&devices[0], json!({"tags": {"fast": true}})).await;

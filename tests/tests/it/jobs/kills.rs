@@ -18,10 +18,12 @@ async fn a_first_wave_of_ten_that_fails_touches_ten_of_a_thousand_under_kills() 
     let names = Vec::from_iter((0..1000).map(|number| format!("d{number}")));
     bulk(&hub.owner(), &names, "create").await;
     // A device starts only while it is connected, so they are at the node that stays.
-    let (address, tls) = (hub.node(3).amqp_address(), hub.trust().config());
+    let address = hub.node(3).amqp_address();
+    let tls = hub.trust().config();
     let mut gateway = Peer::open(address, tls, Duration::from_secs(60)).unwrap();
     attach_all(&mut gateway, &host, &names);
-    let (path, mut job) = ("/jobs/v2/waves", twin_job("*", json!({"fw": 2})));
+    let path = "/jobs/v2/waves";
+    let mut job = twin_job("*", json!({"fw": 2}));
     job["rollout"] = json!({"waves": [10, "100%"], "ratePerMinute": 120, "abort": {"failedPercent": 5},
         "succeedWhen": "properties.reported.fw = 2", "timeoutSeconds": 1});
     hub.call(Method::PUT, path, Some(&job)).await;

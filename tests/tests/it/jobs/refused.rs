@@ -16,7 +16,8 @@ async fn assert_invalid(method: Method, path: &str, mut body: Value, change: Val
         .send()
         .await
         .unwrap();
-    let (status, text) = (answer.status(), answer.text().await.unwrap());
+    let status = answer.status();
+    let text = answer.text().await.unwrap();
     assert!(
         status == 400 && text.contains("400004") && text.contains(cause),
         "{cause}: {text}"

@@ -27,10 +27,8 @@ fn method_job(condition: &str, payload: &Value) -> Value {
 #[tokio::test]
 async fn a_twin_job_changes_each_target_once_and_has_a_record_for_it() {
     let (devices, condition) = fleet("job-twins", 12).await;
-    let (path, job) = (
-        "/jobs/v2/job-twins",
-        twin_job(&condition, json!({"interval": 60})),
-    );
+    let path = "/jobs/v2/job-twins";
+    let job = twin_job(&condition, json!({"interval": 60}));
     let preview = call(Method::PUT, &format!("{path}?dryRun=true"), job.clone()).await;
     assert_eq!(preview["deviceCount"], 12);
     call(Method::PUT, path, job).await;
@@ -51,10 +49,8 @@ async fn a_twin_job_changes_each_target_once_and_has_a_record_for_it() {
 
 #[tokio::test]
 async fn a_job_waits_for_its_start_and_can_be_cancelled() {
-    let (path, mut job) = (
-        "/jobs/v2/job-later",
-        twin_job("deviceId = 'nobody'", json!({"a": 1})),
-    );
+    let path = "/jobs/v2/job-later";
+    let mut job = twin_job("deviceId = 'nobody'", json!({"a": 1}));
     job["startTime"] = "2999-01-01T00:00:00Z".into();
     assert_eq!(call(Method::PUT, path, job).await["status"], "queued");
     let queued = get("/jobs/v2/query?jobStatus=queued&jobType=scheduleUpdateTwin").await;
@@ -72,10 +68,8 @@ async fn a_job_waits_for_its_start_and_can_be_cancelled() {
 #[tokio::test]
 async fn a_method_reaches_a_device_that_comes_in_time_and_fails_one_that_does_not() {
     let (devices, condition) = fleet("job-methods", 2).await;
-    let (path, mut job) = (
-        "/jobs/v2/job-methods",
-        method_job(&condition, &json!({"to": 2})),
-    );
+    let path = "/jobs/v2/job-methods";
+    let mut job = method_job(&condition, &json!({"to": 2}));
     job["maxExecutionTimeInSeconds"] = 10.into();
     call(Method::PUT, path, job).await;
     wait_for(path, "/deviceJobStatistics/pendingCount", 2).await;
@@ -95,7 +89,8 @@ async fn a_method_reaches_a_device_that_comes_in_time_and_fails_one_that_does_no
 async fn a_rollout_stops_after_a_first_wave_that_fails() {
     let (devices, condition) = fleet("job-waves", 9).await;
     let _silent = Vec::from_iter(devices.iter().map(|device| device.attach(node(1))));
-    let (path, mut job) = ("/jobs/v2/job-waves", twin_job(&condition, json!({"fw": 2})));
+    let path = "/jobs/v2/job-waves";
+    let mut job = twin_job(&condition, json!({"fw": 2}));
     job["rollout"] = json!({"waves": ["3", "100%"], "abort": {"failedPercent": 5},
         "succeedWhen": "properties.reported.fw = 2", "timeoutSeconds": 1});
     call(Method::PUT, path, job).await;
@@ -112,7 +107,8 @@ async fn a_rollout_stops_after_a_first_wave_that_fails() {
 #[tokio::test]
 async fn a_link_serves_ranges_at_any_node_until_its_job_is_cancelled() {
     let (devices, condition) = fleet("job-firmware", 2).await;
-    let (path, file) = ("/jobs/v2/job-firmware", "/admin/files/job-firmware/2.1");
+    let path = "/jobs/v2/job-firmware";
+    let file = "/admin/files/job-firmware/2.1";
     let put = || {
         owner(0)
             .authorized(Method::PUT, file)

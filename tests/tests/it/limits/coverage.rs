@@ -33,7 +33,8 @@ const EXEMPT: &[(&str, &str)] = &[
 /// Names of constants and of the fields of `Limits`.
 fn limits(page: &str) -> Vec<String> {
     let text = std::fs::read_to_string(tree::root().join(page)).unwrap();
-    let (mut found, mut in_limits) = (Vec::new(), false);
+    let mut found = Vec::new();
+    let mut in_limits = false;
     for line in text.lines() {
         let name = |rest: &str| rest.split(':').next().unwrap_or_default().to_owned();
         if let Some(rest) = line.strip_prefix("pub const ") {

@@ -48,7 +48,8 @@ async fn a_hub_has_as_many_consumer_groups_as_it_is_set_to() {
 
 #[tokio::test]
 async fn five_readers_are_on_a_partition_for_a_group_and_one_more_is_not() {
-    let (group, default) = ("limits-readers", "$Default");
+    let group = "limits-readers";
+    let default = "$Default";
     let address = group_at(2, group, 3).await;
     let hour = std::time::Duration::from_secs(3600);
     let token = owner(2).token(&[], from_now(hour));

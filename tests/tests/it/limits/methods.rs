@@ -79,7 +79,8 @@ async fn names_payloads_and_answers_go_up_to_their_limits() {
 async fn a_caller_waits_as_long_as_it_may_and_no_longer() {
     let device = TestDevice::create("limits-method-times").await;
     let body = |name: &str, seconds: u32| json!({ "methodName": "m", name: seconds });
-    let (response, connect) = ("responseTimeoutInSeconds", "connectTimeoutInSeconds");
+    let response = "responseTimeoutInSeconds";
+    let connect = "connectTimeoutInSeconds";
     for seconds in [MIN_METHOD_RESPONSE_SECONDS, MAX_METHOD_TIMEOUT_SECONDS] {
         // It is taken, and nobody is there.
         let taken = call(&device, &body(response, seconds));

@@ -74,7 +74,8 @@ async fn connected_devices_stay_and_operators_get_in_while_a_thousand_others_kno
         "ROOST_AMQP__HANDSHAKE_TIMEOUT=5m",
     ];
     let hub = OwnHub::launched("open-files", 3, launcher.map(str::to_owned).into()).await;
-    let (node, late) = (hub.node(1), hub.device("late").await);
+    let node = hub.node(1);
+    let late = hub.device("late").await;
     let mut connected = Vec::new();
     for number in 0..20 {
         let device = hub.device(&format!("early-{number}")).await;

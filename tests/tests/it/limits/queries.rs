@@ -22,7 +22,8 @@ async fn a_query_is_as_long_deep_and_wide_as_it_may_be_and_no_more() {
     };
     // The condition itself, and the path, are a level each.
     let deep = |levels: usize| {
-        let (open, close) = ("(".repeat(levels - 1), ")".repeat(levels - 1));
+        let open = "(".repeat(levels - 1);
+        let close = ")".repeat(levels - 1);
         format!("SELECT * FROM devices WHERE {open}tags.limits{close}")
     };
     let names = |count: usize| {
@@ -30,7 +31,8 @@ async fn a_query_is_as_long_deep_and_wide_as_it_may_be_and_no_more() {
         names.collect::<Vec<_>>().join(", ")
     };
     let columns = |count: usize| {
-        let (names, limited) = (names(count), "WHERE tags.limits = 1");
+        let names = names(count);
+        let limited = "WHERE tags.limits = 1";
         format!("SELECT {names} FROM devices {limited}")
     };
     let groups = |count| format!("SELECT COUNT() FROM devices GROUP BY {}", names(count));

@@ -47,7 +47,8 @@ async fn a_message_is_as_large_as_it_may_be_and_not_a_byte_larger() {
 async fn a_batch_has_as_many_messages_and_bytes_as_it_may_and_no_more() {
     let device = TestDevice::create("limits-batch").await;
     let limits = Limits::default();
-    let (count, bytes) = (limits.max_batch_messages, limits.max_batch_bytes);
+    let count = limits.max_batch_messages;
+    let bytes = limits.max_batch_bytes;
     let many = vec![text(1); count + 1];
     taken("as many", batch(&device, &many[..count])).await;
     let half = bytes / 2;

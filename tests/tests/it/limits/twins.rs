@@ -68,7 +68,8 @@ async fn keys_values_numbers_and_nesting_go_up_to_their_limits() {
     let text = |bytes: usize| json!({ "t": "x".repeat(bytes) });
     let array = |bytes: usize| json!({ "l": ["x".repeat(bytes)] });
     let number = |number: i64| json!({ "n": number });
-    let (bytes, depth) = (limits.max_twin_value_bytes, limits.max_twin_depth);
+    let bytes = limits.max_twin_value_bytes;
+    let depth = limits.max_twin_depth;
     for (what, fits, past) in [
         (
             "a key",

@@ -133,7 +133,9 @@ impl Page {
             .lines()
             .skip(1)
             .take_while(|line| *line != "}");
-        let (mut fields, mut doc, mut is_skipped) = (Vec::new(), Vec::new(), false);
+        let mut fields = Vec::new();
+        let mut doc = Vec::new();
+        let mut is_skipped = false;
         for line in body.map(str::trim) {
             if let Some(text) = line.strip_prefix("///") {
                 doc.push(text.trim());

@@ -12,7 +12,8 @@ use crate::fixture::{OwnHub, SOON};
 
 /// The head and the body of a request.
 fn read_request(socket: &TcpStream) -> (String, Value) {
-    let (mut reader, mut head) = (BufReader::new(socket), String::new());
+    let mut reader = BufReader::new(socket);
+    let mut head = String::new();
     while reader.read_line(&mut head).unwrap() > 2 {}
     let length = head
         .lines()

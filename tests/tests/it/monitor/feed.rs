@@ -32,7 +32,8 @@ async fn refusal(client: &ServiceClient, path: &str) -> (u32, String) {
 #[tokio::test]
 async fn the_feed_is_merged_over_nodes_and_changes_outlive_them() {
     let mut hub = OwnHub::start("monitor-feed", 3, &[]).await;
-    let (lamp, press) = (hub.device("lamp").await, hub.device("press").await);
+    let lamp = hub.device("lamp").await;
+    let press = hub.device("press").await;
     let path = "/admin/events?device=lamp&category=Connections&category=C2DTwinOperations";
     let mut stream = EventStream::open(&hub.owner_at(3), path, None).await;
 
@@ -273,12 +274,14 @@ async fn a_reader_sees_what_its_rights_allow_and_nothing_of_another_hub() {
 async fn a_wrong_key_is_recorded_with_protocol_and_address(hub: &OwnHub) {
     let mut forged = hub.device("forged").await;
     forged.credential.key = hub.device("genuine").await.credential.key;
-    let (owner, token) = (hub.owner(), forged.credential.token());
+    let owner = hub.owner();
+    let token = forged.credential.token();
     assert_eq!(post(&owner, &forged, "{}").await.status(), 401);
     let poll = owner.request(Method::GET, "/devices/forged/messages/deviceBound");
     let polled = poll.header("Authorization", &token).send().await.unwrap();
     assert_eq!(polled.status(), 401);
-    let (address, tls) = (hub.node(1).amqp_address(), hub.trust().config());
+    let address = hub.node(1).amqp_address();
+    let tls = hub.trust().config();
     let mut peer = Peer::open(address, tls, SOON.limit).unwrap();
     assert_eq!(peer.put_token(&token).unwrap(), 401);
 

@@ -38,7 +38,8 @@ async fn the_last_twenty_connections_are_kept_with_their_ends() {
     history(&hub, json!("lost")).await;
 
     println!("a takeover names the successor");
-    let (mut old, _new) = (attach(&hub, 2, &lamp), attach(&hub, 3, &lamp));
+    let mut old = attach(&hub, 2, &lamp);
+    let _new = attach(&hub, 3, &lamp);
     old.expect_close().unwrap();
     let now = history(&hub, Value::Null).await;
     assert_eq!(

@@ -28,7 +28,8 @@ async fn until_metric(hub: &OwnHub, series: &str, expected: f64) {
 #[tokio::test]
 async fn lag_follows_checkpoints_and_live_readers() {
     let hub = OwnHub::start("monitor-lag", 1, &[]).await;
-    let (owner, lamp) = (hub.owner(), hub.device("lamp").await);
+    let owner = hub.owner();
+    let lamp = hub.device("lamp").await;
     for group in ["billing", "live"] {
         let path = format!("/messages/events/consumerGroups/{group}");
         hub.call(Method::PUT, &path, Some(&json!({}))).await;
@@ -115,7 +116,8 @@ async fn lag_follows_checkpoints_and_live_readers() {
 async fn an_event_hubs_client_has_a_position(hub: &OwnHub, lamp: &TestDevice) {
     let service = policy(hub, "backend", "ServiceConnect").await;
     let (_, key) = service.split_once(';').unwrap();
-    let (address, entity) = (hub.node(1).address, lamp.credential.host.event_stream());
+    let address = hub.node(1).address;
+    let entity = lamp.credential.host.event_stream();
     let events = format!("Endpoint=sb://{address}/;{key};EntityPath={entity}");
     let ca = hub.folder().join("ca.pem");
     let arguments = [

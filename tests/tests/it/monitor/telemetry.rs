@@ -30,7 +30,8 @@ fn burst(hub: &OwnHub, device: &TestDevice, count: u16) {
 #[tokio::test]
 async fn all_partitions_are_one_stream_that_is_filtered_and_resumed() {
     let mut hub = OwnHub::start("monitor-telemetry", 3, &[]).await;
-    let (owner, mut devices) = (hub.owner(), Vec::new());
+    let owner = hub.owner();
+    let mut devices = Vec::new();
     for number in 0..6 {
         devices.push(hub.device(&format!("lamp-{number}")).await);
     }
@@ -122,7 +123,8 @@ async fn a_viewer_with_a_rate_skips_and_another_misses_nothing(hub: &OwnHub, dev
     for number in 0..300 {
         assert_eq!(exact.record().await["bodyText"], number.to_string());
     }
-    let (mut shown, mut skipped) = (Vec::new(), 0);
+    let mut shown = Vec::new();
+    let mut skipped = 0;
     while shown.len() as u64 + skipped < 300 {
         match rated.event().await {
             (name, position) if name == "position" => {
@@ -139,7 +141,8 @@ async fn a_viewer_with_a_rate_skips_and_another_misses_nothing(hub: &OwnHub, dev
 }
 
 async fn the_command_works_when_the_node_has_no_room_for_it(hub: &OwnHub) {
-    let (owner, mut open) = (hub.owner(), Vec::new());
+    let owner = hub.owner();
+    let mut open = Vec::new();
     loop {
         let request = owner.authorized(Method::GET, &format!("{PATH}?partition=0"));
         let answer = request

@@ -52,7 +52,8 @@ async fn until_limited(hub: &OwnHub, setting: &str, limit: u64) {
 #[tokio::test]
 async fn a_device_above_its_rate_is_slowed_and_its_sdk_goes_on() {
     let hub = OwnHub::start("throttle-sdks", 1, &[]).await;
-    let (lamp, press) = (hub.device("lamp").await, hub.device("press").await);
+    let lamp = hub.device("lamp").await;
+    let press = hub.device("press").await;
     let address = hub.node(1).address.to_string();
     let at_node = |text: String| text.replace(lamp.credential.host.as_str(), &address);
     let backend = at_node(policy(&hub, "backend", "RegistryRead").await);
@@ -100,7 +101,8 @@ async fn a_device_above_its_rate_is_slowed_and_its_sdk_goes_on() {
 #[tokio::test]
 async fn a_hubs_limits_hold_over_all_its_nodes() {
     let hub = OwnHub::start("throttle-hub", 3, &[]).await;
-    let (lamp, press) = (hub.device("lamp").await, hub.device("press").await);
+    let lamp = hub.device("lamp").await;
+    let press = hub.device("press").await;
     let owners = [1, 2, 3].map(|node| hub.owner_at(node));
 
     println!("counting refuses nothing");
@@ -129,7 +131,8 @@ async fn a_hubs_limits_hold_over_all_its_nodes() {
         assert_eq!(flood(&owners[0], &sensor).await, 429_001);
         sensors.push(sensor);
     }
-    let (began, mut passed) = (Instant::now(), 0);
+    let began = Instant::now();
+    let mut passed = 0;
     while began.elapsed().as_secs() < 4 || passed == 0 {
         let posts = owners
             .iter()

@@ -107,7 +107,8 @@ async fn a_message_comes_again_on_the_same_connection_when_its_lock_lapses() {
         assert_eq!(sent.unwrap().status(), 201);
     }
     let (mut connection, ()) = blocking(connection, |connection| {
-        let (a, b) = (connection.expect_message(), connection.expect_message());
+        let a = connection.expect_message();
+        let b = connection.expect_message();
         connection.acknowledge(b.id);
         for _ in 0..2 {
             let again = connection.expect_message();
@@ -165,7 +166,8 @@ async fn a_device_on_paho_gets_again_what_it_abandoned_and_nothing_else() {
         };
         messages.map(message).collect()
     };
-    let (first, second) = (messages("first"), messages("second"));
+    let first = messages("first");
+    let second = messages("second");
     let bodies: Vec<_> = first.iter().map(|(body, _, dup)| (*body, *dup)).collect();
     let expected: Vec<_> = (0..MANY).map(|number| (number, false)).collect();
     assert_eq!(bodies, expected);

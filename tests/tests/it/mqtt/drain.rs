@@ -74,10 +74,8 @@ fn attach(hub: &OwnHub, node: u64, device: &TestDevice) -> RawMqtt {
 async fn a_device_whose_node_dies_leaves_its_will() {
     let grace = [("SESSIONS__SESSION_GRACE", "2s")];
     let mut hub = OwnHub::start("heirs", 3, &grace).await;
-    let (lost, safe) = (
-        hub.device("heirs-lost").await,
-        hub.device("heirs-safe").await,
-    );
+    let lost = hub.device("heirs-lost").await;
+    let safe = hub.device("heirs-safe").await;
     let _gone = attach(&hub, 3, &lost);
     let _stays = attach(&hub, 1, &safe);
 

@@ -46,8 +46,10 @@ impl Drop for Broker {
 #[tokio::test]
 async fn the_command_line_clients_send_and_receive() {
     let device = TestDevice::create("mosquitto-client").await;
-    let (ca, address) = (file().ca.display().to_string(), node(0).address.to_string());
-    let (username, password) = (device.credential.username(), device.credential.token());
+    let ca = file().ca.display().to_string();
+    let address = node(0).address.to_string();
+    let username = device.credential.username();
+    let password = device.credential.token();
     let topic = device.topic();
     let device_of = |more: &[&'static str]| -> Vec<String> {
         let id = device.id.as_str();
@@ -76,7 +78,8 @@ async fn the_command_line_clients_send_and_receive() {
 
 /// The bridge as the docs describe it, behind a broker that stays who it is when root runs the tests.
 fn configuration(device: &TestDevice) -> String {
-    let (id, address) = (&device.id, node(0).address);
+    let id = &device.id;
+    let address = node(0).address;
     format!(
         "user root\n\
          listener {PORT} {BROKER}\n\

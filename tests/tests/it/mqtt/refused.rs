@@ -8,7 +8,8 @@ use crate::fixture::{Packet, Publish, Snapshot, TestDevice, node};
 async fn a_foreign_topic_ends_the_session_and_stores_nothing() {
     let device = TestDevice::create("refused-topic").await;
     let victim = TestDevice::create("refused-victim").await;
-    let (before, before_victim) = (Snapshot::of(&device).await, Snapshot::of(&victim).await);
+    let before = Snapshot::of(&device).await;
+    let before_victim = Snapshot::of(&victim).await;
     for topic in [
         "devices/refused-victim/messages/events/",
         "devices/REFUSED-TOPIC/messages/events/",

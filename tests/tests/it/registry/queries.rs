@@ -36,7 +36,8 @@ async fn an_index_shows_at_any_node_what_any_other_has_acknowledged() {
     .await
     .unwrap();
     for n in 1..=90 {
-        let (writer, reader) = (n as usize % 3, n as usize / 3 % 3);
+        let writer = n as usize % 3;
+        let reader = n as usize / 3 % 3;
         let patch = ask(writer, Method::PATCH, &path, &json!({"tags": {"round": n}}));
         assert_eq!(patch.send().await.unwrap().status(), 200);
         let (found, plan) = query(reader, &round(n)).await;

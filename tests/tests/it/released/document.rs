@@ -13,7 +13,8 @@ pub(super) fn list(api: &Value, offered: &mut BTreeSet<String>) {
             let route = format!("{} {path}", method.to_uppercase());
             for parameter in operation["parameters"].as_array().into_iter().flatten() {
                 let parameter = resolved(api, parameter);
-                let (place, name) = (&parameter["in"], &parameter["name"]);
+                let place = &parameter["in"];
+                let name = &parameter["name"];
                 offered.insert(format!("{route} {} {}", text(place), text(name)));
             }
             let body = resolved(api, &operation["requestBody"]);

@@ -157,7 +157,8 @@ fn is_missing(error: &anyhow::Error) -> bool {
 }
 
 async fn events(hub: &ServiceClient, partition: u16) -> anyhow::Result<Value> {
-    let (mut all, mut from) = (Vec::new(), "from=earliest".to_owned());
+    let mut all = Vec::new();
+    let mut from = "from=earliest".to_owned();
     loop {
         let path = format!("/messages/events/partitions/{partition}?{from}&max=1000");
         let mut page: Value = hub.call(Method::GET, &path, None).await?;

@@ -30,14 +30,10 @@ async fn until_dead_letters(hub: &OwnHub, endpoint: &str, count: usize) -> Vec<V
 #[tokio::test(flavor = "multi_thread")]
 async fn a_message_is_skipped_and_all_dead_letters_are_listed_and_sent_again_after_a_restore() {
     let mut hub = hub("routes-dead-letters").await;
-    let (mut hook, pump) = (
-        target(&hub, "webhook-batches").await,
-        hub.device("pump").await,
-    );
-    let (name, crash) = (
-        "webhook-batches",
-        json!({"n": 999, "crash": true}).to_string(),
-    );
+    let mut hook = target(&hub, "webhook-batches").await;
+    let pump = hub.device("pump").await;
+    let name = "webhook-batches";
+    let crash = json!({"n": 999, "crash": true}).to_string();
     send(
         &hub,
         &pump,

@@ -78,7 +78,8 @@ async fn check_all(hub: &OwnHub, mut targets: Vec<Target>) {
         body(3, ""),
     ];
     for (name, site) in [("pump", SITE), ("unrouted", "cellar")] {
-        let (device, tags) = (hub.device(name).await, json!({"tags": {"site": site}}));
+        let device = hub.device(name).await;
+        let tags = json!({"tags": {"site": site}});
         hub.call(Method::PATCH, &format!("/twins/{name}"), Some(&tags))
             .await;
         send(
@@ -117,7 +118,8 @@ async fn check_all(hub: &OwnHub, mut targets: Vec<Target>) {
 }
 
 async fn check_delivery(hub: &OwnHub, target: &mut Target) {
-    let (name, refuses_large) = (target.name.clone(), target.facts.refuses_large);
+    let name = target.name.clone();
+    let refuses_large = target.facts.refuses_large;
     let health = until_health(hub, &name, |health| sum(health, "backlog") == 0).await;
     let (status, numbers) = if refuses_large {
         ("degraded", vec![1, 3])

@@ -26,7 +26,8 @@ pub(super) fn invalid(numbers: impl IntoIterator<Item = u64>) -> Vec<String> {
 #[tokio::test(flavor = "multi_thread")]
 async fn a_table_that_refuses_every_row_keeps_them_waiting_and_one_that_drops_rows_is_noticed() {
     let hub = hub("routes-table").await;
-    let (mut table, device) = (target(&hub, "postgresql").await, hub.device("pump").await);
+    let mut table = target(&hub, "postgresql").await;
+    let device = hub.device("pump").await;
     route_all_to(&hub, &[&table]).await;
     send(&hub, &device, &[], &numbered([0])).await;
     until_caught_up(&hub, "postgresql").await;
@@ -93,7 +94,8 @@ async fn a_table_that_refuses_every_row_keeps_them_waiting_and_one_that_drops_ro
 #[tokio::test(flavor = "multi_thread")]
 async fn refused_messages_are_dead_lettered_once_the_endpoint_takes_another_one() {
     let hub = hub("routes-refusals").await;
-    let (mut hook, pump) = (target(&hub, "webhook").await, hub.device("pump").await);
+    let mut hook = target(&hub, "webhook").await;
+    let pump = hub.device("pump").await;
     let mut elsewhere = hub.device("valve").await;
     while elsewhere.partition == pump.partition {
         elsewhere = hub.device(&format!("{}x", elsewhere.id)).await;

@@ -66,7 +66,8 @@ async fn files_of_several_parts_arrive_whole_also_if_they_come_to_one_name() {
     let targets = started.unwrap();
     // A part has 8 MiB, and a quarter of these bytes is compressed away.
     let bodies: Vec<_> = (0..100).map(|number| body(number, 250_000)).collect();
-    let (device, begun) = (hub.device("camera").await, std::time::Instant::now());
+    let device = hub.device("camera").await;
+    let begun = std::time::Instant::now();
     send(&hub, &device, &[], &bodies).await;
 
     let mut document = json!({});

@@ -9,7 +9,8 @@ const DEVICES: u64 = 20;
 #[tokio::test(flavor = "multi_thread")]
 async fn a_backlog_arrives_whole_and_once_through_an_endpoint_that_throttles() {
     let hub = hub("routes-throttling").await;
-    let (mut targets, mut each) = (vec![target(&hub, "nginx").await], 5);
+    let mut targets = vec![target(&hub, "nginx").await];
+    let mut each = 5;
     if has_all_servers() {
         targets.push(target(&hub, "small-rabbitmq").await);
         each = 50;
@@ -30,9 +31,10 @@ async fn a_backlog_arrives_whole_and_once_through_an_endpoint_that_throttles() {
         let reader = tokio::sync::Mutex::new(&mut target);
         let arrived = until("the whole backlog", Patience::seconds(300), async || {
             let numbers = numbers_at(*reader.lock().await).await;
-            match numbers.len() as u64 >= DEVICES * each {
-                true => Ok(numbers),
-                false => Err(numbers.len().to_string()),
+            if numbers.len() as u64 >= DEVICES * each {
+                Ok(numbers)
+            } else {
+                Err(numbers.len().to_string())
             }
         });
         let mut numbers = arrived.await.unwrap();

@@ -61,7 +61,9 @@ async fn the_npm_device_sdk_serves_a_module_over_amqp_and_over_web_sockets() {
         .await
         .unwrap();
     let key = made["authentication"]["symmetricKey"]["primaryKey"].as_str();
-    let (host, id, key) = (node(1).address, &device.id, key.unwrap());
+    let host = node(1).address;
+    let id = &device.id;
+    let key = key.unwrap();
     let arguments = [
         (
             "module",
@@ -160,7 +162,8 @@ async fn stream_of(name: &str) -> TestDevice {
     stored.await.unwrap().await.unwrap();
     client.disconnect().await;
     let group = format!("/messages/events/consumerGroups/{name}");
-    let (owner, body) = (owner(0), json!({}));
+    let owner = owner(0);
+    let body = json!({});
     let made = owner.call::<Value>(Method::PUT, &group, Some(&body));
     made.await.unwrap();
     device

@@ -73,7 +73,8 @@ impl AzureCli {
 #[ignore = "needs ROOST_AZ: an az with the extension azure-iot"]
 async fn the_azure_cli_keeps_the_registry_and_twins() {
     let az = AzureCli::from_environment();
-    let (gateway, leaf) = ("az-gateway", "az-leaf");
+    let gateway = "az-gateway";
+    let leaf = "az-leaf";
     let create = "iot hub device-identity create";
     az.json(create, &["-d", gateway, "--edge-enabled"])
         .await

@@ -38,7 +38,8 @@ impl Ground {
         let owner = ServiceClient::owner(&file, &file.nodes[0]).unwrap();
         let connecting = (0..DEVICES).map(|number| {
             let device: DeviceId = format!("{name}-{number}").parse().unwrap();
-            let (file, owner) = (&file, &owner);
+            let file = &file;
+            let owner = &owner;
             async move {
                 let client = connect(file, owner, &device).await;
                 (device, client)

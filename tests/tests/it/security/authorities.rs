@@ -178,7 +178,8 @@ async fn a_revocation_list_cuts_who_is_in_it_and_nobody_else() {
     let _room = AUTHORITIES.lock().await;
     let authority = TestAuthority::new("Revoking authority");
     register("revoking", &authority).await;
-    let (lost, kept) = (authority.issue("ca-lost"), authority.issue("ca-kept"));
+    let lost = authority.issue("ca-lost");
+    let kept = authority.issue("ca-kept");
     let lost_device = create("ca-lost", by_authority()).await;
     let kept_device = create("ca-kept", by_authority()).await;
     let mut cut = attach(&lost_device, &lost, 0);

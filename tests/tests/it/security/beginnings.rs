@@ -108,9 +108,10 @@ async fn the_client_behind_a_load_balancer_stands_in_the_log() {
                 let mut lines = log.lines();
                 lines.any(|line| words.iter().all(|word| line.contains(word)))
             };
-            match has([&client, "without TLS"]) && has(["peer=127.0.0.1", "sent no PROXY header"]) {
-                true => Ok(()),
-                false => Err(log),
+            if has([&client, "without TLS"]) && has(["peer=127.0.0.1", "sent no PROXY header"]) {
+                Ok(())
+            } else {
+                Err(log)
             }
         });
         told.await.unwrap();

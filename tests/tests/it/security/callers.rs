@@ -85,8 +85,10 @@ pub(super) async fn policies(device: &'static str) -> Vec<Caller> {
 
 /// Makes the identities that call about the devices `lamp` and `edge`.
 pub(super) async fn identities(lamp: &'static str, edge: &'static str) -> Vec<Caller> {
-    let (plain, is_edge) = (json!({}), json!({ "capabilities": { "iotEdge": true } }));
-    let (module, other_module) = (format!("{lamp}/module"), format!("{lamp}/other"));
+    let plain = json!({});
+    let is_edge = json!({ "capabilities": { "iotEdge": true } });
+    let module = format!("{lamp}/module");
+    let other_module = format!("{lamp}/other");
     let callers = vec![
         identity("d", lamp, &plain, lamp).await,
         identity("m", &module, &plain, lamp).await,
@@ -101,7 +103,8 @@ pub(super) async fn identities(lamp: &'static str, edge: &'static str) -> Vec<Ca
 
 async fn identity(name: &'static str, id: &str, body: &Value, device: &'static str) -> Caller {
     let identity: Identity = id.parse().unwrap();
-    let (owner, path) = (owner(0), path(&identity));
+    let owner = owner(0);
+    let path = path(&identity);
     let made: Value = owner.call(Method::PUT, &path, Some(body)).await.unwrap();
     let key = made["authentication"]["symmetricKey"]["primaryKey"].as_str();
     let credential = DeviceCredential {

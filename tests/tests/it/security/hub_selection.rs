@@ -141,7 +141,8 @@ impl Tenants {
                 .client_auth_cert_resolver,
         );
         tls.resumption = rustls::client::Resumption::disabled();
-        let (tls, absolute) = (Arc::new(tls), format!("amqps://{B}{LAMP}"));
+        let tls = Arc::new(tls);
+        let absolute = format!("amqps://{B}{LAMP}");
         for (hostname, address, is_of_b) in [
             (B, LAMP, true),
             ("localhost", &absolute, true),

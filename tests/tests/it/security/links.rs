@@ -115,7 +115,8 @@ async fn every_caller_has_the_links_that_the_table_says_and_no_others() {
 
 /// Asks `$management` about the event stream, and gives the status of the answer.
 fn management_status(peer: &mut Peer) -> Value {
-    let (requests, answers) = (10, 11);
+    let requests = 10;
+    let answers = 11;
     for (handle, role) in [(requests, Role::Sender), (answers, Role::Receiver)] {
         peer.attached(&frames::attach(handle, role, "$management"))
             .unwrap();

@@ -228,7 +228,8 @@ fn routes() -> BTreeSet<(String, String)> {
 
 #[test]
 fn every_route_has_its_row() {
-    let (routes, rows) = (routes(), rows(RIGHTS).into_keys().collect());
+    let routes = routes();
+    let rows = rows(RIGHTS).into_keys().collect();
     let missing: Vec<_> = routes.difference(&rows).collect();
     let gone: Vec<_> = rows.difference(&routes).collect();
     assert!(missing.is_empty(), "without a row: {missing:?}");
@@ -253,10 +254,12 @@ async fn every_caller_may_do_what_the_table_says_and_nothing_else() {
     // Some of the calls lock feedback or file notifications.
     let _alone = (FEEDBACK.lock().await, NOTIFICATIONS.lock().await);
     let _ = cluster();
-    let (devices, policies) = (identities(LAMP, "rights-edge").await, policies(LAMP).await);
+    let devices = identities(LAMP, "rights-edge").await;
+    let policies = policies(LAMP).await;
     let strangers = strangers(LAMP);
     let callers = devices.iter().chain(&policies).chain(&strangers);
-    let (mut refused, mut allowed) = (0, 0);
+    let mut refused = 0;
+    let mut allowed = 0;
     let mut wrong = Vec::new();
     for (index, caller) in callers.enumerate() {
         let client = owner(index % 3);

@@ -35,7 +35,8 @@ async fn delete(name: &str) {
 
 /// A back end at a node with one of a policy's keys.
 fn client(index: usize, policy: &Value, key: &str) -> ServiceClient {
-    let (host, name) = (&file().hostname, policy["keyName"].as_str().unwrap());
+    let host = &file().hostname;
+    let name = policy["keyName"].as_str().unwrap();
     let key = policy[key].as_str().unwrap();
     let text = format!("HostName={host};SharedAccessKeyName={name};SharedAccessKey={key}");
     ServiceClient::new(file(), node(index), &text).unwrap()
@@ -112,10 +113,8 @@ fn connect(device: &TestDevice, policy: &Value, key: &str) -> Connect {
 async fn sessions_that_a_key_opened_are_cut_with_it_and_those_of_the_other_key_stay() {
     let _turn = POLICIES.lock().await;
     let policy = put("gateway", json!({ "rights": "DeviceConnect" })).await;
-    let (one, two) = (
-        TestDevice::create("policies-one").await,
-        TestDevice::create("policies-two").await,
-    );
+    let one = TestDevice::create("policies-one").await;
+    let two = TestDevice::create("policies-two").await;
     let mut by_primary = one.attach_with(node(0), &connect(&one, &policy, "primaryKey"));
     let mut by_secondary = two.attach_with(node(1), &connect(&two, &policy, "secondaryKey"));
 

@@ -109,9 +109,10 @@ async fn new_handshakes_see_the_new_certificate_and_connections_stay() {
     std::fs::write(&key, rcgen::KeyPair::generate().unwrap().serialize_pem()).unwrap();
     let complained = until("a complaint", SOON, async || {
         let log = cluster().node_log(node(1).id);
-        match log.contains("the certificate is not replaced; the previous one stays") {
-            true => Ok(()),
-            false => Err("nothing is told"),
+        if log.contains("the certificate is not replaced; the previous one stays") {
+            Ok(())
+        } else {
+            Err("nothing is told")
         }
     });
     complained.await.unwrap();

@@ -109,18 +109,14 @@ async fn a_device_with_a_certificate_of_an_authority_sends_over_both_transports_
 #[tokio::test]
 async fn the_npm_sdk_shows_certificates_over_amqp() {
     let id = "sdk-x509-amqp";
-    let (certificate, stranger) = (
-        TestCertificate::self_signed(id),
-        TestCertificate::self_signed(id),
-    );
+    let certificate = TestCertificate::self_signed(id);
+    let stranger = TestCertificate::self_signed(id);
     create(id, self_signed(&certificate.thumbprints()[0], None)).await;
     let partitions = owner(0).partition_count().await.unwrap();
     let partition = roost_model::partition_of(&id.parse().unwrap(), partitions).get();
     let begin = owner(0).end_of(partition).await.unwrap();
-    let (pem, other) = (
-        write(id, &certificate),
-        write(&format!("{id}-other"), &stranger),
-    );
+    let pem = write(id, &certificate);
+    let other = write(&format!("{id}-other"), &stranger);
     let host = node(1).address.to_string();
     let arguments = [
         ("host", host.as_str()),

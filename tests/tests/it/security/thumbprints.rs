@@ -13,10 +13,8 @@ const NO: [Option<u8>; 2] = [Some(NOT_AUTHORIZED); 2];
 
 #[tokio::test]
 async fn the_primary_and_the_secondary_certificate_open_the_door_at_every_node() {
-    let (first, second) = (
-        TestCertificate::self_signed("whatever"),
-        TestCertificate::self_signed("it says"),
-    );
+    let first = TestCertificate::self_signed("whatever");
+    let second = TestCertificate::self_signed("it says");
     let [_, sha256] = first.thumbprints();
     let [sha1, _] = second.thumbprints();
     let authentication = self_signed(&sha256, Some(&sha1.to_lowercase()));
@@ -124,10 +122,8 @@ async fn events_carry_how_their_sender_proved_itself() {
 
 #[tokio::test]
 async fn another_thumbprint_cuts_the_session_of_the_old_one() {
-    let (old, new) = (
-        TestCertificate::self_signed("old"),
-        TestCertificate::self_signed("new"),
-    );
+    let old = TestCertificate::self_signed("old");
+    let new = TestCertificate::self_signed("new");
     let [_, sha256] = old.thumbprints();
     let device = create("x509-changed", self_signed(&sha256, None)).await;
     let tls = old.tls(rustls::ALL_VERSIONS);

@@ -33,7 +33,8 @@ pub(crate) async fn create(identity: &str, authentication: Value) -> Identity {
 pub(crate) async fn bearer(index: usize, policy: &str) -> ServiceClient {
     let path = format!("/admin/policies/{policy}");
     let found: Value = owner(0).call(Method::GET, &path, None).await.unwrap();
-    let (host, key) = (&file().hostname, found["primaryKey"].as_str().unwrap());
+    let host = &file().hostname;
+    let key = found["primaryKey"].as_str().unwrap();
     let text = format!("HostName={host};SharedAccessKeyName={policy};SharedAccessKey={key}");
     ServiceClient::new(file(), node(index), &text).unwrap()
 }

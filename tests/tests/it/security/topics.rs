@@ -96,9 +96,10 @@ async fn every_credential_connects_as_whom_the_table_says_and_as_nobody_else() {
         for ((_, template), may) in &rows(CLIENTS) {
             let client = fill(template, caller.device);
             let (_, code) = ask(node(index % 3), &connect(&client, caller));
-            let expected = match may.contains(caller.name) {
-                true => ACCEPTED,
-                false => NOT_AUTHORIZED,
+            let expected = if may.contains(caller.name) {
+                ACCEPTED
+            } else {
+                NOT_AUTHORIZED
             };
             if code != Some(expected) {
                 wrong.push(format!("{} as {client}: {code:?}", caller.name));

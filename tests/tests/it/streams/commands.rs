@@ -55,7 +55,8 @@ async fn streams_of(target: &str) -> Vec<Value> {
 
 #[tokio::test]
 async fn connections_share_a_tunnel_and_none_holds_up_another() {
-    let (device, echo) = (TestDevice::create("tunnel-many").await, echo_server().await);
+    let device = TestDevice::create("tunnel-many").await;
+    let echo = echo_server().await;
     let mut application = device.attach(node(0));
     let options = format!("--allow echo={echo} --via {}", node(1).address);
     let _agent = Running::agent(&mut agent_of(&device, &options)).await;
@@ -63,7 +64,8 @@ async fn connections_share_a_tunnel_and_none_holds_up_another() {
     let port = tunnel.port_to("echo").await;
 
     println!("one client writes and never reads");
-    let (mut stalled, block) = (echoing(port).await, vec![7; 1 << 20]);
+    let mut stalled = echoing(port).await;
+    let block = vec![7; 1 << 20];
     let mut sent = 0;
     while timeout(Duration::from_secs(1), stalled.write_all(&block))
         .await
@@ -73,10 +75,8 @@ async fn connections_share_a_tunnel_and_none_holds_up_another() {
         assert!(sent < 200, "the tunnel reads without bound");
     }
     join_all((0..19_u8).map(async |number| {
-        let (mut socket, sent) = (
-            TcpStream::connect(port).await.unwrap(),
-            vec![number; 200_000],
-        );
+        let mut socket = TcpStream::connect(port).await.unwrap();
+        let sent = vec![number; 200_000];
         let ((mut reader, mut writer), mut echoed) = (socket.split(), Vec::new());
         let send = async {
             writer.write_all(&sent).await?;
@@ -112,10 +112,8 @@ async fn connections_share_a_tunnel_and_none_holds_up_another() {
 
 #[tokio::test]
 async fn an_aborted_download_ends_at_the_device_too() {
-    let (device, server) = (
-        TestDevice::create("tunnel-abort").await,
-        TcpListener::bind("127.0.0.1:0").await.unwrap(),
-    );
+    let device = TestDevice::create("tunnel-abort").await;
+    let server = TcpListener::bind("127.0.0.1:0").await.unwrap();
     let allow = format!("--allow file={}", server.local_addr().unwrap());
     let _agent = Running::agent(&mut agent_of(&device, &allow)).await;
     let tunnel = Running::start(&mut roost("tunnel tunnel-abort --port 0:file"));
@@ -200,13 +198,11 @@ async fn what_cannot_be_reached_is_refused_with_its_cause() {
     // Bound, so that nobody else has the port, and not listening.
     let closed = tokio::net::TcpSocket::new_v4().unwrap();
     closed.bind("127.0.0.1:0".parse().unwrap()).unwrap();
-    let (closed, echo) = (
-        closed
-            .local_addr()
-            .map(|address| (address, closed))
-            .unwrap(),
-        echo_server().await,
-    );
+    let closed = closed
+        .local_addr()
+        .map(|address| (address, closed))
+        .unwrap();
+    let echo = echo_server().await;
     let options = format!("--allow closed={},echo={echo}", closed.0);
     let agent = Running::agent(&mut agent_of(&device, &options)).await;
     assert_fails(
@@ -298,7 +294,8 @@ async fn the_stream_of_an_azure_service_goes_to_the_named_target_or_the_first() 
 async fn with_certificate(id: &str, certificate: &TestCertificate) -> ([Running; 2], TcpStream) {
     let pem = std::path::Path::new(env!("CARGO_TARGET_TMPDIR")).join(format!("{id}.pem"));
     std::fs::write(&pem, &certificate.pem).unwrap();
-    let (echo, host) = (echo_server().await, &file().hostname);
+    let echo = echo_server().await;
+    let host = &file().hostname;
     let mut agent = roost(&format!(
         "agent --allow echo={echo} --device {id} --hostname {host}"
     ));
@@ -364,7 +361,8 @@ async fn proxy() -> (SocketAddr, mpsc::Receiver<String>) {
     let (address, (seen, requests)) = (listener.local_addr().unwrap(), mpsc::channel(64));
     tokio::spawn(async move {
         while let Ok((client, _)) = listener.accept().await {
-            let (mut client, mut head) = (BufReader::new(client), String::new());
+            let mut client = BufReader::new(client);
+            let mut head = String::new();
             while !head.ends_with("\r\n\r\n") && client.read_line(&mut head).await.unwrap() > 0 {}
             seen.try_send(head).unwrap();
             let mut hub = TcpStream::connect(node(0).https_address()).await.unwrap();
@@ -377,10 +375,8 @@ async fn proxy() -> (SocketAddr, mpsc::Receiver<String>) {
 
 #[tokio::test]
 async fn both_ends_go_through_the_proxy_in_the_environment() {
-    let (device, echo) = (
-        TestDevice::create("tunnel-proxy").await,
-        echo_server().await,
-    );
+    let device = TestDevice::create("tunnel-proxy").await;
+    let echo = echo_server().await;
     let mut agent = agent_of(&device, &format!("--allow echo={echo} --via roost.local"));
     let mut tunnel = roost("tunnel tunnel-proxy --port 0:echo --via roost.local");
     let mut proxies = Vec::new();

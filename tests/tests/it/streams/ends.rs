@@ -44,7 +44,8 @@ pub(crate) fn roost(data: &Path, line: &str) -> Command {
 impl Running {
     pub(crate) fn start(command: &mut Command) -> Running {
         let piped = command.stdout(Stdio::piped()).stderr(Stdio::piped());
-        let (mut child, lines) = (piped.kill_on_drop(true).spawn().unwrap(), Arc::default());
+        let mut child = piped.kill_on_drop(true).spawn().unwrap();
+        let lines = Arc::default();
         tokio::spawn(collect(child.stdout.take().unwrap(), Arc::clone(&lines)));
         tokio::spawn(collect(child.stderr.take().unwrap(), Arc::clone(&lines)));
         Running {

@@ -87,7 +87,8 @@ async fn messages_keep_their_types_and_boundaries_wherever_the_ends_are() {
 async fn a_module_may_open_its_socket_before_it_accepts_and_just_drop_it() {
     let device = TestDevice::create("streams-module").await;
     let module = json!({"deviceId": device.id.as_str(), "moduleId": "m"});
-    let (service, path) = (owner(0), format!("/devices/{}/modules/m", device.id));
+    let service = owner(0);
+    let path = format!("/devices/{}/modules/m", device.id);
     let _: Value = service
         .call(Method::PUT, &path, Some(&module))
         .await
@@ -111,7 +112,8 @@ async fn a_module_may_open_its_socket_before_it_accepts_and_just_drop_it() {
 
 #[tokio::test]
 async fn a_request_that_fails_names_the_cause() {
-    let (service, device) = (owner(2), TestDevice::create("streams-failing").await);
+    let service = owner(2);
+    let device = TestDevice::create("streams-failing").await;
     let post = |path: &str| service.authorized(Method::POST, &format!("/twins/{path}"));
     let usual = || post("streams-failing/streams/test");
     let long = format!(
@@ -169,7 +171,8 @@ async fn a_request_that_fails_names_the_cause() {
     offer.ticket.assert_refused(&service, "was rejected").await;
 
     println!("it stays silent, and then its connection ends");
-    let (begun, request) = (Instant::now(), usual().header(RESPONSE_TIMEOUT, 1));
+    let begun = Instant::now();
+    let request = usual().header(RESPONSE_TIMEOUT, 1);
     refused("silent", request, ErrorCode::GatewayTimeout).await;
     assert!(begun.elapsed() > Duration::from_millis(700));
     online.next_offer().await;
@@ -204,7 +207,8 @@ async fn a_token_opens_its_own_side_once() {
 #[tokio::test]
 async fn garbage_and_a_stalled_reader_affect_their_own_streams_only() {
     let (_, device) = online("streams-neighbours").await;
-    let (near, far) = (owner(0), owner(1));
+    let near = owner(0);
+    let far = owner(1);
     let mut neighbour = device.stream(&near, &far).await;
 
     let [mut service, mut offender] = device.stream(&near, &far).await;
@@ -219,7 +223,8 @@ async fn garbage_and_a_stalled_reader_affect_their_own_streams_only() {
     }
 
     let [mut writer, mut stalled] = device.stream(&near, &far).await;
-    let (block, mut sent) = (Message::binary(vec![7; 65_536]), 0);
+    let block = Message::binary(vec![7; 65_536]);
+    let mut sent = 0;
     while timeout(Duration::from_secs(1), writer.send(block.clone()))
         .await
         .is_ok()
@@ -286,10 +291,8 @@ async fn a_stream_is_listed_closed_and_audited() {
 #[tokio::test(flavor = "multi_thread", worker_threads = 1)]
 async fn a_device_accepts_and_rejects_over_amqp() {
     let device = TestDevice::create("streams-amqp").await;
-    let (mut peer, address) = (
-        RawAmqp::device(node(1), &device),
-        "/devices/streams-amqp/streams",
-    );
+    let mut peer = RawAmqp::device(node(1), &device);
+    let address = "/devices/streams-amqp/streams";
     peer.attached(&frames::attach(20, Role::Receiver, address))
         .unwrap();
     peer.attached(&frames::attach(21, Role::Sender, address))

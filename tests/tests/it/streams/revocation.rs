@@ -34,7 +34,8 @@ async fn a_stream_ends_when_its_device_is_disabled_or_deleted() {
     ] {
         let (_, device) = online(id).await;
         let ends = device.stream(&owner(2), &owner(2)).await;
-        let (service, path) = (owner(0), format!("/devices/{id}"));
+        let service = owner(0);
+        let path = format!("/devices/{id}");
         let change = match id {
             "streams-disabled" => service
                 .authorized(Method::PUT, &path)
@@ -59,7 +60,8 @@ async fn a_stream_ends_with_the_key_of_its_policy() {
         .call(Method::GET, "/admin/policies/streams", None)
         .await
         .unwrap();
-    let (host, key) = (&file().hostname, policy["primaryKey"].as_str().unwrap());
+    let host = &file().hostname;
+    let key = policy["primaryKey"].as_str().unwrap();
     let text = format!("HostName={host};SharedAccessKeyName=streams;SharedAccessKey={key}");
     let service = roost_chaos::harness::ServiceClient::new(file(), node(1), &text).unwrap();
     let mut ends = device.stream(&service, &owner(2)).await;

@@ -29,13 +29,16 @@ impl Runner {
         if identities.is_empty() {
             return Ok(false);
         }
-        let (rules, moment) = (Arc::clone(&self.rules), self.moment()?);
+        let rules = Arc::clone(&self.rules);
+        let moment = self.moment()?;
         let found = self
             .leadership
             .read(move |reader| Ok((look(reader, &rules, &moment, &identities)?, identities)));
         let (findings, identities) = found.await?;
 
-        let (mut steps, mut calls, mut joining) = (Vec::new(), Vec::new(), Vec::new());
+        let mut steps = Vec::new();
+        let mut calls = Vec::new();
+        let mut joining = Vec::new();
         let mut room = self.share.room();
         for (identity, finding) in identities.into_iter().zip(findings) {
             let (known, decision) = match finding {
@@ -105,8 +108,10 @@ impl Runner {
         {
             results.push(result.map_err(|_| Refused::Unknown)?);
         }
-        let (now, has_results) = (self.leadership.now(), !results.is_empty());
-        let (mut steps, mut unfinished) = (Vec::new(), Vec::new());
+        let now = self.leadership.now();
+        let has_results = !results.is_empty();
+        let mut steps = Vec::new();
+        let mut unfinished = Vec::new();
         for (identity, record, result) in results {
             let action = self.rules.after_call(now, &record, result);
             match &action {
@@ -144,7 +149,8 @@ impl Runner {
             .transpose()
             .unwrap_or_else(|error| {
                 for step in steps.iter_mut().filter(|step| is_patch(step)) {
-                    let (state, error) = (TargetState::Failed, Some(error.clone()));
+                    let state = TargetState::Failed;
+                    let error = Some(error.clone());
                     step.action = StepAction::Set {
                         state,
                         response: None,
@@ -207,7 +213,8 @@ impl Runner {
     }
 
     fn spawn_call(&mut self, call: Call) -> Result<(), Refused> {
-        let (context, identity) = (Arc::clone(&self.leadership.context), call.identity.clone());
+        let context = Arc::clone(&self.leadership.context);
+        let identity = call.identity.clone();
         let record = self
             .leadership
             .reader()

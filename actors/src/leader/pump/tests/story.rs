@@ -135,7 +135,8 @@ impl Story {
             }
             Input::Granted(holder, sequences, depth) => {
                 let rows = sequences.map(|sequence| self.queue_row(sequence, Some(holder), false));
-                let (messages, more) = (rows.collect(), depth.is_none());
+                let messages = rows.collect();
+                let more = depth.is_none();
                 let locked = Locked { messages, more };
                 PumpEvent::Locked { locked, depth }
             }
@@ -203,9 +204,12 @@ impl Story {
             }
             PumpAction::ProposeLock { epoch, most } => format!("lock {most} for {}", epoch.0),
             PumpAction::Deliver { to, messages } => {
-                let messages = list(messages.iter().map(|message| match message.redelivered {
-                    true => format!("{} again", message.sequence),
-                    false => message.sequence.to_string(),
+                let messages = list(messages.iter().map(|message| {
+                    if message.redelivered {
+                        format!("{} again", message.sequence)
+                    } else {
+                        message.sequence.to_string()
+                    }
                 }));
                 format!("deliver {messages} to {}", to.epoch.0)
             }

@@ -55,7 +55,8 @@ impl Connection {
         match device.and_then(|device| device.methods.remove(&id)) {
             Some(reply) => reply.send(status, payload.to_vec()),
             None => {
-                let (peer, id) = (&self.peer, identity);
+                let peer = &self.peer;
+                let id = identity;
                 tracing::debug!(%peer, %id, "an answer to a method that nobody waits for");
             }
         }

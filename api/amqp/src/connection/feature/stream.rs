@@ -61,9 +61,10 @@ impl Connection {
             && let Some(at) = device.streams.iter().position(|(known, _)| *known == id)
         {
             let (_, reply) = device.streams.swap_remove(at);
-            match is_accepted {
-                true => reply.accept(None),
-                false => reply.reject(),
+            if is_accepted {
+                reply.accept(None)
+            } else {
+                reply.reject()
             }
         }
     }

@@ -14,7 +14,9 @@ impl Connection {
     /// Queues events behind the device's earlier ones, as soon as there is room in the hub's queue; they
     /// are settled when they are durable.
     pub(super) fn on_telemetry(&mut self, identity: &Identity, delivery: &Delivery, held: Held) {
-        let (link, id, settled) = (delivery.link, delivery.delivery, delivery.settled);
+        let link = delivery.link;
+        let id = delivery.delivery;
+        let settled = delivery.settled;
         let events = match self.events(delivery) {
             Ok(events) => events,
             Err(refusal) => return self.outcome(link, id, Err(refusal)),
@@ -69,7 +71,8 @@ impl Connection {
             .iter()
             .find(|event| event.size() > limits.max_message_bytes)
         {
-            let (size, limit) = (event.size(), limits.max_message_bytes);
+            let size = event.size();
+            let limit = limits.max_message_bytes;
             return Err(too_large(format!(
                 "the message has {size} bytes; at most {limit} are allowed"
             )));
@@ -88,9 +91,10 @@ impl Connection {
 async fn queue(session: &Session, events: Vec<Event>) -> Result<Vec<Receipt>, Refusal> {
     let mut receipts = Vec::with_capacity(events.len());
     for event in events {
-        let receipt = match receipts.is_empty() {
-            true => session.try_send(event).await?,
-            false => session.send(event).await?,
+        let receipt = if receipts.is_empty() {
+            session.try_send(event).await?
+        } else {
+            session.send(event).await?
         };
         receipts.push(receipt);
     }

@@ -53,7 +53,8 @@ impl Connection {
                 (id, request(&message))
             }
             Err(error) => {
-                let (peer, id) = (&self.peer, identity);
+                let peer = &self.peer;
+                let id = identity;
                 tracing::debug!(%peer, %id, %error, "a twin request cannot be read");
                 return;
             }
@@ -168,7 +169,8 @@ async fn perform(session: &Session, request: Request) -> Result<TwinResponse, Re
 }
 
 fn refused(session: &Session, refusal: &Refusal) -> TwinResponse {
-    let (id, code) = (session.identity(), refusal.code());
+    let id = session.identity();
+    let code = refusal.code();
     let tracking = Uuid::new_v4();
     tracing::info!(hub = session.hub_label(), %id, %tracking, %code, "twin request refused: {refusal}");
     session.name_refusal(refusal, &tracking.to_string());

@@ -47,7 +47,8 @@ impl Engine {
         let Some(link) = self.detach_link(channel, handle, Some(error.clone())) else {
             return;
         };
-        let (closed, error) = (true, Some(error));
+        let closed = true;
+        let error = Some(error);
         self.events.push_back(Event::Detached {
             link,
             closed,

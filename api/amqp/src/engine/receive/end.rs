@@ -14,7 +14,8 @@ impl Engine {
         report_detached_links(&session, &mut self.events);
         self.release_links(&session);
         let _ = self.output.frame(channel, &End { error: None });
-        let (session, error) = (session.id, end.error);
+        let session = session.id;
+        let error = end.error;
         self.events.push_back(Event::Ended { session, error });
     }
 
@@ -30,7 +31,8 @@ impl Engine {
         let id = session.id;
         report_detached_links(session, &mut self.events);
         self.end_session(channel, Some(error.clone()));
-        let (session, error) = (id, Some(error));
+        let session = id;
+        let error = Some(error);
         self.events.push_back(Event::Ended { session, error });
     }
 

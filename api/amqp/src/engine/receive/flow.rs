@@ -17,7 +17,8 @@ impl Engine {
             let Some(link) = session.links.get_mut(&handle) else {
                 return Err(Fault::unattached(handle));
             };
-            let (id, attached) = (link.id, link.is_attached());
+            let id = link.id;
+            let attached = link.is_attached();
             if matches!(link.state, LinkState::Detaching) {
                 return Ok(());
             }

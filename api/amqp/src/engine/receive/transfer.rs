@@ -79,7 +79,9 @@ fn assemble(
             description,
         ));
     }
-    let (more, aborted, settled) = (transfer.more, transfer.aborted, transfer.settled);
+    let more = transfer.more;
+    let aborted = transfer.aborted;
+    let settled = transfer.settled;
     let mut partial = match started {
         Some(partial) => partial,
         None => Box::new(first(link.handle, receiving, transfer)?),

@@ -72,7 +72,8 @@ mod tests {
 
     #[test]
     fn links_that_come_and_go_cost_neither_a_scan_each_nor_ever_more_memory() {
-        let (stays, mut unsettled) = (LinkId::for_test(0), Unsettled::default());
+        let stays = LinkId::for_test(0);
+        let mut unsettled = Unsettled::default();
         for id in 0..100 {
             unsettled.insert(SequenceNo(id), stays, ());
         }

@@ -72,7 +72,8 @@ fn neighbours_with_one_outcome_share_a_disposition() {
 #[test]
 fn an_outcome_goes_out_before_what_follows_it() {
     let mut client = Client::running();
-    let (request, reply) = (client.sender(0, 10), client.receiver(1, 10));
+    let request = client.sender(0, 10);
+    let reply = client.receiver(1, 10);
     client.say_with(0, &transfer(0, 0), b"x");
     let Some(Event::Delivery(delivery)) = client.poll() else {
         panic!()

@@ -11,7 +11,9 @@ fn an_idle_device_takes_a_few_kilobytes() {
         client.sender(handle, 100);
         client.receiver(handle + 1, 100);
     }
-    let (engine, session, link) = (size_of::<Engine>(), size_of::<Session>(), size_of::<Link>());
+    let engine = size_of::<Engine>();
+    let session = size_of::<Session>();
+    let link = size_of::<Link>();
     let nodes = (16 + 12 * 11) * 2 + 16 * 11;
     let total = engine + session + 8 * link + nodes;
     println!(

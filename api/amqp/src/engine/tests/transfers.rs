@@ -78,7 +78,8 @@ fn an_aborted_delivery_is_discarded() {
 #[test]
 fn deliveries_of_two_links_may_interleave() {
     let mut client = Client::running();
-    let (left, right) = (client.sender(0, 10), client.sender(1, 10));
+    let left = client.sender(0, 10);
+    let right = client.sender(1, 10);
     for more in [true, false] {
         for handle in [0, 1] {
             let mut part = transfer(handle, handle);

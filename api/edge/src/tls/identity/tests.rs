@@ -18,7 +18,8 @@ fn params(name: &str) -> CertificateParams {
 }
 
 fn issue() -> Issued {
-    let (root_key, key) = (KeyPair::generate().unwrap(), KeyPair::generate().unwrap());
+    let root_key = KeyPair::generate().unwrap();
+    let key = KeyPair::generate().unwrap();
     let mut root = params("root");
     root.is_ca = IsCa::Ca(BasicConstraints::Unconstrained);
     let issuer = Issuer::from_params(&root, &root_key);
@@ -69,7 +70,8 @@ fn files_are_read_however_they_were_saved() {
 
 #[test]
 fn the_key_of_another_certificate_is_refused_by_name() {
-    let (one, other) = (issue(), issue());
+    let one = issue();
+    let other = issue();
     let refused = load(
         one.own.pem().as_bytes(),
         other.key.serialize_pem().as_bytes(),

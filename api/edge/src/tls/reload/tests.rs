@@ -112,10 +112,8 @@ fn each_client_is_shown_the_certificate_that_it_can_read() {
     fs::write(&rsa, RSA).unwrap();
     assert!(tls.has_changed());
     tls.reload().unwrap();
-    let (for_rsa, for_ecdsa) = (
-        cipher_suite::TLS_ECDHE_RSA_WITH_AES_128_GCM_SHA256,
-        cipher_suite::TLS_ECDHE_ECDSA_WITH_AES_128_GCM_SHA256,
-    );
+    let for_rsa = cipher_suite::TLS_ECDHE_RSA_WITH_AES_128_GCM_SHA256;
+    let for_ecdsa = cipher_suite::TLS_ECDHE_ECDSA_WITH_AES_128_GCM_SHA256;
     assert_eq!(shown(&tls, vec![for_rsa]), 1);
     assert_eq!(shown(&tls, vec![for_ecdsa]), 0);
     assert_eq!(shown(&tls, vec![for_rsa, for_ecdsa]), 0);

@@ -99,9 +99,10 @@ fn name(property: SystemProperty) -> Option<&'static str> {
 
 fn pair(name: &str, value: &str, in_latin_1: bool) -> Option<(HeaderName, HeaderValue)> {
     let name = HeaderName::from_bytes(name.as_bytes()).ok()?;
-    let exact = match in_latin_1 {
-        true => value.chars().map(|one| u8::try_from(one).ok()).collect(),
-        false => Some(value.as_bytes().to_vec()),
+    let exact = if in_latin_1 {
+        value.chars().map(|one| u8::try_from(one).ok()).collect()
+    } else {
+        Some(value.as_bytes().to_vec())
     };
     let exact = exact.and_then(|bytes| HeaderValue::from_bytes(&bytes).ok());
     let encoded = || {

@@ -40,7 +40,8 @@ pub(crate) async fn list(call: Call) -> Answer {
         (status = 200, body = Vec<AddressStatus>), (status = 400, body = ErrorBody), (status = 401, body = ErrorBody),
         (status = 404, body = ErrorBody), (status = 409, body = ErrorBody), (status = 503, body = ErrorBody))))]
 pub(crate) async fn add(mut call: Call) -> Answer {
-    let (unit, ip) = (select_hub_of_path(&mut call)?, address_of_path(&call)?);
+    let unit = select_hub_of_path(&mut call)?;
+    let ip = address_of_path(&call)?;
     call.on_cluster(|cluster| async move {
         cluster
             .add_address(unit, ip)
@@ -59,7 +60,8 @@ pub(crate) async fn add(mut call: Call) -> Answer {
         (status = 204), (status = 400, body = ErrorBody), (status = 401, body = ErrorBody),
         (status = 404, body = ErrorBody), (status = 409, body = ErrorBody), (status = 503, body = ErrorBody))))]
 pub(crate) async fn remove(mut call: Call) -> Answer {
-    let (unit, ip) = (select_hub_of_path(&mut call)?, address_of_path(&call)?);
+    let unit = select_hub_of_path(&mut call)?;
+    let ip = address_of_path(&call)?;
     call.on_cluster(|cluster| async move { cluster.remove_address(unit, ip).await })
         .await??;
     respond::nothing()
@@ -76,7 +78,8 @@ pub(crate) async fn remove(mut call: Call) -> Answer {
         (status = 200, body = Vec<AddressStatus>), (status = 400, body = ErrorBody), (status = 401, body = ErrorBody),
         (status = 404, body = ErrorBody), (status = 409, body = ErrorBody), (status = 503, body = ErrorBody))))]
 pub(crate) async fn relocate(mut call: Call) -> Answer {
-    let (unit, ip) = (select_hub_of_path(&mut call)?, address_of_path(&call)?);
+    let unit = select_hub_of_path(&mut call)?;
+    let ip = address_of_path(&call)?;
     let to = call.json::<AddressMove>().await?.to.map(NodeId);
     if let Some(to) = to {
         Record::set_details(&call.request, &format!("to={to}"));

@@ -61,10 +61,8 @@ pub(crate) async fn begin(mut call: Call) -> Answer {
             "a move needs `to`, the list of the hub's future nodes",
         ));
     }
-    let (to, rate) = (
-        node_set(request.to),
-        request.rate.unwrap_or(DEFAULT_MOVE_RATE),
-    );
+    let to = node_set(request.to);
+    let rate = request.rate.unwrap_or(DEFAULT_MOVE_RATE);
     if rate < MIN_RATE {
         return Err(ApiError::invalid(format!(
             "rate must be at least {MIN_RATE} bytes per second"
@@ -79,9 +77,10 @@ pub(crate) async fn begin(mut call: Call) -> Answer {
             .borrow()
             .move_of(unit)
             .is_some_and(|moving| moving.to == to);
-        match is_same_move && has_rate {
-            true => cluster.set_move_rate(unit, rate).await,
-            false => cluster.begin_move(unit, to, rate).await,
+        if is_same_move && has_rate {
+            cluster.set_move_rate(unit, rate).await
+        } else {
+            cluster.begin_move(unit, to, rate).await
         }
     })
     .await??;

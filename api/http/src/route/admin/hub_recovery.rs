@@ -47,7 +47,8 @@ const READ_AHEAD: usize = 16;
 pub(crate) async fn restore(mut call: Call) -> Answer {
     let options = restore_options(&call.query)?;
     body::refuse_compressed(&call.request)?;
-    let (admin, payload) = (call.admin()?, call.take_payload()?);
+    let admin = call.admin()?;
+    let payload = call.take_payload()?;
     let (chunks, backup) = mpsc::channel(READ_AHEAD);
     let mut restoring = admin.restore(backup, options);
     let restored = tokio::select! {

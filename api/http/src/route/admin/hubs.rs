@@ -78,7 +78,8 @@ pub(crate) async fn create(mut call: Call) -> Answer {
         (status = 503, body = ErrorBody))))]
 pub(crate) async fn delete(mut call: Call) -> Answer {
     let id = select_hub_of_path(&mut call)?;
-    let (given, name) = (call.params.get("name"), call.edge().hub());
+    let given = call.params.get("name");
+    let name = call.edge().hub();
     if !name.matches(given) {
         let text = format!("{given} is an alias of the hub {name}; a hub is deleted by its name");
         return Err(ApiError::invalid(text));

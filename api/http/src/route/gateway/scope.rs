@@ -120,7 +120,8 @@ fn device_id(field: &str, text: &str) -> Result<DeviceId, ApiError> {
 /// Reads a page of a gateway's children. The first page also has the gateway and its modules. A disabled gateway is
 /// reported without children rather than refused, which would abort the caller's refresh of all its scopes.
 async fn page(call: &Call, gateway: &DeviceId, after: Option<DeviceId>) -> Result<Scope, ApiError> {
-    let (hub, mut scope) = (call.hub(), Scope::default());
+    let hub = call.hub();
+    let mut scope = Scope::default();
     let own = Identity::device(gateway.clone());
     let device = hub.identity(&own).await?;
     if after.is_none() {

@@ -215,7 +215,9 @@ fn duration(given: Option<Value>) -> Result<Option<Duration>, ApiError> {
 impl From<JobView> for JobDocument {
     fn from(JobView { job, spec }: JobView) -> Self {
         let raw = |text: String| RawValue::from_string(text).ok();
-        let (mut query_condition, mut device_ids, mut retry_of) = (None, None, None);
+        let mut query_condition = None;
+        let mut device_ids = None;
+        let mut retry_of = None;
         match spec.targets {
             JobTargets::Condition(text) => query_condition = Some(text),
             JobTargets::Devices(ids) => {
@@ -223,7 +225,8 @@ impl From<JobView> for JobDocument {
             }
             JobTargets::FailedOf(id) => retry_of = Some(id.to_string()),
         }
-        let (mut update_twin, mut cloud_to_device_method) = (None, None);
+        let mut update_twin = None;
+        let mut cloud_to_device_method = None;
         match spec.action {
             JobAction::UpdateTwin { tags, desired } => {
                 let properties = Some(JobTwinProperties {

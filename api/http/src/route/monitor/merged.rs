@@ -109,7 +109,8 @@ fn position_event(position: &StreamPosition) -> String {
 }
 
 fn error_event(caller: &Caller, error: &ApiError) -> String {
-    let (hub, tracking) = (caller.hub_label(), error.tracking().id());
+    let hub = caller.hub_label();
+    let tracking = error.tracking().id();
     if error.code().status().is_server_error() {
         tracing::warn!(hub, tracking, reason = %error, "merged stream ended");
     } else {

@@ -89,7 +89,8 @@ pub(crate) async fn list(call: Call) -> Answer {
 }
 
 async fn read_page(mut scan: RetainedScan, max: usize) -> Result<Page, ApiError> {
-    let (mut page, mut bytes) = (Page::default(), 0);
+    let mut page = Page::default();
+    let mut bytes = 0;
     while let Some(message) = scan.next().await? {
         if page.value.len() == max || bytes >= PAGE_BYTES {
             page.next = page.value.last().map(|last| last.topic.clone());

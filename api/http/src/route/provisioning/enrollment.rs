@@ -96,10 +96,8 @@ pub(crate) async fn attestation(call: Call) -> Answer {
 
 pub(super) async fn serve_query(mut call: Call, kind: EnrollmentKind) -> Answer {
     let (continuation, size) = paging(&call)?;
-    let (query, with_keys) = (
-        query_text(&mut call).await?,
-        call.query.flag("includeKeys")?,
-    );
+    let query = query_text(&mut call).await?;
+    let with_keys = call.query.flag("includeKeys")?;
     let found = service(&call)
         .enrollments(kind, &query, continuation.as_deref(), size, with_keys)
         .await?;
@@ -169,7 +167,8 @@ fn requested_items(operation: &BulkEnrollmentOperation, kind: EnrollmentKind) ->
 
 pub(super) async fn serve_put(mut call: Call, kind: EnrollmentKind) -> Answer {
     let document: Enrollment = call.json().await?;
-    let (id, precondition) = (call.params.get("id"), precondition(&call));
+    let id = call.params.get("id");
+    let precondition = precondition(&call);
     tagged(
         &service(&call)
             .put_enrollment(kind, id, document, precondition)

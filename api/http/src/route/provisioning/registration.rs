@@ -70,7 +70,8 @@ pub(crate) async fn query(mut call: Call) -> Answer {
         (status = 200, body = RegistrationPage), (status = 400, body = ErrorBody), (status = 401, body = ErrorBody),
         (status = 503, body = ErrorBody))))]
 pub(crate) async fn list(call: Call) -> Answer {
-    let (group, after) = (call.query.get("group")?, call.query.get("after")?);
+    let group = call.query.get("group")?;
+    let after = call.query.get("after")?;
     let max = call.query.number("max", 1..=MAX_PAGE.into(), 100)?;
     let found = service(&call)
         .registrations(group, after, max as usize)

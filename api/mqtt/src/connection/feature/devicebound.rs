@@ -31,7 +31,8 @@ pub(super) async fn deliver(connection: &Rc<Connection>, message: ReceivedMessag
     if connection.features.messages.knows(message.lock) {
         return;
     }
-    let (id, lock) = (connection.identity(), message.lock);
+    let id = connection.identity();
+    let lock = message.lock;
     let Some(topic) = topic::topic(id, &message) else {
         let peer = &connection.peer;
         let hub = connection.session.hub_label();
@@ -78,7 +79,8 @@ async fn send_at_least_once(
     match connection.send(packet, body) {
         Ok(()) => connection.worker.metrics.delivered(true),
         Err(error) => {
-            let (peer, id) = (&connection.peer, connection.identity());
+            let peer = &connection.peer;
+            let id = connection.identity();
             let hub = connection.session.hub_label();
             tracing::warn!(hub, %peer, %id, lock = %message.lock, %error, "a message was not sent");
         }

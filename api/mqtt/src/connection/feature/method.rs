@@ -48,9 +48,10 @@ pub(super) async fn invoke(connection: &Connection, request: MethodRequest) {
     let topic = topic(&request.name, rid);
     let packet = connection.sink.publish(ByteString::from(topic));
     // The Node.js SDK parses every body as JSON and responds to an empty one with 400.
-    let payload = match request.payload.is_empty() && connection.is_node_sdk {
-        true => Bytes::from_static(b"null"),
-        false => Bytes::copy_from_slice(&request.payload),
+    let payload = if request.payload.is_empty() && connection.is_node_sdk {
+        Bytes::from_static(b"null")
+    } else {
+        Bytes::copy_from_slice(&request.payload)
     };
     // Fails only if the connection is gone, which drops the pending replies too.
     let _ = packet.send_at_most_once(payload).await;
@@ -82,7 +83,8 @@ pub(super) async fn on_answer(
     match reply {
         Some(reply) => reply.send(topic.status, payload.to_vec()),
         None => {
-            let (peer, id) = (&connection.peer, connection.identity());
+            let peer = &connection.peer;
+            let id = connection.identity();
             let hub = connection.session.hub_label();
             tracing::debug!(hub, %peer, %id, "an answer to a method that nobody waits for");
         }

@@ -44,7 +44,8 @@ struct Answer {
 }
 
 pub(super) async fn offer(connection: &Connection, offer: StreamOffer) {
-    let (id, url) = (offer.path.stream, offer.path.url(connection.session.host()));
+    let id = offer.path.stream;
+    let url = offer.path.url(connection.session.host());
     let [name, url] = [&offer.name, &url].map(|text| utf8_percent_encode(text, RESERVED));
     let token = offer.token;
     let mut topic = format!("$iothub/streams/POST/{name}/?$rid={id}&$url={url}&$auth={token}");
@@ -72,9 +73,10 @@ pub(super) async fn on_answer(
     if let Some(answer) = parse_answer(topic)
         && let Some(reply) = connection.features.streams.take(answer.id)
     {
-        match answer.is_accepted {
-            true => reply.accept(answer.multiplex),
-            false => reply.reject(),
+        if answer.is_accepted {
+            reply.accept(answer.multiplex)
+        } else {
+            reply.reject()
         }
     }
     packet.read_all().await?;

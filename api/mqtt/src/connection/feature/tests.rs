@@ -164,7 +164,8 @@ fn request_ids_of_twin_requests_are_kept_as_they_are() {
         "$iothub/twin/PATCH/properties/reported/?$rid=7&$version=3",
         &id,
     );
-    let (rid, version) = ("7".into(), Some("3".into()));
+    let rid = "7".into();
+    let version = Some("3".into());
     assert_eq!(
         patch,
         Some(InboundTopic::Twin(TwinRequest::Report { rid, version }))

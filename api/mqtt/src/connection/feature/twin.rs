@@ -153,7 +153,8 @@ impl TwinResponse {
     }
 
     fn refused(connection: &Connection, rid: &str, refusal: &Refusal) -> Self {
-        let (peer, id) = (&connection.peer, connection.identity());
+        let peer = &connection.peer;
+        let id = connection.identity();
         let hub = connection.session.hub_label();
         let tracking = Uuid::new_v4();
         tracing::info!(hub, %peer, %id, %tracking, code = %refusal.code(), "twin request refused: {refusal}");

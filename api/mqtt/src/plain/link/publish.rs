@@ -33,11 +33,9 @@ enum Outcome {
 impl Link {
     pub(super) async fn on_publish(&mut self, mut inbound: Box<Inbound>) -> Result<(), Ending> {
         self.resolve_alias(&mut inbound)?;
-        let (packet_id, qos, bytes) = (
-            inbound.packet_id,
-            inbound.publish.qos,
-            inbound.payload_bytes,
-        );
+        let packet_id = inbound.packet_id;
+        let qos = inbound.publish.qos;
+        let bytes = inbound.payload_bytes;
         let limit = self.codec.max_message_bytes();
         let outcome = if qos == 2 && packet_id.is_some_and(|id| !self.unreleased.insert(id)) {
             Outcome::Repeated

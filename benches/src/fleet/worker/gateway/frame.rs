@@ -34,10 +34,8 @@ pub(super) fn take(input: &mut BytesMut) -> anyhow::Result<Option<Frame>> {
             input.advance(HEADER);
             continue;
         }
-        let (size, offset) = (
-            u32::from_be_bytes([s0, s1, s2, s3]) as usize,
-            usize::from(offset) * 4,
-        );
+        let size = u32::from_be_bytes([s0, s1, s2, s3]) as usize;
+        let offset = usize::from(offset) * 4;
         ensure!(
             (HEADER..=size).contains(&offset),
             "the node has sent no frame"

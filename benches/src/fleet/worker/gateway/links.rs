@@ -131,7 +131,8 @@ impl<'c, 'a> Links<'c, 'a> {
     /// Sends a message of the next device, if that is attached and has credit.
     pub(super) fn send(&mut self, offer: Offer) {
         self.turn = (self.turn + 1) % self.devices.len();
-        let (device, message) = (self.turn, self.message.clone());
+        let device = self.turn;
+        let message = self.message.clone();
         if self.devices[device].is_attached
             && self.output.len() < MAX_OUTPUT
             && let Some(delivery) = self.transfer(device, TELEMETRY, &message)
@@ -144,10 +145,8 @@ impl<'c, 'a> Links<'c, 'a> {
 
     /// The id of the delivery; none without credit or room in the session's window.
     fn transfer(&mut self, device: usize, kind: u32, message: &[u8]) -> Option<u32> {
-        let (link, delivery) = (
-            &mut self.devices[device].links[kind as usize],
-            self.next_delivery,
-        );
+        let link = &mut self.devices[device].links[kind as usize];
+        let delivery = self.next_delivery;
         if link.sent >= link.credit_end || delivery >= self.window_end {
             return None;
         }

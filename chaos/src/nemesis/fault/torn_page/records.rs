@@ -18,7 +18,9 @@ const POLYNOMIAL: u32 = 0x82f6_3b78;
 
 /// The bytes of each write, headers included, in their order. What is not whole is left out.
 pub(super) fn writes(file: &[u8]) -> Vec<Range<usize>> {
-    let (mut writes, mut begin, mut at) = (Vec::new(), None, 0);
+    let mut writes = Vec::new();
+    let mut begin = None;
+    let mut at = 0;
     loop {
         let rest = BLOCK - at % BLOCK;
         if rest < HEADER {
@@ -44,7 +46,8 @@ pub(super) fn writes(file: &[u8]) -> Vec<Range<usize>> {
 
 /// A write of `length` bytes as it stands behind `at` other bytes.
 pub(super) fn write_at(at: usize, mut length: usize) -> Vec<u8> {
-    let (mut bytes, mut is_first) = (Vec::new(), true);
+    let mut bytes = Vec::new();
+    let mut is_first = true;
     loop {
         let rest = BLOCK - (at + bytes.len()) % BLOCK;
         if rest < HEADER {
@@ -97,7 +100,8 @@ mod tests {
 
     #[test]
     fn writes_are_found_where_they_were_put() {
-        let (mut file, mut expected) = (Vec::new(), Vec::new());
+        let mut file = Vec::new();
+        let mut expected = Vec::new();
         // The third one leaves five bytes in its block, the last one crosses two borders.
         for length in [10, 0, BLOCK - 3 * HEADER - 15, 100, 2 * BLOCK] {
             let begin = file.len();

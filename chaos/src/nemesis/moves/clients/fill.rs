@@ -34,10 +34,8 @@ pub(super) async fn store_events(
     devices: &[DeviceCredential],
     bytes: u64,
 ) -> anyhow::Result<Vec<u64>> {
-    let (trust, each) = (
-        site.fleet.trust()?,
-        bytes as usize / EVENT_BYTES / devices.len(),
-    );
+    let trust = site.fleet.trust()?;
+    let each = bytes as usize / EVENT_BYTES / devices.len();
     let send = async |device: &DeviceCredential| {
         let client =
             Client::connect(trust.options(site.fleet.mqtt_address(site.home[0]), device)).await?;

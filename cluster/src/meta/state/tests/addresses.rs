@@ -21,7 +21,8 @@ fn an_ipv4_address_is_an_alias_for_as_long_as_the_hub_has_it() {
     let configuration = Box::new(state.units[&HUB].settings.configuration.clone());
     state.try_apply(add(HUB, "10.0.0.61", 1)).unwrap();
     assert_eq!(state.hub_named("10.0.0.61:8883"), Some(HUB));
-    let (unit, read) = (HUB, state.units[&HUB].settings.etag);
+    let unit = HUB;
+    let read = state.units[&HUB].settings.etag;
     let dropped = state.try_apply(MetaCommand::Configure {
         unit,
         configuration,
@@ -119,7 +120,9 @@ fn best_holder_prefers_home_nodes_then_few_addresses_then_the_current_holder() {
 fn homes_moves_and_addresses_are_stored() {
     let mut state = with_spare_nodes();
     state.try_apply(add(HUB, "fd00::61", 1)).unwrap();
-    let (unit, to, rate) = (HUB, nodes(&[4, 5, 6]), 7);
+    let unit = HUB;
+    let to = nodes(&[4, 5, 6]);
+    let rate = 7;
     state
         .try_apply(MetaCommand::Placement(PlacementCommand::BeginMove {
             unit,

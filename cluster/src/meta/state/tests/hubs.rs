@@ -50,7 +50,8 @@ fn a_name_or_alias_belongs_to_one_hub() {
 
 #[test]
 fn a_creation_that_is_proposed_twice_makes_one_hub() {
-    let (mut state, command) = (with_hubs(&[1]), create("b.local", 4));
+    let mut state = with_hubs(&[1]);
+    let command = create("b.local", 4);
     assert_eq!(state.apply(command.clone()), state.apply(command));
     assert_eq!(state.units.len(), 2);
 }
@@ -110,7 +111,8 @@ fn small_hubs_are_spread_over_all_nodes() {
         state.placements().filter(holds).count()
     };
     assert_eq!([1, 2, 3].map(|node| count(&state, node, 1)), [4; 3]);
-    let (node, address) = (NodeId(4), "node4:7600".to_owned());
+    let node = NodeId(4);
+    let address = "node4:7600".to_owned();
     state
         .try_apply(MetaCommand::Join { node, address })
         .unwrap();
@@ -138,7 +140,8 @@ fn hubs_are_stored_at_their_level_and_proposed_at_no_lower_one() {
 
 #[test]
 fn a_hub_is_created_only_where_each_partition_has_a_majority() {
-    let (state, mut unit) = (with_hubs(&[1]), new_unit("b.local", 4));
+    let state = with_hubs(&[1]);
+    let mut unit = new_unit("b.local", 4);
     let is_up = |node| node != NodeId(2);
     assert_eq!(
         state.check_majorities(&unit, &BTreeSet::new(), is_up),

@@ -5,7 +5,8 @@ use crate::meta::{MovePhase, PlacementCommand};
 const HUB: UnitId = UnitId(1);
 
 fn begin(unit: UnitId, to: &[u64]) -> MetaCommand {
-    let (to, rate) = (nodes(to), 1);
+    let to = nodes(to);
+    let rate = 1;
     MetaCommand::Placement(PlacementCommand::BeginMove { unit, to, rate })
 }
 
@@ -27,11 +28,9 @@ fn first_partition(state: &MetaState) -> [BTreeSet<NodeId>; 2] {
 #[test]
 fn a_move_copies_before_it_switches_and_drops_last() {
     let mut state = with_spare_nodes();
-    let (old, new, all) = (
-        nodes(&[1, 2, 3]),
-        nodes(&[4, 5, 6]),
-        nodes(&[1, 2, 3, 4, 5, 6]),
-    );
+    let old = nodes(&[1, 2, 3]);
+    let new = nodes(&[4, 5, 6]);
+    let all = nodes(&[1, 2, 3, 4, 5, 6]);
     let neighbour = state.units[&UnitId(0)].clone();
     state.try_apply(begin(HUB, &[4, 5, 6])).unwrap();
     assert_eq!(first_partition(&state), [old, all.clone()]);
@@ -102,7 +101,9 @@ fn an_invalid_move_is_refused_and_changes_nothing() {
 fn a_new_node_that_is_removed_during_the_copy_gets_a_stand_in() {
     let mut state = with_spare_nodes();
     state.try_apply(begin(HUB, &[4, 5, 6])).unwrap();
-    let (node, after, early) = (NodeId(6), 0, end_phase(&state));
+    let node = NodeId(6);
+    let after = 0;
+    let early = end_phase(&state);
     state
         .try_apply(MetaCommand::Remove { node, after })
         .unwrap();

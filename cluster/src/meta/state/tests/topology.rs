@@ -74,7 +74,9 @@ fn a_joining_node_gets_replicas_when_its_zone_is_known_and_a_removal_keeps_the_s
 #[test]
 fn a_move_spreads_over_the_zones_of_its_target() {
     let mut state = in_zones(&SIX, 8);
-    let (unit, to, rate) = (UnitId(0), nodes(&[1, 2, 3, 5]), 1);
+    let unit = UnitId(0);
+    let to = nodes(&[1, 2, 3, 5]);
+    let rate = 1;
     let begin = MetaCommand::Placement(PlacementCommand::BeginMove { unit, to, rate });
     state.try_apply(begin).unwrap();
     let learners = |state: &MetaState| state.moving.clone().unwrap().learners;

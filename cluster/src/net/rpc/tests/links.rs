@@ -129,10 +129,8 @@ async fn a_node_that_leaves_the_address_book_is_down() {
 #[tokio::test]
 async fn a_node_is_looked_for_at_each_of_its_addresses() {
     let net = MemoryNetwork::new();
-    let (a, _b) = (
-        memory_node(&net, A, options()),
-        memory_node(&net, B, options()),
-    );
+    let a = memory_node(&net, A, options());
+    let _b = memory_node(&net, B, options());
     let book = [(B, vec!["former".into(), address(B)])];
     a.network.set_peers(BTreeMap::from(book));
     until_up(&a.network, B).await;

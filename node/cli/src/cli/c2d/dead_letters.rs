@@ -58,7 +58,8 @@ impl DeadLettersArgs {
 
     async fn list(&self, client: &ServiceClient) -> anyhow::Result<()> {
         let mut table = Table::new(["number", "reason", "dead-lettered", "sent", "id", "body"]);
-        let (mut after, mut count) = (None, 0);
+        let mut after = None;
+        let mut count = 0;
         loop {
             let page = client.messages(&self.device, "deadletters", after).await?;
             after = show::last_sequence(&page);

@@ -29,7 +29,8 @@ pub(super) struct FeedbackArgs {
 impl FeedbackArgs {
     pub(super) async fn execute(self) -> anyhow::Result<()> {
         let client = ServiceClient::new(&self.target.resolve()?)?;
-        let (began, mut count) = (Instant::now(), 0);
+        let began = Instant::now();
+        let mut count = 0;
         loop {
             if let Some(batch) = client.receive_feedback().await? {
                 for record in &batch.records {
@@ -64,7 +65,8 @@ impl FeedbackArgs {
         } else {
             paint.bad(status)
         };
-        let (at, id) = (one_line(&at), one_line(&id));
+        let at = one_line(&at);
+        let id = one_line(&id);
         say!("{at}  {status}  {}  {id}", paint.name(device));
         Ok(())
     }

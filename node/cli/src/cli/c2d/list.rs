@@ -27,7 +27,8 @@ impl ListArgs {
     pub(super) async fn execute(self) -> anyhow::Result<()> {
         let client = ServiceClient::new(&self.target.resolve()?)?;
         let mut table = Table::new(["number", "sent", "expires", "abandoned", "id", "body"]);
-        let (mut after, mut count) = (None, 0);
+        let mut after = None;
+        let mut count = 0;
         loop {
             let page = client.messages(&self.device, "queue", after).await?;
             after = show::last_sequence(&page);

@@ -51,9 +51,10 @@ impl KeyArgs {
             "the new key is in force, and `roost policy recover --cluster` on a node prints it",
         )?;
         let done = Paint::stderr().good(if exists { "replaced" } else { "made" });
-        let usage = match target.is_development {
-            true => "find it in the development cluster",
-            false => "need it as their --connection-string",
+        let usage = if target.is_development {
+            "find it in the development cluster"
+        } else {
+            "need it as their --connection-string"
         };
         eprintln!(
             "{done} the cluster key; `roost cluster` and `roost hub create|list|delete` {usage}"

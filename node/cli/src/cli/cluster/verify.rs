@@ -134,9 +134,10 @@ fn verdict(checksums: &ReplicaChecksums) -> Result<String, String> {
     }
     let alike: Vec<String> = by_checksum.into_values().flatten().collect();
     let alike = format!("the same at nodes {}, entry {entry}", alike.join(", "));
-    match silent.is_empty() {
-        true => Ok(alike),
-        false => Err(format!("{alike}; no answer from {}", silent.join(", "))),
+    if silent.is_empty() {
+        Ok(alike)
+    } else {
+        Err(format!("{alike}; no answer from {}", silent.join(", ")))
     }
 }
 

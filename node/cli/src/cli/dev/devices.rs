@@ -62,7 +62,8 @@ async fn import(path: &Path, text: String, manifest: &Manifest) -> anyhow::Resul
     // Write no error file: the error below lists the causes, and the folder may be read-only.
     let import = Import::of_lines(client, text.into_bytes(), path, Path::new("/dev/null"))?;
     let imported = import.run().await?;
-    let (failed, all) = (imported.failed + imported.unlisted, imported.all);
+    let failed = imported.failed + imported.unlisted;
+    let all = imported.all;
     ensure!(
         failed == 0,
         "the hub refused {failed} of {all}{}",

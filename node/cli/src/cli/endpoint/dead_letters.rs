@@ -62,7 +62,8 @@ impl ListArgs {
     pub(super) async fn execute(self) -> anyhow::Result<()> {
         let client = ServiceClient::new(&self.target.resolve()?)?;
         let path = ["admin", "routing", "endpoints", &self.name, "deadLetters"];
-        let (mut pages, mut next) = (Vec::new(), Some("0-0".to_owned()));
+        let mut pages = Vec::new();
+        let mut next = Some("0-0".to_owned());
         while let Some(from) = next {
             let page: Received<EndpointDeadLetters> =
                 client.get(&path, &[("from", &from)]).await?.json().await?;
@@ -93,10 +94,8 @@ impl ResendArgs {
                 self.event.as_deref(),
             )
             .await?;
-        let (which, name) = (
-            self.event.as_deref().unwrap_or("all dead letters"),
-            &self.name,
-        );
+        let which = self.event.as_deref().unwrap_or("all dead letters");
+        let name = &self.name;
         say!(
             "{} {which}; `roost endpoint dead-letters {name}` shows what is left",
             Paint::stdout().good("resending")

@@ -181,7 +181,8 @@ fn print_dead_letters(endpoint: &EndpointHealth) {
         table.row([one.event.clone(), one.time.clone(), one.reason.clone()]);
     }
     tell!("\n{table}");
-    let (name, event) = (one_line(&endpoint.endpoint_id), one_line(&last.event));
+    let name = one_line(&endpoint.endpoint_id);
+    let event = one_line(&last.event);
     say!(
         "\nThey are still in the stream: roost route test --event {event}\n\
          All of them: roost endpoint dead-letters {name}, roost endpoint resend {name}"

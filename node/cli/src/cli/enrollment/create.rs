@@ -95,7 +95,8 @@ impl CreateArgs {
         if let Some(at) = self.authority.iter().position(is_path) {
             self.common.target.ca = Some(self.authority.remove(at).into());
         }
-        let (id, path) = (tidy(&self.id), enrollments_path(self.group));
+        let id = tidy(&self.id);
+        let path = enrollments_path(self.group);
         let documents = Some(vec![self.document(id)?]);
         let operation = api::BulkEnrollmentOperation {
             mode: Some("create".to_owned()),
@@ -159,7 +160,8 @@ impl CreateArgs {
     }
 
     fn attestation(&self) -> anyhow::Result<api::Attestation> {
-        let (files, names) = (&self.certificate, &self.authority);
+        let files = &self.certificate;
+        let names = &self.authority;
         ensure!(
             files.len() <= 2 && names.len() <= 2,
             "--certificate and --ca can be given twice at most"
@@ -186,9 +188,10 @@ impl CreateArgs {
                 primary: read(0)?,
                 secondary: read(1)?,
             });
-            match self.group {
-                true => x509.signing_certificates = pair,
-                false => x509.client_certificates = pair,
+            if self.group {
+                x509.signing_certificates = pair
+            } else {
+                x509.client_certificates = pair
             }
         } else {
             let read = |option, given: &Option<String>| {

@@ -40,7 +40,8 @@ pub(super) struct GetArgs {
 impl GetArgs {
     pub(super) async fn execute(self) -> anyhow::Result<()> {
         let client = ServiceClient::new(&self.target.resolve()?)?;
-        let (name, path) = (&self.name, destination(&self.name, self.file)?);
+        let name = &self.name;
+        let path = destination(&self.name, self.file)?;
         let cannot_write = |error: io::Error| FileError::new("write", &path, error);
         let target = files::target(&path).map_err(cannot_write)?;
         let response = client.read_file(name, None).await;
@@ -100,7 +101,9 @@ async fn copy(
     let etag = etag
         .context("the hub has not stated the file's version")?
         .to_owned();
-    let (bar, mut written, mut progressed) = (Bar::bytes(Some(size)), 0, Instant::now());
+    let bar = Bar::bytes(Some(size));
+    let mut written = 0;
+    let mut progressed = Instant::now();
     while written < size {
         if let Ok(Ok(Some(bytes))) = timeout(IDLE_TIMEOUT, response.chunk()).await {
             output.write_all(&bytes).map_err(cannot_write)?;

@@ -89,10 +89,8 @@ impl PutArgs {
         if self.json {
             say!("{}", json(&stored)?);
         } else {
-            let (paint, sha256) = (
-                Paint::stdout(),
-                one_line(stored.sha256.as_deref().unwrap_or_default()),
-            );
+            let paint = Paint::stdout();
+            let sha256 = one_line(stored.sha256.as_deref().unwrap_or_default());
             say!(
                 "{} {} ({}, SHA-256 {sha256})",
                 paint.good("stored"),
@@ -124,11 +122,9 @@ fn send_chunks(
     length: Option<u64>,
     chunks: &mpsc::Sender<io::Result<Bytes>>,
 ) -> io::Result<()> {
-    let (mut input, bar, mut sent) = (
-        input.take(length.unwrap_or(u64::MAX)),
-        Bar::bytes(length),
-        0,
-    );
+    let mut input = input.take(length.unwrap_or(u64::MAX));
+    let bar = Bar::bytes(length);
+    let mut sent = 0;
     loop {
         let mut chunk = Vec::with_capacity(CHUNK_BYTES as usize);
         if let Err(error) = (&mut input).take(CHUNK_BYTES).read_to_end(&mut chunk) {

@@ -45,10 +45,8 @@ impl StatusArgs {
 
 fn print(status: &FileStatus) {
     say!("files          {}", status.files);
-    let (used, limit) = (
-        HumanBytes(status.local_bytes),
-        HumanBytes(status.max_local_bytes),
-    );
+    let used = HumanBytes(status.local_bytes);
+    let limit = HumanBytes(status.max_local_bytes);
     say!("on the nodes   {used} of {limit}");
     say!("open uploads   {}", status.open_uploads);
     say!("notifications  {}", status.notifications);

@@ -29,7 +29,9 @@ pub(super) struct WatchArgs {
 impl WatchArgs {
     pub(super) async fn execute(self) -> anyhow::Result<()> {
         let client = ServiceClient::new(&self.target.resolve()?)?;
-        let (mut printed, mut has_reached_hub, mut is_failing) = (0, false, false);
+        let mut printed = 0;
+        let mut has_reached_hub = false;
+        let mut is_failing = false;
         while self.count.is_none_or(|count| printed < count) {
             match client.receive_file_notification().await {
                 Ok(Some((lock, notification))) => {

@@ -114,10 +114,8 @@ impl AddressArgs {
 
 impl OneArgs {
     async fn add(self) -> anyhow::Result<()> {
-        let (client, ip) = (
-            ServiceClient::new(&self.target.resolve_cluster()?)?,
-            self.address.to_string(),
-        );
+        let client = ServiceClient::new(&self.target.resolve_cluster()?)?;
+        let ip = self.address.to_string();
         let path = ["admin", "hubs", self.name.as_str(), "addresses", &ip];
         let answer = client.send_bytes(Method::PUT, &path, Vec::new()).await?;
         self.report_holder("added", answer.json().await?)?;
@@ -129,10 +127,8 @@ impl OneArgs {
     }
 
     async fn remove(self) -> anyhow::Result<()> {
-        let (client, ip) = (
-            ServiceClient::new(&self.target.resolve_cluster()?)?,
-            self.address.to_string(),
-        );
+        let client = ServiceClient::new(&self.target.resolve_cluster()?)?;
+        let ip = self.address.to_string();
         client
             .delete(&["admin", "hubs", self.name.as_str(), "addresses", &ip])
             .await?;
@@ -145,10 +141,8 @@ impl OneArgs {
     }
 
     async fn relocate(self, to: Option<u64>) -> anyhow::Result<()> {
-        let (client, ip) = (
-            ServiceClient::new(&self.target.resolve_cluster()?)?,
-            self.address.to_string(),
-        );
+        let client = ServiceClient::new(&self.target.resolve_cluster()?)?;
+        let ip = self.address.to_string();
         let path = [
             "admin",
             "hubs",
@@ -185,10 +179,11 @@ impl OneArgs {
 
 /// Adds a hint to a transient error: moving the address that the command uses closes its own connection.
 fn with_advice(error: ServiceError) -> anyhow::Error {
-    match error.is_transient() {
-        true => anyhow::Error::from(error)
-            .context("the address may have moved: see `roost hub address list`"),
-        false => error.into(),
+    if error.is_transient() {
+        anyhow::Error::from(error)
+            .context("the address may have moved: see `roost hub address list`")
+    } else {
+        error.into()
     }
 }
 

@@ -48,9 +48,10 @@ impl CeilingArgs {
                 .map(|(setting, text)| (setting, ceiling(text)))
                 .collect(),
         );
-        let answer = match changes.0.is_empty() {
-            true => client.get(&path, &[]).await?,
-            false => client.send_json(Method::PATCH, &path, &changes).await?,
+        let answer = if changes.0.is_empty() {
+            client.get(&path, &[]).await?
+        } else {
+            client.send_json(Method::PATCH, &path, &changes).await?
         };
         let ceilings: Received<Ceilings> = answer.json().await?;
         if self.json {

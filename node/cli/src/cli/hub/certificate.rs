@@ -70,9 +70,10 @@ impl ShowArgs {
     async fn execute(self) -> anyhow::Result<()> {
         let client = ServiceClient::new(&self.target.resolve()?)?;
         let summary: Received<HubCertificate> = client.get(&PATH, &[]).await?.json().await?;
-        match self.json {
-            true => say!("{}", pretty_json(&summary)?),
-            false => print(&summary),
+        if self.json {
+            say!("{}", pretty_json(&summary)?)
+        } else {
+            print(&summary)
         }
         Ok(())
     }
@@ -81,7 +82,8 @@ impl ShowArgs {
 impl SetArgs {
     async fn execute(self) -> anyhow::Result<()> {
         let client = ServiceClient::new(&self.target.resolve()?)?;
-        let (certificate, key) = (files::read(&self.certificate)?, files::read(&self.key)?);
+        let certificate = files::read(&self.certificate)?;
+        let key = files::read(&self.key)?;
         let body = NewHubCertificate {
             certificate: Some(certificate),
             key: Some(key),

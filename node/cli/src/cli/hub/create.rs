@@ -54,16 +54,18 @@ impl CreateArgs {
             .send_json(Method::POST, &["admin", "hubs"], &body)
             .await?;
         let created: Received<CreatedHub> = answer.json().await?;
-        match self.json {
-            true => say!("{}", pretty_json(&created)?),
-            false => print(&created, &target),
+        if self.json {
+            say!("{}", pretty_json(&created)?)
+        } else {
+            print(&created, &target)
         }
         Ok(())
     }
 }
 
 fn print(hub: &CreatedHub, target: &Target) {
-    let (paint, name) = (Paint::stdout(), one_line(&hub.name));
+    let paint = Paint::stdout();
+    let name = one_line(&hub.name);
     let partitions = match hub.partitions {
         1 => "1 partition".to_owned(),
         several => format!("{several} partitions"),

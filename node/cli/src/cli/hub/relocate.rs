@@ -73,7 +73,8 @@ fn parse_nodes(text: &str) -> Result<BTreeSet<u64>, String> {
 impl MoveArgs {
     pub(super) async fn execute(self) -> anyhow::Result<()> {
         let client = ServiceClient::new(&self.target.resolve_cluster()?)?;
-        let (name, paint) = (&self.name, Paint::stdout());
+        let name = &self.name;
+        let paint = Paint::stdout();
         let hub = client.hub_status(name).await?;
         let path = ["admin", "hubs", hub.name.as_str(), "move"];
         if self.abort {
@@ -116,7 +117,8 @@ impl MoveArgs {
 
     async fn tell_end(&self, client: &ServiceClient, to: Option<Vec<u64>>) -> anyhow::Result<()> {
         let hub = client.hub_status(&self.name).await?;
-        let (name, nodes) = (&self.name, listed(&hub.nodes));
+        let name = &self.name;
+        let nodes = listed(&hub.nodes);
         if to.is_some_and(|to| to != hub.home) {
             bail!("the move was aborted; {name} stays on nodes {nodes}");
         }
@@ -131,7 +133,9 @@ async fn follow(
     path: &[&str],
     to: &mut Option<Vec<u64>>,
 ) -> anyhow::Result<()> {
-    let (bar, mut last_line, mut answered) = (Bar::bytes(Some(0)), String::new(), Instant::now());
+    let bar = Bar::bytes(Some(0));
+    let mut last_line = String::new();
+    let mut answered = Instant::now();
     loop {
         let asked = async { client.get(path, &[]).await?.json::<MoveProgress>().await };
         match asked.await {
@@ -157,7 +161,8 @@ async fn follow(
 }
 
 fn describe(progress: &MoveProgress) -> String {
-    let (done, all) = (progress.partitions_done, progress.partitions);
+    let done = progress.partitions_done;
+    let all = progress.partitions;
     let step = match progress.phase {
         MovePhase::Copying => format!("copying: {done} of {all} partitions are at the new nodes"),
         MovePhase::Switching => format!("switching: {done} of {all} partitions are led there"),

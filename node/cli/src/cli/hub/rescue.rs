@@ -49,7 +49,8 @@ pub(super) struct RescueArgs {
 impl RescueArgs {
     pub(super) async fn execute(self) -> anyhow::Result<()> {
         let client = ServiceClient::new(&self.target.resolve_cluster()?)?;
-        let (name, path) = (&self.name, ["admin", "hubs", self.name.as_str(), "rescue"]);
+        let name = &self.name;
+        let path = ["admin", "hubs", self.name.as_str(), "rescue"];
         let plan: RescuePlan = client.get(&path, &[]).await?.json().await?;
         say!("{}", inventory(&plan));
         for other in &plan.other_hubs {
@@ -60,13 +61,14 @@ impl RescueArgs {
         }
         let lost = Vec::from_iter(plan.lost.iter().map(u64::to_string)).join(",");
         if self.lost.is_empty() {
-            match plan.lost.is_empty() {
-                true => say!(
+            if plan.lost.is_empty() {
+                say!(
                     "Nothing has changed. The lost nodes are removed already: name them again with --lost IDS"
-                ),
-                false => say!(
+                )
+            } else {
+                say!(
                     "Nothing has changed. If the nodes that are down are gone for good, add --lost {lost}"
-                ),
+                )
             }
             return Ok(());
         }

@@ -63,11 +63,12 @@ fn replacement_host<'a>(settings: &'a Settings, host: &HubName) -> Option<&'a st
 }
 
 fn warn_of_lockout(host: &HubName, name: &str, uses_dev_key: bool) {
-    let way_back = match uses_dev_key {
-        true => format!("Give --hub {name} from now on"),
-        false => format!(
+    let way_back = if uses_dev_key {
+        format!("Give --hub {name} from now on")
+    } else {
+        format!(
             "The keys stay valid: write HostName={name} instead, and give --via {host} if that name does not lead to a node"
-        ),
+        )
     };
     eprintln!(
         "{}: {host} is no longer an alias of the hub, so every connection string with HostName={host} is refused, \

@@ -80,7 +80,8 @@ fn parse(
     text: &str,
     check: impl Fn(&DeviceId) -> anyhow::Result<()>,
 ) -> anyhow::Result<BTreeMap<DeviceId, PasswordHash>> {
-    let (mut users, mut faults) = (BTreeMap::new(), Vec::new());
+    let mut users = BTreeMap::new();
+    let mut faults = Vec::new();
     for (number, line) in (1..).zip(text.lines().map(str::trim)) {
         if line.is_empty() || line.starts_with('#') {
             continue;

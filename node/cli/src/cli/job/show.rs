@@ -67,7 +67,8 @@ fn print_fields<const N: usize>(fields: [(&str, String); N]) {
 }
 
 pub(super) fn state(job: &Value) -> String {
-    let (status, rollout) = (value_text(&job["status"]), &job["rolloutStatus"]);
+    let status = value_text(&job["status"]);
+    let rollout = &job["rolloutStatus"];
     match (
         rollout["state"].as_str(),
         job["rollout"]["waves"].as_array(),
@@ -124,7 +125,9 @@ pub(super) fn record(record: &Value) -> [String; 5] {
 /// # Errors
 /// The job pauses, or ends with a device that has not succeeded.
 pub(super) async fn watch(client: &ServiceClient, id: &JobId, as_json: bool) -> anyhow::Result<()> {
-    let (bar, mut shown, mut answered) = (Bar::devices(0), String::new(), None::<Instant>);
+    let bar = Bar::devices(0);
+    let mut shown = String::new();
+    let mut answered = None::<Instant>;
     let job = loop {
         match super::read(client, id).await {
             Ok(job) if job["endTime"].is_string() || job["rolloutStatus"]["state"] == "paused" => {

@@ -30,9 +30,10 @@ impl RevokeArgs {
         let authority = Authority::load(&self.pki)?;
         let mut revoked = Revoked::load(&self.pki)?;
         for certificate in &self.certificates {
-            let word = match revoked.add(certificate, &authority)? {
-                true => "revoked",
-                false => "revoked before",
+            let word = if revoked.add(certificate, &authority)? {
+                "revoked"
+            } else {
+                "revoked before"
             };
             say!("{word}  {}", certificate.display());
         }

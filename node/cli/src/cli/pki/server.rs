@@ -62,7 +62,8 @@ impl ServerArgs {
             say!("valid until  {}", facts.not_after);
         }
         if let Some(before) = before {
-            let (subject, end) = (one_line(&before.subject), before.not_after);
+            let subject = one_line(&before.subject);
+            let end = before.not_after;
             say!("replaced     the one of {subject}, valid until {end}; it has these names only");
         }
         if kind != KeyKind::P256 {

@@ -27,12 +27,13 @@ pub(super) struct RecoverArgs {
 impl RecoverArgs {
     pub(super) fn execute(self) -> anyhow::Result<()> {
         let config = NodeConfig::load(&self.config)?;
-        let request = match self.cluster {
-            true => KeyRequest::cluster_key(),
-            false => KeyRequest {
+        let request = if self.cluster {
+            KeyRequest::cluster_key()
+        } else {
+            KeyRequest {
                 hub: self.hub,
                 policy: None,
-            },
+            }
         };
         say!("{}", request.send(&config.storage.dir, REQUEST_TIMEOUT)??);
         Ok(())

@@ -28,7 +28,8 @@ fn merge(from: &Path, to: &Path, part: &Path) -> io::Result<()> {
     fs::create_dir_all(to)?;
     for entry in fs::read_dir(from)? {
         let entry = entry?;
-        let (source, target) = (entry.path(), to.join(entry.file_name()));
+        let source = entry.path();
+        let target = to.join(entry.file_name());
         if entry.file_type()?.is_dir() {
             merge(&source, &target, part)?;
         } else if !target.exists() && fs::hard_link(&source, &target).is_err() {

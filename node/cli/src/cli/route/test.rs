@@ -130,7 +130,8 @@ fn print(answer: &RouteTestResult, routes: &[Route]) {
                 .cloned()
                 .unwrap_or_default()
         };
-        let (device, time) = (system("connectionDeviceId"), system("enqueuedTime"));
+        let device = system("connectionDeviceId");
+        let time = system("enqueuedTime");
         say!(
             "event {} of {}, {}",
             paint.strong(event),

@@ -72,7 +72,8 @@ impl ForwardArgs {
             forwarder: Forwarder::default(),
         });
         if let Some(target) = self.stdio {
-            let (input, output) = (unbuffered(io::stdin())?, unbuffered(io::stdout())?);
+            let input = unbuffered(io::stdin())?;
+            let output = unbuffered(io::stdout())?;
             let connection = device.connect(&target).await?;
             return Ok(connection.carry_stdio(input, output).await?);
         }
@@ -104,7 +105,8 @@ async fn forward_port(listener: TcpListener, target: String, device: Arc<Device>
             }
         };
         roost_tunnel::reset_on_close(&socket);
-        let (device, target) = (Arc::clone(&device), target.clone());
+        let device = Arc::clone(&device);
+        let target = target.clone();
         tokio::spawn(async move {
             let carried = match device.connect(&target).await {
                 Ok(connection) => connection.carry(socket).await.map_err(Into::into),

@@ -16,7 +16,8 @@ impl FromStr for PortForward {
     fn from_str(text: &str) -> Result<Self, Self::Err> {
         let local = |port| SocketAddr::new(IpAddr::V4(Ipv4Addr::LOCALHOST), port);
         let forward = text.match_indices(':').find_map(|(at, _)| {
-            let (listen, target) = (&text[..at], &text[at + 1..]);
+            let listen = &text[..at];
+            let target = &text[at + 1..];
             let listen = listen.parse().map(local).or_else(|_| listen.parse()).ok()?;
             let target = Some(target.to_owned()).filter(|target| !target.is_empty())?;
             Some(PortForward { listen, target })

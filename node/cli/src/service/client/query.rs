@@ -40,7 +40,8 @@ impl ServiceClient {
             let value = answer.response.headers().get(name)?;
             value.to_str().ok().map(str::to_owned)
         };
-        let (continuation, plan) = (header("x-ms-continuation"), header("roost-query-plan"));
+        let continuation = header("x-ms-continuation");
+        let plan = header("roost-query-plan");
         Ok(QueryPage {
             rows: answer.json().await?,
             continuation,

@@ -139,10 +139,8 @@ mod tests {
             socket: folder.path().join("keeper.sock"),
             ..AddressesConfig::default()
         };
-        let (client, ip) = (
-            AddressDaemonClient::new(&config, &[]),
-            [192, 0, 2, 1].into(),
-        );
+        let client = AddressDaemonClient::new(&config, &[]);
+        let ip = [192, 0, 2, 1].into();
         let answer = |released| order::encode(&Ok::<bool, KeeperError>(released));
 
         let single = UnixListener::bind(&config.socket).unwrap();

@@ -144,7 +144,8 @@ impl Holdings {
         let parked = self.netlink.set(LOOPBACK, ip, lifetime).await;
         self.netlink.remove(held.interface, ip).await?;
         tracing::info!(address = %ip, "removed: {why}");
-        let (netlink, drain) = (self.netlink.clone(), self.drain);
+        let netlink = self.netlink.clone();
+        let drain = self.drain;
         let draining = tokio::spawn(async move {
             let drained = async { parked.and(reset_connections(ip, drain).await) };
             if let Err(error) = drained.await.and(netlink.remove(LOOPBACK, ip).await) {

@@ -216,7 +216,8 @@ impl Daemon {
 
     fn authorize(&self, stream: &UnixStream) -> anyhow::Result<Pid> {
         let caller = stream.peer_cred()?;
-        let (uid, user) = (caller.uid(), &self.config.user);
+        let uid = caller.uid();
+        let user = &self.config.user;
         ensure!(
             uid == self.uid,
             "`roost addresses` obeys the user {user} only (`addresses.user`), not user {uid}"

@@ -115,7 +115,8 @@ async fn write_frame(writer: &mut WriteHalf<'_>, number: u64, bytes: &[u8]) -> i
 }
 
 async fn read_frame(reader: &mut ReadHalf<'_>) -> io::Result<(u64, Vec<u8>)> {
-    let (number, length) = (reader.read_u64().await?, reader.read_u64().await?);
+    let number = reader.read_u64().await?;
+    let length = reader.read_u64().await?;
     if length > MAX_BYTES {
         return Err(io::ErrorKind::InvalidData.into());
     }

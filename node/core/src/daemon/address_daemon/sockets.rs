@@ -66,7 +66,8 @@ impl TcpSocket {
 
 /// Lists the established connections whose local address is `ip`. Blocks.
 pub(super) fn list(ip: IpAddr) -> io::Result<Vec<TcpSocket>> {
-    let (netlink, mut found) = (open()?, Vec::new());
+    let netlink = open()?;
+    let mut found = Vec::new();
     // An IPv6 socket may have IPv4 clients.
     for family in [AF_INET as u8, AF_INET6 as u8] {
         let all = TcpSocket {

@@ -132,7 +132,8 @@ fn directive(text: &str) -> Result<String, String> {
             None => Err(no_level(text, " or a part of Roost")),
         };
     };
-    let (target, word) = (target.trim(), word.trim());
+    let target = target.trim();
+    let word = word.trim();
     let level = level(word).ok_or_else(|| no_level(word, ""))?;
     let part = part(target);
     if part.starts_with("roost") && !TARGETS.contains(&part) {

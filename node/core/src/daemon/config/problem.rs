@@ -102,9 +102,10 @@ impl Problem {
                 let value = value();
                 let bare = value.trim_matches('`');
                 let bare = bare.strip_prefix("the number ").unwrap_or(bare);
-                match reason.contains(bare) {
-                    true => format!("is wrong: {reason}"),
-                    false => format!("is {value}, which is wrong: {reason}"),
+                if reason.contains(bare) {
+                    format!("is wrong: {reason}")
+                } else {
+                    format!("is {value}, which is wrong: {reason}")
                 }
             }
             Kind::InvalidLength(length, wanted) => {

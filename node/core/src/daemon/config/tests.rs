@@ -320,7 +320,8 @@ fn a_single_value_is_accepted_for_a_list() {
 
 #[test]
 fn a_duration_needs_a_unit_that_cannot_be_mistaken() {
-    let (grace, age) = ("# session_grace = \"10s\"", "# age = \"1day\"");
+    let grace = "# session_grace = \"10s\"";
+    let age = "# age = \"1day\"";
     for (from, to, told) in [
         (
             grace,

@@ -18,7 +18,8 @@ impl<'w> FormatFields<'w> for OneLineFields {
         mut writer: Writer<'w>,
         fields: R,
     ) -> std::fmt::Result {
-        let (mut written, mut gap) = (Ok(()), "");
+        let mut written = Ok(());
+        let mut gap = "";
         fields.record(&mut |field: &Field, value: &dyn Debug| {
             // Skip the source fields of the `log` crate, since the line's prefix already shows the source.
             if !field.name().starts_with("log.") {

@@ -129,7 +129,8 @@ mod tests {
 
     #[test]
     fn a_flood_writes_its_burst_and_then_one_summary_an_interval() {
-        let (repeats, site) = (Repeats::default(), site!());
+        let repeats = Repeats::default();
+        let site = site!();
         assert_eq!(offer(&repeats, site, 1, BURST + 500), BURST);
         let summary = |count| Summary {
             level: Level::WARN,
@@ -145,7 +146,8 @@ mod tests {
 
     #[test]
     fn a_cause_that_is_rare_again_is_written_again() {
-        let (repeats, site) = (Repeats::default(), site!());
+        let repeats = Repeats::default();
+        let site = site!();
         offer(&repeats, site, 1, 2 * BURST);
         repeats.end_interval();
         assert_eq!(offer(&repeats, site, 1, 3), 0);
@@ -155,7 +157,8 @@ mod tests {
 
     #[test]
     fn floods_hide_no_other_cause_and_no_other_site() {
-        let (repeats, site) = (Repeats::default(), site!());
+        let repeats = Repeats::default();
+        let site = site!();
         for key in 0..20 {
             offer(&repeats, site, key, 2 * BURST);
         }
@@ -165,7 +168,9 @@ mod tests {
 
     #[test]
     fn many_floods_and_ever_new_causes_write_a_bounded_number_of_lines() {
-        let (repeats, floods, novelties) = (Repeats::default(), site!(), site!());
+        let repeats = Repeats::default();
+        let floods = site!();
+        let novelties = site!();
         let mut lines = 0;
         for interval in 0..24 {
             for key in 0..40 {

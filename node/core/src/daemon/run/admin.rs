@@ -74,13 +74,15 @@ impl NodeAdmin {
     }
 
     async fn document(&self) -> Result<Value, AdminError> {
-        let (hub, certificates) = (self.hub.clone(), self.certificates.clone());
+        let hub = self.hub.clone();
+        let certificates = self.certificates.clone();
         let surveys = async move { tokio::join!(hub.survey(), certificates.survey()) };
         let (mut status, expiring) = self.run(surveys).await?;
         for expiry in expiring {
-            match expiry.stops_nodes() {
-                true => status.problems.push(expiry.to_string()),
-                false => status.notes.push(expiry.to_string()),
+            if expiry.stops_nodes() {
+                status.problems.push(expiry.to_string())
+            } else {
+                status.notes.push(expiry.to_string())
             }
         }
         to_json(status_document(status))
@@ -121,7 +123,8 @@ impl Admin for NodeAdmin {
         options: RestoreOptions,
     ) -> BoxFuture<'_, Result<RestoredHub, AdminError>> {
         async move {
-            let (cluster, files) = (self.cluster.clone(), self.files.clone());
+            let cluster = self.cluster.clone();
+            let files = self.files.clone();
             self.run(restore(cluster, files, backup, options)).await?
         }
         .boxed()

@@ -72,7 +72,8 @@ impl Certificates {
         let me = self.cluster.me();
         let nodes = self.cluster.certificates().into_iter();
         let nodes = nodes.map(|(node, end)| {
-            let (id, is_own) = (node.get(), node == me);
+            let id = node.get();
+            let is_own = node == me;
             (Holder::Node { id, is_own }, end)
         });
         shown.insert(me, self.server.ends());
@@ -132,9 +133,10 @@ impl Certificates {
                 continue;
             }
             let not_after = expiry.not_after;
-            match expiry.is_urgent() {
-                true => tracing::error!(%not_after, "{expiry}"),
-                false => tracing::warn!(%not_after, "{expiry}"),
+            if expiry.is_urgent() {
+                tracing::error!(%not_after, "{expiry}")
+            } else {
+                tracing::warn!(%not_after, "{expiry}")
             }
         }
     }

@@ -90,7 +90,8 @@ impl FileLimit {
 
     async fn adjust(self, budget: FileBudget) {
         loop {
-            let (began, counted) = (Instant::now(), budget.clone());
+            let began = Instant::now();
+            let counted = budget.clone();
             let others = tokio::task::spawn_blocking(move || self.count_others(&counted)).await;
             if let Ok(Some(others)) = others {
                 let connections = self.connections(others);
@@ -99,9 +100,10 @@ impl FileLimit {
             }
             metrics::connection_files(budget.used());
             // Back off only with many connections. With few, a slow count means that it waited for a CPU.
-            let delay = match budget.used() > RECOMMENDED_FILES {
-                true => COUNT_INTERVAL.max(began.elapsed() * COUNT_DUTY),
-                false => COUNT_INTERVAL,
+            let delay = if budget.used() > RECOMMENDED_FILES {
+                COUNT_INTERVAL.max(began.elapsed() * COUNT_DUTY)
+            } else {
+                COUNT_INTERVAL
             };
             tokio::time::sleep(delay).await;
         }
@@ -109,7 +111,9 @@ impl FileLimit {
 
     /// Counts the open files other than client connections. `None` if too many connections changed during the count.
     fn count_others(self, budget: &FileBudget) -> Option<usize> {
-        let (before, open, after) = (budget.used(), count_open()?, budget.used());
+        let before = budget.used();
+        let open = count_open()?;
+        let after = budget.used();
         (before.abs_diff(after) <= self.growth() / 8).then(|| open.saturating_sub(after))
     }
 

@@ -9,7 +9,8 @@ use crate::settings;
 
 /// Logs the settings in which the file differs from the first hub, once the meta state has caught up.
 pub(super) fn warn_of_ignored_settings(cluster: &Cluster, file: HubConfiguration) {
-    let (me, start) = (cluster.me(), cluster.incarnation());
+    let me = cluster.me();
+    let start = cluster.incarnation();
     let mut meta = cluster.meta();
     tokio::spawn(async move {
         // A meta state that holds this node's start holds all earlier changes too.
@@ -70,7 +71,8 @@ mod tests {
                 .collect(),
             ..HubConfiguration::new(HubName::parse("hub.local").unwrap())
         };
-        let (hub, floating) = (with(&["10.0.0.1", "10.0.0.61"]), [[10, 0, 0, 61].into()]);
+        let hub = with(&["10.0.0.1", "10.0.0.61"]);
+        let floating = [[10, 0, 0, 61].into()];
         let ignored = |file| ignored_settings(with(file), hub.clone(), &floating);
         assert_eq!(ignored(&["10.0.0.1"]), [""; 0]);
         assert_eq!(ignored(&["10.0.0.61", "10.0.0.1"]), [""; 0]);

@@ -115,7 +115,8 @@ pub(super) fn serve(
     let Some(address) = config.probes else {
         return Ok(());
     };
-    let (metrics, readiness) = (state.clone(), state.clone());
+    let metrics = state.clone();
+    let readiness = state.clone();
     let probes = Probes {
         metrics: Arc::new(move || metrics.render()),
         not_ready: Arc::new(move || readiness.not_ready()),

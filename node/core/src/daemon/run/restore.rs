@@ -43,7 +43,8 @@ async fn try_restore(
     chunks: mpsc::Receiver<Bytes>,
     options: RestoreOptions,
 ) -> anyhow::Result<RestoredHub> {
-    let (node, runtime) = (cluster.clone(), Handle::current());
+    let node = cluster.clone();
+    let runtime = Handle::current();
     let input = Upload {
         chunks,
         rest: Bytes::new(),

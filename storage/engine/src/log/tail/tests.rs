@@ -36,8 +36,10 @@ proptest! {
     ) {
         let mut tail = Tail::default();
         // The append number of each expected entry, starting at index `first`.
-        let (mut model, mut first) = (VecDeque::<u64>::new(), 0);
-        let (mut queued, mut durable) = (0, 0);
+        let mut model = VecDeque::<u64>::new();
+        let mut first = 0;
+        let mut queued = 0;
+        let mut durable = 0;
         for step in steps {
             let end = first + model.len() as u64;
             match step {

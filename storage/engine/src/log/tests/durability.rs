@@ -66,7 +66,8 @@ fn everything_that_completed_survives_a_kill() {
     let mut child = child("log::tests::durability::child_that_is_killed", dir.path())
         .spawn()
         .unwrap();
-    let (mut durable, mut votes) = (HashMap::new(), HashMap::new());
+    let mut durable = HashMap::new();
+    let mut votes = HashMap::new();
     let mut count = 0;
     for report in reports(&mut child, "") {
         let mut words = report.split(' ').rev();
@@ -153,7 +154,8 @@ fn a_write_that_fails_puts_the_store_out_of_service() {
     let mut child = child_with_small_disk(test, dir.path(), 2048)
         .spawn()
         .unwrap();
-    let (mut durable, mut finished) = (0, false);
+    let mut durable = 0;
+    let mut finished = false;
     for report in reports(&mut child, "") {
         finished |= report.ends_with("finished as it should");
         if let Some((_, index)) = report.split_once("durable ") {

@@ -103,7 +103,8 @@ fn completions_of_many_groups_run_on_the_flusher_each_once_and_in_order() {
     let (send, receive) = sync_channel(4096);
     std::thread::scope(|scope| {
         for group in 0..16 {
-            let (log, send) = (store.group(GroupId(group)).unwrap(), send.clone());
+            let log = store.group(GroupId(group)).unwrap();
+            let send = send.clone();
             scope.spawn(move || {
                 for index in 1..=50u64 {
                     let send = send.clone();

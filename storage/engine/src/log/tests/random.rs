@@ -102,7 +102,8 @@ proptest! {
             let log = LogStore::open(dir.path(), options.clone()).unwrap().group(GroupId(3));
             log.unwrap()
         };
-        let (mut log, mut model) = (open(), Model::default());
+        let mut log = open();
+        let mut model = Model::default();
         let mut waiting = Vec::new();
         for step in &steps {
             let (done, result) = completion();

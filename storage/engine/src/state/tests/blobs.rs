@@ -22,7 +22,8 @@ fn a_compaction_writes_values_and_ends_with_an_empty_table() {
     let dir = TempDir::new().unwrap();
     let store = open(&dir.path().join("db"));
     let staging = dir.path().join("staging");
-    let (db, family) = (store.db(), &store.family(LARGE, b"").unwrap());
+    let db = store.db();
+    let family = &store.family(LARGE, b"").unwrap();
     let property = |name| db.property_int_value_cf(family, name).unwrap().unwrap();
     // Small sizes, so that the lowest level is full, the one above it is used, and each flush is compacted.
     let levels = [
@@ -56,7 +57,8 @@ fn existing_blobs_stay_readable_after_blob_files_are_disabled() {
     let dir = TempDir::new().unwrap();
     let store = open(&dir.path().join("db"));
     let staging = dir.path().join("staging");
-    let (db, family) = (store.db(), &store.family(LARGE, b"").unwrap());
+    let db = store.db();
+    let family = &store.family(LARGE, b"").unwrap();
     let mut batch = Batch::default();
     for row in 0..10 {
         batch.put(LARGE, &[1, row], &noise(row.into(), 4000));

@@ -32,7 +32,8 @@ fn child_that_is_killed() {
         batch.put(SMALL, row_key(round).as_bytes(), b"s");
         batch.put(LARGE, row_key(round).as_bytes(), "v".repeat(600).as_bytes());
         if round % 100 == 99 {
-            let (from, to) = (row_key(round - 99), row_key(round - 89));
+            let from = row_key(round - 99);
+            let to = row_key(round - 89);
             batch.delete_range(SMALL, from.as_bytes(), to.as_bytes());
             batch.delete_range(LARGE, from.as_bytes(), to.as_bytes());
         }
@@ -49,7 +50,8 @@ fn kill_after(dir: &Path, flushes: usize) -> u32 {
     let mut child = child("state::tests::crash::child_that_is_killed", dir)
         .spawn()
         .unwrap();
-    let (mut last, mut count) = (None, 0);
+    let mut last = None;
+    let mut count = 0;
     for round in reports(&mut child, "flushed ") {
         last = Some(round.parse().unwrap());
         count += 1;

@@ -51,7 +51,8 @@ fn a_stalled_write_runs_in_the_wrapper_and_completes() {
         STALLS.fetch_add(1, Ordering::Relaxed);
         write();
     });
-    let (value, mut written) = ("x".repeat(64 << 10), 0);
+    let value = "x".repeat(64 << 10);
+    let mut written = 0;
     while STALLS.load(Ordering::Relaxed) < 3 {
         assert!(written < 10_000, "flushes keep up with every write");
         put(&store, &[(SMALL, &format!("{written:05}"), &value)]);

@@ -172,7 +172,8 @@ impl Parser<'_> {
         known: &[&'static str],
         of: &str,
     ) -> Parsed<()> {
-        let (name, at) = (written.names[index].as_str(), written.at[index]);
+        let name = written.names[index].as_str();
+        let at = written.at[index];
         let found = known.iter().find(|known| known.eq_ignore_ascii_case(name));
         let Some(found) = found else {
             return Err(self.error(at, unknown(name, known, of)));

@@ -139,7 +139,8 @@ impl Parser<'_> {
     }
 
     fn order_key(&mut self, columns: &[String]) -> Parsed<(usize, OrderKey)> {
-        let (at, path) = (self.at(), self.column_or_path(columns)?);
+        let at = self.at();
+        let path = self.column_or_path(columns)?;
         let descending = self.take_keyword("DESC");
         if !descending {
             self.take_keyword("ASC");

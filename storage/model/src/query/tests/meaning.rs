@@ -149,7 +149,8 @@ fn same(value: &Value<'_>, json: Option<&Json>) -> bool {
         (Value::Bool(one), Some(Json::Bool(two))) => one == two,
         // Allow rounding error: the reference uses floating point even for integers.
         (Value::Number(one), Some(Json::Number(two))) => {
-            let (one, two) = (one.as_f64(), two.as_f64().unwrap());
+            let one = one.as_f64();
+            let two = two.as_f64().unwrap();
             one == two || (one - two).abs() <= 1e-9 * one.abs()
         }
         (Value::Text(one), Some(Json::String(two))) => one == two,

@@ -38,15 +38,18 @@ pub(super) fn meaning(expr: &Expr<Path>, document: &Value) -> Option<Value> {
             })))
         }
         Expr::ArrayContains(list, inner) => {
-            let (list, wanted) = (of(list)?, of(inner)?);
+            let list = of(list)?;
+            let wanted = of(inner)?;
             let primitive = !wanted.is_object() && !wanted.is_array();
             let equals =
                 |one: &Value| compare(Comparison::Equal, one, &wanted) == Some(Value::Bool(true));
             primitive.then_some(Value::Bool(list.as_array()?.iter().any(equals)))
         }
         Expr::Text(function, text, part) => {
-            let (text, part) = (of(text)?, of(part)?);
-            let (text, part) = (text.as_str()?, part.as_str()?);
+            let text = of(text)?;
+            let part = of(part)?;
+            let text = text.as_str()?;
+            let part = part.as_str()?;
             Some(Value::Bool(match function {
                 TextFunction::StartsWith => text.get(..part.len()) == Some(part),
                 TextFunction::EndsWith => {

@@ -222,7 +222,8 @@ fn the_query_length_limit_is_enforced() {
 #[test]
 fn the_nesting_depth_limit_is_enforced() {
     let wrapped = |open: &str, close: &str, levels: usize| {
-        let (open, close) = (open.repeat(levels), close.repeat(levels));
+        let open = open.repeat(levels);
+        let close = close.repeat(levels);
         format!("SELECT * FROM devices WHERE {open}a{close}")
     };
     // The condition itself, and the path, are a level each.

@@ -48,9 +48,10 @@ impl Expression {
             Self::Chain(first, links) => {
                 let first = first.evaluate(subject, twin, budget);
                 Some(links.iter().fold(first, |left, (operator, right)| {
-                    match operator.is_decided_by(&left) {
-                        true => left,
-                        false => operator.apply(left, right.evaluate(subject, twin, budget)),
+                    if operator.is_decided_by(&left) {
+                        left
+                    } else {
+                        operator.apply(left, right.evaluate(subject, twin, budget))
                     }
                 }))
             }

@@ -93,9 +93,10 @@ impl Function {
             Kind::Concat => (2..=usize::MAX, "two or more arguments"),
             _ => (1..=1, "one argument"),
         };
-        match counts.contains(&count) {
-            true => Ok(()),
-            false => Err(format!("{} takes {wanted}, not {count}", self.name)),
+        if counts.contains(&count) {
+            Ok(())
+        } else {
+            Err(format!("{} takes {wanted}, not {count}", self.name))
         }
     }
 

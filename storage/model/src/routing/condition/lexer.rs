@@ -44,7 +44,8 @@ const NOT_IN_NAMES: &str = "()<>@,;:\\\"'/[]?={}‘’“”„";
 const FOREIGN: &[(&str, &str)] = &[("==", "="), ("&&", "AND")];
 
 pub(super) fn tokenize(text: &str) -> Result<Vec<Spanned<'_>>, Fault> {
-    let (mut tokens, mut at) = (Vec::new(), 0);
+    let mut tokens = Vec::new();
+    let mut at = 0;
     while let Some(first) = text[at..].chars().next() {
         let rest = &text[at..];
         if is_blank(first) {

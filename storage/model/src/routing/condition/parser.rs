@@ -78,9 +78,10 @@ impl<'p> Parser<'p> {
     }
 
     fn require(&mut self, symbol: char) -> Result<(), Fault> {
-        match self.accept(symbol) {
-            true => Ok(()),
-            false => Err(self.expected(&symbol.to_string())),
+        if self.accept(symbol) {
+            Ok(())
+        } else {
+            Err(self.expected(&symbol.to_string()))
         }
     }
 
@@ -122,9 +123,10 @@ impl<'p> Parser<'p> {
             };
             links.push((*operator, right.0));
         }
-        let expression = match links.is_empty() {
-            true => first,
-            false => Expression::Chain(Box::new(first), links),
+        let expression = if links.is_empty() {
+            first
+        } else {
+            Expression::Chain(Box::new(first), links)
         };
         Ok(Typed(expression, type_so_far, start..self.end))
     }
@@ -232,16 +234,18 @@ impl<'p> Parser<'p> {
         }
         self.system_names
             .extend(word.strip_prefix('$').map(str::to_owned));
-        let expression = match word.starts_with('$') {
-            true => Expression::SystemOrApplication(word.to_owned()),
-            false => Expression::Application(word.to_owned()),
+        let expression = if word.starts_with('$') {
+            Expression::SystemOrApplication(word.to_owned())
+        } else {
+            Expression::Application(word.to_owned())
         };
         Ok((expression, Type::Text))
     }
 
     /// Parses a path that starts with `members` (`.a.b` or empty), followed by any indexes and fields.
     fn path(&mut self, members: &str, start: usize) -> Result<Vec<Step>, Fault> {
-        let (mut path, mut members) = (Vec::new(), members);
+        let mut path = Vec::new();
+        let mut members = members;
         loop {
             for name in members.split('.').skip(1) {
                 if name.is_empty() {
@@ -294,7 +298,8 @@ impl<'p> Parser<'p> {
         if found.fits(wanted) {
             return Ok(());
         }
-        let (written, hint) = (&self.text[range.clone()], hint(found, wanted));
+        let written = &self.text[range.clone()];
+        let hint = hint(found, wanted);
         let message = format!("{written} is {found}, but {wanted} is needed here{hint}");
         Err(Fault(message, range))
     }

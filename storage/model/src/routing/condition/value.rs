@@ -31,9 +31,10 @@ pub(super) enum Type {
 
 impl<'a> Value<'a> {
     pub(super) fn number(number: f64) -> Self {
-        match number.is_nan() {
-            true => Self::Undefined,
-            false => Self::Number(number),
+        if number.is_nan() {
+            Self::Undefined
+        } else {
+            Self::Number(number)
         }
     }
 

@@ -73,9 +73,10 @@ impl Endpoint {
             let is_server = name.contains(['.', '[']) && port.parse::<u16>().is_ok();
             !is_server && !authority.contains(['@', '[']) && rest.contains('@')
         });
-        match is_torn {
-            true => Err(InvalidEndpoint::UnescapedPassword),
-            false => Ok(()),
+        if is_torn {
+            Err(InvalidEndpoint::UnescapedPassword)
+        } else {
+            Ok(())
         }
     }
 
@@ -87,9 +88,10 @@ impl Endpoint {
         let fits = |url: &url::Url| {
             schemes.contains(&url.scheme()) && url.scheme() == urls[0].scheme() && url.has_host()
         };
-        match urls.iter().all(fits) {
-            true => Ok(()),
-            false => Err(InvalidEndpoint::Scheme(schemes)),
+        if urls.iter().all(fits) {
+            Ok(())
+        } else {
+            Err(InvalidEndpoint::Scheme(schemes))
         }
     }
 }

@@ -19,7 +19,8 @@ pub(super) fn mask(text: &str, secret: &str) -> String {
     }
     // A secret may itself look as if it had escapes.
     let text = text.replace(secret, MASK);
-    let (mut masked, mut rest) = (String::new(), text.as_str());
+    let mut masked = String::new();
+    let mut rest = text.as_str();
     while let Some(first) = rest.chars().next() {
         let may_begin = secret.starts_with(first) || ESCAPE_STARTS.contains(first);
         let layers = (1..=MAX_ESCAPE_LAYERS).filter(|_| may_begin);
@@ -65,7 +66,8 @@ fn strip_character(text: &str, wanted: char, layers: usize) -> Option<&str> {
         '>' => &["&gt;"],
         _ => &[],
     };
-    let (mut bytes, mut units) = ([0; 4], [0; 2]);
+    let mut bytes = [0; 4];
+    let mut units = [0; 2];
     let bytes = wanted.encode_utf8(&mut bytes).bytes().map(u16::from);
     let units = wanted.encode_utf16(&mut units).iter().copied();
     (named.iter().find_map(|name| strip_word(text, name, inner)))

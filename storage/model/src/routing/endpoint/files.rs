@@ -59,10 +59,8 @@ impl FileSettings {
     /// Expands the name format with the UTC time of the file's first event. That event's sequence number is inserted
     /// before the extension, so that files of the same minute are distinct and sort in order.
     pub fn file_name(&self, hub: &str, partition: PartitionId, seal: &Seal) -> String {
-        let (time, partition) = (
-            seal.first_enqueued_at.to_iso(),
-            format!("{:02}", partition.get()),
-        );
+        let time = seal.first_enqueued_at.to_iso();
+        let partition = format!("{:02}", partition.get());
         let values = [
             hub,
             &partition,

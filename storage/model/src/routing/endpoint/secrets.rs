@@ -111,9 +111,12 @@ impl Endpoint {
         let has_moved = stored.is_some_and(|stored| !self.stays_with(stored));
         let none = Endpoint::default();
         let unmasked = self.unmask_from(stored.filter(|_| !has_moved).unwrap_or(&none));
-        unmasked.map_err(|Masked(name)| match has_moved {
-            true => InvalidEndpoint::MaskForOtherServer(name),
-            false => InvalidEndpoint::MaskWithoutSecret(name),
+        unmasked.map_err(|Masked(name)| {
+            if has_moved {
+                InvalidEndpoint::MaskForOtherServer(name)
+            } else {
+                InvalidEndpoint::MaskWithoutSecret(name)
+            }
         })
     }
 

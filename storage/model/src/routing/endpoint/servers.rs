@@ -51,7 +51,8 @@ impl Endpoint {
 }
 
 fn origin(url: &Url) -> String {
-    let (scheme, host) = (url.scheme(), url.host_str().unwrap_or_default());
+    let scheme = url.scheme();
+    let host = url.host_str().unwrap_or_default();
     match url.port() {
         Some(port) => format!("{scheme}://{}:{port}", host.to_ascii_lowercase()),
         None => format!("{scheme}://{}", host.to_ascii_lowercase()),

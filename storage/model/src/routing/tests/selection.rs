@@ -37,7 +37,8 @@ fn json_message(source: MessageSource, body: &str) -> Arc<Message> {
 
 #[test]
 fn a_body_is_read_when_content_type_and_encoding_say_so() {
-    let (text, marked) = (r#"{"t":21.5}"#, "\u{feff}{\"t\":21.5}");
+    let text = r#"{"t":21.5}"#;
+    let marked = "\u{feff}{\"t\":21.5}";
     let utf16: Vec<u8> = marked.encode_utf16().flat_map(u16::to_le_bytes).collect();
     let utf32: Vec<u8> = text
         .chars()

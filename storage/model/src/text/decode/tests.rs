@@ -15,7 +15,8 @@ fn with(mark: &[u8], bytes: &[u8]) -> Vec<u8> {
 
 #[test]
 fn a_file_reads_the_same_whatever_program_saved_it() {
-    let (little, big) = (utf16(CITY, u16::to_le_bytes), utf16(CITY, u16::to_be_bytes));
+    let little = utf16(CITY, u16::to_le_bytes);
+    let big = utf16(CITY, u16::to_be_bytes);
     for (saved, bytes) in [
         ("plain", CITY.as_bytes().to_vec()),
         (
@@ -82,7 +83,8 @@ proptest! {
         sizes in prop::collection::vec(1usize..7, 1..9),
     ) {
         let bytes = if wide { with(b"\xff\xfe", &utf16(&text, u16::to_le_bytes)) } else { text.into_bytes() };
-        let (mut decoder, mut out) = (Decoder::default(), String::new());
+        let mut decoder = Decoder::default();
+        let mut out = String::new();
         let mut rest = &bytes[..];
         let mut failed = None;
         for size in sizes.iter().cycle() {

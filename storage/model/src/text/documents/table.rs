@@ -131,7 +131,8 @@ fn put(document: &mut Map<String, Value>, place: &[&str], cell: String) {
 
 /// Returns the first row's length, excluding the newline, and its cells. Returns `None` if it is incomplete.
 fn cells(text: &str, delimiter: char, ended: bool) -> Option<(usize, Vec<String>)> {
-    let (mut cells, mut rest) = (Vec::new(), text);
+    let mut cells = Vec::new();
+    let mut rest = text;
     loop {
         let mut cell = String::new();
         rest = rest.trim_start_matches(|c: char| is_blank(c) && c != delimiter && c != '\n');

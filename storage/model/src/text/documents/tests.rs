@@ -9,7 +9,8 @@ type Ids = Vec<(u64, String)>;
 /// Parses `text` in chunks of `piece` characters, returning the ids with their lines, and the errors.
 fn found(text: &str, piece: usize) -> Result<(Ids, Vec<InvalidDocument>), Unreadable> {
     let mut documents = Documents::default();
-    let (mut ids, mut faults) = (Vec::new(), Vec::new());
+    let mut ids = Vec::new();
+    let mut faults = Vec::new();
     let mut pieces = text.chars().collect::<Vec<_>>();
     loop {
         while let Some(found) = documents.next_found()? {

@@ -107,7 +107,8 @@ fn metadata_mirrors_the_properties() {
 
 #[test]
 fn a_change_event_holds_the_patch_with_its_nulls_and_the_new_metadata() {
-    let (tags, reported) = (patch(r#"{"t":1}"#), patch(r#"{"gone":null,"o":{"a":1.0}}"#));
+    let tags = patch(r#"{"t":1}"#);
+    let reported = patch(r#"{"gone":null,"o":{"a":1.0}}"#);
     let notice = ChangeNotice {
         version: 7,
         tags: Some(&tags),

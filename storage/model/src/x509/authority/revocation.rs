@@ -222,7 +222,8 @@ mod tests {
 
     #[test]
     fn a_crl_from_another_issuer_is_refused() {
-        let (ca, same_name) = (Ca::new("root"), Ca::new("root"));
+        let ca = Ca::new("root");
+        let same_name = Ca::new("root");
         let refused = |by: &Ca| RevocationList::accept(&by.crl(1, &[], NOW), &authority(&ca), NOW);
         assert_eq!(refused(&same_name), Err(InvalidRevocationList::NotSigned));
         let other_name = Ca::new("other");

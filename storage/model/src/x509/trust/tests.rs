@@ -113,7 +113,8 @@ fn a_certificate_of_version_1_is_held_to_the_same_rules() {
 
 #[test]
 fn a_version_1_certificate_with_a_bad_signature_is_refused() {
-    let (ca, other) = (Ca::new("root"), Ca::new("root"));
+    let ca = Ca::new("root");
+    let other = Ca::new("root");
     let strange = ca.chain(other.issue_version_1("dev1"));
     assert!(matches!(
         store(&ca).verify(&strange, "dev1", NOW),
@@ -146,7 +147,8 @@ fn a_version_1_certificate_cannot_be_an_intermediate() {
 
 #[test]
 fn an_unregistered_or_unverified_ca_is_not_trusted() {
-    let (ca, other) = (Ca::new("root"), Ca::new("root"));
+    let ca = Ca::new("root");
+    let other = Ca::new("root");
     let chain = other.chain(other.issue("dev1"));
     let refused = store(&ca).verify(&chain, "dev1", NOW).unwrap_err();
     assert!(!refused.to_string().contains("revoked"), "{refused}");
@@ -281,7 +283,8 @@ fn a_grant_is_valid_while_its_ca_is_trusted() {
 
 #[test]
 fn the_path_that_works_is_found_among_authorities_of_one_name() {
-    let (old, new) = (Ca::new("root"), Ca::new("root"));
+    let old = Ca::new("root");
+    let new = Ca::new("root");
     let store = TrustStore::new([&registered("old", &old), &registered("new", &new)]);
     let trusted = store.verify(&new.chain(new.issue("dev1")), "dev1", NOW);
     assert_eq!(trusted.unwrap().grant.authority, "new");

@@ -56,7 +56,8 @@ impl LockFileNotification {
 
 impl SettleFileNotification {
     pub(super) fn apply(self, context: &mut Context<'_>) -> Result<FileOutcome, Halt> {
-        let (number, at) = (self.token.sequence(), context.at);
+        let number = self.token.sequence();
+        let at = context.at;
         let mut rows = FileRows::open(&mut context.tx)?;
         let is_held = |lock: Lock| lock.token == self.token && lock.is_valid(at);
         let found = rows.notification(number)?;

@@ -25,7 +25,8 @@ pub struct StartUpload {
 impl StartUpload {
     pub(super) fn apply(self, context: &mut Context<'_>) -> Result<FileOutcome, Halt> {
         let uploader = self.device.map(|device| uploader(context, device));
-        let (uploader, at) = (uploader.transpose()?, context.at);
+        let uploader = uploader.transpose()?;
+        let at = context.at;
         let mut rows = FileRows::open(&mut context.tx)?;
         if let Some(repeated) = rows.upload(self.id)? {
             return Ok(FileOutcome::Started(Box::new(repeated)));

@@ -106,12 +106,13 @@ fn create(
         // The link key is random per request, so an equal key means a retry.
         let stored: Option<JobSpec> = context.job_row(&Kind::Spec.of(&id))?;
         return Ok(
-            match stored.is_some_and(|stored| stored.link_key == spec.link_key) {
-                true => JobOutcome::Job(Box::new(job)),
-                false => JobOutcome::Refused(
+            if stored.is_some_and(|stored| stored.link_key == spec.link_key) {
+                JobOutcome::Job(Box::new(job))
+            } else {
+                JobOutcome::Refused(
                     ErrorCode::JobAlreadyExists,
                     format!("a job with the id {id} exists already"),
-                ),
+                )
             },
         );
     }
@@ -130,10 +131,8 @@ fn create(
     if spec.start_at.is_never() {
         spec.start_at = context.at;
     }
-    let (number, partitions) = (
-        context.row.next_etag().0,
-        spec.rollout.as_ref().map(|_| partitions),
-    );
+    let number = context.row.next_etag().0;
+    let partitions = spec.rollout.as_ref().map(|_| partitions);
     let job = Job::new(id, number, spec.action.kind(), context.at, partitions);
     context.put_job_row(&Kind::Spec.of(&job.id), &spec);
     context.put_job_row(&Kind::Newest.numbered(!number), &job.id);

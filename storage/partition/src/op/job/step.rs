@@ -63,7 +63,8 @@ pub enum StepAction {
 
 impl StepTargets {
     pub(super) fn apply(mut self, context: &mut Context<'_>) -> Result<JobOutcome, PartitionError> {
-        let (mut taken, mut desired) = (Vec::new(), Vec::new());
+        let mut taken = Vec::new();
+        let mut desired = Vec::new();
         let Some(mut share) = context.share(&self.id, self.number)? else {
             return Ok(JobOutcome::Changed { taken, desired });
         };

@@ -49,10 +49,8 @@ impl SweepQueues {
 
     fn messages(&self, context: &mut Context<'_>) -> Result<u32, Stop> {
         // The clock of another leader may have been ahead.
-        let (from, to) = (
-            queue_expiry::from(self.from.min(context.at)),
-            queue_expiry::after(context.at),
-        );
+        let from = queue_expiry::from(self.from.min(context.at));
+        let to = queue_expiry::after(context.at);
         let mut due = Vec::new();
         let mut held = 0;
         for row in context.tx.rows(QUEUE_EXPIRY, &from, &to) {

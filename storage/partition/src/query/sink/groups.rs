@@ -55,7 +55,8 @@ impl Groups {
         } else {
             self.group(program, keys, columns, row)?
         };
-        let (mut before, mut after) = (0, 0);
+        let mut before = 0;
+        let mut after = 0;
         for (accumulator, (_, slot)) in group.aggregates.iter_mut().zip(aggregates) {
             let Some(slot) = slot else {
                 accumulator.add_rows(1);

@@ -80,12 +80,13 @@ impl<'s> Ordered<'s> {
                 self.more = true;
                 break;
             }
-            let twin = match source.has_records {
-                true => source.view.get(
+            let twin = if source.has_records {
+                source.view.get(
                     PARTITION,
                     &source.prefix.key(&job::Kind::Record.tail(&place.key)),
-                )?,
-                false => source.view.get(TWIN, &source.prefix.key(&place.key))?,
+                )?
+            } else {
+                source.view.get(TWIN, &source.prefix.key(&place.key))?
             };
             let candidate = Candidate {
                 key: &place.key,

@@ -101,7 +101,8 @@ mod tests {
 
     #[test]
     fn a_message_that_is_sent_again_keeps_its_id_on_every_connection() {
-        let (first, second) = (OpenMessages::default(), OpenMessages::default());
+        let first = OpenMessages::default();
+        let second = OpenMessages::default();
         let id = first.add(lock(7));
         second.add(lock(8));
         assert_eq!(second.acknowledge(id), None);

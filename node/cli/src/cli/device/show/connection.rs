@@ -38,7 +38,8 @@ pub(super) fn ending_line(connection: &Connection) -> String {
 /// `taken over 400 times in the last minute: two clients use this id`, or
 /// `connection refused 3 times, last at …: the token's signature is wrong (401003)`.
 pub(super) fn trouble_line(trouble: &ConnectionTrouble) -> String {
-    let (count, last) = (times(trouble.count), &trouble.last_time);
+    let count = times(trouble.count);
+    let last = &trouble.last_time;
     let what = match trouble.kind.as_str() {
         "takenOver" if trouble.count_last_minute > 1 => {
             let count = times(trouble.count_last_minute);
