@@ -70,7 +70,7 @@ test-endpoints: ## routes to every kind of server, also under kills; installs th
 	@scripts/test-endpoints.sh
 
 chaos: ## break a cluster for MINUTES=10 (FAULTS=kill,pause,…; as root: networks and disks, too)
-	@$(SETUP) build nodes tests faults
+	@$(SETUP) build nodes tests servers faults
 	@scripts/build.sh
 	@scripts/chaos.sh --minutes $(MINUTES) $(if $(FAULTS),--faults $(FAULTS))
 

@@ -1,6 +1,6 @@
 #!/usr/bin/env bash
-# One fault after the other against a cluster of this build; what it came through stands in
-# nemesis-report/. Arguments go to `roost-chaos nemesis`. As root and with all faults, `roost-chaos moves` follows.
+# Injects one fault after another into a cluster of this build, and writes nemesis-report/. Arguments go to
+# `roost-chaos nemesis`. Unless they select faults, the other timed scenarios and the upgrades from older releases follow.
 set -euo pipefail
 cd "$(dirname "$0")/.."
 
@@ -11,6 +11,18 @@ export ROOST_PYTHON
 scripts/cargo.sh build --release --ignore-rust-version --workspace --bin roost-chaos
 chaos=${CARGO_TARGET_DIR:-${ROOST_CACHE:-$HOME/.cache/roost}/target}/release/roost-chaos
 "$chaos" nemesis "$@"
-if [ "$(id -u)" -eq 0 ] && [[ " $* " != *" --faults "* ]]; then
+[[ " $* " != *" --faults "* ]] || exit 0
+"$chaos" kill
+"$chaos" membership
+if [ "$(id -u)" -eq 0 ]; then
   "$chaos" moves
+else
+  echo "NOT RUN  moves: needs root"
+fi
+ROOST_RELEASED=$(realpath --canonicalize-missing "${ROOST_RELEASED:-../shared/released}")
+if [ -d "$ROOST_RELEASED" ] && [ "$(uname -m)" = x86_64 ]; then
+  export ROOST_RELEASED
+  scripts/cargo.sh test --release --ignore-rust-version --workspace --test upgrade -- --ignored older_release
+else
+  echo "NOT RUN  upgrades: need x86-64, and ROOST_RELEASED naming the folder of the released binaries"
 fi

@@ -7,6 +7,9 @@ set -euo pipefail
 [[ ${1:-} != *rustc ]] || exec clippy-driver "$@"
 
 cd "$(dirname "$0")/.."
+log=$(mktemp)
+trap 'rm -f "$log"' EXIT
 # With `-D warnings`, one warning would hide those of all crates above it.
 RUSTC_WORKSPACE_WRAPPER=$PWD/scripts/clippy.sh scripts/dev-cargo.sh check --all-targets --keep-going --color never "$@" 2>&1 |
-  awk '{ print } /^warning: .* generated [0-9]+ warning/ { warned = 1 } END { exit warned }'
+  tee "$log"
+! grep -qE '^warning: .* generated [0-9]+ warning' "$log"

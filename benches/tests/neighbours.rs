@@ -10,7 +10,7 @@ use serde_json::{Value, json};
 #[test]
 fn every_request_that_is_measured_is_one_that_a_hub_takes() {
     let folder = Path::new(env!("CARGO_TARGET_TMPDIR")).join("neighbours");
-    let _cluster = DevCluster::start(&folder, 1, Ipv4Addr::new(127, 0, 63, 1)).unwrap();
+    let _cluster = DevCluster::start(&folder, 1, Ipv4Addr::new(127, 0, 65, 1)).unwrap();
     let measured = Command::new(env!("CARGO_BIN_EXE_roost-load"))
         .args([
             "neighbours",

@@ -14,7 +14,7 @@ START_ORDER = ["it", "recovery", "seeded_bugs", "mixed", "nemesis", "moves", "up
 # Integration tests that bind no port and need no server.
 SELF_CONTAINED = ["sim", "seeded_bugs", "surface"]
 # These create network namespaces or mount file systems.
-NEED_ROOT = ["moves"]
+NEED_ROOT = ["moves", "nemesis"]
 RELEASED = Path(os.environ.get("ROOST_RELEASED", ROOT / "../shared/released")).resolve()
 
 
