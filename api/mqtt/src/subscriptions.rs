@@ -122,7 +122,7 @@ impl Change {
         self.0
             .iter()
             .fold(channels, |channels, (channel, is_wanted)| {
-                if is_wanted {
+                if *is_wanted {
                     channels.with(*channel)
                 } else {
                     channels.without(*channel)

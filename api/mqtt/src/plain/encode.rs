@@ -195,7 +195,7 @@ impl Codec {
             || v3::Packet::UnsubscribeAck { packet_id },
             || {
                 let code = |existed: &bool| {
-                    if existed {
+                    if *existed {
                         v5::UnsubscribeAckReason::Success
                     } else {
                         v5::UnsubscribeAckReason::NoSubscriptionExisted

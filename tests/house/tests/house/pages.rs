@@ -47,7 +47,7 @@ fn pages() -> BTreeMap<PathBuf, String> {
     let mut files = tree::all_files();
     files.retain(|path| path.extension().is_some_and(|ending| ending == "md"));
     let read = |path: PathBuf| {
-        let text = std::fs::read_to_string(tree::root().join(&path)).unwrap();
+        let text = std::fs::read_to_string(tree::root().join(&path)).expect("a page is readable");
         (path, text)
     };
     files.into_iter().map(read).collect()
