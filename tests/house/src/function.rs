@@ -27,7 +27,7 @@ impl fmt::Display for Function {
     }
 }
 
-/// Every function of a text whose comments and literals are blanked.
+/// Returns the functions in source text whose comments and literals are blanked.
 pub fn functions(path: &Path, blanked: &str) -> Vec<Function> {
     let mut found = Vec::new();
     let mut from = 0;
@@ -57,7 +57,7 @@ pub fn functions(path: &Path, blanked: &str) -> Vec<Function> {
     found
 }
 
-/// Where the body of the function whose signature holds `from` ends; none for a declaration.
+/// Returns the end offset of the function whose signature contains `from`, or `None` if it has no body.
 fn body_end(blanked: &str, from: usize) -> Option<usize> {
     let mut nesting = 0i32;
     for (offset, byte) in blanked[from..].bytes().enumerate() {

@@ -1,4 +1,4 @@
-//! A source file as the budgets see it: without its inline tests.
+//! Source files without their inline tests, as the length limits measure them.
 
 use std::path::{Path, PathBuf};
 

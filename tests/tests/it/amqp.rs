@@ -1,4 +1,4 @@
-//! AMQP spoken by hand: what a peer may not do, what it ends, and that it ends nothing else.
+//! Raw AMQP tests: a protocol violation closes the affected link, session or connection and nothing else.
 
 mod addresses;
 mod backlog;

@@ -1,5 +1,4 @@
-//! The commands of `roost` as an operator types them, against the cluster: what they print, what they
-//! change, and what they say to wrong input.
+//! The `roost` commands against the shared cluster: output, effects and errors.
 
 mod bulk_audit;
 mod c2d;
@@ -28,7 +27,7 @@ use tokio::process::Command;
 
 use crate::fixture::file;
 
-/// `roost` with these words. It finds the cluster in its folder, as it finds one in `roost-data`.
+/// Builds a `roost` command that finds the cluster through its folder, as it would through `roost-data`.
 fn command(words: &[&str]) -> Command {
     let mut command = Command::new(roost_binary().unwrap());
     command
@@ -47,13 +46,13 @@ fn command(words: &[&str]) -> Command {
 async fn run(words: &[&str], input: &[u8]) -> Output {
     let mut process = command(words).spawn().unwrap();
     let mut stdin = process.stdin.take().unwrap();
-    // Most commands end without having read it.
+    // Most commands exit without reading standard input.
     let _ = stdin.write_all(input).await;
     drop(stdin);
     process.wait_with_output().await.unwrap()
 }
 
-/// What a command that must succeed prints.
+/// Runs a command, asserts success and returns its output.
 pub(crate) async fn roost(words: &[&str]) -> String {
     roost_given(words, b"").await
 }
@@ -65,7 +64,7 @@ async fn roost_given(words: &[&str], input: &[u8]) -> String {
     String::from_utf8(output.stdout).unwrap()
 }
 
-/// The command must fail, print nothing, and say this.
+/// Asserts that the command fails with the error `why` and an empty standard output.
 async fn assert_refused(words: &[&str], why: &str) {
     let output = run(words, b"").await;
     let trouble = String::from_utf8_lossy(&output.stderr);
@@ -84,7 +83,7 @@ fn folder(name: &str) -> PathBuf {
     folder
 }
 
-/// The path of a file in a folder, as a word.
+/// Returns the path of `name` in `folder` as a command argument.
 fn within(folder: &Path, name: &str) -> String {
     folder.join(name).to_str().unwrap().to_owned()
 }

@@ -20,7 +20,7 @@ fn people_run_a_fleet_from_the_browser() {
     let root = Path::new(env!("CARGO_MANIFEST_DIR")).join("..");
     let modules = ["api/http/ui", "tests/tests/node"].map(|package| node_modules(&root, package));
     let output = Command::new("node")
-        // About server names in TLS that are addresses.
+        // Suppresses the warning about IP addresses as TLS server names.
         .args(["--no-deprecation", "--test-reporter=spec"])
         .arg(root.join("tests/tests/browser/stories.js"))
         .arg(roost_binary().unwrap())

@@ -133,7 +133,7 @@ async fn a_connection_string_that_was_written_beforehand_works_at_every_start() 
     };
     assert_serves(&options).await;
 
-    // Bad input does not cost the cluster that is there, even beside --fresh.
+    // Bad input must not destroy the existing cluster, even with --fresh.
     site.assert_refused(&format!("--key {OTHER_KEY}"), "other keys than --key")
         .await;
     site.assert_refused("--hostname other.test", "with --hostname hub.test")

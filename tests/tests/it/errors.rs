@@ -1,4 +1,4 @@
-//! Every error code: where a real client is shown it, or why nobody ever is.
+//! Maps each error code to the test that receives it, or to the reason why no client can.
 
 mod links;
 mod names;
@@ -9,16 +9,16 @@ use roost_model::ErrorCode;
 use crate::house::source::{Halves, names};
 use crate::house::tree;
 
-/// What becomes of a code in this hub.
+/// How an error code reaches clients, if at all.
 #[derive(Debug, Clone, Copy)]
 enum Fate {
-    /// A test with a real client is told it; the file is below `tests/tests`.
+    /// A real client receives it in this test file, relative to `tests/tests`.
     Told(&'static str),
     /// Clients get it only as a code of their own protocol.
     Translated(&'static str),
-    /// Nothing that is built answers it.
+    /// The product never returns it.
     Never(&'static str),
-    /// Only damage or a mistake inside the hub leads to it, which no client can cause.
+    /// Caused only by corruption or an internal bug, which no client can trigger.
     Inside(&'static str),
 }
 use Fate::{Inside, Never, Told, Translated};
@@ -115,7 +115,7 @@ fn fate(code: ErrorCode) -> Fate {
 }
 
 #[test]
-fn every_error_code_is_told_to_a_client_or_is_answered_by_nothing() {
+fn every_error_code_is_tested_or_never_returned() {
     let product = product();
     let mut wrong = Vec::new();
     for &code in ErrorCode::ALL {
@@ -150,7 +150,7 @@ fn every_error_code_is_told_to_a_client_or_is_answered_by_nothing() {
     assert!(wrong.is_empty(), "{wrong:#?}");
 }
 
-/// What is built, without the page that lists the codes.
+/// Returns the product's sources, except the file that lists the codes.
 fn product() -> Vec<String> {
     let halves = Halves::all().into_iter();
     let product = halves.filter(|halves| !halves.path.ends_with("model/src/error_code.rs"));

@@ -1,4 +1,4 @@
-//! Leaders that die while something is under way. `chaos` does that to devices that speak MQTT.
+//! Leader failures with operations in flight. `chaos` covers MQTT devices.
 
 mod settlements;
 
@@ -17,9 +17,9 @@ use crate::fixture::{
 };
 use crate::sdk::python;
 
-/// So many messages are acknowledged before the leader dies, and as many with the next one.
+/// Messages acknowledged before the leader is killed, and again afterwards.
 const MESSAGES: usize = 50;
-/// An import takes as long as it takes to look for its first device and to kill a node, and more.
+/// Large enough that the import is still running after the test finds its first device and kills a node.
 const LINES: usize = 20_000;
 const PATIENCE: Patience = Patience::seconds(180);
 const HOUR: Duration = Duration::from_secs(3_600);
@@ -30,8 +30,8 @@ async fn leader_and_other(hub: &OwnHub, partition: u16) -> (u64, u64) {
     (leader, leader % 3 + 1)
 }
 
-/// Has a device send numbered messages, each once the last is acknowledged, and kills the leader of its partition
-/// halfway. All of them are there in the end, in their order.
+/// Sends numbered messages one at a time, kills the partition's leader halfway, and asserts that all are stored in
+/// order.
 async fn assert_kept(
     hub: &mut OwnHub,
     device: &TestDevice,
@@ -50,7 +50,7 @@ async fn assert_kept(
     let mut stored: Vec<String> = own
         .map(|event| String::from_utf8(event.body().unwrap()).unwrap())
         .collect();
-    // What was sent again because nobody had acknowledged it may be there twice.
+    // Retried messages may be stored twice.
     stored.dedup();
     let sent: Vec<String> = (0..2 * MESSAGES).map(|number| number.to_string()).collect();
     assert_eq!(stored, sent, "{}", device.id);
@@ -113,7 +113,7 @@ async fn an_import_is_done_whole_though_a_leader_dies() {
     assert!(!import.is_finished(), "it was done before");
 
     let told = import.await.unwrap().unwrap();
-    // The lines have no keys, which is told behind it.
+    // A note that the lines have no keys follows in the output.
     assert!(
         told.starts_with(&format!("imported {LINES} lines;")),
         "{told}"
@@ -123,7 +123,7 @@ async fn an_import_is_done_whole_though_a_leader_dies() {
     assert_eq!(exported.lines().count(), LINES + 1);
 }
 
-/// Asks until it is answered.
+/// Retries a request until it succeeds.
 async fn answer(client: &ServiceClient, method: Method, path: &str, body: Option<Value>) -> Value {
     let answered = until("an answer", PATIENCE, async || {
         let answer = client.call(method.clone(), path, body.as_ref()).await;
@@ -180,7 +180,7 @@ async fn a_policy_that_is_deleted_while_a_leader_is_dead_opens_nothing_any_more(
     let deleted = until("the end of the policy", PATIENCE, async || {
         let answer = client.authorized(Method::DELETE, path).send().await;
         match answer.map_err(|error| error.to_string())?.status().as_u16() {
-            // It may have been gone before its deletion was acknowledged.
+            // An earlier, unacknowledged attempt may have deleted it.
             204 | 404 => Ok(()),
             status => Err(format!("{status}")),
         }
@@ -196,9 +196,9 @@ async fn a_policy_that_is_deleted_while_a_leader_is_dead_opens_nothing_any_more(
     assert_eq!(hub.connack(leader, &device).1, Some(ACCEPTED));
 }
 
-/// As devices of the SDK for C do it: in any order, and some not at all.
+/// The C SDK acknowledges messages out of order and skips some.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn what_a_device_acknowledged_in_any_order_does_not_come_again_though_the_leader_dies() {
+async fn messages_acknowledged_out_of_order_are_not_redelivered_after_failover() {
     const MANY: usize = 1_000;
     const ABANDON_EACH: usize = 100;
     let room = MANY.to_string();

@@ -19,7 +19,7 @@ use crate::fixture::TestDevice;
 /// An upload that a device has started.
 struct Upload {
     hub: ServiceClient,
-    /// The hub's answer.
+    /// The hub's response to the start request.
     info: Value,
     /// The path of its URL, which a test may spell otherwise.
     path: String,

@@ -32,26 +32,26 @@ pub(crate) use raw_mqtt::{Packet, RawMqtt};
 pub(crate) use refusal::{assert_error, assert_error_body, assert_refusal, refused};
 pub(crate) use snapshot::Snapshot;
 
-/// Beside the addresses of a developer's own cluster, which may run at the same time.
+/// Avoids the addresses of a developer's own cluster, which may run at the same time.
 const FIRST_ADDRESS: Ipv4Addr = Ipv4Addr::new(127, 0, 10, 1);
 const NODES: usize = 3;
 
 /// Guards against a hang. It stays below the 60 s of a message lock, whose expiry could hide a missed delivery.
 pub(crate) const SOON: Patience = Patience::seconds(50);
 
-/// Held by whoever reads feedback: there is one queue of it in a hub.
+/// Serializes tests that read feedback, because a hub has one feedback queue.
 pub(crate) static FEEDBACK: tokio::sync::Mutex<()> = tokio::sync::Mutex::const_new(());
 
-/// Held by whoever receives file notifications, for the same reason.
+/// Serializes tests that receive file notifications, which also share one queue.
 pub(crate) static NOTIFICATIONS: tokio::sync::Mutex<()> = tokio::sync::Mutex::const_new(());
 
-/// Held by whoever makes shared access policies: a hub has room for few.
+/// Serializes tests that create shared access policies, because a hub allows only a few.
 pub(crate) static POLICIES: tokio::sync::Mutex<()> = tokio::sync::Mutex::const_new(());
 
-/// Held by whoever registers authorities, for the same reason.
+/// Serializes tests that register CAs, because a hub allows only a few.
 pub(crate) static AUTHORITIES: tokio::sync::Mutex<()> = tokio::sync::Mutex::const_new(());
 
-/// Nobody drops it: the cluster ends because this process does.
+/// Never dropped: the cluster exits with this process.
 static CLUSTER: LazyLock<DevCluster> = LazyLock::new(|| {
     let folder = Path::new(env!("CARGO_TARGET_TMPDIR")).join("it");
     let cluster = DevCluster::start(&folder, NODES, FIRST_ADDRESS)
@@ -71,7 +71,7 @@ pub(crate) fn cluster() -> &'static DevCluster {
     &CLUSTER
 }
 
-/// What `roost dev` wrote down.
+/// Returns the cluster description written by `roost dev`.
 pub(crate) fn file() -> &'static DevFile {
     CLUSTER.file()
 }
@@ -80,7 +80,7 @@ pub(crate) fn node(index: usize) -> &'static DevNode {
     &file().nodes[index]
 }
 
-/// The hub's owner at a node. Connections belong to the runtime of the test that made the client.
+/// Returns an owner client for a node. Its connections belong to the calling test's runtime.
 pub(crate) fn owner(index: usize) -> ServiceClient {
     ServiceClient::owner(file(), node(index)).expect("dev.json names a usable hub")
 }

@@ -1,7 +1,7 @@
-//! Every limit, at it and one past it: taken, and refused with the documented error and nothing changed.
+//! Boundary tests: a value at a limit is accepted, and one past it gets the documented error and changes nothing.
 //!
-//! Limits of messages to devices are in `c2d/limits.rs`, of reported properties in `mqtt/twins.rs`, of
-//! AMQP itself in `amqp/limits.rs`.
+//! Cloud-to-device limits are in `c2d/limits.rs`, reported property limits in `mqtt/twins.rs`, and AMQP limits in
+//! `amqp/limits.rs`.
 
 mod access;
 mod changed;
@@ -29,7 +29,7 @@ fn ask(method: Method, path: &str, body: &Value) -> RequestBuilder {
     owner(0).authorized(method, path).json(body)
 }
 
-/// The document of an answer that must be 2xx.
+/// Sends a request, asserts a 2xx status and returns the JSON body.
 async fn taken(what: &str, request: RequestBuilder) -> Value {
     let answer = request.send().await.unwrap();
     let status = answer.status();

@@ -75,7 +75,7 @@ impl PipedNode {
         })
     }
 
-    /// The lines that were read and whose message begins so.
+    /// Returns the lines read so far whose message starts with `message`.
     fn lines(&self, message: &str) -> Vec<Value> {
         let lines = self.lines.lock().unwrap();
         let matches = |line: &&Value| line["message"].as_str().unwrap().starts_with(message);

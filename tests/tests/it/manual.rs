@@ -35,7 +35,7 @@ fn assert_current(page: &str, text: &str) {
     );
 }
 
-/// What `roost` prints in an empty environment.
+/// Runs `roost` with an empty environment and returns its output.
 fn roost(words: &[&str]) -> String {
     let mut command = Command::new(roost_binary().unwrap());
     let output = command

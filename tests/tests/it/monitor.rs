@@ -1,6 +1,6 @@
-//! The feed of operations, connection history, live telemetry, consumer lag and throttling.
+//! The operations feed, connection history, live telemetry, consumer lag and throttling.
 //!
-//! Each story has a hub of its own: other tests' floods would push its records out of a shared feed.
+//! Each test has its own hub, because other tests would evict its records from a shared feed.
 
 mod collector;
 mod events;
@@ -21,7 +21,7 @@ async fn get(client: &ServiceClient, path: &str) -> Value {
     answer.unwrap_or_else(|error| panic!("{path}: {error:#}"))
 }
 
-/// The document at a path, as soon as it meets a condition.
+/// Polls `path` until the document satisfies `condition`, and returns it.
 async fn get_when(client: &ServiceClient, path: &str, condition: impl Fn(&Value) -> bool) -> Value {
     let found = until(path, SOON, async || {
         match client.call(Method::GET, path, None).await {
@@ -74,7 +74,7 @@ fn client_with(hub: &OwnHub, connection_string: &str) -> ServiceClient {
     ServiceClient::at((hub.node(1).address, 443).into(), &ca, connection_string).unwrap()
 }
 
-/// The connection string of a new policy.
+/// Creates a policy and returns its connection string.
 async fn policy(hub: &OwnHub, name: &str, rights: &str) -> String {
     let path = format!("/admin/policies/{name}");
     let body = json!({"rights": rights});

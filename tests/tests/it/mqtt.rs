@@ -1,4 +1,4 @@
-//! MQTT over raw sockets: what a device may do, and everything that it may not.
+//! Valid and invalid MQTT traffic over raw sockets.
 
 mod acknowledgements;
 mod credentials;

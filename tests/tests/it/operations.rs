@@ -1,4 +1,4 @@
-//! What an operator looks at.
+//! Health checks, metrics and cluster status.
 
 use std::time::{Duration, Instant};
 
@@ -7,7 +7,7 @@ use roost_mqtt::client::{Client, QoS};
 
 use crate::fixture::{OwnHub, file, node, owner};
 
-/// A log of so many entries would be purged many times over in this time, if nobody needed it.
+/// Long enough for the log to be purged many times, were it not retained for the absent node.
 const AWAY: Duration = Duration::from_secs(6);
 const MISSED: usize = 1_200;
 
@@ -51,7 +51,7 @@ async fn every_node_knows_the_roster_and_a_leader_for_every_partition() {
     }
 }
 
-/// The end of a node's log of a partition, and what is no longer in it.
+/// Returns the last and the purged index of a partition's log on a node.
 async fn log(hub: &OwnHub, id: u64, partition: u16) -> Result<(u64, u64), String> {
     let status = hub.owner_at(id).cluster().await;
     let status = status.map_err(|error| format!("{error:#}"))?;
@@ -61,7 +61,7 @@ async fn log(hub: &OwnHub, id: u64, partition: u16) -> Result<(u64, u64), String
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_node_that_was_away_goes_on_from_the_log() {
+async fn a_returning_node_catches_up_from_the_log() {
     let settings = [("CLUSTER__RAFT__LOG_BYTES_FOR_ABSENT", "1000000000")];
     let mut hub = OwnHub::start("absent", 3, &settings).await;
     let device = hub.device("absent").await;

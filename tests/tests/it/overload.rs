@@ -1,4 +1,4 @@
-//! More sessions than one request confirms, and a node that dies under them.
+//! Failure of a node with more sessions than one request can confirm.
 
 use std::time::Duration;
 

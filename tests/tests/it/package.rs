@@ -1,4 +1,4 @@
-//! What people install: the package, the alerts and the board.
+//! The package, the alert rules and the metrics dashboard.
 
 use std::collections::BTreeSet;
 use std::fs;
@@ -13,11 +13,11 @@ use crate::house::tree;
 const RULES: &str = "node/package/roost.rules.yml";
 const RULE_TESTS: &str = "node/package/roost.rules.test.yml";
 const BOARD: &str = "node/package/roost.board.json";
-/// What Prometheus makes of a histogram.
+/// The suffixes of a Prometheus histogram's series.
 const HISTOGRAM: [&str; 3] = ["_bucket", "_sum", "_count"];
 
 #[test]
-fn alerts_and_the_board_ask_for_metrics_that_there_are() {
+fn alerts_and_the_dashboard_use_only_existing_metrics() {
     let page = read("docs/reference/metrics.md");
     let known: BTreeSet<&str> = page
         .lines()
@@ -46,7 +46,7 @@ fn alerts_and_the_board_ask_for_metrics_that_there_are() {
 }
 
 #[test]
-fn the_board_filters_by_hub_exactly_the_metrics_that_have_the_label() {
+fn the_dashboard_filters_by_hub_exactly_the_metrics_that_have_the_label() {
     let page = read("docs/reference/metrics.md");
     let board = read(BOARD);
     let board: Value = serde_json::from_str(&board).unwrap();

@@ -67,7 +67,7 @@ async fn node_devices_register_over_each_transport_with_keys_and_certificates() 
 }
 
 #[tokio::test]
-async fn strangers_learn_nothing_and_the_log_has_the_cause() {
+async fn unauthenticated_clients_learn_nothing_and_the_log_has_the_cause() {
     run_story("provisioning_rules.py", "dps-rules").await;
     let log: String = (1..=3).map(|node| cluster().node_log(node)).collect();
     for cause in [

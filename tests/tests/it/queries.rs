@@ -42,7 +42,7 @@ impl Twins {
     }
 }
 
-/// All rows of an answer in pages of this size.
+/// Runs a query with this page size and returns all rows.
 async fn ask(query: &str, size: usize) -> Vec<Value> {
     let mut rows = Vec::new();
     let mut continuation = None::<String>;
@@ -128,7 +128,7 @@ async fn groups_in_the_order_of_a_sum_are_the_same_on_one_page_and_on_many() {
 }
 
 #[tokio::test]
-async fn names_of_a_twin_are_found_in_any_letter_case_and_refused_when_there_are_none() {
+async fn twin_field_names_are_case_insensitive_and_unknown_ones_are_refused() {
     let run = "queries-names";
     Twins::create(run).await;
     let query = format!("SELECT DeviceId FROM devices WHERE Tags.run = '{run}' ORDER BY ID");
@@ -148,7 +148,7 @@ async fn names_of_a_twin_are_found_in_any_letter_case_and_refused_when_there_are
     assert!(told.contains("did you mean lastActivityTime?"), "{told}");
 }
 
-/// More twins of one partition than a page has bytes for: they are found in several steps.
+/// One partition's twins exceed a page's byte limit, so the query takes several steps.
 #[tokio::test]
 async fn a_page_that_takes_several_steps_misses_no_row() {
     let run = "queries-large";

@@ -1,4 +1,4 @@
-//! The registry over HTTPS, beyond what the SDK's stories tell: limits, errors, and other nodes.
+//! Registry cases over HTTPS that the SDK tests do not cover: limits, errors and access through other nodes.
 
 mod bulk;
 mod connection;
@@ -18,7 +18,7 @@ fn ask(index: usize, method: Method, path: &str, body: &Value) -> RequestBuilder
     owner(index).authorized(method, path).json(body)
 }
 
-/// Status and document of an answer.
+/// Sends a request and returns the status and JSON body.
 async fn answer(request: RequestBuilder) -> (u16, Value) {
     let answer = request.send().await.unwrap();
     let status = answer.status().as_u16();

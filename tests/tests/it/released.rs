@@ -1,8 +1,8 @@
-//! What an earlier release stored opens whole, and what it offered is still there.
+//! Backward compatibility with the stored data and the interfaces of earlier releases.
 //!
-//! `tests/released` has a folder for each release, named by its commit: the data of a stopped hub with one of
-//! everything beside what that release answered when it was asked for it (`data.tar.gz`), and all that a program can be
-//! written against, a line each (`offered.txt`).
+//! `tests/released` has a folder for each release, named by its commit. `data.tar.gz` holds the data of a stopped hub
+//! with one of everything, and that release's responses for it. `offered.txt` lists the public interface, one item per
+//! line.
 
 mod commands;
 mod document;
@@ -15,7 +15,7 @@ use std::path::PathBuf;
 
 use crate::house::tree;
 
-/// The releases whose data and programs count, with the address at which the hub in their data listens.
+/// The supported releases, each with the listen address stored in its data.
 const RELEASES: [(&str, Ipv4Addr); 3] = [
     ("ec11c7d", Ipv4Addr::new(127, 0, 61, 1)),
     ("01e7586", Ipv4Addr::new(127, 0, 62, 1)),

@@ -111,7 +111,7 @@ async fn send(hub: &OwnHub, device: &TestDevice, properties: &[(&str, &str)], bo
     }
 }
 
-/// The health of an endpoint, as soon as it is so.
+/// Polls an endpoint's health until it satisfies `is_so`, and returns it.
 async fn until_health(hub: &OwnHub, endpoint: &str, is_so: impl Fn(&Value) -> bool) -> Value {
     let found = until(endpoint, PATIENCE, async || {
         let all = hub.call(Method::GET, "/admin/routing/health", None).await;
@@ -126,13 +126,13 @@ async fn until_health(hub: &OwnHub, endpoint: &str, is_so: impl Fn(&Value) -> bo
     found.await.unwrap()
 }
 
-/// Over all partitions of an endpoint's health.
+/// Sums a field of an endpoint's health over all partitions.
 fn sum(health: &Value, member: &str) -> u64 {
     let lanes = health["partitions"].as_array().unwrap().iter();
     lanes.map(|lane| lane[member].as_u64().unwrap()).sum()
 }
 
-/// The records of the endpoint `folder://{endpoint}`, once nothing waits for it.
+/// Waits until `folder://{endpoint}` has no backlog and returns its records.
 async fn records(hub: &OwnHub, endpoint: &str) -> Vec<Value> {
     until_health(hub, endpoint, |health| sum(health, "backlog") == 0).await;
     let mut files = files_below(&hub.folder().join("routed"));

@@ -1,5 +1,4 @@
-//! Access control: certificates and their authorities, policies and their keys, and how fast a right
-//! that is taken away is gone.
+//! Access control: certificates, CAs, policies, keys, and how quickly revocation takes effect.
 
 mod audit;
 pub(crate) mod authorities;

@@ -5,9 +5,9 @@ use std::process::Command;
 
 use crate::house::tree;
 
-/// Debian's `PATH` of ordinary users has no folder for the tools of administrators.
+/// On Debian, the `PATH` of a non-root user lacks the `sbin` directories.
 #[test]
-fn ordinary_users_install_nothing_that_is_there() {
+fn non_root_users_do_not_reinstall_existing_tools() {
     let path = env::var_os("PATH").unwrap();
     let folders = env::split_paths(&path).filter(|folder| !folder.ends_with("sbin"));
     let output = Command::new(tree::root().join("scripts/setup.sh"))

@@ -10,7 +10,7 @@ use super::source::Halves;
 /// Folders whose crates are not part of the product.
 const NOT_PRODUCT: &[&str] = &["benches", "chaos", "tests"];
 
-/// Arrows that may close a circle, each with its reason: the crate's folder, from, to.
+/// Imports that may close a cycle, as (crate folder, from, to).
 const TOLERATED: &[(&str, &str, &str)] = &[
     // A recursive type: maps hold values, and a value may be a map.
     ("api/amqp", "codec::map", "codec::value"),
@@ -27,10 +27,10 @@ const TOLERATED: &[(&str, &str, &str)] = &[
     ("cluster", "net::rpc::identity", "net::rpc::handshake"),
 ];
 
-/// The top-level modules of a crate, lowest floor first. A room imports only rooms on lower floors.
+/// A crate's top-level modules by layer, lowest first. A module may import only from lower layers.
 type Floors = &'static [&'static [&'static str]];
 
-/// The crates that have floors, by their folders.
+/// The layered crates, by folder.
 pub(super) const FLOORS: &[(&str, Floors)] = &[
     ("actors", ACTORS),
     ("cluster", CLUSTER),
@@ -103,7 +103,7 @@ pub(super) fn product_imports() -> BTreeMap<String, Vec<Import>> {
         .collect()
 }
 
-/// A crate's circles that are not tolerated, and its entries of `TOLERATED` that are no longer needed.
+/// Reports a crate's import cycles that `TOLERATED` does not list, and its stale `TOLERATED` entries.
 pub(super) fn circle_offences(folder: &str, imports: Vec<Import>) -> Vec<String> {
     let mut graph = ModuleGraph::new(imports);
     let mut offences = Vec::new();
@@ -120,7 +120,7 @@ pub(super) fn circle_offences(folder: &str, imports: Vec<Import>) -> Vec<String>
         .collect()
 }
 
-/// The imports of a crate that do not lead to a lower floor.
+/// Reports the imports that do not point to a lower layer.
 pub(super) fn room_offences(floors: Floors, imports: &[Import]) -> Vec<String> {
     let floor = |room: &str| floors.iter().position(|rooms| rooms.contains(&room));
     let offences = imports.iter().filter_map(|import| {
@@ -140,7 +140,7 @@ pub(super) fn room_offences(floors: Floors, imports: &[Import]) -> Vec<String> {
 }
 
 #[test]
-fn a_room_may_import_only_rooms_on_lower_floors() {
+fn a_module_may_import_only_from_lower_layers() {
     for (file, text, is_allowed) in [
         ("edge/a.rs", "use crate::{ask, wire, edge::b};", true),
         ("edge/a.rs", "use crate::leader;", false),

@@ -1,16 +1,16 @@
-//! Import circles between the modules of one crate.
+//! Import cycles between the modules of one crate.
 //!
-//! A module stands for itself and all its descendants, so circles run between siblings: an import from `a::x` to
-//! `b::y` is an arrow from `a` to `b`. Imports between a parent and its descendants are no arrows.
+//! A module includes its descendants, so cycles form between siblings: an import from `a::x` to `b::y` is an edge from
+//! `a` to `b`. Imports between a parent and its descendants are ignored.
 
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 
 use super::imports::Import;
 
-/// Imports that are listed for one arrow of a circle.
+/// Maximum number of imports listed for each edge of a cycle.
 const SHOWN_IMPORTS: usize = 6;
 
-/// The arrows between siblings, each with the imports that it consists of.
+/// The import graph of sibling modules. Each edge holds its imports.
 #[derive(Debug)]
 pub(super) struct ModuleGraph(BTreeMap<(String, String), Vec<Import>>);
 
@@ -27,7 +27,7 @@ impl ModuleGraph {
         Self(arrows)
     }
 
-    /// Whether the arrow exists and is part of a circle.
+    /// Returns whether the edge exists and is part of a cycle.
     pub(super) fn is_in_circle(&self, from: &str, to: &str) -> bool {
         self.targets(from).any(|target| target == to) && self.shortest_path(to, from).is_some()
     }
@@ -38,7 +38,7 @@ impl ModuleGraph {
             .unwrap_or_default()
     }
 
-    /// Describes the shortest circle, opens it at its arrow with the fewest imports, and repeats until none is left.
+    /// Describes the shortest cycle, removes its edge with the fewest imports, and repeats until no cycle is left.
     pub(super) fn into_circles(mut self) -> Vec<String> {
         let mut circles = Vec::new();
         while let Some(circle) = self.shortest_circle() {
@@ -55,7 +55,7 @@ impl ModuleGraph {
         circles
     }
 
-    /// The circle starts with its thinnest arrow, and ends with its first module.
+    /// Returns the shortest cycle, starting at the edge with the fewest imports. The first module is repeated last.
     fn shortest_circle(&self) -> Option<Vec<String>> {
         let circles = self.0.iter().filter_map(|((from, to), imports)| {
             let circle = [vec![from.as_str()], self.shortest_path(to, from)?].concat();
@@ -106,7 +106,7 @@ mod tests {
         ModuleGraph::new(imports::find(files))
     }
 
-    /// Whether `text` in a child of `a` closes a circle with `b`, which imports `a`.
+    /// Returns whether `text` in a child of `a` forms a cycle with `b`, which imports `a`.
     fn closes_circle(text: &str) -> bool {
         let graph = graph(&[
             (
@@ -163,7 +163,7 @@ mod tests {
     }
 
     #[test]
-    fn siblings_cannot_hide_a_circle_behind_their_parent() {
+    fn a_cycle_through_the_parent_is_detected() {
         let graph = graph(&[
             ("a.rs", "use x::X; pub use self::y::Y;"),
             ("a/x.rs", "use super::Y;"),
@@ -176,7 +176,7 @@ mod tests {
     }
 
     #[test]
-    fn the_shortest_circle_comes_first_with_its_thinnest_arrow() {
+    fn the_shortest_cycle_is_reported_first_from_its_edge_with_fewest_imports() {
         let graph = graph(&[
             ("a.rs", "use crate::{b, e};"),
             ("b.rs", "use crate::c;"),

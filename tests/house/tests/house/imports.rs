@@ -38,7 +38,7 @@ struct Module {
 #[derive(Debug, Default)]
 struct Modules(BTreeMap<Segments, Module>);
 
-/// Words, `::` and single signs with their line numbers, in reverse order.
+/// Words, `::` and punctuation characters with their line numbers, in reverse order.
 struct Tokens<'a> {
     file: &'a Path,
     rest: Vec<(&'a str, usize)>,

@@ -16,8 +16,7 @@ use roost_house::function::Function;
 use roost_house::source::{self, Source};
 use roost_house::{lexer, tree};
 
-/// Floor of every crate. A crate imports only crates on a floor strictly below its own; crates on
-/// one floor never meet.
+/// The layer of each crate. A crate may import only crates in strictly lower layers.
 const FLOORS: &[(&str, u8)] = &[
     ("roost-model", 0),
     ("roost-house", 0),
@@ -95,7 +94,7 @@ const MEDIAN_FILE_LINES: usize = 150;
 const MAX_FUNCTION_LINES: usize = 80;
 
 #[test]
-fn a_crate_imports_only_crates_on_floors_below_its_own() {
+fn a_crate_imports_only_from_lower_layers() {
     let floors: BTreeMap<&str, u8> = FLOORS.iter().copied().collect();
     let mut offences = String::new();
     for member in Member::all() {
@@ -123,7 +122,7 @@ fn a_crate_imports_only_crates_on_floors_below_its_own() {
 }
 
 #[test]
-fn modules_do_not_import_each_other_in_a_circle() {
+fn modules_have_no_import_cycles() {
     let mut offences = Vec::new();
     for (folder, imports) in arrows::product_imports() {
         // The binary's crate is a single file.
@@ -141,7 +140,7 @@ fn modules_do_not_import_each_other_in_a_circle() {
 }
 
 #[test]
-fn the_arrows_between_the_rooms_of_a_crate_point_one_way() {
+fn imports_within_a_crate_follow_its_layers() {
     let imports = arrows::product_imports();
     for (folder, floors) in arrows::FLOORS {
         let offences = arrows::room_offences(floors, &imports[*folder]);
@@ -218,7 +217,7 @@ fn every_crate_takes_its_lints_from_the_workspace() {
 }
 
 #[test]
-fn folders_say_the_architecture_without_mod_files() {
+fn there_are_no_mod_files() {
     let offenders: Vec<_> = tree::rust_files()
         .into_iter()
         .filter(|path| path.file_name().is_some_and(|name| name == "mod.rs"))
@@ -295,7 +294,7 @@ fn functions_stay_short() {
 
 #[test]
 fn the_tree_names_no_package_registry() {
-    // Put together here, because this file is part of the tree.
+    // Built from parts so that this file does not match.
     let registries: Vec<String> = [
         ["crates", "io"].as_slice(),
         &["pypi", "org"],

@@ -1,4 +1,4 @@
-//! What a member of the workspace says about itself in its manifest.
+//! The manifests of the workspace members.
 
 use std::collections::BTreeSet;
 use std::path::Path;
@@ -14,7 +14,7 @@ pub(super) struct Member {
     pub(super) name: String,
     /// Packages named in any dependency table: normal, dev, build and per target.
     pub(super) dependencies: BTreeSet<String>,
-    /// Whether `[lints] workspace = true` stands in the manifest.
+    /// Whether the manifest has `[lints] workspace = true`.
     pub(super) inherits_lints: bool,
 }
 

@@ -1,4 +1,4 @@
-//! Nodes that a hub does not have, and one that it has elsewhere.
+//! Unknown and redirected link addresses.
 
 use std::time::Duration;
 
@@ -13,7 +13,7 @@ use super::Witness;
 use crate::fixture::{RawAmqp, TestDevice, accepted, event_stream, node, owner};
 
 #[tokio::test]
-async fn a_link_to_nowhere_is_detached_and_the_others_stay() {
+async fn a_link_to_an_unknown_address_is_detached_without_affecting_others() {
     let witness = Witness::at(2, "nowhere").await;
     let device = TestDevice::create("amqp-nowhere").await;
     let mut peer = RawAmqp::device(node(2), &device);
@@ -74,7 +74,7 @@ async fn a_link_to_nowhere_is_detached_and_the_others_stay() {
     witness.ends_unharmed().await;
 }
 
-/// A connection of the hub's owner that was made to this host.
+/// Connects as the hub's owner, using `host` as the host name.
 fn back_end(node: &DevNode, host: &str) -> Peer {
     let open = Open {
         hostname: Some(host.to_owned()),
@@ -91,9 +91,9 @@ fn text<'m>(info: &'m Map, key: &str) -> &'m str {
     info.get(key).and_then(Value::as_text).unwrap()
 }
 
-/// As the tools of the hub's command line do it.
+/// IoT Hub's command-line tools rely on this redirect.
 #[tokio::test]
-async fn who_reads_events_at_the_hub_is_sent_to_their_stream_at_the_host_that_it_knows() {
+async fn an_event_reader_is_redirected_to_the_stream_at_the_host_it_used() {
     let device = TestDevice::create("amqp-redirected").await;
     accepted(&mut RawAmqp::device(node(0), &device), b"found");
     let partition = device.partition;

@@ -1,4 +1,4 @@
-//! A partition that stores nothing for a while: a gateway's other links go on.
+//! A stalled partition does not block a gateway's other links.
 
 use std::collections::BTreeSet;
 use std::time::Duration;
@@ -12,13 +12,13 @@ use roost_model::{DeviceId, PartitionId, partition_of};
 
 use crate::fixture::{OwnHub, TestDevice, telemetry_of};
 
-/// Messages that a link may have under way.
+/// Maximum number of messages in flight per link.
 const CREDIT: u32 = 256;
-/// So many that their messages fill every queue on the way to the partition.
+/// Enough devices to fill every queue on the way to the partition.
 const DEVICES: u32 = 50;
 /// The first device's link; the others follow.
 const FIRST: u32 = 10;
-/// Partitions of a hub of a test's own.
+/// The partition count of an `OwnHub`.
 const PARTITIONS: u16 = 4;
 const PATIENCE: Duration = Duration::from_secs(60);
 
@@ -36,7 +36,7 @@ async fn neighbours(hub: &OwnHub) -> Vec<TestDevice> {
     devices
 }
 
-/// Takes note of what the hub accepted.
+/// Removes the accepted deliveries from `unsettled`.
 fn settle(unsettled: &mut BTreeSet<u32>, outcome: &Disposition) {
     assert_eq!(outcome.state, Some(DeliveryState::Accepted));
     let last = outcome.last.unwrap_or(outcome.first);
@@ -45,8 +45,8 @@ fn settle(unsettled: &mut BTreeSet<u32>, outcome: &Disposition) {
     }
 }
 
-/// The hub answers about a token that is none, and gives nobody credit before. A node that is told to stand still
-/// may finish what it is doing, so the first messages may be stored.
+/// Asserts that the hub responds to an invalid token without granting credit first. A node that is being paused may
+/// finish its current work, so the first messages may be stored.
 fn assert_alive_and_strict(peer: &mut Peer, unsettled: &mut BTreeSet<u32>) {
     let _ = peer.queue_message(0, 0, &frames::put_token(0, "nonsense"));
     peer.wire.flush().unwrap();
@@ -64,7 +64,7 @@ fn assert_alive_and_strict(peer: &mut Peer, unsettled: &mut BTreeSet<u32>) {
 }
 
 #[tokio::test]
-async fn a_partition_that_stores_nothing_takes_credit_from_its_own_devices_only() {
+async fn a_stalled_partition_withholds_credit_only_from_its_own_devices() {
     let hub = OwnHub::start("backlog", 3, &[]).await;
     let devices = neighbours(&hub).await;
     let trust = hub.trust().config();

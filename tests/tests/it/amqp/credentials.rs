@@ -1,4 +1,4 @@
-//! Tokens on `$cbs` that prove nothing, and what a connection may not do without one that does.
+//! Invalid `$cbs` tokens, and operations that require a valid one.
 
 use std::time::Duration;
 
@@ -20,7 +20,7 @@ fn token_until(device: &TestDevice, key: &SymmetricKey, end: Timestamp) -> Strin
 }
 
 #[tokio::test]
-async fn a_token_that_proves_nothing_is_refused_and_opens_nothing() {
+async fn an_invalid_token_is_refused_and_grants_no_access() {
     let witness = Witness::at(0, "tokens").await;
     let device = TestDevice::create("amqp-tokens").await;
     let before = Snapshot::of(&device).await;
@@ -49,7 +49,7 @@ async fn a_token_that_proves_nothing_is_refused_and_opens_nothing() {
     let refused = peer.attach(&attach).unwrap().unwrap_err();
     assert_eq!(refused.condition, UNAUTHORIZED, "{refused:?}");
     before.assert_unchanged().await;
-    // The connection has not lost anything by it.
+    // The connection is still usable.
     assert_eq!(peer.put_token(&good).unwrap(), 200);
     witness.ends_unharmed().await;
 }
@@ -65,7 +65,7 @@ fn token_of_another_hub(device: &TestDevice, end: Timestamp) -> String {
 }
 
 #[tokio::test]
-async fn a_device_speaks_for_itself_and_for_nobody_else() {
+async fn a_device_cannot_impersonate_another() {
     let witness = Witness::at(1, "itself").await;
     let device = TestDevice::create("amqp-itself").await;
     let victim = TestDevice::create("amqp-victim").await;
@@ -101,7 +101,7 @@ async fn a_device_speaks_for_itself_and_for_nobody_else() {
         let refused = peer.attach(&attach).unwrap().unwrap_err();
         assert_eq!(refused.condition, UNAUTHORIZED, "{address}: {refused:?}");
     }
-    // What a message says about its origin is not believed.
+    // The hub ignores the origin that a message claims.
     let message = Message {
         message_annotations: Some(
             Map::new()
@@ -138,7 +138,7 @@ async fn a_device_that_is_unknown_or_disabled_does_not_attach() {
 }
 
 #[tokio::test]
-async fn a_request_that_is_none_is_answered_and_nothing_ends() {
+async fn a_malformed_request_gets_a_response_and_closes_nothing() {
     let witness = Witness::at(0, "requests").await;
     let mut peer = RawAmqp::open(node(0));
     let operation = |name: &str| Message {

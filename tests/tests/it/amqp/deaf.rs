@@ -9,7 +9,7 @@ use crate::fixture::{OwnHub, RawAmqp, TestDevice, accepted};
 
 const LINK: u32 = 20;
 const PATIENCE: Duration = Duration::from_secs(60);
-/// So many are more than any socket buffers.
+/// Enough events to overflow the socket buffers.
 const EVENTS: usize = 160;
 const BYTES: usize = 250_000;
 const PAGES: &str = "roost_event_pages_read_total{role=\"leader\",reader=\"here\"}";
@@ -29,7 +29,7 @@ fn reader(hub: &OwnHub, device: &TestDevice) -> Peer {
     peer
 }
 
-/// Hears all events in their order.
+/// Receives all events in order.
 fn read(mut peer: Peer) {
     for number in 0..EVENTS {
         let begin = format!("event {number} ");
@@ -71,6 +71,6 @@ async fn nothing_is_read_from_disk_for_a_reader_who_does_not_listen() {
         for_the_deaf < for_one / 2.0,
         "{for_the_deaf} pages, and {for_one} for who listens"
     );
-    // He has missed nothing.
+    // The stalled reader still receives every event.
     read(deaf);
 }

@@ -1,4 +1,4 @@
-//! What a client says about deliveries to it, and what it takes.
+//! Settlement, credit and size limits of deliveries to a client.
 
 use std::time::Duration;
 
@@ -35,7 +35,7 @@ fn delivery(peer: &mut Peer) -> Said {
     .unwrap()
 }
 
-/// The tag of a message is the token of its lock.
+/// Parses a delivery tag as a lock token.
 fn lock_of(tag: &[u8]) -> LockToken {
     let number = u128::from_be_bytes(tag.try_into().unwrap());
     let lock = LockToken::new((number >> 80) as u64, 0, number as u64);
@@ -43,7 +43,7 @@ fn lock_of(tag: &[u8]) -> LockToken {
     lock
 }
 
-/// What a device says that has taken a message.
+/// Returns the disposition that completes a message.
 fn completed(delivery: SequenceNo) -> Disposition {
     Disposition {
         role: Role::Receiver,
@@ -63,7 +63,7 @@ fn back_end(index: usize) -> Peer {
 }
 
 #[tokio::test]
-async fn a_message_that_is_sent_settled_is_completed_when_it_is_handed_over() {
+async fn a_presettled_message_is_completed_on_delivery() {
     let device = TestDevice::create("amqp-settled").await;
     enqueue(0, &device, &[], "once").await;
     let mut peer = RawAmqp::device(node(1), &device);
@@ -81,7 +81,7 @@ async fn a_message_that_is_sent_settled_is_completed_when_it_is_handed_over() {
 }
 
 #[tokio::test]
-async fn who_settles_second_hears_whether_the_message_was_still_its_own() {
+async fn a_receiver_that_settles_second_learns_whether_it_held_the_lock() {
     let device = TestDevice::create("amqp-second").await;
     let mut peer = RawAmqp::device(node(2), &device);
     let attach = Attach {
@@ -97,7 +97,7 @@ async fn who_settles_second_hears_whether_the_message_was_still_its_own() {
         };
         let id = transfer.delivery_id.unwrap();
         if is_lost {
-            // Somebody else with the device's key was faster.
+            // Another client with the device's key settles the message first.
             let lock = lock_of(&transfer.delivery_tag.unwrap());
             assert_eq!(complete(1, &device, &lock.to_string()).await, 204);
         }
@@ -122,9 +122,9 @@ async fn who_settles_second_hears_whether_the_message_was_still_its_own() {
     }
 }
 
-/// As the C# SDK asks when it fetches nothing ahead: credit comes with each call that wants a message.
+/// Mimics the C# SDK without prefetch, which grants credit on each receive call.
 #[tokio::test]
-async fn a_message_whose_lock_has_lapsed_while_it_waited_for_credit_can_be_completed() {
+async fn a_message_whose_lock_expired_while_waiting_for_credit_can_be_completed() {
     let limits = Limits {
         devicebound_lock_seconds: 3,
         ..Limits::default()
@@ -158,7 +158,7 @@ async fn a_message_whose_lock_has_lapsed_while_it_waited_for_credit_can_be_compl
 }
 
 #[tokio::test]
-async fn who_takes_one_message_at_a_time_gets_all_that_wait_in_their_order() {
+async fn receiving_one_message_at_a_time_drains_the_queue_in_order() {
     const WAITING: u32 = 40;
     let device = TestDevice::create("amqp-one-by-one").await;
     for number in 0..WAITING {
@@ -219,7 +219,7 @@ async fn a_module_gets_messages_of_its_own() {
 }
 
 #[tokio::test]
-async fn a_reader_that_takes_no_event_of_this_size_is_told_so() {
+async fn an_event_above_the_readers_size_limit_causes_an_error() {
     let witness = Witness::at(0, "small").await;
     let device = TestDevice::create("amqp-small").await;
     let mut sender = RawAmqp::device(node(0), &device);
@@ -239,7 +239,7 @@ async fn a_reader_that_takes_no_event_of_this_size_is_told_so() {
 }
 
 #[tokio::test]
-async fn readers_of_a_consumer_group_go_with_it() {
+async fn deleting_a_consumer_group_detaches_its_readers() {
     let address = group_at(1, "amqp-group-goes", 3).await;
     let mut peer = back_end(1);
     let reader = frames::attach(LINK, Role::Receiver, &address);

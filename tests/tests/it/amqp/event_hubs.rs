@@ -61,7 +61,7 @@ fn attach_management(peer: &mut Peer) {
     peer.say(&frames::credit(ANSWERS, 0, 50)).unwrap();
 }
 
-/// Asks and gives the answer's status, text and body.
+/// Sends a management request and returns the response's status, description and body.
 fn ask(peer: &mut Peer, own: Map) -> (Value, String, Value) {
     let id = MessageId::String("svc1".to_owned());
     let request = Message {
@@ -99,7 +99,7 @@ fn read(kind: &'static str, name: &str) -> Map {
         .string("name", name)
 }
 
-/// Every key that some client demands, in the type in which it demands it.
+/// Asserts that `body` has each key that a client requires, with the required type.
 fn assert_types(body: &Value, demanded: &[(&str, &str)]) {
     let Value::Map(map) = body else {
         panic!("{body:?} is no map")
@@ -120,7 +120,7 @@ fn assert_types(body: &Value, demanded: &[(&str, &str)]) {
 
 /// .NET puts no token on `$cbs` before it asks: `AmqpConnectionScope.CreateManagementLinkAsync`.
 #[tokio::test]
-async fn a_question_may_bring_its_token_along() {
+async fn a_management_request_may_carry_its_own_token() {
     let stream = event_stream();
     let mut peer = RawAmqp::open(node(0));
     attach_management(&mut peer);

@@ -17,7 +17,7 @@ use serde_json::{Value, json};
 use crate::fixture::{RawAmqp, file, node, owner};
 
 const DEVICES: usize = 2_000;
-/// Devices that something is done for at once: `$cbs` always has so much credit, three quarters of its window.
+/// Devices per batch. `$cbs` always has at least this much credit: three quarters of its window.
 const AT_ONCE: usize = 24;
 /// Identities in one bulk call.
 const BULK: usize = 100;

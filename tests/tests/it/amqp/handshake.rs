@@ -1,4 +1,4 @@
-//! Before anything is open.
+//! The protocol header, SASL and the handshake timeout.
 
 use std::io::{ErrorKind, Read as _, Write as _};
 use std::net::TcpStream;
@@ -13,11 +13,11 @@ use roost_model::SymmetricKey;
 use super::Witness;
 use crate::fixture::{RawAmqp, TestDevice, node};
 
-/// `amqp.handshake_timeout` as it is by default.
+/// The default of `amqp.handshake_timeout`.
 const HANDSHAKE: Duration = Duration::from_secs(30);
 
 #[tokio::test]
-async fn what_begins_with_no_protocol_header_is_told_the_right_one() {
+async fn an_invalid_protocol_header_is_answered_with_the_supported_one() {
     let witness = Witness::at(0, "header").await;
     let tls_within = *b"AMQP\x02\x01\x00\x00";
     let version_0_9_1 = *b"AMQP\x00\x00\x09\x01";
@@ -38,7 +38,7 @@ async fn what_begins_with_no_protocol_header_is_told_the_right_one() {
     witness.ends_unharmed().await;
 }
 
-/// The mechanisms, after the header of SASL.
+/// Exchanges SASL headers and reads the offered mechanisms.
 pub(super) fn begin_sasl(node: &DevNode) -> Wire {
     sasl_on(RawAmqp::dial(node))
 }
@@ -73,7 +73,7 @@ pub(super) fn outcome(wire: &mut Wire) -> Option<SaslCode> {
 }
 
 #[tokio::test]
-async fn credentials_that_are_none_end_the_sasl_layer() {
+async fn invalid_credentials_fail_sasl() {
     let witness = Witness::at(1, "sasl").await;
     let device = TestDevice::create("amqp-sasl").await;
     let token = device.credential.token();
@@ -118,7 +118,7 @@ async fn credentials_that_are_none_end_the_sasl_layer() {
 }
 
 #[tokio::test]
-async fn a_layer_is_not_entered_twice_nor_left_early() {
+async fn sasl_cannot_be_repeated_or_abandoned() {
     let witness = Witness::at(2, "layers").await;
     // AMQP in place of SASL.
     let mut wire = begin_sasl(node(2));
@@ -135,7 +135,7 @@ async fn a_layer_is_not_entered_twice_nor_left_early() {
     let told = wire.receive().unwrap();
     assert_eq!(told, Some(Heard::Header(AMQP_HEADER)));
     assert_eq!(wire.receive().unwrap(), None);
-    // More than a SASL frame may have.
+    // An oversized SASL frame.
     let mut wire = begin_sasl(node(2));
     wire.queue_sasl(&init("PLAIN", vec![b'x'; 5_000].into()));
     wire.flush().unwrap();
@@ -143,7 +143,7 @@ async fn a_layer_is_not_entered_twice_nor_left_early() {
     witness.ends_unharmed().await;
 }
 
-/// Bytes that come one by one keep nobody from being given up.
+/// Sends bytes one at a time, which must not extend the handshake timeout.
 fn drip(wire: &mut Wire, bytes: &[u8]) {
     for byte in bytes {
         wire.queue(&[*byte]);
@@ -152,7 +152,7 @@ fn drip(wire: &mut Wire, bytes: &[u8]) {
 }
 
 #[tokio::test]
-async fn whoever_does_not_open_in_time_is_given_up() {
+async fn an_incomplete_handshake_times_out() {
     let witness = Witness::at(0, "slow").await;
     let began = Instant::now();
     let patience = HANDSHAKE * 4;
@@ -171,7 +171,7 @@ async fn whoever_does_not_open_in_time_is_given_up() {
     drip(&mut dripping, &[0, 0, 0, 100, 2, 0, 0, 0, 0x00, 0x53, 0x10]);
     let mut alive = dial();
     alive.queue(&AMQP_HEADER);
-    // Heartbeats are no open.
+    // Heartbeats do not count as an open frame.
     alive.queue(&[0, 0, 0, 8, 2, 0, 0, 0].repeat(100));
     alive.flush().unwrap();
 

@@ -1,4 +1,4 @@
-//! As much as there may be, and one more.
+//! Boundary tests of the AMQP limits.
 
 use bytes::Bytes;
 use roost_amqp::codec::delivery_state::DeliveryState;
@@ -17,7 +17,7 @@ use crate::fixture::{
 const TOO_LARGE: &str = "amqp:link:message-size-exceeded";
 /// `message-format` of several messages in one.
 const BATCH: u32 = 0x8001_3700;
-/// `amqp.max_links` as it is by default.
+/// The default of `amqp.max_links`.
 const MAX_LINKS: u32 = 65_536;
 
 fn message(size: usize) -> Bytes {
@@ -33,7 +33,7 @@ fn batch(messages: Vec<Bytes>) -> Bytes {
 }
 
 #[tokio::test]
-async fn a_message_of_the_limit_is_taken_and_one_byte_more_is_not() {
+async fn the_message_size_limit_is_exact() {
     let witness = Witness::at(1, "size").await;
     let device = TestDevice::create("amqp-size").await;
     let mut peer = RawAmqp::device(node(1), &device);
@@ -46,7 +46,7 @@ async fn a_message_of_the_limit_is_taken_and_one_byte_more_is_not() {
     let before = Snapshot::of(&device).await;
     let state = peer.send(TELEMETRY, 0, &message(most + 1)).unwrap();
     assert_eq!(rejection(&state), TOO_LARGE);
-    // Nor is more than a link takes, however it is cut.
+    // A message above the link's size limit is refused however it is split into frames.
     let _ = peer.queue_message(TELEMETRY, 0, &message(most + 100_000));
     peer.wire.flush().unwrap();
     assert_farewell(&mut peer, "beyond the link", "detach", TOO_LARGE);
@@ -64,7 +64,7 @@ async fn a_message_of_the_limit_is_taken_and_one_byte_more_is_not() {
 }
 
 #[tokio::test]
-async fn a_batch_of_the_limits_is_taken_and_one_more_is_not() {
+async fn the_batch_limits_are_exact() {
     let witness = Witness::at(2, "batch").await;
     let device = TestDevice::create("amqp-batch").await;
     let mut peer = RawAmqp::device(node(2), &device);
@@ -123,7 +123,7 @@ async fn a_batch_of_the_limits_is_taken_and_one_more_is_not() {
     witness.ends_unharmed().await;
 }
 
-/// Attaches so many links that receive, from this handle on.
+/// Attaches a receiver link for each handle.
 fn attach_many(peer: &mut Peer, channel: u16, handles: std::ops::Range<u32>) {
     let count = handles.len();
     for handle in handles {
@@ -140,7 +140,7 @@ fn attach_many(peer: &mut Peer, channel: u16, handles: std::ops::Range<u32>) {
 }
 
 #[tokio::test]
-async fn as_many_links_as_may_be_are_attached_and_one_more_is_not() {
+async fn the_link_limit_is_exact() {
     let witness = Witness::at(0, "many-links").await;
     let device = TestDevice::create("amqp-many-links").await;
     let mut peer = RawAmqp::open(node(0));
@@ -161,7 +161,7 @@ async fn as_many_links_as_may_be_are_attached_and_one_more_is_not() {
 }
 
 #[tokio::test]
-async fn who_asks_and_never_listens_is_not_listened_to_any_more() {
+async fn a_client_that_reads_no_responses_gets_back_pressure() {
     let witness = Witness::at(1, "deaf").await;
     let mut peer = RawAmqp::open(node(1));
     peer.attach_cbs().unwrap();
@@ -174,7 +174,7 @@ async fn sixteen_links_wait_for_a_device_and_one_more_is_refused() {
     let device = TestDevice::create("amqp-waiting").await;
     let mut peer = RawAmqp::open(node(0));
     assert_eq!(peer.put_token(&device.credential.token()).unwrap(), 200);
-    // One read brings them all, before the device has its session.
+    // All attach frames arrive in one read, before the device has a session.
     for handle in 10..=26 {
         let attach = frames::attach(handle, Role::Sender, &telemetry_of(&device));
         peer.wire.queue_frame(0, &attach, &[]);

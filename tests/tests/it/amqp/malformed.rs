@@ -1,4 +1,4 @@
-//! Bytes that are no frames, frames that are no performatives, messages that are none.
+//! Malformed frames, performatives and messages.
 
 use bytes::BufMut;
 use roost_amqp::codec::message::Message;
@@ -12,12 +12,12 @@ use crate::fixture::{
 
 const FRAMING: &str = "amqp:connection:framing-error";
 const DECODE: &str = "amqp:decode-error";
-/// Far more than anybody nests.
+/// A nesting depth far beyond any legitimate use.
 const DEPTH: usize = 60_000;
-/// As much of it as fits into a request.
+/// A nesting depth that fits in a request.
 const DEPTH_OF_REQUEST: usize = 12_000;
 
-/// Descriptors of descriptors, so many levels deep.
+/// Encodes descriptors nested `depth` levels deep.
 fn nested(depth: usize) -> Vec<u8> {
     let mut bytes = vec![0x00; depth];
     bytes.push(0x40);
@@ -42,7 +42,7 @@ fn open_with(properties: &[u8]) -> Raw {
 }
 
 #[tokio::test]
-async fn bytes_that_are_no_frame_end_the_connection() {
+async fn a_malformed_frame_closes_the_connection() {
     let witness = Witness::at(0, "frames").await;
     for (what, bytes) in [
         ("one byte too large", [0, 1, 0, 1, 2, 0, 0, 0]),
@@ -64,13 +64,13 @@ async fn bytes_that_are_no_frame_end_the_connection() {
 }
 
 #[tokio::test]
-async fn frames_that_are_no_performative_end_the_connection() {
+async fn a_malformed_performative_closes_the_connection() {
     let witness = Witness::at(1, "performatives").await;
     let whole = frames::attach(0, Role::Sender, "$cbs").to_bytes();
     let mut deep = frames::attach(0, Role::Sender, "$cbs");
     deep.properties = Some(Map::new());
     let deep = deep.to_bytes();
-    // The empty map at its end gives way to nested lists.
+    // Replace the trailing empty map with nested lists.
     let mut fields = deep[6..deep.len() - 3].to_vec();
     fields.extend(nested(DEPTH));
     for (what, body) in [
@@ -128,7 +128,7 @@ async fn nesting_in_an_open_ends_the_connection_after_an_open() {
 }
 
 #[tokio::test]
-async fn a_message_that_cannot_be_read_is_rejected_and_nothing_ends() {
+async fn a_malformed_message_is_rejected_and_closes_nothing() {
     let witness = Witness::at(0, "messages").await;
     let device = TestDevice::create("amqp-malformed").await;
     let mut peer = RawAmqp::device(node(0), &device);

@@ -1,4 +1,4 @@
-//! Performatives where none of their kind may stand.
+//! Performatives sent out of order.
 
 use roost_amqp::codec::performative::{Attach, Begin, Detach, Disposition, Open, Performative};
 use roost_amqp::codec::terminus::TargetArchetype;
@@ -13,7 +13,7 @@ use crate::fixture::{
 const ILLEGAL: &str = "amqp:illegal-state";
 const UNATTACHED: &str = "amqp:session:unattached-handle";
 
-/// The first frame on a new connection is this.
+/// Sends `body` as a connection's first frame and expects a close with `condition`.
 fn first_is(what: &str, body: &impl Encode, condition: &str) {
     let mut wire = RawAmqp::dial(node(0));
     wire.queue(&AMQP_HEADER);
@@ -24,7 +24,7 @@ fn first_is(what: &str, body: &impl Encode, condition: &str) {
 }
 
 #[tokio::test]
-async fn nothing_comes_before_an_open_and_no_open_after_it() {
+async fn open_must_come_first_and_only_once() {
     let witness = Witness::at(0, "first").await;
     first_is("begin", &frames::begin(), ILLEGAL);
     first_is("attach", &frames::attach(0, Role::Sender, "$cbs"), ILLEGAL);
@@ -74,7 +74,7 @@ async fn channels_and_handles_beyond_what_was_announced_end_the_connection() {
     witness.ends_unharmed().await;
 }
 
-/// A session on the next channel shows that the connection goes on.
+/// Begins a session to check that the connection is still usable.
 fn goes_on(peer: &mut Peer, channel: u16) {
     peer.wire.queue_frame(channel, &frames::begin(), &[]);
     peer.wire.flush().unwrap();
@@ -161,7 +161,7 @@ async fn a_link_that_is_misused_ends_and_the_others_do_not() {
     coordinator.target = Some(TargetArchetype::Coordinator);
     let refused = peer.attach(&coordinator).unwrap().unwrap_err();
     assert_eq!(refused.condition, "amqp:not-implemented");
-    // Outcomes of what was never delivered mean nothing.
+    // Dispositions for unknown deliveries are ignored.
     for last in [None, Some(SequenceNo(u32::MAX / 2))] {
         let disposition = Disposition {
             role: Role::Receiver,
@@ -178,7 +178,7 @@ async fn a_link_that_is_misused_ends_and_the_others_do_not() {
 }
 
 #[tokio::test]
-async fn what_exceeds_the_credit_ends_the_link() {
+async fn exceeding_the_credit_detaches_the_link() {
     let witness = Witness::at(1, "credit").await;
     let device = TestDevice::create("amqp-credit").await;
     let mut peer = RawAmqp::open(node(1));

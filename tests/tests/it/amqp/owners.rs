@@ -1,4 +1,4 @@
-//! Readers of one partition at different nodes: who owns it, and how many there may be.
+//! Partition ownership and the reader limit across nodes.
 
 use reqwest::Method;
 use roost_amqp::codec::performative::Attach;
@@ -72,7 +72,7 @@ async fn an_owner_takes_a_partition_from_readers_at_other_nodes_and_keeps_lower_
         assert!(told.description.contains("owner level 3"), "{told:?}");
     }
 
-    // Of equals the newest has it, and a higher one takes it from that.
+    // At equal owner levels the newest reader wins. A higher level displaces it.
     third.attached(&reader(group, 23, Some(3))).unwrap();
     assert_eq!(second.farewell().unwrap().condition, STOLEN);
     first.attached(&reader(group, 24, Some(i64::MAX))).unwrap();
@@ -80,7 +80,7 @@ async fn an_owner_takes_a_partition_from_readers_at_other_nodes_and_keeps_lower_
     let told = refused(&mut second, &reader(group, 25, Some(4)));
     assert_eq!(told.condition, STOLEN);
 
-    // Other groups are none of its business, and who leaves has it no more.
+    // Ownership is per consumer group and is released on detach.
     second.attached(&reader("$Default", 26, None)).unwrap();
     leave(&mut first, 24);
     second.attached(&reader(group, 27, None)).unwrap();
@@ -89,7 +89,7 @@ async fn an_owner_takes_a_partition_from_readers_at_other_nodes_and_keeps_lower_
 }
 
 #[tokio::test]
-async fn so_many_read_side_by_side_in_the_whole_cluster_and_one_more_does_not() {
+async fn the_reader_limit_is_cluster_wide() {
     let group = "crowd";
     make_group(group).await;
     let mut peers = [back_end(0), back_end(1), back_end(2)];
@@ -105,7 +105,7 @@ async fn so_many_read_side_by_side_in_the_whole_cluster_and_one_more_does_not() 
     }
     leave(&mut peers[0], 30);
     peers[2].attached(&reader(group, 51, None)).unwrap();
-    // A connection that is gone reads no more either.
+    // Dropping a connection releases its readers.
     let [first, second, third] = peers;
     drop((first, third));
     let sat = until("a seat", SOON, async || {

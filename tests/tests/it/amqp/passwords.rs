@@ -1,4 +1,4 @@
-//! SASL PLAIN and EXTERNAL: who needs no token on `$cbs`, and how long.
+//! Authentication with SASL PLAIN and EXTERNAL instead of `$cbs`, and its expiry.
 
 use std::time::Duration;
 
@@ -20,7 +20,7 @@ use crate::security::tools::{create, self_signed};
 const PATIENCE: Duration = Duration::from_secs(20);
 const UNAUTHORIZED: &str = "amqp:unauthorized-access";
 
-/// An open connection behind a SASL layer that ends well.
+/// Completes SASL and opens the connection.
 fn open(mut wire: Wire, said: &SaslInit) -> Peer {
     wire.queue_sasl(said);
     wire.flush().unwrap();
@@ -45,7 +45,7 @@ async fn a_device_with_a_token_for_its_password_sends_at_once() {
 }
 
 #[tokio::test]
-async fn a_connection_ends_with_its_password() {
+async fn a_connection_closes_when_its_password_expires() {
     let witness = Witness::at(2, "password").await;
     let short = owner(2).token(&[], from_now(Duration::from_secs(6)));
     let user = "iothubowner@sas.root.hub";
@@ -60,7 +60,7 @@ async fn a_connection_ends_with_its_password() {
 }
 
 #[tokio::test]
-async fn a_device_with_a_certificate_may_say_so_in_sasl() {
+async fn a_device_with_a_certificate_can_use_sasl_external() {
     let certificate = TestCertificate::self_signed("whatever");
     let [_, sha256] = certificate.thumbprints();
     let Identity { device, .. } = create("amqp-external", self_signed(&sha256, None)).await;
@@ -84,7 +84,7 @@ async fn a_gateway_shows_a_certificate_and_connects_devices_with_the_token_of_a_
     peer.attached(&frames::attach(TELEMETRY, Role::Sender, &address))
         .unwrap();
     accepted(&mut peer, b"by the gateway");
-    // Without a token the certificate counts, and it is none of the device's.
+    // Without a token the hub checks the certificate, which is not the device's.
     let tls = TestCertificate::self_signed("gateway").tls(rustls::ALL_VERSIONS);
     let mut peer = Peer::open(node(1).amqp_address(), tls, PATIENCE).unwrap();
     let attach = frames::attach(TELEMETRY, Role::Sender, &address);
@@ -93,10 +93,10 @@ async fn a_gateway_shows_a_certificate_and_connects_devices_with_the_token_of_a_
 }
 
 #[tokio::test]
-async fn whoever_proves_nothing_has_few_sessions() {
+async fn an_unauthenticated_connection_has_a_low_session_limit() {
     let most = u16::try_from(roost_amqp::limits::MAX_UNPROVEN_SESSIONS).unwrap();
     let mut peer = RawAmqp::open(node(0));
-    // One began with the connection.
+    // The connection already has one session.
     for channel in 1..=most {
         peer.wire.queue_frame(channel, &frames::begin(), &[]);
     }
@@ -106,7 +106,7 @@ async fn whoever_proves_nothing_has_few_sessions() {
 }
 
 #[tokio::test]
-async fn whoever_proves_nothing_has_few_links() {
+async fn an_unauthenticated_connection_has_a_low_link_limit() {
     let witness = Witness::at(0, "unproven").await;
     let most = u32::try_from(roost_amqp::limits::MAX_UNPROVEN_LINKS).unwrap();
     let device = TestDevice::create("amqp-unproven").await;

@@ -1,10 +1,10 @@
-//! Ids with a percent sign: `x%3Ay` is another device than `x:y`, whichever SDK speaks of it.
+//! Ids with a percent sign: `x%3Ay` and `x:y` are different devices with every SDK.
 
 use crate::fixture::{file, node};
 use crate::sdk::{node_js, python};
 
 #[tokio::test]
-async fn a_device_of_node_js_is_the_one_whose_id_it_has() {
+async fn a_node_js_device_is_identified_by_its_literal_id() {
     let arguments = [
         ("owner", file().connection_strings.iothubowner.clone()),
         ("host", node(1).address.to_string()),

@@ -1,4 +1,4 @@
-//! Readers that ask for something that does not exist, or only seems not to.
+//! Readers that request missing resources, or offsets at or past the end.
 
 use std::time::Duration;
 
@@ -14,7 +14,7 @@ use crate::sdk::{node_js, python};
 const ARGUMENT: &str = "com.microsoft:argument-error";
 const FILTER: &str = "apache.org:selector-filter:string";
 
-/// A connection of the hub's owner whose client calls itself so.
+/// Connects as the hub's owner with `product` as the client name.
 fn back_end(product: &str) -> Peer {
     let open = Open {
         properties: Some(Map::new().symbol("product", product)),
@@ -26,7 +26,7 @@ fn back_end(product: &str) -> Peer {
     peer
 }
 
-/// A reader that begins at a place.
+/// Returns the attach frame of a reader that starts at the position `place`.
 fn reader(handle: u32, address: &str, place: &str) -> Attach {
     let filter = Described {
         descriptor: Value::Symbol(Symbol::constant(FILTER)),
@@ -46,7 +46,7 @@ fn refused(peer: &mut Peer, attach: &Attach) -> Farewell {
 }
 
 #[tokio::test]
-async fn a_reader_behind_the_end_hears_where_that_is_and_one_at_the_end_waits() {
+async fn a_reader_past_the_end_gets_the_last_offset_and_one_at_the_end_waits() {
     let device = TestDevice::create("amqp-places").await;
     accepted(&mut RawAmqp::device(node(0), &device), b"the last one");
     let end = owner(0).end_of(device.partition).await.unwrap();
@@ -58,7 +58,7 @@ async fn a_reader_behind_the_end_hears_where_that_is_and_one_at_the_end_waits() 
     };
     peer.attached(&first).unwrap();
 
-    // An offset of a hub that was made anew, or of another one.
+    // An offset from a recreated or different hub.
     let beyond = end + 1_000_000;
     for (handle, place) in [
         format!("x-opt-offset > '{beyond}'"),
@@ -104,7 +104,7 @@ async fn a_reader_behind_the_end_hears_where_that_is_and_one_at_the_end_waits() 
 }
 
 #[tokio::test]
-async fn a_client_that_would_keep_a_refusal_to_itself_is_told_in_another_way() {
+async fn a_client_that_swallows_refusals_gets_the_error_another_way() {
     let device = TestDevice::create("amqp-places-told").await;
     accepted(&mut RawAmqp::device(node(0), &device), b"the last one");
     let stream = event_stream();
@@ -133,7 +133,7 @@ async fn a_client_that_would_keep_a_refusal_to_itself_is_told_in_another_way() {
     }
 }
 
-/// What a story about places is told.
+/// Returns the arguments of the client scripts.
 fn arguments() -> [(&'static str, String); 2] {
     [
         ("events", file().event_hub.clone()),
@@ -142,7 +142,7 @@ fn arguments() -> [(&'static str, String); 2] {
 }
 
 #[tokio::test]
-async fn the_npm_event_hubs_client_hears_of_what_does_not_exist() {
+async fn the_npm_event_hubs_client_reports_missing_resources() {
     let arguments = arguments();
     let arguments = arguments
         .each_ref()
@@ -151,7 +151,7 @@ async fn the_npm_event_hubs_client_hears_of_what_does_not_exist() {
 }
 
 #[tokio::test]
-async fn the_pypi_event_hubs_client_hears_of_what_does_not_exist() {
+async fn the_pypi_event_hubs_client_reports_missing_resources() {
     let mut given = vec!["--ca".to_owned(), file().ca.display().to_string()];
     for (name, value) in arguments() {
         given.extend([format!("--{name}"), value]);

@@ -1,4 +1,4 @@
-//! Tokens of shared access policies on one connection, side by side and one after the other.
+//! Concurrent and successive policy tokens on one connection.
 
 use std::time::Duration;
 
@@ -14,11 +14,11 @@ use crate::fixture::{
 
 const UNAUTHORIZED: &str = "amqp:unauthorized-access";
 const COMMANDS: &str = "/messages/devicebound";
-/// Time enough for a busy machine to use it.
+/// A short token lifetime that is still usable on a loaded machine.
 const SHORT: Duration = Duration::from_secs(6);
 const LONG: Duration = Duration::from_secs(3_600);
 
-/// Who may use the hub's service side, and who may only stand for devices.
+/// Returns clients for a service policy and a device-only policy.
 fn policies() -> [ServiceClient; 2] {
     let strings = &file().connection_strings;
     [&strings.service, &strings.device]
@@ -31,7 +31,7 @@ fn put(peer: &mut Peer, policy: &ServiceClient, path: &[&str], lifetime: Duratio
 }
 
 #[tokio::test]
-async fn tokens_of_two_policies_for_the_hub_do_not_stand_for_one_another() {
+async fn tokens_of_two_policies_are_independent() {
     let [service, device] = policies();
     let commands = frames::attach(10, Role::Sender, COMMANDS);
 
@@ -50,7 +50,7 @@ async fn tokens_of_two_policies_for_the_hub_do_not_stand_for_one_another() {
     renewed.attached(&commands).unwrap();
     put(&mut renewed, &service, &[], LONG);
     assert_farewell(&mut expiring, "an expired token", "detach", UNAUTHORIZED);
-    // A message to nobody is refused, and the link is there.
+    // A message without a recipient is rejected, which shows that the link is still attached.
     let outcome = renewed.send(10, 0, b"nonsense").unwrap();
     assert_eq!(
         crate::fixture::rejection(&outcome),

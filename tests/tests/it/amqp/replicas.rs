@@ -1,4 +1,4 @@
-//! Reading at every node of a cluster that has more nodes than copies, while its nodes are killed.
+//! Reading at every node of a cluster with more nodes than replicas, while nodes are killed.
 
 use std::net::Ipv4Addr;
 use std::path::Path;
@@ -19,7 +19,7 @@ const PATIENCE: Patience = Patience::seconds(180);
 const LINK: u32 = 20;
 const PAGES: usize = 20;
 
-/// A cluster, a device, and who does what for the device's partition. Nodes are named by id.
+/// A cluster, a device, and the node ids by their role in the device's partition.
 struct Ground {
     cluster: DevCluster,
     file: DevFile,
@@ -83,7 +83,7 @@ impl Ground {
         ack.await.unwrap().await.unwrap();
     }
 
-    /// The bodies that the device's partition has, as a node tells it in one page.
+    /// Reads one page of the device's partition from a node and returns the bodies.
     async fn told_by(&self, node_id: u64) -> Vec<String> {
         let owner = self.owner(node_id);
         let page = owner.page(self.partition, "from=earliest");
@@ -93,7 +93,7 @@ impl Ground {
             .collect()
     }
 
-    /// How many pages a node has read so far, as `role` and for readers that are there.
+    /// Returns a node's count of pages read, for the metric labels `role` and `reader`.
     async fn pages(&self, node_id: u64, role: &str, reader: &str) -> f64 {
         let probes = Probes::at(node(&self.file, node_id).metrics_address()).unwrap();
         let name = format!("roost_event_pages_read_total{{role=\"{role}\",reader=\"{reader}\"}}");
@@ -149,7 +149,7 @@ async fn leader_of(file: &DevFile, partition: u16) -> u64 {
     .unwrap()
 }
 
-/// Waits for a delivery with this body, and passes over others.
+/// Waits for a delivery with this body, skipping others.
 fn hear(peer: &mut Peer, body: &str) {
     peer.await_said(body, |said| {
         let is_transfer = matches!(said.performative, Performative::Transfer(_));
@@ -167,7 +167,7 @@ async fn readers_load_no_leader_and_owners_stay_owners_when_nodes_are_killed() {
     readers_of_a_dead_node_keep_nobody_out(&mut ground, peer).await;
 }
 
-/// What was acknowledged at one node is in the next page at every other.
+/// Checks that an event acknowledged at one node is immediately readable at every other.
 async fn every_node_tells_all_and_the_leader_reads_for_itself_only(ground: &Ground) {
     let leader = ground.leader;
     let stranger = ground.stranger;
@@ -182,7 +182,7 @@ async fn every_node_tells_all_and_the_leader_reads_for_itself_only(ground: &Grou
         }
     }
     assert_eq!(ground.pages(leader, "leader", "here").await, own_before);
-    // It helps out where a follower lags, which is for the busy.
+    // The leader serves reads for a lagging follower, which can happen under load.
     let helped = ground.pages(leader, "leader", "elsewhere").await;
     assert!(
         helped < PAGES as f64 / 2.0,
@@ -232,7 +232,7 @@ async fn readers_go_on_without_their_leader(ground: &mut Ground) -> Peer {
     peer
 }
 
-/// The node of the owner is killed: another one may read at once.
+/// Kills the owner's node and checks that another reader can attach immediately.
 async fn readers_of_a_dead_node_keep_nobody_out(ground: &mut Ground, peer: Peer) {
     ground.cluster.kill(ground.stranger).unwrap();
     drop(peer);

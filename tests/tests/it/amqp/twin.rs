@@ -39,7 +39,7 @@ fn next_body(peer: &mut Peer) -> Value {
     serde_json::from_slice(&sections.concat()).unwrap_or_default()
 }
 
-/// Subscribes and reads at once; gives the version that was read and that of the first change.
+/// Subscribes and immediately reads the twin. Returns the version read and that of the first change.
 fn subscribe_and_read(peer: &mut Peer) -> (u64, u64) {
     queue(peer, "PUT");
     queue(peer, "GET");

@@ -8,10 +8,10 @@ use roost_chaos::harness::until;
 
 use crate::fixture::{RawAmqp, SOON, TestDevice, accepted, cluster, node};
 
-/// Between two messages: enough of them to notice a pause, few enough to read them all back.
+/// The send interval: short enough to detect a stall, long enough that all messages can be read back.
 const PACE: Duration = Duration::from_millis(100);
 
-/// A device on the same node whose telemetry goes on whatever others do there.
+/// A device that keeps sending telemetry, to show that a test does not affect the node's other clients.
 pub(super) struct Witness {
     device: TestDevice,
     node: usize,
@@ -48,8 +48,7 @@ impl Witness {
         witness
     }
 
-    /// Fails unless the device goes on, everything that it sent is stored, and the node is the process
-    /// that it was, without a task of it having panicked.
+    /// Asserts that the device still sends, all its messages are stored, and the node has not restarted or panicked.
     pub(super) async fn ends_unharmed(self) {
         self.wait_for(self.sent.load(Ordering::SeqCst) + 2).await;
         drop(self.stop);
@@ -76,12 +75,12 @@ impl Witness {
     }
 }
 
-/// The node's process: a number is given again, but not with the same time of its start.
+/// Identifies the node's process by pid and start time, because pids are reused.
 fn process(index: usize) -> String {
     let node = node(index);
     let pid = cluster().pid(node.id).expect("the node runs");
     let stat = std::fs::read_to_string(format!("/proc/{pid}/stat")).expect("the node runs");
-    // Behind the name, which may hold anything; the time of the start is field 22.
+    // Skip the process name, which may contain any character. The start time is field 22.
     let fields = stat.rsplit(')').next().unwrap_or_default();
     let start = fields.split_whitespace().nth(19).unwrap_or_default();
     format!("{pid} since {start}")

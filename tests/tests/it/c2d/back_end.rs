@@ -1,4 +1,4 @@
-//! Short words for what the tests say.
+//! Helpers for the cloud-to-device tests.
 
 use std::time::Duration;
 
@@ -8,7 +8,7 @@ use serde_json::Value;
 
 use crate::fixture::{RawMqtt, SOON, TestDevice, assert_error, owner};
 
-/// Sends a message to a device at the node with this index, whatever comes of it.
+/// Sends a message to a device through node index `at`, without checking the response.
 pub(crate) async fn send(
     at: usize,
     device: &str,
@@ -23,7 +23,7 @@ pub(crate) async fn send(
     request.send().await.unwrap()
 }
 
-/// Sends a message that the hub must take; gives its number.
+/// Sends a message, asserts that it is accepted and returns its sequence number.
 pub(crate) async fn enqueue(
     at: usize,
     device: &TestDevice,
@@ -51,7 +51,7 @@ impl Received {
     }
 }
 
-/// What a device is told when it asks at the node with this index.
+/// Polls for a message as the device at node index `at` and returns the response.
 pub(crate) async fn ask(at: usize, device: &TestDevice, query: &str) -> Response {
     let path = format!("/devices/{}/messages/deviceBound{query}", device.id);
     let request = owner(at).request(Method::GET, &path);
@@ -107,7 +107,7 @@ pub(crate) async fn list(at: usize, device: &TestDevice, which: &str) -> Vec<Val
     owner(at).call(Method::GET, &path, None).await.unwrap()
 }
 
-/// The reasons of a device's dead letters, as soon as there are so many.
+/// Waits for `count` dead letters and returns their reasons.
 pub(crate) async fn dead_letters(device: &TestDevice, count: usize) -> Vec<String> {
     let found = until("dead letters", SOON, async || {
         let letters = list(1, device, "deadletters").await;
@@ -122,7 +122,7 @@ pub(crate) async fn dead_letters(device: &TestDevice, count: usize) -> Vec<Strin
     found.await.unwrap()
 }
 
-/// Waits until nothing waits for a device.
+/// Waits until the device's queue is empty.
 pub(crate) async fn wait_until_empty(device: &TestDevice) {
     let empty = until("an empty queue", SOON, async || {
         let document = owner(0)
@@ -158,7 +158,7 @@ pub(crate) async fn blocking<T: Send + 'static>(
     .unwrap()
 }
 
-/// An expiry so far from now, as back ends write it.
+/// Returns the time `after` from now, formatted as a message expiry.
 pub(crate) fn expiry(after: Duration) -> String {
     roost_chaos::harness::from_now(after).to_iso()
 }

@@ -5,8 +5,7 @@ use std::time::Duration;
 use crate::c2d::back_end::{blocking, enqueue, filter, list, receive, wait_until_empty};
 use crate::fixture::{Packet, Places, TestDevice, node, owner};
 
-/// How long nothing must come for us to believe that nothing will: what is wrong here would be there
-/// at once.
+/// How long to wait before concluding that nothing was sent. A wrong delivery would arrive immediately.
 const QUIET: Duration = Duration::from_millis(700);
 
 #[tokio::test]
@@ -85,7 +84,7 @@ async fn nothing_is_sent_to_a_device_that_has_not_subscribed() {
     let waiting = list(2, &device, "queue").await;
     assert_eq!(waiting.len(), 1);
     assert_eq!(waiting[0]["lockedUntilUtc"], serde_json::Value::Null);
-    // It is there as soon as the device asks, and it is no repetition.
+    // The message arrives on subscription and is not marked as a duplicate.
     connection.subscribed(&[(&filter(&device), 1)]);
     let message = connection.expect_message();
     assert!(!message.dup);
@@ -93,9 +92,9 @@ async fn nothing_is_sent_to_a_device_that_has_not_subscribed() {
     wait_until_empty(&device).await;
 }
 
-/// The leader may send what waits before the edge knows that the subscription is noted.
+/// The leader may send queued messages before the edge learns that the subscription is recorded.
 #[tokio::test]
-async fn what_waits_comes_at_once_when_a_device_subscribes() {
+async fn queued_messages_arrive_immediately_on_subscription() {
     let mut connections = Vec::new();
     for number in 0..48 {
         let device = TestDevice::create(&format!("c2d-first-{number}")).await;
@@ -108,7 +107,7 @@ async fn what_waits_comes_at_once_when_a_device_subscribes() {
         enqueue(at, &device, &[], "waits").await;
         connections.push((device.attach(node(at)), filter(&device)));
     }
-    // All at once, so that answers take their time.
+    // Subscribe concurrently to delay the responses.
     for (connection, filter) in &mut connections {
         connection.subscribe(&[(filter, 1)]);
     }
@@ -119,7 +118,7 @@ async fn what_waits_comes_at_once_when_a_device_subscribes() {
 }
 
 #[tokio::test]
-async fn what_was_not_acknowledged_comes_again_at_once_when_the_device_comes_back() {
+async fn unacknowledged_messages_are_redelivered_immediately_on_reconnect() {
     let device = TestDevice::create("c2d-again").await;
     let mut first = device.attach(node(0));
     first.subscribed(&[(&filter(&device), 1)]);
@@ -142,7 +141,7 @@ async fn what_was_not_acknowledged_comes_again_at_once_when_the_device_comes_bac
 }
 
 #[tokio::test]
-async fn a_subscription_without_acknowledgements_completes_by_handing_over() {
+async fn a_qos_0_subscription_completes_messages_on_delivery() {
     let device = TestDevice::create("c2d-qos0").await;
     let mut connection = device.attach(node(0));
     assert_eq!(connection.subscribed(&[(&filter(&device), 0)]), [0]);
@@ -173,7 +172,7 @@ async fn a_device_that_stops_listening_gets_nothing_more() {
 }
 
 #[tokio::test]
-async fn what_the_other_side_of_a_takeover_held_goes_to_the_new_session() {
+async fn a_takeover_moves_locked_messages_to_the_new_session() {
     let device = TestDevice::create("c2d-takeover").await;
     let mut older = device.attach(node(0));
     older.subscribed(&[(&filter(&device), 1)]);

@@ -1,4 +1,4 @@
-//! What senders are told about the outcomes of their messages.
+//! Delivery feedback for senders.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -33,7 +33,7 @@ fn lock_of(answer: &Response) -> String {
 }
 
 #[tokio::test]
-async fn every_outcome_is_told_to_those_who_asked_for_it_and_to_nobody_else() {
+async fn feedback_is_sent_only_for_the_requested_outcomes() {
     let _alone = FEEDBACK.lock().await;
     let device = TestDevice::create("c2d-feedback").await;
     let mut expected = BTreeMap::new();
@@ -107,7 +107,7 @@ async fn every_outcome_is_told_to_those_who_asked_for_it_and_to_nobody_else() {
         }
         let lock = lock_of(&answer);
         if !abandoned {
-            // Given back, it can be had again.
+            // An abandoned batch can be received again.
             let back = settle_batch(0, Method::POST, &lock, "/abandon").await;
             assert_eq!(back.status(), 204);
             let lost = settle_batch(1, Method::DELETE, &lock, "").await;
@@ -134,7 +134,7 @@ async fn every_outcome_is_told_to_those_who_asked_for_it_and_to_nobody_else() {
     assert_eq!(told, expected);
 }
 
-/// Lets the next message of a device come to an end.
+/// Drives the device's next message to `outcome`.
 async fn come_to(device: &TestDevice, outcome: &str) {
     let deliveries = if outcome == "DeliveryCountExceeded" {
         10

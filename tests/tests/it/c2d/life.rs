@@ -45,7 +45,7 @@ async fn a_polling_device_gets_headers_body_and_lock_and_completes() {
     for name in ["iothub-expiry", "iothub-enqueuedtime"] {
         assert!(received.header(name).ends_with("0000Z"), "{name}");
     }
-    // It is held, and counts until it is completed.
+    // A locked message counts as queued until it is completed.
     assert!(receive(2, &device, "").await.is_none());
     let document = owner(2).device(&device.id).await.unwrap();
     assert_eq!(document["cloudToDeviceMessageCount"], 1);
@@ -117,7 +117,7 @@ async fn an_abandoned_message_comes_again_until_it_was_abandoned_ten_times() {
 }
 
 #[tokio::test]
-async fn a_lock_runs_out_without_counting_and_is_lost_then() {
+async fn an_expired_lock_is_lost_and_does_not_count_as_a_delivery() {
     let device = TestDevice::create("c2d-lapse").await;
     enqueue(0, &device, &[], "a").await;
     let first = receive(0, &device, "?iothub-messagelocktimeout=1")
@@ -147,7 +147,7 @@ async fn a_message_expires_and_becomes_a_dead_letter() {
 }
 
 #[tokio::test]
-async fn a_purge_takes_what_waits_and_tells_how_many() {
+async fn a_purge_removes_queued_messages_and_returns_their_count() {
     let device = TestDevice::create("c2d-purge").await;
     for body in ["held", "b", "c"] {
         enqueue(0, &device, &[], body).await;

@@ -1,4 +1,4 @@
-//! Every limit, at it and one past it.
+//! Boundary tests of the cloud-to-device limits.
 
 use std::time::Duration;
 
@@ -11,7 +11,7 @@ use crate::c2d::back_end::{
 use crate::fixture::TestDevice;
 
 #[tokio::test]
-async fn fifty_messages_wait_and_the_next_one_is_refused_until_one_is_done() {
+async fn a_queue_holds_at_most_fifty_messages() {
     let device = TestDevice::create("c2d-depth").await;
     let most = Limits::default().max_devicebound_messages;
     for number in 0..most {
@@ -20,7 +20,7 @@ async fn fifty_messages_wait_and_the_next_one_is_refused_until_one_is_done() {
     let name = "DeviceMaximumQueueDepthExceeded";
     let one_more = send(1, device.id.as_str(), &[], "more").await;
     assert_refused(one_more, 403_004, name).await;
-    // What the device holds counts, too.
+    // Locked messages count too.
     let held = receive(0, &device, "").await.unwrap();
     let one_more = send(2, device.id.as_str(), &[], "more").await;
     assert_refused(one_more, 403_004, name).await;
@@ -29,10 +29,10 @@ async fn fifty_messages_wait_and_the_next_one_is_refused_until_one_is_done() {
 }
 
 #[tokio::test]
-async fn a_message_is_as_large_as_it_may_be_and_not_a_byte_larger() {
+async fn the_message_size_limit_is_exact() {
     let device = TestDevice::create("c2d-size").await;
     let most = Limits::default().max_devicebound_bytes;
-    // Values of system properties count, names and values of the application's.
+    // The size includes system property values, and application property names and values.
     let headers = [("iothub-messageid", "id"), ("iothub-app-ab", "cde")];
     let fits = vec![b'x'; most - 2 - 5];
     let taken = send(0, device.id.as_str(), &headers, fits.clone()).await;

@@ -1,4 +1,4 @@
-//! What is refused, and how.
+//! Invalid and unauthorized cloud-to-device requests.
 
 use reqwest::Method;
 use roost_chaos::harness::ServiceClient;
@@ -25,7 +25,7 @@ async fn nothing_can_be_sent_to_a_device_that_is_not_there() {
 }
 
 #[tokio::test]
-async fn headers_that_say_nothing_sensible_are_refused() {
+async fn invalid_headers_are_refused() {
     let device = TestDevice::create("c2d-nonsense").await;
     for header in [
         ("iothub-ack", "maybe"),

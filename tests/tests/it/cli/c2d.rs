@@ -5,7 +5,7 @@ use super::{assert_refused, roost, roost_given};
 use crate::c2d::back_end::{complete, receive, settle};
 use crate::fixture::{FEEDBACK, TestDevice};
 
-/// A line of JSON for each message in a list.
+/// Parses a listing with one JSON message per line.
 fn messages(told: &str) -> Vec<Value> {
     let lines = told.lines();
     lines
@@ -47,7 +47,7 @@ async fn messages_are_sent_listed_and_purged() {
 }
 
 #[tokio::test]
-async fn dead_letters_are_told_sent_again_and_deleted() {
+async fn dead_letters_are_listed_resent_and_deleted() {
     let device = TestDevice::create("cli-dead").await;
     let letters = ["c2d", "dead-letters", "cli-dead"];
     for body in ["one", "two"] {
@@ -77,7 +77,7 @@ async fn dead_letters_are_told_sent_again_and_deleted() {
 }
 
 #[tokio::test]
-async fn feedback_is_told_once() {
+async fn feedback_is_printed_once() {
     let _alone = FEEDBACK.lock().await;
     let device = TestDevice::create("cli-feedback").await;
     let send = ["c2d", "send", "cli-feedback", "x", "--ack", "positive"];

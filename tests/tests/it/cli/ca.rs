@@ -1,7 +1,7 @@
 use super::{assert_refused, folder, roost, within};
 use crate::fixture::AUTHORITIES;
 
-/// Whether the authority is verified, and how many certificates it has revoked.
+/// Returns whether the CA is verified and how many certificates it has revoked.
 async fn listed() -> (String, String) {
     let told = roost(&["ca", "list"]).await;
     let line = told.lines().find(|line| line.starts_with("cli-factory"));
@@ -11,7 +11,7 @@ async fn listed() -> (String, String) {
 }
 
 #[tokio::test]
-async fn an_authority_is_added_verified_revokes_and_is_deleted() {
+async fn a_ca_is_added_verified_given_a_crl_and_deleted() {
     let _room = AUTHORITIES.lock().await;
     let folder = folder("ca");
     let pki = folder.to_str().unwrap();

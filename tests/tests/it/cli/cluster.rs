@@ -15,9 +15,9 @@ async fn the_state_of_the_cluster_is_printed_and_is_the_status() {
     assert_refused(&nobody, "there is no node 9").await;
 }
 
-/// Partitions would count on its copies.
+/// Otherwise partitions would depend on replicas on that node.
 #[tokio::test]
-async fn a_node_that_does_not_answer_is_not_taken_in() {
+async fn an_unreachable_node_cannot_join() {
     // Nothing listens on this port of the machine itself.
     let join = ["cluster", "join", "--id", "9", "--address", "127.0.0.1:1"];
     assert_refused(&join, "node 9 does not answer at 127.0.0.1:1").await;

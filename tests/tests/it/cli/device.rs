@@ -5,7 +5,7 @@ use super::{assert_refused, folder, roost, roost_given, run, within};
 use crate::fixture::{ACCEPTED, NOT_AUTHORIZED, TestDevice, connack, owner};
 
 #[tokio::test]
-async fn devices_are_made_shown_given_other_keys_and_deleted() {
+async fn devices_are_created_shown_rekeyed_and_deleted() {
     let told = roost(&[
         "device", "create", "cli-one", "cli-two", "--reason", "a trial",
     ])
@@ -91,7 +91,7 @@ async fn keys_and_connection_strings_come_from_files_and_pipes() {
 }
 
 #[tokio::test]
-async fn a_signature_lets_in_whom_it_was_made_for() {
+async fn a_generated_token_authenticates_its_subject() {
     let device = TestDevice::create("cli-sas").await;
     let token = roost(&["sas"]).await;
     let answer = owner(0)

@@ -1,4 +1,4 @@
-//! Files as people and other programs leave them, pipes, and links.
+//! Command input and output through files from other programs, pipes and links.
 
 use std::fs;
 use std::os::unix::fs::{FileTypeExt, PermissionsExt, symlink};
@@ -25,7 +25,7 @@ fn utf16(text: &str) -> Vec<u8> {
 }
 
 #[tokio::test]
-async fn devices_come_out_of_files_as_other_programs_save_them() {
+async fn files_saved_by_other_programs_are_imported() {
     let folder = folder("files");
     let file = within(&folder, "devices.txt");
     let doubled = |id: &str| format!("\"{}\"\r\n", line(id).replace('"', "\"\""));
@@ -127,7 +127,7 @@ async fn devices_go_through_pipes_and_links() {
 }
 
 #[tokio::test]
-async fn what_was_exported_is_imported_again_whole() {
+async fn export_and_import_round_trip() {
     let folder = folder("again");
     let file = within(&folder, "devices.txt");
     let gate = json!({"id": "cli-again-gate", "capabilities": {"iotEdge": true}});
@@ -145,7 +145,7 @@ async fn what_was_exported_is_imported_again_whole() {
     roost(&["device", "delete", "cli-again-gate"]).await;
     fs::write(&file, exported.join("\r\n")).unwrap();
     assert_eq!(roost(&["import", &file]).await, "imported 4 lines\n");
-    // Of the Edge device's own modules, which are there before their lines are read, the twins count on.
+    // An Edge device's system modules exist before their lines are imported, so their twin versions advance.
     let plain = |line: &String| {
         let mut line: Value = serde_json::from_str(line).unwrap();
         let own = line["moduleId"]
@@ -162,7 +162,7 @@ async fn what_was_exported_is_imported_again_whole() {
 }
 
 #[tokio::test]
-async fn json_is_given_or_named() {
+async fn json_is_passed_inline_or_as_a_file() {
     let folder = folder("json");
     let file = within(&folder, "desired.json");
     roost(&["device", "create", "cli-json"]).await;

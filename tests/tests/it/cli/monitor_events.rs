@@ -30,7 +30,7 @@ async fn events_are_printed_from_the_beginning_and_live() {
     let bodies: Vec<Value> = events
         .map(|event: Value| event["bodyText"].clone())
         .collect();
-    // The first one tells that the device was created.
+    // The first event is the device's creation.
     assert_eq!(bodies[1..], ["one", "two"]);
     let told = roost(&[&earliest[..], &["2"]].concat()).await;
     for part in ["cli-events", "one", "hall"] {

@@ -1,4 +1,4 @@
-//! Connection strings as they are copied, and what stands between a command and its hub.
+//! Pasted connection strings and proxy settings.
 
 use std::process::Output;
 
@@ -12,7 +12,7 @@ async fn listed(variables: &[(&str, &str)]) -> Output {
 }
 
 #[tokio::test]
-async fn a_connection_string_is_taken_as_it_was_copied() {
+async fn a_pasted_connection_string_is_accepted() {
     let own = &file().connection_strings.iothubowner;
     for pasted in [
         format!("\"{own}\""),
@@ -25,7 +25,7 @@ async fn a_connection_string_is_taken_as_it_was_copied() {
 }
 
 #[tokio::test]
-async fn what_is_wrong_with_a_connection_string_is_said_once() {
+async fn a_connection_string_error_is_reported_once() {
     let own = &file().connection_strings.iothubowner;
     let first = own.split(';').next().unwrap();
     let cut = own.strip_suffix('=').unwrap();
@@ -41,7 +41,7 @@ async fn what_is_wrong_with_a_connection_string_is_said_once() {
 }
 
 #[tokio::test]
-async fn no_proxy_stands_before_a_hub_on_this_machine() {
+async fn a_local_hub_is_reached_without_the_proxy() {
     // Nothing listens there.
     let proxy = "http://127.0.10.9:9";
     let output = listed(&[("HTTPS_PROXY", proxy), ("ALL_PROXY", proxy)]).await;

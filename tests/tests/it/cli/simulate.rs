@@ -8,7 +8,7 @@ use super::{assert_refused, command, roost};
 use crate::fixture::{TestDevice, node, owner};
 
 #[tokio::test]
-async fn simulated_devices_come_send_and_go() {
+async fn simulated_devices_connect_send_and_disconnect() {
     let simulate = ["simulate", "--prefix", "cli-sim-", "--devices", "3"];
     let rest = ["--rate", "20", "--duration", "3s", "--json", "--cleanup"];
     let told = roost(&[&simulate[..], &rest].concat()).await;
@@ -22,7 +22,7 @@ async fn simulated_devices_come_send_and_go() {
     assert_refused(&hurried, "write a number from 0.001 to 10000, or max").await;
 }
 
-/// What stands between the device and its node loses a message, and then some connections.
+/// A proxy between the device and its node drops a message, and then some connections.
 #[tokio::test]
 async fn what_is_in_flight_at_the_end_is_acknowledged_over_another_connection() {
     let device = TestDevice::create("cli-end-0001").await;

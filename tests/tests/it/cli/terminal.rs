@@ -1,11 +1,11 @@
-//! What others wrote and commands print: it must not steer the terminal, and programs must get it whole.
+//! Untrusted text in command output must not control the terminal, and must reach programs intact.
 
 use serde_json::{Value, json};
 
 use super::roost;
 use crate::fixture::TestDevice;
 
-/// C1 and ESC begin commands of terminals, the last one turns text around.
+/// C1 and ESC start terminal control sequences. U+202E reverses the text direction.
 const STEERING: &str = "a\u{9b}31m\u{1b}[2J\u{202e}b";
 
 fn assert_harmless(told: &str) {
@@ -14,7 +14,7 @@ fn assert_harmless(told: &str) {
 }
 
 #[tokio::test]
-async fn what_a_twin_holds_is_shown_escaped_and_keeps_its_value() {
+async fn twin_content_is_printed_escaped_and_keeps_its_value() {
     let _device = TestDevice::create("cli-terminal").await;
     let desired = json!({ "text": STEERING }).to_string();
     let update = ["twin", "update", "cli-terminal", "--desired", &desired];

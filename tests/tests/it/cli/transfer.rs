@@ -16,7 +16,7 @@ fn own_lines(file: &str) -> Vec<Value> {
 }
 
 #[tokio::test]
-async fn devices_go_into_the_hub_and_out_again() {
+async fn devices_are_imported_and_exported() {
     let folder = folder("transfer");
     let devices = within(&folder, "in.txt");
     let export = within(&folder, "out.txt");

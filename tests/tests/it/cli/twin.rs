@@ -34,7 +34,7 @@ async fn a_twin_is_changed_replaced_and_shown() {
 }
 
 #[tokio::test]
-async fn a_twin_stays_as_it_is_when_it_is_changed_wrongly() {
+async fn an_invalid_update_leaves_the_twin_unchanged() {
     let device = TestDevice::create("cli-twin-wrong").await;
     let before = twin(&device).await;
     let update = ["twin", "update", "cli-twin-wrong"];

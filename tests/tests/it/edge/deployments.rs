@@ -78,7 +78,7 @@ async fn report_status(hub: &OwnHub, code: u16) {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn layers_lie_on_the_highest_base_and_take_their_modules_with_them() {
+async fn layers_apply_to_the_highest_priority_base_and_are_removed_with_their_modules() {
     let hub = hub_with_gateway("edge-layers").await;
     let newer = json!({"modulesContent": {
         "$edgeAgent": {"properties.desired.modules.filter.settings.image": "filter:2.0"},

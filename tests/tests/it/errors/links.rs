@@ -21,7 +21,7 @@ fn assert_told(what: &str, farewell: &Farewell, condition: &str, code: ErrorCode
     assert!(told.is_some_and(|told| !told.is_empty()), "{farewell:?}");
 }
 
-/// With the token of the hub's owner.
+/// Connects as the hub's owner.
 fn back_end(index: usize) -> Peer {
     let mut peer = RawAmqp::open(node(index));
     let hour = Duration::from_secs(3600);
@@ -82,7 +82,7 @@ async fn a_link_to_nothing_and_one_in_the_wrong_direction_are_told_apart() {
 }
 
 #[tokio::test]
-async fn a_reader_with_a_lower_owner_level_is_kept_out_and_one_that_is_there_gives_way() {
+async fn a_reader_with_a_lower_owner_level_is_refused_or_displaced() {
     let mut peer = back_end(1);
     let address = group_at(1, "errors-levels", 2).await;
     let with_level = |handle: u32, level: i64| Attach {
@@ -100,7 +100,7 @@ async fn a_reader_with_a_lower_owner_level_is_kept_out_and_one_that_is_there_giv
 }
 
 #[tokio::test]
-async fn a_device_that_connects_again_takes_the_place_of_its_former_self() {
+async fn a_reconnecting_device_replaces_its_previous_connection() {
     let device = TestDevice::create("errors-superseded").await;
     let mut first = RawAmqp::device(node(0), &device);
     let _second = RawAmqp::device(node(1), &device);
@@ -110,7 +110,7 @@ async fn a_device_that_connects_again_takes_the_place_of_its_former_self() {
 }
 
 #[tokio::test]
-async fn a_second_link_for_the_same_takes_the_place_of_the_first_and_the_device_stays() {
+async fn a_duplicate_link_replaces_the_first_and_the_device_stays_connected() {
     let device = TestDevice::create("errors-second-link").await;
     let mut peer = RawAmqp::device(node(2), &device);
     let again = frames::attach(TELEMETRY + 1, Role::Sender, &telemetry_of(&device));

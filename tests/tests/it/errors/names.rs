@@ -1,4 +1,4 @@
-//! Clients that mean another hub.
+//! Clients that address an unknown hub.
 
 use reqwest::Method;
 use roost_chaos::harness::until;
@@ -19,7 +19,7 @@ async fn a_device_that_names_another_hub_is_told_that_there_is_none() {
     let post = post.header("Host", "elsewhere.example.com").body("x");
     refused("over HTTPS", post, code).await;
 
-    // MQTT has no room for more than a number; the rest is in the log.
+    // MQTT carries only a return code. The details are in the log.
     let packet = device.connect_packet();
     let host = device.credential.host.as_str();
     let username = packet.username.as_ref().unwrap();

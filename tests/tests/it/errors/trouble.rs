@@ -1,4 +1,4 @@
-//! A hub that cannot do what it is asked, because its nodes do not hear of each other.
+//! Errors returned when nodes cannot reach each other.
 
 use futures::StreamExt;
 use futures::future::join_all;
@@ -13,11 +13,11 @@ use crate::fixture::{ACCEPTED, OwnHub, TestDevice, assert_refusal, refused};
 /// CONNACK: the server is unavailable (MQTT 3.1.1, 3.2.2.3).
 const UNAVAILABLE: u8 = 3;
 const RECOVERY: Patience = Patience::seconds(180);
-/// More messages for one device at once than can be under way.
+/// Exceeds the limit of in-flight messages for one device.
 const BURST: usize = 500;
 
 #[tokio::test]
-async fn without_a_majority_the_hub_is_unavailable_and_afterwards_it_is_not() {
+async fn the_hub_is_unavailable_until_a_majority_returns() {
     let hub = OwnHub::start("trouble", 3, &[]).await;
     let device = hub.device("before").await;
     let code = ErrorCode::ServiceUnavailable;
@@ -73,7 +73,7 @@ async fn device_at_home(hub: &OwnHub, attempt: u32) -> TestDevice {
     panic!("node 1 leads nothing: {status:?}");
 }
 
-/// Sends messages to a device side by side until one is refused with 503005; gives that answer.
+/// Sends messages to a device concurrently until one is refused with 503005, and returns that response.
 async fn burst(owner: &ServiceClient, device: &TestDevice) -> Option<Response> {
     let path = format!("/devices/{}/messages/devicebound", device.id);
     let mut sent: FuturesUnordered<_> = (0..BURST)
@@ -92,17 +92,17 @@ async fn burst(owner: &ServiceClient, device: &TestDevice) -> Option<Response> {
 }
 
 #[tokio::test]
-async fn more_messages_for_one_device_at_once_than_can_be_under_way_are_answered_with_busy() {
+async fn too_many_in_flight_messages_for_a_device_are_refused_as_busy() {
     let settings = [("LIMITS__MAX_DEVICEBOUND_MESSAGES", "1000000")];
     let hub = OwnHub::start("busy", 3, &settings).await;
     let owner = hub.owner();
     for attempt in 1.. {
         let device = device_at_home(&hub, attempt).await;
-        // Connections for all of them.
+        // Open the connections for the burst in advance.
         let path = format!("/devices/{}", device.id);
         let looks = (0..BURST).map(|_| owner.authorized(Method::GET, &path).send());
         join_all(looks).await;
-        // Entries wait for a majority meanwhile, and the messages with them.
+        // Without a majority, entries cannot commit and the messages stay in flight.
         hub.pause(2);
         hub.pause(3);
         let busy = burst(&owner, &device).await;

@@ -16,11 +16,11 @@ use super::{PATIENCE, leader_and_other};
 use crate::fixture::{OwnHub, RawAmqp, TestDevice};
 
 const MANY: usize = 1_000;
-/// A device takes so many messages, then settles them from the last to the first.
+/// The device receives this many messages, then settles them in reverse order.
 const GROUP: usize = 40;
 const LINK: u32 = 20;
 
-/// A hub, a device with a full queue, and what the device has made of its messages. Their bodies are their numbers.
+/// A hub, a device with a full queue, and the settlements so far. Each message's body is its number.
 struct Story {
     hub: OwnHub,
     device: TestDevice,

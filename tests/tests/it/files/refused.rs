@@ -164,7 +164,7 @@ async fn a_client_that_stops_in_the_middle_leaves_the_earlier_file() {
 }
 
 #[tokio::test]
-async fn a_device_is_told_what_is_wrong_with_its_start_or_its_report() {
+async fn invalid_upload_starts_and_reports_are_refused_with_their_cause() {
     let hub = owner(0);
     let device = TestDevice::create("files-start").await;
     let start = |name: &str| post(&hub, &device, "", &json!({ "blobName": name }));

@@ -1,4 +1,4 @@
-//! Connections that never come to a request: each leaves a line in the log that names its peer.
+//! Connections that never complete a request are logged with their peer address.
 
 use std::io::{Read, Write};
 use std::net::{SocketAddr, TcpStream};
@@ -9,11 +9,10 @@ use rustls::{ClientConnection, StreamOwned};
 
 use crate::fixture::{OwnHub, SOON, cluster, node, trust};
 
-/// Bytes that are read of a head before it is given up. What comes behind them would break the connection
-/// before the answer was read.
+/// The request head limit in bytes. Sending more would reset the connection before the response is read.
 const LONGEST_HEAD: usize = 128 * 1024;
 
-/// Says this and reads to the end, which may come before all was said.
+/// Writes `words` and reads until the connection closes, which may happen before the write completes.
 fn talk(mut stream: impl Read + Write, words: &[u8]) -> String {
     let _ = stream.write_all(words).and_then(|()| stream.flush());
     let mut answer = Vec::new();
@@ -21,7 +20,7 @@ fn talk(mut stream: impl Read + Write, words: &[u8]) -> String {
     String::from_utf8_lossy(&answer).into_owned()
 }
 
-/// The HTTPS port of node 2, and who dials it.
+/// Connects to node 2's HTTPS port and returns the stream and its local address.
 fn dial() -> (TcpStream, SocketAddr) {
     let socket = TcpStream::connect(node(1).https_address()).unwrap();
     socket.set_read_timeout(Some(SOON.limit)).unwrap();
@@ -29,7 +28,7 @@ fn dial() -> (TcpStream, SocketAddr) {
     (socket, own)
 }
 
-/// Says this over TLS; gives who said it, and the answer.
+/// Sends `words` over TLS and returns the local address and the response.
 pub(super) fn talk_tls(words: &[u8]) -> (SocketAddr, String) {
     let (socket, own) = dial();
     let name = std::net::IpAddr::from(node(1).address).into();
@@ -37,11 +36,11 @@ pub(super) fn talk_tls(words: &[u8]) -> (SocketAddr, String) {
     (own, talk(StreamOwned::new(tls, socket), words))
 }
 
-/// So many handshakes are under way at a time unless a listener says otherwise.
+/// A listener's default limit of concurrent handshakes.
 const USUAL_HANDSHAKES: usize = 256;
 
 #[tokio::test]
-async fn connections_that_say_nothing_keep_nobody_out() {
+async fn idle_connections_do_not_block_other_clients() {
     // The silent connections never time out, so a response proves that the request did not wait for them.
     let hub = OwnHub::start(
         "silent-connections",
@@ -59,7 +58,7 @@ async fn log_tells(peer: SocketAddr, why: &str) {
     let peer = peer.to_string();
     let told = until("a line in the log", SOON, async || {
         let log = cluster().node_log(node(1).id);
-        // Somebody else may have had the port before.
+        // An earlier connection may have used the same port.
         let mut lines = log.lines().filter(|line| line.contains(&peer));
         if lines.any(|line| line.contains("connection refused") && line.contains(why)) {
             Ok(())
@@ -71,7 +70,7 @@ async fn log_tells(peer: SocketAddr, why: &str) {
 }
 
 #[tokio::test]
-async fn who_speaks_something_else_is_refused_with_a_line_in_the_log() {
+async fn other_protocols_are_refused_and_logged() {
     let (socket, own) = dial();
     talk(socket, b"GET /devices HTTP/1.1\r\nHost: hub\r\n\r\n");
     log_tells(own, "TLS").await;

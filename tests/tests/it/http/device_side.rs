@@ -70,7 +70,7 @@ async fn a_batch_is_stored_whole_and_in_order() {
 }
 
 #[tokio::test]
-async fn what_a_device_may_not_send_is_refused_and_nothing_of_it_stored() {
+async fn invalid_telemetry_is_refused_and_not_stored() {
     let device = TestDevice::create("https-refused").await;
     let before = Snapshot::of(&device).await;
     let limits = Limits::default();
@@ -161,9 +161,9 @@ async fn a_device_without_a_valid_token_is_refused() {
     before.assert_unchanged().await;
 }
 
-/// Ids are often serial numbers, and anybody can try them.
+/// Ids are often serial numbers, which are easy to guess.
 #[tokio::test]
-async fn strangers_do_not_learn_which_devices_there_are() {
+async fn unauthenticated_clients_cannot_probe_for_device_ids() {
     let known = TestDevice::create("https-known").await;
     let disabled = TestDevice::create("https-disabled").await;
     let body = json!({ "deviceId": disabled.id.as_str(), "status": "disabled" });
@@ -201,7 +201,7 @@ async fn strangers_do_not_learn_which_devices_there_are() {
     assert_eq!(genuine.status(), 403);
 }
 
-/// The C SDK finds no other spelling.
+/// The C SDK matches header names case-sensitively.
 #[tokio::test]
 async fn a_message_comes_with_headers_in_the_letter_case_that_devices_look_for() {
     let device = TestDevice::create("https-spelling").await;
@@ -253,7 +253,7 @@ async fn a_property_outside_ascii_is_written_as_its_device_reads_it() {
 }
 
 #[tokio::test]
-async fn a_time_of_creation_is_a_time_under_either_of_its_names() {
+async fn the_creation_time_is_parsed_under_either_name() {
     let device = TestDevice::create("https-created").await;
     for name in ["iothub-creationtimeutc", "iothub-creation-time-utc"] {
         let time = post(&device, 0).header(name, "2026-11-21T08:00:00Z");
@@ -268,7 +268,7 @@ async fn a_time_of_creation_is_a_time_under_either_of_its_names() {
 }
 
 #[tokio::test]
-async fn a_stranger_is_refused_before_its_message_is_read() {
+async fn an_unauthenticated_request_is_refused_before_its_body_is_read() {
     let device = TestDevice::create("https-stranger").await;
     let other = TestDevice::create("https-stranger-other").await;
     let head = format!(
@@ -278,7 +278,7 @@ async fn a_stranger_is_refused_before_its_message_is_read() {
         node(1).address,
         other.credential.token()
     );
-    // Of the message nothing comes, ever.
+    // The body is never sent.
     let (_, answer) = talk_tls(head.as_bytes());
     assert!(answer.starts_with("HTTP/1.1 401 "), "{answer}");
 }

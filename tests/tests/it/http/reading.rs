@@ -42,7 +42,7 @@ async fn read(device: &TestDevice, query: &str) -> EventPage {
 }
 
 #[tokio::test]
-async fn reading_begins_wherever_it_is_asked_to() {
+async fn reading_starts_at_the_requested_position() {
     let device = device_with_messages("reading-from", 20).await;
     let events = device.events().await;
     assert_eq!(numbers(&device, &events), (0..20).collect::<Vec<_>>());
@@ -74,7 +74,7 @@ async fn reading_begins_wherever_it_is_asked_to() {
 }
 
 #[tokio::test]
-async fn a_place_behind_the_end_is_refused_at_once_with_the_last_offset() {
+async fn an_offset_past_the_end_is_refused_immediately_with_the_last_offset() {
     let device = device_with_messages("reading-behind", 1).await;
     let path = format!("/messages/events/partitions/{}", device.partition);
     for query in ["from=offset&value=5000000", "from=sequence&value=5000000"] {
@@ -142,7 +142,7 @@ async fn a_long_poll_with_nothing_to_read_waits_as_long_as_it_was_asked_to() {
 }
 
 #[tokio::test]
-async fn whoever_waits_for_events_gets_none_after_the_end_of_the_token() {
+async fn a_waiting_reader_gets_no_events_after_its_token_expires() {
     let device = TestDevice::create("reading-token").await;
     let path = format!("/messages/events/partitions/{}", device.partition);
     let token = owner(0).token(&[], from_now(Duration::from_secs(8)));
@@ -173,7 +173,7 @@ async fn whoever_waits_for_events_gets_none_after_the_end_of_the_token() {
 }
 
 #[tokio::test]
-async fn a_consumer_group_remembers_where_it_was_at_every_node() {
+async fn a_consumer_groups_checkpoint_is_visible_at_every_node() {
     let device = device_with_messages("reading-group", 10).await;
     let group = "/messages/events/consumerGroups/reading";
     let made: Value = owner(0)
@@ -202,7 +202,7 @@ async fn a_consumer_group_remembers_where_it_was_at_every_node() {
 }
 
 #[tokio::test]
-async fn a_stream_of_server_sent_events_goes_on_where_a_client_left_it() {
+async fn server_sent_events_resume_where_the_client_stopped() {
     let device = device_with_messages("reading-stream", 10).await;
     let third = device.events().await[3].sequence_number;
     let path = format!("/messages/events/partitions/{}", device.partition);

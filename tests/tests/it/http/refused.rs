@@ -1,4 +1,4 @@
-//! Requests that are wrong: the documented error in the documented form, and nothing changed.
+//! Invalid requests return the documented error and change nothing.
 
 use std::time::Duration;
 
@@ -11,7 +11,7 @@ use crate::fixture::{Snapshot, TestDevice, assert_error, file, node, owner};
 
 const HOUR: Duration = Duration::from_secs(3600);
 
-/// The answer must be this error, in the form that every SDK can read.
+/// Asserts that the response is this error, in the format that every SDK parses.
 pub(crate) async fn expect(
     what: &str,
     request: RequestBuilder,
@@ -239,7 +239,7 @@ async fn ids_versions_and_names_are_checked_before_anything_happens() {
 }
 
 #[tokio::test]
-async fn unknown_paths_methods_and_parameters_are_told() {
+async fn unknown_paths_methods_and_parameters_are_reported() {
     let owner = owner(0);
     let get = |path: &str| owner.authorized(Method::GET, path);
     for path in ["/", "/nowhere", "/devices/a/b/c", "/messages"] {
@@ -277,7 +277,7 @@ async fn unknown_paths_methods_and_parameters_are_told() {
         let status = get(&path).send().await.unwrap().status().as_u16();
         assert!(matches!(status, 400 | 404), "{path}: {status}");
     }
-    // Any version of the API is the present one, and what IoT Hub ignores is ignored.
+    // Every API version is treated as the current one. Parameters that IoT Hub ignores are ignored.
     let path = "/devices?api-version=1999-01-01&top=1&deep=true";
     assert_eq!(get(path).send().await.unwrap().status(), 200);
 }

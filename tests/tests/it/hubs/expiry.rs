@@ -1,4 +1,4 @@
-//! Server certificates that run out, as `cluster status` shows them.
+//! Certificate expiry warnings in `cluster status`.
 
 use std::fs;
 

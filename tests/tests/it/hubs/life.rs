@@ -13,7 +13,7 @@ use super::{FIRST, SECOND, Site};
 use crate::fixture::{NOT_AUTHORIZED, Publish, RawAmqp, SOON, TestDevice, refused};
 
 const MIB: u64 = 1 << 20;
-/// For a start, or a round of retention.
+/// Timeout for a node start or a retention pass.
 const SLOWLY: Patience = Patience::seconds(180);
 
 #[tokio::test]

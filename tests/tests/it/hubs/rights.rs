@@ -1,4 +1,4 @@
-//! A key opens its own hub, or the cluster, and nothing else.
+//! A key grants access only to its own hub, or only to the cluster.
 
 use reqwest::Method;
 use roost_model::ErrorCode;
@@ -9,7 +9,7 @@ use super::{FIRST, SECOND, SITE, both};
 use crate::fixture::{NOT_AUTHORIZED, assert_refusal, refused};
 
 #[tokio::test]
-async fn the_key_of_a_device_does_not_open_its_namesake() {
+async fn a_device_key_is_invalid_for_the_same_id_in_another_hub() {
     let [first, second] = both();
     let mut one = first.create_device("swapped").await;
     let mut other = second.create_device("swapped").await;
@@ -134,7 +134,7 @@ async fn an_unknown_host_name_means_no_hub() {
 }
 
 #[test]
-fn a_hub_with_too_many_copies_is_not_created() {
+fn a_hub_with_too_many_replicas_is_not_created() {
     let line = format!("hub create many.test --replication {}", MAX_REPLICATION + 1);
     SITE.assert_refused(&line, "--replication");
     assert!(!SITE.roost("hub list").contains("many.test"));

@@ -5,7 +5,7 @@ use roost_model::limits::MAX_HUB_SETTINGS_BYTES;
 
 use super::Site;
 
-/// The certificate of an authority with a comment of a megabyte.
+/// Returns a CA certificate with a one-megabyte comment.
 fn large_authority() -> Vec<u8> {
     let mut params = CertificateParams::default();
     params.is_ca = IsCa::Ca(BasicConstraints::Unconstrained);
@@ -75,7 +75,7 @@ async fn hubs_have_budgets_ceilings_and_names_of_their_own() {
     site.roost("hub set name=next.test --hub b.test");
     site.roost("hub alias remove next.test");
 
-    // A caller who removes the alias in its own connection string is told the way back.
+    // A caller that removes the alias in its own connection string gets recovery instructions.
     site.roost("hub set aliases=old.test --hub c.test");
     let key = site.hub("c.test").key;
     let by_alias = format!(
@@ -106,7 +106,7 @@ async fn hubs_have_budgets_ceilings_and_names_of_their_own() {
         assert!(rows.contains(&row.to_vec()), "{shown}");
     }
 
-    // A hub that is created again gives no event the number that an earlier one had.
+    // A recreated hub does not reuse sequence numbers.
     let mut ends = Vec::new();
     for _ in 0..2 {
         site.roost("hub create next.test --partitions 1");

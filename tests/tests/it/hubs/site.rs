@@ -78,7 +78,7 @@ impl Site {
             .stdout(Stdio::piped())
             .stderr(Stdio::piped());
         let mut process = command.spawn().unwrap();
-        // Most commands end without having read it.
+        // Most commands exit without reading standard input.
         let _ = process.stdin.take().unwrap().write_all(typed.as_bytes());
         process.wait_with_output().unwrap()
     }
@@ -118,7 +118,7 @@ impl Site {
         self.roost("policy recover --config node-1.toml --cluster")
     }
 
-    /// The bearer of a connection string at node 1.
+    /// Returns a client for node 1 that uses this connection string.
     pub(super) fn client(&self, key: &str) -> ServiceClient {
         ServiceClient::new(&self.file, &self.file.nodes[0], key).unwrap()
     }

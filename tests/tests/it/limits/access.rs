@@ -1,6 +1,6 @@
-//! Names of policies and authorities, revocation lists and the certificates that a device shows.
+//! Limits on policy and CA names, revocation lists and certificate chains.
 //!
-//! How many policies and authorities there may be is in `security/`.
+//! The limits on the number of policies and CAs are tested in `security/`.
 
 use reqwest::Method;
 use roost_model::ErrorCode;
@@ -31,7 +31,7 @@ async fn the_name_of_a_policy_has_at_most_64_characters() {
 }
 
 #[tokio::test]
-async fn the_name_of_an_authority_has_at_most_64_characters() {
+async fn a_ca_name_has_at_most_64_characters() {
     let _turn = AUTHORITIES.lock().await;
     let authority = TestAuthority::new("Named");
     let path = |chars: usize| format!("/admin/certificates/{}", "a".repeat(chars));
@@ -53,7 +53,7 @@ async fn a_revocation_list_has_at_most_256_kib() {
     let path = "/admin/certificates/limits-listed";
     let put = owner(0).authorized(Method::PUT, path);
     taken("it", put.body(authority.pem.clone())).await;
-    // Both begin as DER does and neither is a list, and only one of them is read to see that.
+    // Both inputs start like DER but are invalid. Only the one within the limit is parsed.
     let list = |bytes: usize| {
         let mut list = vec![0; bytes];
         list[..2].copy_from_slice(&[0x30, 0x83]);

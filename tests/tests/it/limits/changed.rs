@@ -10,7 +10,7 @@ use crate::fixture::{ACCEPTED, OwnHub, Publish, SOON, TestDevice, owner, refused
 
 const HUB: &str = "/admin/hub";
 
-/// At every node, one after the other, tags may lie so deep and no deeper.
+/// Asserts that every node limits tag nesting to exactly `depth`.
 async fn assert_depth(hub: &OwnHub, depth: usize) {
     let nested = |depth: usize| (0..depth).fold(json!(1), |inner, _| json!({ "o": inner }));
     for node in 1..=3 {
@@ -26,7 +26,7 @@ async fn assert_depth(hub: &OwnHub, depth: usize) {
 }
 
 #[tokio::test]
-async fn a_changed_limit_holds_at_every_node_at_once_and_outlasts_them() {
+async fn a_changed_limit_applies_at_every_node_immediately_and_survives_restarts() {
     let of_the_files = [("LIMITS__MAX_TWIN_DEPTH", "11")];
     let mut hub = OwnHub::start("changed", 3, &of_the_files).await;
     hub.device("d").await;
@@ -59,7 +59,7 @@ fn patch(hub: &OwnHub, changes: &Value) -> RequestBuilder {
 }
 
 #[tokio::test]
-async fn connections_that_are_open_go_by_the_limit_of_the_moment() {
+async fn open_connections_use_the_current_limit() {
     let hub = OwnHub::start("moment", 1, &[]).await;
     let device = hub.device("d").await;
     let (mut connection, code) = hub.connack(1, &device);
@@ -86,7 +86,7 @@ fn telemetry(hub: &OwnHub, device: &TestDevice, bytes: usize) -> RequestBuilder 
 }
 
 #[tokio::test]
-async fn partitions_keep_and_tell_what_the_hub_is_told_to() {
+async fn partitions_follow_changed_retention_and_event_settings() {
     let often = [("SESSIONS__RETENTION_INTERVAL", "200ms")];
     let hub = OwnHub::start("kept", 1, &often).await;
 
@@ -153,7 +153,7 @@ async fn a_hub_answers_to_its_new_name_and_to_the_old_one_while_that_is_an_alias
 }
 
 #[tokio::test]
-async fn what_cannot_be_is_refused_at_every_node_and_nothing_is_changed() {
+async fn invalid_settings_are_refused_at_every_node_and_change_nothing() {
     let read = async |node: usize| {
         let answer = owner(node)
             .authorized(Method::GET, HUB)

@@ -1,4 +1,4 @@
-//! A limit that no test checks does not hold: every name on the pages of limits stands in some test.
+//! Checks that every declared limit is named in a test.
 
 use std::path::Path;
 
@@ -7,10 +7,10 @@ use roost_model::Limits;
 use roost_house::source::{Halves, names};
 use roost_house::tree;
 
-/// The pages, and what begins a limit on them.
+/// The files that declare limits.
 const PAGES: &[&str] = &["storage/model/src/limits.rs", "api/amqp/src/limits.rs"];
 
-/// What needs no test at it and one past it, and why.
+/// Limits that need no boundary test, each with the reason.
 const EXEMPT: &[(&str, &str)] = &[
     (
         "MAX_INDEXED_PATHS",
@@ -57,7 +57,7 @@ fn limits(page: &str) -> Vec<String> {
 fn every_limit_is_named_in_a_test() {
     let halves = Halves::all();
     let limits: Vec<String> = PAGES.iter().flat_map(|page| limits(page)).collect();
-    // This file names some, and is no test of any.
+    // Skip this file, which names limits without testing them.
     let tests: Vec<_> = halves
         .iter()
         .filter(|halves| halves.path != Path::new("tests/tests/it/limits/coverage.rs"))
@@ -86,7 +86,7 @@ fn every_limit_is_used() {
             let elsewhere = halves
                 .iter()
                 .any(|halves| halves.path != Path::new(page) && names(&halves.product, limit));
-            // The defaults of `Limits`, and what an operator can set at most, stand on the page itself.
+            // The defaults and maximums of `Limits` are used in the declaring file itself.
             let here = halves
                 .iter()
                 .filter(|halves| halves.path == Path::new(page))

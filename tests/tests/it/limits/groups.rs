@@ -1,4 +1,4 @@
-//! Consumer groups and those who read for one.
+//! Limits on consumer groups and their readers.
 
 use reqwest::{Method, RequestBuilder};
 use roost_amqp::codec::Role;
@@ -26,7 +26,7 @@ async fn the_name_of_a_consumer_group_has_at_most_50_characters() {
 }
 
 #[tokio::test]
-async fn a_hub_has_as_many_consumer_groups_as_it_is_set_to() {
+async fn the_configured_consumer_group_limit_is_exact() {
     let limits = Limits {
         max_consumer_groups: 3,
         ..Limits::default()
@@ -40,14 +40,14 @@ async fn a_hub_has_as_many_consumer_groups_as_it_is_set_to() {
     let more = on(Method::PUT, "three");
     refused("one more", more, ErrorCode::ArgumentInvalid).await;
     assert_eq!(status(on(Method::GET, "three")).await, 404);
-    // One that is there is no further one, in whatever case.
+    // An existing group does not count again, in any letter case.
     assert_eq!(status(on(Method::PUT, "ONE")).await, 200);
     assert_eq!(status(on(Method::DELETE, "two")).await, 204);
     assert_eq!(status(on(Method::PUT, "three")).await, 201);
 }
 
 #[tokio::test]
-async fn five_readers_are_on_a_partition_for_a_group_and_one_more_is_not() {
+async fn a_partition_has_at_most_five_readers_per_group() {
     let group = "limits-readers";
     let default = "$Default";
     let address = group_at(2, group, 3).await;
@@ -66,7 +66,7 @@ async fn five_readers_are_on_a_partition_for_a_group_and_one_more_is_not() {
     let refused = read(&mut peer, 10 + most).unwrap_err();
     assert_eq!(refused.condition, "amqp:resource-limit-exceeded");
     assert_eq!(refused.code, ErrorCode::IotHubQuotaExceeded.name());
-    // The group of another name has room.
+    // The limit is per group.
     let other = address.replace(group, default);
     let other = frames::attach(11 + most, Role::Receiver, &other);
     peer.attached(&other).unwrap();

@@ -1,4 +1,4 @@
-//! Devices and modules: their ids, what is said about them, and how many at once.
+//! Limits on the ids, fields and number of devices and modules.
 
 use reqwest::Method;
 use roost_model::limits::{
@@ -10,7 +10,7 @@ use serde_json::{Value, json};
 use super::{ask, taken};
 use crate::fixture::{Snapshot, TestDevice, owner, refused};
 
-/// A name of so many characters.
+/// Pads `start` to `chars` characters.
 fn name(start: &str, chars: usize) -> String {
     let rest = chars - start.chars().count();
     format!("{start}{}", "x".repeat(rest))

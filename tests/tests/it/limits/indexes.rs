@@ -7,7 +7,7 @@ use serde_json::json;
 
 use crate::fixture::{OwnHub, SOON};
 
-/// How the rows were found.
+/// Returns the plan of a query on `path`.
 async fn plan(hub: &OwnHub, path: &str) -> String {
     let text = format!("SELECT * FROM devices WHERE {path} = 1");
     let query = hub.request(Method::POST, "/devices/query");
@@ -30,7 +30,7 @@ async fn until_indexed(hub: &OwnHub, path: &str) {
 }
 
 #[tokio::test]
-async fn as_many_paths_are_indexed_as_may_be_and_those_in_use_stay() {
+async fn indexes_are_limited_and_those_in_use_are_kept() {
     let limits = Limits {
         max_indexed_paths: 2,
         ..Limits::default()

@@ -1,4 +1,4 @@
-//! Direct methods: their names, payloads and times. How many wait for a device is in `mqtt/methods.rs`.
+//! Limits on direct method names, payloads and timeouts. The pending call limit is tested in `mqtt/methods.rs`.
 
 use reqwest::{Method, RequestBuilder};
 use roost_model::limits::{
@@ -16,7 +16,7 @@ fn call(device: &TestDevice, body: &Value) -> RequestBuilder {
     ask(Method::POST, &path, body)
 }
 
-/// JSON of so many bytes.
+/// Returns JSON that is `bytes` bytes long.
 fn json_of(bytes: usize) -> String {
     format!("\"{}\"", "x".repeat(bytes - 2))
 }
@@ -76,13 +76,13 @@ async fn names_payloads_and_answers_go_up_to_their_limits() {
 }
 
 #[tokio::test]
-async fn a_caller_waits_as_long_as_it_may_and_no_longer() {
+async fn the_method_timeout_limits_are_exact() {
     let device = TestDevice::create("limits-method-times").await;
     let body = |name: &str, seconds: u32| json!({ "methodName": "m", name: seconds });
     let response = "responseTimeoutInSeconds";
     let connect = "connectTimeoutInSeconds";
     for seconds in [MIN_METHOD_RESPONSE_SECONDS, MAX_METHOD_TIMEOUT_SECONDS] {
-        // It is taken, and nobody is there.
+        // The timeout is valid, so the call fails only because the device is offline.
         let taken = call(&device, &body(response, seconds));
         refused(response, taken, ErrorCode::DeviceNotOnline).await;
     }
@@ -95,7 +95,7 @@ async fn a_caller_waits_as_long_as_it_may_and_no_longer() {
         let past = call(&device, &body(name, seconds));
         refused(&what, past, ErrorCode::ArgumentInvalid).await;
     }
-    // Nobody waits five minutes for a test: the device comes.
+    // Connect the device so that the test does not wait five minutes.
     let body = body(connect, MAX_METHOD_TIMEOUT_SECONDS);
     let waiting = call(&device, &body);
     let waiting = tokio::spawn(async move { taken(connect, waiting).await });

@@ -1,4 +1,4 @@
-//! A node at its limit of open files turns newcomers away, and nothing else happens.
+//! A node at its open file limit refuses new connections and otherwise keeps working.
 
 use std::io::{Read as _, Write as _};
 use std::net::{IpAddr, TcpStream};
@@ -64,7 +64,7 @@ async fn connect(hub: &OwnHub, device: &TestDevice) -> Option<Client> {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn connected_devices_stay_and_operators_get_in_while_a_thousand_others_knock() {
+async fn devices_stay_connected_and_operators_connect_during_a_connection_flood() {
     let launcher = [
         "prlimit",
         &format!("--nofile={LIMIT}"),

@@ -15,7 +15,7 @@ fn query(text: &str) -> RequestBuilder {
 }
 
 #[tokio::test]
-async fn a_query_is_as_long_deep_and_wide_as_it_may_be_and_no_more() {
+async fn the_query_length_depth_and_width_limits_are_exact() {
     let long = |chars: usize| {
         let start = "SELECT * FROM devices WHERE tags.limits = '";
         format!("{start}{}'", "x".repeat(chars - start.len() - 1))

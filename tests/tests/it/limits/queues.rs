@@ -1,4 +1,4 @@
-//! Cloud-to-device messages and feedback in a hub that keeps little, and not for long.
+//! Cloud-to-device messages and feedback with small limits and short lifetimes.
 
 use std::time::Duration;
 
@@ -10,11 +10,11 @@ use serde_json::Value;
 use crate::c2d::back_end::expiry;
 use crate::fixture::{OwnHub, SOON, TestDevice, refused};
 
-/// What is sent with this expiry waits until it is taken.
+/// A lifetime long enough that a message does not expire during a test.
 const HOUR: Duration = Duration::from_secs(3600);
 const FEEDBACK: &str = "/messages/serviceBound/feedback";
 
-/// Sends a message that says how long it waits, or leaves that to the hub.
+/// Sends a message that expires after `wait`, or after the hub's default if `None`.
 async fn send(hub: &OwnHub, device: &TestDevice, id: &str, wait: Option<Duration>) {
     let path = format!("/devices/{}/messages/devicebound", device.id);
     let mut request = hub.request(Method::POST, &path).body("x");
@@ -52,7 +52,7 @@ async fn settle(hub: &OwnHub, device: &TestDevice, method: Method, lock: &str, e
     assert_eq!(request.send().await.unwrap().status(), 204);
 }
 
-/// Id and reason of a device's dead letters, as soon as there are so many.
+/// Waits for `count` dead letters and returns the id and reason of each.
 async fn dead_letters(hub: &OwnHub, device: &TestDevice, count: usize) -> Vec<(String, String)> {
     let path = format!("/devices/{}/messages/deadletters", device.id);
     let found = until("dead letters", SOON, async || {
@@ -75,7 +75,7 @@ async fn dead_letters(hub: &OwnHub, device: &TestDevice, count: usize) -> Vec<(S
 }
 
 #[tokio::test]
-async fn messages_wait_lock_and_are_tried_again_as_the_hub_is_set_to() {
+async fn expiry_locks_and_redelivery_follow_the_hub_settings() {
     let limits = Limits {
         max_devicebound_messages: 2,
         devicebound_ttl_seconds: 1,
@@ -151,7 +151,7 @@ async fn feedback(hub: &OwnHub) -> (String, Vec<String>) {
     )
 }
 
-/// A message that the device completes.
+/// Sends a message and completes it as the device.
 async fn complete(hub: &OwnHub, device: &TestDevice, id: &str) {
     send(hub, device, id, Some(HOUR)).await;
     let (_, lock) = receive(hub, device, "").await.unwrap();
@@ -159,7 +159,7 @@ async fn complete(hub: &OwnHub, device: &TestDevice, id: &str) {
 }
 
 #[tokio::test]
-async fn feedback_is_kept_and_offered_as_the_hub_is_set_to() {
+async fn feedback_retention_and_delivery_follow_the_hub_settings() {
     let limits = Limits {
         feedback_batch_seconds: 2,
         max_feedback_delivery_count: 2,
@@ -174,7 +174,7 @@ async fn feedback_is_kept_and_offered_as_the_hub_is_set_to() {
     }
     let (lock, ids) = feedback(&hub).await;
     assert_eq!(ids, ["two", "three"], "the oldest made room");
-    // The oldest that is left has waited for others.
+    // The oldest remaining record was held back for batching.
     assert!(begun.elapsed() >= Duration::from_secs(2));
     let abandon = async |lock: &str| {
         let path = format!("{FEEDBACK}/{lock}/abandon");
@@ -185,13 +185,13 @@ async fn feedback_is_kept_and_offered_as_the_hub_is_set_to() {
     let (lock, ids) = feedback(&hub).await;
     assert_eq!(ids, ["two", "three"], "once more");
     abandon(&lock).await;
-    // It was offered as often as it may be; what comes is another batch.
+    // The batch reached its delivery limit, so the next one is a new batch.
     complete(&hub, &device, "four").await;
     assert_eq!(feedback(&hub).await.1, ["four"]);
 }
 
 #[tokio::test]
-async fn feedback_that_nobody_reads_goes_after_the_time_that_is_set() {
+async fn unread_feedback_expires_after_the_configured_time() {
     let limits = Limits {
         feedback_ttl_seconds: 1,
         ..Limits::default()

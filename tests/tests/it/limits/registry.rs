@@ -1,4 +1,4 @@
-//! How many identities a hub has, and how many rows an answer.
+//! Limits on identities per hub and rows per response.
 
 use reqwest::Method;
 use roost_model::{ErrorCode, Limits};
@@ -8,7 +8,7 @@ use super::taken;
 use crate::fixture::{OwnHub, refused};
 
 #[tokio::test]
-async fn a_hub_has_as_many_devices_and_modules_as_it_may_over_all_partitions() {
+async fn the_identity_limit_applies_across_partitions() {
     let limits = Limits {
         max_identities: 12,
         ..Limits::default()
@@ -22,7 +22,7 @@ async fn a_hub_has_as_many_devices_and_modules_as_it_may_over_all_partitions() {
 
     let full = ErrorCode::TooManyDevices;
     for number in 0..8 {
-        // Wherever they would live.
+        // The limit applies regardless of the device's partition.
         refused("a device", put(&format!("/devices/more-{number}")), full).await;
     }
     refused("a module", put("/devices/d1/modules/m"), full).await;
@@ -42,7 +42,7 @@ async fn a_hub_has_as_many_devices_and_modules_as_it_may_over_all_partitions() {
 }
 
 #[tokio::test]
-async fn a_list_and_a_page_have_as_many_rows_as_the_hub_allows_whatever_is_asked_for() {
+async fn lists_and_pages_are_capped_at_the_hubs_row_limit() {
     let limits = Limits {
         max_list_identities: 3,
         max_query_page: 3,

@@ -25,7 +25,7 @@ fn text(bytes: usize) -> Value {
 }
 
 #[tokio::test]
-async fn a_message_is_as_large_as_it_may_be_and_not_a_byte_larger() {
+async fn the_message_size_limit_is_exact() {
     let device = TestDevice::create("limits-message").await;
     let most = Limits::default().max_message_bytes;
     // Names and values of properties count.
@@ -44,7 +44,7 @@ async fn a_message_is_as_large_as_it_may_be_and_not_a_byte_larger() {
 }
 
 #[tokio::test]
-async fn a_batch_has_as_many_messages_and_bytes_as_it_may_and_no_more() {
+async fn the_batch_count_and_size_limits_are_exact() {
     let device = TestDevice::create("limits-batch").await;
     let limits = Limits::default();
     let count = limits.max_batch_messages;

@@ -1,4 +1,4 @@
-//! Clients that take their time, and tokens on a connection, where little of either is allowed.
+//! Slow clients and tokens per connection, under low limits.
 
 use std::io::{Read, Write};
 use std::net::TcpStream;
@@ -17,7 +17,7 @@ use crate::fixture::{
 const PATIENCE: Duration = Duration::from_secs(30);
 
 #[tokio::test]
-async fn who_takes_too_long_is_not_waited_for() {
+async fn slow_clients_time_out() {
     let settings = [
         ("HTTPS__REQUEST_TIMEOUT", "1s"),
         ("MQTT__HANDSHAKE_TIMEOUT", "1s"),
@@ -109,7 +109,7 @@ fn dial(hub: &OwnHub, node: &DevNode) -> StreamOwned<ClientConnection, TcpStream
     StreamOwned::new(tls, socket)
 }
 
-/// Says this and nothing more over HTTPS; gives the answer.
+/// Sends exactly `request` to the HTTPS port and returns the response.
 fn said(hub: &OwnHub, node: &DevNode, request: &str) -> String {
     let mut stream = dial(hub, node);
     stream.write_all(request.as_bytes()).unwrap();

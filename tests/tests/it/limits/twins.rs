@@ -1,4 +1,4 @@
-//! What a back end writes into a twin.
+//! Limits on twin updates from a back end.
 
 use reqwest::Method;
 use roost_model::limits::{MAX_TWIN_INTEGER, MIN_TWIN_INTEGER};
@@ -21,7 +21,7 @@ fn desired(section: Value) -> Value {
     json!({ "properties": { "desired": section } })
 }
 
-/// A section of so many characters, names and values together.
+/// Returns a section whose names and values total `chars` characters.
 fn section(chars: usize) -> Value {
     let each = Limits::default().max_twin_value_bytes;
     let names = (b'a'..=b'z').map(|name| char::from(name).to_string());
@@ -40,7 +40,7 @@ fn section(chars: usize) -> Value {
 }
 
 #[tokio::test]
-async fn tags_and_desired_properties_are_as_large_as_they_may_be_and_no_larger() {
+async fn the_size_limits_of_tags_and_desired_properties_are_exact() {
     let device = TestDevice::create("limits-sections").await;
     let limits = Limits::default();
     let path = "/twins/limits-sections";

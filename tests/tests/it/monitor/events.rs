@@ -16,7 +16,7 @@ pub(super) struct EventStream {
 }
 
 impl EventStream {
-    /// Returns when the stream has said where it begins.
+    /// Opens the stream and waits for it to announce its starting position.
     pub(super) async fn open(client: &ServiceClient, path: &str, last_id: Option<&str>) -> Self {
         let mut request = client
             .authorized(Method::GET, path)

@@ -14,7 +14,7 @@ use crate::fixture::{NOT_AUTHORIZED, OwnHub, SOON};
 
 const CHANGES: &str = "/admin/events?category=Administrative&from=earliest";
 
-/// The records of a page, as soon as there are so many.
+/// Polls `path` until the page has `count` records.
 async fn records(client: &ServiceClient, path: &str, count: usize) -> Value {
     let is_enough = |page: &Value| page["operations"].as_array().unwrap().len() >= count;
     get_when(client, path, is_enough).await["operations"].take()

@@ -7,7 +7,7 @@ use crate::fixture::OwnHub;
 
 const PATH: &str = "/devices/lamp/connection";
 
-/// The history, as soon as its newest connection has this reason.
+/// Waits until the newest connection has this reason and returns the history.
 async fn history(hub: &OwnHub, reason: Value) -> Value {
     let is_there = |connection: &Value| connection["history"][0]["reason"] == reason;
     get_when(&hub.owner(), PATH, is_there).await["history"].take()

@@ -9,7 +9,7 @@ use super::{get, get_when, policy, roost, send};
 use crate::fixture::{OwnHub, SOON, TestDevice};
 use crate::sdk::python;
 
-/// A group's lag in the first partition in which it has one, as soon as it has this basis and these unread events.
+/// Polls a group's lag in the first partition that reports one, until it has this basis and unread event count.
 async fn lag(hub: &OwnHub, group: &str, basis: &str, events: u64) -> Value {
     let first = |all: &Value| all["consumerGroups"][0]["partitions"][0].clone();
     let is_there = |all: &Value| first(all)["basis"] == basis && first(all)["events"] == events;

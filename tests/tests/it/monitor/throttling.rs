@@ -18,7 +18,7 @@ use crate::sdk::{node_js, python};
 /// CONNACK 3 (MQTT 3.1.1, 3.2.2.3), after which SDKs try again.
 const UNAVAILABLE: u8 = 3;
 
-/// Posts ten messages at a time until one is refused, and returns that answer's code.
+/// Posts ten messages at a time until one is refused, and returns the error code.
 async fn flood(client: &ServiceClient, device: &TestDevice) -> u64 {
     let refused = until("a refusal", SOON, async || {
         let answers = join_all((0..10).map(|_| post(client, device, "x"))).await;
@@ -37,7 +37,7 @@ async fn error_code(answer: Response) -> u64 {
         .unwrap()
 }
 
-/// Waits until the nodes have taken a limit from the settings.
+/// Waits until the nodes have applied a configured limit.
 async fn until_limited(hub: &OwnHub, setting: &str, limit: u64) {
     let path = "/admin/overview";
     let has_it = |now: &Value| {
@@ -145,7 +145,7 @@ async fn a_hubs_limits_hold_over_all_its_nodes() {
             .filter(|answer| answer.status() == 204)
             .count();
     }
-    // With the whole limit at each node it would be 9 a second. The buckets' contents come on top.
+    // A per-node limit would allow 9 per second. The constant allows for the buckets' initial tokens.
     let allowed = 5.0 * began.elapsed().as_secs_f64() + 9.0;
     assert!(passed as f64 <= allowed, "{passed} of at most {allowed}");
 

@@ -34,7 +34,7 @@ async fn an_abandoned_message_stops_no_other_and_comes_again_on_the_next_connect
     let (mut first, abandoned) = blocking(first, |connection| {
         let messages = [(); 4].map(|()| connection.expect_message());
         let [_, b, c, d] = &messages;
-        // b never; an id that never was and one that is done with do no harm
+        // Never acknowledge b. Unknown and duplicate packet ids are harmless.
         for id in [d.id, d.id, 60_000, messages[0].id, c.id] {
             connection.acknowledge(id);
         }
@@ -51,7 +51,7 @@ async fn an_abandoned_message_stops_no_other_and_comes_again_on_the_next_connect
     });
     left.await.unwrap();
 
-    // the connection stands and brings what is new
+    // The connection stays open and delivers new messages.
     enqueue(2, &device, &[], "e").await;
     let message = first.expect_message();
     assert_eq!(
@@ -85,13 +85,13 @@ async fn an_acknowledgement_on_a_later_connection_is_for_the_same_message() {
     let new = second.expect_message();
     assert_ne!(new.id, done.id);
     second.acknowledge(done.id);
-    // the hub has seen it when it has answered this
+    // The UNSUBACK proves that the hub has seen the acknowledgement.
     second.unsubscribed(&[&filter(&device)]);
     assert_eq!(waiting(&device).await, [number]);
 }
 
 #[tokio::test]
-async fn a_message_comes_again_on_the_same_connection_when_its_lock_lapses() {
+async fn a_message_is_redelivered_on_the_same_connection_when_its_lock_expires() {
     let limits = Limits {
         devicebound_lock_seconds: 3,
         ..Limits::default()
@@ -126,7 +126,7 @@ async fn a_message_comes_again_on_the_same_connection_when_its_lock_lapses() {
         }
     });
     empty.await.unwrap();
-    // longer than a lock
+    // Wait longer than the lock duration.
     connection.expect_silence(Duration::from_millis(3_200));
 }
 
@@ -150,7 +150,7 @@ async fn a_device_on_paho_gets_again_what_it_abandoned_and_nothing_else() {
     let listening = async { python::run("mqtt_abandon.py", &arguments).await.unwrap() };
     let sending = async {
         for number in 0..MANY {
-            // the queue has room for 50
+            // The queue holds at most 50 messages.
             while number % 10 == 0 && waiting(&device).await.len() > 40 {}
             enqueue(places.service, &device, &[], &number.to_string()).await;
         }

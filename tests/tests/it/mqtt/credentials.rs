@@ -138,7 +138,7 @@ async fn user_name_and_client_id_must_agree() {
 }
 
 #[tokio::test]
-async fn both_keys_and_a_policy_with_device_connect_open_the_door() {
+async fn both_keys_and_a_policy_with_device_connect_authenticate() {
     let device = TestDevice::create("credentials-keys").await;
     let document = owner(0).device(&device.id).await.unwrap();
     for which in ["primaryKey", "secondaryKey"] {
@@ -182,7 +182,7 @@ async fn a_session_ends_with_its_token() {
     );
 }
 
-/// How a back end takes a device's access away, and whether the device may come back.
+/// Revokes the device's access by the method that `how` names.
 async fn revoke(device: &TestDevice, how: &str) {
     let path = format!("/devices/{}", device.id);
     let service = owner(0);

@@ -9,11 +9,10 @@ use roost_mqtt::client::{Client, QoS};
 use crate::fixture::{ACCEPTED, Connect, OwnHub, RawMqtt, SOON, TestDevice};
 
 const DEVICES: u32 = 100;
-/// Between the ends of two connections.
+/// The interval between disconnects during a drain.
 const PACE: Duration = Duration::from_millis(20);
 
-/// Sends one message after the other until the connection ends. Tells when that was, and when the last message
-/// was acknowledged.
+/// Sends messages until the connection closes. Returns the times of the close and of the last acknowledgement.
 async fn send_on(client: &Client, device: &DeviceCredential) -> (Instant, Instant) {
     let mut acknowledged = Instant::now();
     loop {
@@ -31,7 +30,7 @@ async fn send_on(client: &Client, device: &DeviceCredential) -> (Instant, Instan
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn devices_leave_one_after_the_other_and_are_served_until_then() {
+async fn devices_are_disconnected_gradually_and_served_until_then() {
     let hub = OwnHub::start("drain", 1, &[]).await;
     let address = hub.node(1).mqtt_address();
     let devices = (0..DEVICES).map(async |number| {

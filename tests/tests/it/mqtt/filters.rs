@@ -1,4 +1,4 @@
-//! What subscriptions bring, and what ends with them.
+//! The messages that each topic filter matches, and the effect of unsubscribing.
 
 use std::time::Duration;
 
@@ -18,7 +18,7 @@ const LINK: u32 = 20;
 /// `AZ_IOT_HUB_CLIENT_C2D_SUBSCRIBE_TOPIC` of `az_iot_hub_client.h`.
 const EMBEDDED_C: &str = "devices/+/messages/devicebound/#";
 
-/// Creates the module `m` of a device; gives its CONNECT.
+/// Creates the device's module `m` and returns its CONNECT packet.
 async fn module_of(device: &TestDevice) -> Connect {
     let mut credential = device.credential.clone();
     credential.identity = format!("{}/m", device.id).parse().unwrap();
@@ -60,7 +60,7 @@ fn send_to_module(device: &TestDevice, body: &'static str) {
 
 /// `EnableEventReceiveAsync` of the C# SDK's `MqttTransportHandler.cs` subscribes to nothing else.
 #[tokio::test]
-async fn a_module_gets_its_messages_through_the_filter_of_all_that_is_its_own() {
+async fn a_module_receives_messages_through_its_catch_all_filter() {
     let device = TestDevice::create("filter-module").await;
     let connect = module_of(&device).await;
     let (mut module, code) = ask(node(0), &connect);
@@ -77,7 +77,7 @@ async fn a_module_gets_its_messages_through_the_filter_of_all_that_is_its_own() 
     assert_eq!(message.payload, b"for m");
     module.acknowledge(message.id);
 
-    // It ends with the filter, and not with one that the module has never subscribed to.
+    // Only unsubscribing from the subscribed filter stops delivery.
     let messages = format!("devices/{}/modules/m/messages/devicebound/#", device.id);
     module.unsubscribed(&[&messages]);
     send_to_module(&device, "still");
@@ -90,7 +90,7 @@ async fn a_module_gets_its_messages_through_the_filter_of_all_that_is_its_own() 
 }
 
 #[tokio::test]
-async fn a_filter_with_wildcards_brings_the_devices_own_messages_and_ends_by_itself() {
+async fn a_wildcard_filter_delivers_the_devices_messages_and_is_unsubscribed_separately() {
     let device = TestDevice::create("filter-wildcards").await;
     let other = TestDevice::create("filter-other").await;
     let mut connection = device.attach(node(0));

@@ -1,4 +1,4 @@
-//! A hub that cannot store what it is sent reads no more of it.
+//! Back-pressure: a hub that cannot store messages stops reading them.
 
 use std::time::Duration;
 
@@ -9,9 +9,9 @@ use crate::fixture::{OwnHub, Publish};
 const BODY: usize = 16 * 1024;
 /// Far more than the sockets' buffers hold, let alone the node: 512 MiB.
 const FLOOD: u16 = 32 * 1024;
-/// What a node may grow by meanwhile, in bytes.
+/// The allowed growth of the node's memory during the flood, in bytes.
 const GROWTH: f64 = 64.0 * 1024.0 * 1024.0;
-/// Longer than a node that reads ever pauses.
+/// A write that blocks this long means that the node has stopped reading.
 const STUCK: Duration = Duration::from_secs(2);
 
 fn body(id: u16) -> Vec<u8> {
@@ -46,7 +46,7 @@ async fn a_full_queue_stops_the_reading_and_loses_nothing() {
     let taken = hub
         .metric("roost_edge_events_total{protocol=\"mqtt\"}")
         .await;
-    // What waits for its acknowledgement, and what is read at that moment.
+    // Allow for the unacknowledged messages plus those being read.
     let most = 2.0 * f64::from(MqttConfig::default().max_receive);
     assert!((1.0..=most).contains(&taken), "it has taken {taken}");
     let grown = hub.metric(resident).await - before;

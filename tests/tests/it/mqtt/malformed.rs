@@ -1,9 +1,9 @@
-//! Bytes that are no MQTT, before and after CONNECT.
+//! Malformed packets before and after CONNECT.
 
 use crate::fixture::{ACCEPTED, Connect, Publish, RawMqtt, Snapshot, TestDevice, ask, node};
 
 #[tokio::test]
-async fn what_is_not_connect_is_closed_without_an_answer() {
+async fn a_first_packet_other_than_connect_closes_the_connection_silently() {
     TestDevice::create("malformed-first").await;
     // Long enough for the packet that its first two bytes announce.
     let http = format!("GET /{} HTTP/1.1\r\nHost: hub\r\n\r\n", "x".repeat(100));
@@ -39,7 +39,7 @@ async fn other_versions_of_the_protocol_are_not_accepted() {
         };
         let mut connection = RawMqtt::open(node(0)).unwrap();
         connection.send(&connect.bytes());
-        // A refusal may be a CONNACK of that version or just the end.
+        // The hub may refuse with that version's CONNACK or by closing the connection.
         if let Some(answer) = connection.receive().unwrap() {
             assert_eq!(answer.first, 0x20, "level {protocol_level}: {answer:?}");
             assert_ne!(answer.body[1], ACCEPTED, "level {protocol_level}");
@@ -138,7 +138,7 @@ async fn a_malformed_packet_ends_the_session_and_stores_nothing() {
     }
     before.assert_unchanged().await;
 
-    // The node is none the worse for it.
+    // The node still accepts the device.
     let (mut connection, code) = ask(node(0), &device.connect_packet());
     assert_eq!(code, Some(ACCEPTED));
     connection.send(&good.bytes());

@@ -1,4 +1,4 @@
-//! Direct methods over raw MQTT: what a back end is told in every case.
+//! Direct methods over raw MQTT, and the back end's response for each outcome.
 
 use std::time::{Duration, Instant};
 
@@ -30,7 +30,7 @@ fn code(refusal: &ServiceRefusal) -> u64 {
     body["errorCode"].as_u64().unwrap()
 }
 
-/// Takes a request for `name` and gives its request id and payload.
+/// Receives a call of the method `name` and returns its request id and payload.
 pub(crate) fn request(connection: &mut RawMqtt, name: &str) -> (String, Vec<u8>) {
     let (topic, payload) = connection.expect_publish();
     let rid = topic.strip_prefix(&format!("$iothub/methods/POST/{name}/?$rid="));
@@ -109,7 +109,7 @@ async fn an_unknown_device_an_absent_one_and_a_silent_one_are_told_apart() {
     assert_eq!(silent.error.as_deref(), Some("GatewayTimeout"));
     assert!(begun.elapsed() >= Duration::from_secs(5));
 
-    // The request came once, and an answer that is too late finds nobody.
+    // The request was delivered once, and a late response is discarded.
     let (rid, _) = request(&mut connection, "m");
     respond(&mut connection, 200, &rid, "1");
     let lost = invoke(places.service, &device, body);
@@ -141,7 +141,7 @@ async fn a_caller_may_wait_for_a_device_that_is_not_online() {
     let answer = answer.await.unwrap().unwrap();
     assert_eq!(answer, json!({"status": 201, "payload": "late"}));
 
-    // Nobody comes: the connect timeout ends the wait.
+    // The device never connects, so the connect timeout expires.
     let begun = Instant::now();
     let body = json!({"methodName": "m", "connectTimeoutInSeconds": 1});
     let nobody = TestDevice::create("method-wait-in-vain").await;
@@ -151,7 +151,7 @@ async fn a_caller_may_wait_for_a_device_that_is_not_online() {
 }
 
 #[tokio::test]
-async fn a_device_that_asked_to_be_remembered_need_not_subscribe_again() {
+async fn a_persistent_session_keeps_the_method_subscription() {
     let device = TestDevice::create("method-resumed").await;
     let places = Places::apart(&device).await;
     let mut first = device.attach(node(places.device));
@@ -176,7 +176,7 @@ async fn a_device_that_asked_to_be_remembered_need_not_subscribe_again() {
 }
 
 #[tokio::test]
-async fn calls_that_cannot_be_are_refused_before_the_device_hears_of_them() {
+async fn invalid_calls_are_refused_before_reaching_the_device() {
     let device = TestDevice::create("method-bad").await;
     let body = |extra: Value| {
         let mut body = json!({"methodName": "m"});
@@ -216,7 +216,7 @@ async fn an_answer_that_is_not_json_is_a_bad_gateway() {
 }
 
 #[tokio::test]
-async fn only_so_many_calls_wait_for_one_device() {
+async fn pending_calls_per_device_are_limited() {
     let device = TestDevice::create("method-many").await;
     let mut connection = device.attach(node(0));
     assert_eq!(connection.subscribed(&[REQUESTS]), [0]);

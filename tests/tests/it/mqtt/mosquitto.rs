@@ -12,7 +12,7 @@ use crate::fixture::{SOON, TestDevice, file, node};
 const BROKER: &str = "127.0.10.250";
 const PORT: &str = "11883";
 
-/// A program, where administrators' tools are, too.
+/// Locates a program, also searching the `sbin` directories.
 fn find(program: &str) -> PathBuf {
     let path = std::env::var_os("PATH").unwrap_or_default();
     let folders =
@@ -33,7 +33,7 @@ async fn run(program: &Path, arguments: &[&str]) -> Output {
     output
 }
 
-/// Ends with the test.
+/// A broker process that is killed on drop.
 struct Broker(Child);
 
 impl Drop for Broker {
@@ -76,7 +76,7 @@ async fn the_command_line_clients_send_and_receive() {
     wait_until_empty(&device).await;
 }
 
-/// The bridge as the docs describe it, behind a broker that stays who it is when root runs the tests.
+/// Returns the documented bridge configuration, for a broker that does not switch users when run as root.
 fn configuration(device: &TestDevice) -> String {
     let id = &device.id;
     let address = node(0).address;
@@ -131,7 +131,7 @@ async fn a_bridge_brings_telemetry_up_and_messages_down() {
     let events = device.wait_for_events(1).await;
     assert_eq!(events[0].body().unwrap(), b"21");
 
-    // It waits in the hub until the bridge has subscribed, and in the broker until somebody has here.
+    // The hub queues the message until the bridge subscribes, and the broker until a local client does.
     let keeps = [&local[..], &["-i", "local", "-c", "-t", "down/#"]].concat();
     run(&find("mosquitto_sub"), &[&keeps[..], &["-E"]].concat()).await;
     enqueue(1, &device, &[], "heat").await;

@@ -1,4 +1,4 @@
-//! Well-formed packets that a hub does not take.
+//! Well-formed packets that the hub refuses.
 
 use roost_model::Limits;
 
@@ -72,7 +72,7 @@ async fn a_message_of_the_limit_is_taken_and_one_byte_more_ends_the_session() {
 }
 
 #[tokio::test]
-async fn filters_that_match_nothing_of_the_own_are_refused_and_others_granted_at_most_qos_1() {
+async fn foreign_filters_are_refused_and_others_granted_at_most_qos_1() {
     let device = TestDevice::create("refused-filter").await;
     let mut connection = device.attach(node(0));
     connection.subscribe(&[

@@ -71,7 +71,7 @@ async fn a_silent_client_is_dropped_after_one_and_a_half_keep_alives() {
 }
 
 #[tokio::test]
-async fn a_lost_device_leaves_its_will_as_telemetry_and_a_leaving_one_does_not() {
+async fn a_will_is_stored_as_telemetry_only_after_an_unclean_disconnect() {
     let device = TestDevice::create("session-will").await;
     let topic = device.credential.topic(&[("reason", "gone")]);
     let connect = Connect {
@@ -83,7 +83,7 @@ async fn a_lost_device_leaves_its_will_as_telemetry_and_a_leaving_one_does_not()
     drop(device.attach_with(node(1), &connect)); // lost
     let events = device.wait_for_events(1).await;
 
-    // A message behind it proves that the polite session left nothing that was merely late.
+    // A later message proves that the clean disconnect produced no will, not even a delayed one.
     let mut connection = device.attach(node(2));
     connection.send(&Publish::new(&device.topic(), "next").bytes());
     connection.expect_ack(1).unwrap();

@@ -9,7 +9,7 @@ use serde_json::json;
 use crate::fixture::{Publish, TestDevice, node, owner};
 
 #[tokio::test]
-async fn a_device_that_asks_for_short_tls_records_gets_its_twin_in_such() {
+async fn a_twin_is_sent_in_short_tls_records_on_request() {
     let device = TestDevice::create("short-records").await;
     let desired = json!({"properties": {"desired": {"text": "x".repeat(2000)}}});
     let patch = owner(0).authorized(Method::PATCH, "/twins/short-records");
@@ -62,7 +62,7 @@ async fn a_device_that_asks_for_short_tls_records_gets_its_twin_in_such() {
         .read_exact(&mut answers)
         .unwrap();
     assert!(answers.ends_with(&[b'x'; 1500]));
-    // It closes the input first.
+    // `wait` closes standard input first.
     client.wait().unwrap();
 
     // A record's header follows its title, as five bytes in hex.

@@ -20,7 +20,7 @@ async fn a_message_keeps_its_properties_and_gets_those_of_the_hub() {
         ("$.ce", "utf-8"),
         ("level", "7"),
         ("with space/ä", "a=b&c+d%"),
-        // Nobody may pretend to be somebody else.
+        // A device must not be able to spoof its id.
         ("iothub-connection-device-id", "somebody"),
     ]);
     connection.send(&Publish::new(&format!("{topic}&flag"), "{}").bytes());
@@ -74,7 +74,7 @@ fn modelled(device: &TestDevice, model_id: &str) -> Connect {
 }
 
 #[tokio::test]
-async fn the_model_that_a_device_names_is_on_its_events_and_in_its_twin_also_when_it_has_gone() {
+async fn the_model_id_is_on_events_and_stays_in_the_twin_after_disconnect() {
     let device = TestDevice::create("telemetry-model").await;
     let model = "dtmi:com:example:Thermostat;1";
     let mut connection = device.attach_with(node(1), &modelled(&device, model));
@@ -103,7 +103,7 @@ async fn the_model_that_a_device_names_is_on_its_events_and_in_its_twin_also_whe
 }
 
 #[tokio::test]
-async fn a_model_id_has_as_many_characters_as_it_may_and_no_more() {
+async fn the_model_id_length_limit_is_exact() {
     let device = TestDevice::create("telemetry-model-long").await;
     let connack = |chars: usize| connack(&modelled(&device, &"m".repeat(chars)));
     assert_eq!(connack(MAX_MODEL_ID_CHARS), Some(ACCEPTED));

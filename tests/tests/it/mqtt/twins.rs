@@ -1,4 +1,4 @@
-//! Twins over raw MQTT: topics, statuses and bodies byte for byte, limits at and past their ends.
+//! Twins over raw MQTT: exact topics, statuses and bodies, and boundary tests of the limits.
 
 use reqwest::Method;
 use roost_model::Limits;
@@ -19,13 +19,13 @@ fn request(connection: &mut RawMqtt, topic: &str, payload: &str) {
     connection.send(&packet.bytes());
 }
 
-/// The status and body of the answer to a report.
+/// Patches the reported properties and returns the response's topic and body.
 fn report(connection: &mut RawMqtt, payload: &str) -> (String, Vec<u8>) {
     request(connection, &format!("{REPORT}r"), payload);
     connection.expect_publish()
 }
 
-/// The error that an answer carries; its status must be in the topic.
+/// Asserts that the response's topic has `status` and returns the error code.
 fn error(answer: (String, Vec<u8>), status: u16) -> u64 {
     let (topic, payload) = answer;
     assert_eq!(topic, format!("$iothub/twin/res/{status}/?$rid=r"));
@@ -107,7 +107,7 @@ async fn requests_are_answered_on_the_topics_that_sdks_compare() {
     assert_eq!(topic, "$iothub/twin/PATCH/properties/desired/?$version=2");
     assert_eq!(body, br#"{"x":{"y":[1]},"$version":2}"#);
 
-    // Clearing a section names every key that goes.
+    // Clearing a section lists every removed key.
     change(
         places.service,
         &device,
@@ -137,7 +137,7 @@ async fn a_request_of_qos_1_is_answered_and_acknowledged() {
 }
 
 #[tokio::test]
-async fn a_report_may_ask_for_the_version_that_it_was_made_for() {
+async fn a_report_can_be_conditional_on_a_version() {
     let device = TestDevice::create("twin-version").await;
     let mut connection = device.attach(node(1));
     assert_eq!(connection.subscribed(&[RESPONSES]), [0]);
@@ -157,7 +157,7 @@ async fn a_report_may_ask_for_the_version_that_it_was_made_for() {
 }
 
 #[tokio::test]
-async fn what_is_no_document_of_a_twin_is_refused_and_changes_nothing() {
+async fn an_invalid_twin_document_is_refused_and_changes_nothing() {
     let device = TestDevice::create("twin-bad").await;
     let mut connection = device.attach(node(2));
     assert_eq!(connection.subscribed(&[RESPONSES]), [0]);
@@ -228,7 +228,7 @@ async fn a_report_at_each_limit_is_taken_and_one_past_it_is_refused() {
 }
 
 #[tokio::test]
-async fn a_device_that_did_not_subscribe_is_not_told_and_one_that_left_off_no_more() {
+async fn only_a_subscribed_device_is_notified_of_changes() {
     let device = TestDevice::create("twin-unsubscribed").await;
     let places = Places::apart(&device).await;
     let mut connection = device.attach(node(places.device));
@@ -240,7 +240,7 @@ async fn a_device_that_did_not_subscribe_is_not_told_and_one_that_left_off_no_mo
     assert!(topic.ends_with("?$version=3"), "{topic}");
     connection.unsubscribe(&[DESIRED.0]);
     change(places.service, &device, Method::PATCH, set(3)).await;
-    // The next thing that it hears is the answer to its own request.
+    // The next packet is the response to the device's own request.
     request(&mut connection, &format!("{GET}1"), "");
     let (topic, body) = connection.expect_publish();
     assert_eq!(topic, "$iothub/twin/res/200/?$rid=1");

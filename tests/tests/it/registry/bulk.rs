@@ -57,7 +57,7 @@ async fn a_bulk_call_is_done_through_any_node_and_visible_through_the_others() {
 }
 
 #[tokio::test]
-async fn each_operation_fails_by_itself_and_the_others_are_done() {
+async fn operations_fail_independently() {
     let there = json!([{"id": "bulk-there"}, {"id": "bulk-there", "moduleId": "m"}]);
     assert_eq!(bulk(0, &there).await.0, 200);
     let operations = json!([
@@ -99,7 +99,7 @@ async fn each_operation_fails_by_itself_and_the_others_are_done() {
 }
 
 #[tokio::test]
-async fn versions_are_asked_for_by_the_modes_that_say_so() {
+async fn conditional_import_modes_check_etags() {
     assert_eq!(bulk(0, &json!([{"id": "bulk-tag"}])).await.0, 200);
     let read = async |index| -> String {
         let device: Value = owner(index)

@@ -29,7 +29,7 @@ async fn wait_for(id: &str, state: &str) -> Value {
 }
 
 #[tokio::test]
-async fn a_connection_is_told_exactly_with_its_node_and_its_end() {
+async fn a_connection_is_reported_with_its_node_and_its_disconnect() {
     let device = TestDevice::create("connection-told").await;
     let id = device.id.as_str();
     let never = connection(0, id).await;
@@ -95,7 +95,7 @@ async fn a_connection_is_told_exactly_with_its_node_and_its_end() {
 }
 
 #[tokio::test]
-async fn refused_connections_are_told_with_their_number_and_their_reason() {
+async fn refused_connections_are_reported_with_count_and_reason() {
     let device = TestDevice::create("connection-refused").await;
     let id = device.id.as_str();
     assert_eq!(connection(0, id).await["trouble"], json!([]));
@@ -128,7 +128,7 @@ async fn refused_connections_are_told_with_their_number_and_their_reason() {
 }
 
 #[tokio::test]
-async fn clients_that_throw_each_other_out_are_told() {
+async fn repeated_session_takeovers_are_reported() {
     let device = TestDevice::create("connection-shared").await;
     let clients: Vec<_> = (0..7).map(|turn| device.attach(node(turn % 3))).collect();
     let told = &connection(1, device.id.as_str()).await["trouble"][0];
@@ -170,7 +170,7 @@ async fn a_module_connects_with_its_devices_key_until_that_is_replaced() {
 }
 
 #[tokio::test]
-async fn no_identity_is_created_whose_id_no_topic_can_have() {
+async fn an_id_that_is_invalid_in_topics_is_refused() {
     TestDevice::create("connection-names").await;
     for path in [
         "/devices/connection%2Bnames",

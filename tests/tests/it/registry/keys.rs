@@ -26,7 +26,7 @@ async fn keys(id: &str) -> (String, String) {
 }
 
 #[tokio::test]
-async fn keys_are_replaced_one_both_or_change_places() {
+async fn keys_are_regenerated_or_swapped() {
     let device = TestDevice::create("keys-forms").await;
     let id = device.id.as_str();
     let (first, second) = keys(id).await;
@@ -51,7 +51,7 @@ async fn keys_are_replaced_one_both_or_change_places() {
 }
 
 #[tokio::test]
-async fn a_connection_ends_with_the_key_that_it_rests_on_and_no_sooner() {
+async fn a_connection_closes_only_when_its_own_key_is_replaced() {
     let device = TestDevice::create("keys-session").await;
     let id = device.id.as_str();
     // Its token is signed with the primary key.
@@ -80,7 +80,7 @@ async fn a_connection_ends_with_the_key_that_it_rests_on_and_no_sooner() {
 }
 
 #[tokio::test]
-async fn what_fails_is_told_apart_from_what_was_done() {
+async fn failures_and_successes_are_reported_separately() {
     let device = TestDevice::create("keys-partly").await;
     let id = device.id.as_str();
     let certificate = json!({"authentication": {"type": "certificateAuthority"}});
@@ -110,7 +110,7 @@ async fn what_fails_is_told_apart_from_what_was_done() {
     expect("nobody", all, 400, name, 400_036).await;
     let policy = post(&body("tertiaryKey", &[id]));
     expect("a third key", policy, 400, "InvalidPolicyKey", 400_035).await;
-    // The Azure CLI names some twice when it means all.
+    // The Azure CLI lists some devices twice when renewing all keys.
     let (status, twice) = regenerate(0, "primaryKey", &[id, id]).await;
     assert_eq!(status, 200, "{twice}");
     assert_eq!(twice["rotatedKeys"].as_array().unwrap().len(), 1);
@@ -123,7 +123,7 @@ async fn what_fails_is_told_apart_from_what_was_done() {
 }
 
 #[tokio::test]
-async fn an_identity_without_credentials_gets_keys_when_it_is_to_have_some() {
+async fn an_identity_without_credentials_gets_keys_on_request() {
     TestDevice::create("keys-none").await;
     let path = "/devices/keys-none/modules/idle";
     let put = ask(

@@ -7,7 +7,7 @@ use serde_json::{Value, json};
 use super::ask;
 use crate::fixture::{SOON, TestDevice};
 
-/// Rows, and how they were found.
+/// Runs a query and returns its rows and plan.
 async fn query(index: usize, text: &str) -> (Value, String) {
     let request = ask(
         index,

@@ -70,7 +70,7 @@ async fn a_parent_must_be_an_edge_device_of_the_hub() {
             "{wrong}"
         );
     }
-    // Its child stays what it is when the parent goes, and can be changed otherwise.
+    // Deleting the parent leaves the child unchanged, and its other fields can still be updated.
     let delete = owner(1).authorized(Method::DELETE, "/devices/scopes-parent");
     assert_eq!(delete.send().await.unwrap().status(), 204);
     let same = json!({"deviceScope": scope, "statusReason": "orphan"});
@@ -83,7 +83,7 @@ async fn a_parent_must_be_an_edge_device_of_the_hub() {
 }
 
 #[tokio::test]
-async fn edge_devices_stand_above_each_other_and_never_in_a_circle() {
+async fn edge_devices_nest_without_cycles() {
     let (_, upper) = put(0, "scopes-upper", edge(), false).await;
     let mut below = edge();
     below["parentScopes"] = json!([upper["deviceScope"]]);

@@ -35,7 +35,7 @@ fn lines_of(text: &str, prefix: &str) -> Vec<Value> {
 }
 
 #[tokio::test]
-async fn lines_go_in_through_one_node_and_come_out_through_another() {
+async fn an_import_at_one_node_is_exported_at_another() {
     let mut lines = String::new();
     for n in 0..300 {
         lines.push_str(&format!(
@@ -74,7 +74,7 @@ async fn lines_go_in_through_one_node_and_come_out_through_another() {
 }
 
 #[tokio::test]
-async fn what_was_exported_imports_as_it_was() {
+async fn export_and_import_round_trip() {
     let lines = "{\"id\":\"again-1\",\"statusReason\":\"why\"}\r\n{\"id\":\"again-1\",\"moduleId\":\"m\"}\r\n";
     import(0, "", lines).await;
     let twin = json!({"tags": {"floor": 3}, "properties": {"desired": {"fan": {"speed": 7}}}});
@@ -127,7 +127,7 @@ async fn lines_change_twins_alone_and_only_at_the_version_they_name() {
 }
 
 #[tokio::test]
-async fn a_line_that_fails_is_told_by_its_number_and_the_others_are_done() {
+async fn a_failed_line_is_reported_by_number_and_the_others_are_applied() {
     let lines = [
         r#"{"id":"lines-1","importMode":"create"}"#,
         "",
@@ -177,7 +177,7 @@ async fn a_line_that_fails_is_told_by_its_number_and_the_others_are_done() {
 }
 
 #[tokio::test]
-async fn it_is_told_how_many_got_keys_that_their_devices_do_not_know() {
+async fn an_import_reports_how_many_identities_got_generated_keys() {
     let key = "MDEyMzQ1Njc4OWFiY2RlZg==";
     let with_keys = json!({"id": "unkeyed-4",
         "authentication": {"symmetricKey": {"primaryKey": key, "secondaryKey": key}}});
@@ -238,7 +238,7 @@ async fn a_file_is_read_however_it_was_saved() {
 }
 
 #[tokio::test]
-async fn a_line_with_a_member_that_nobody_knows_changes_nothing() {
+async fn a_line_with_an_unknown_field_changes_nothing() {
     import(0, "", r#"{"id":"member-1","status":"disabled"}"#).await;
     for (line, told) in [
         (r#"{"id":"member-1","ImportModee":"delete"}"#, "importMode"),
@@ -261,7 +261,7 @@ async fn a_line_with_a_member_that_nobody_knows_changes_nothing() {
 }
 
 #[tokio::test]
-async fn strange_requests_for_a_transfer_are_refused() {
+async fn invalid_transfer_requests_are_refused() {
     let owner = owner(0);
     let get = |path: &str| owner.authorized(Method::GET, path);
     let flag = get("/admin/export?excludeKeys=perhaps");
@@ -276,7 +276,7 @@ async fn strange_requests_for_a_transfer_are_refused() {
 }
 
 #[tokio::test]
-async fn twins_are_seen_and_changed_only_by_who_may_do_so_at_their_own_routes() {
+async fn transferring_twins_requires_the_rights_of_the_twin_routes() {
     let line = json!({"id": "transfer-twin", "tags": {"site": "north"}});
     let told = import(0, "", &line.to_string()).await;
     assert_eq!(told.last().unwrap()["failed"], 0);

@@ -41,7 +41,7 @@ fn option(line: &str) -> Option<&str> {
     words.find(|text| text.starts_with("--"))
 }
 
-/// The name at the beginning of `  device    Manage device identities`; what is further in goes on with a text.
+/// Parses the name from a line such as `  device    Manage device identities`. Deeper indents are continuation lines.
 fn command(line: &str) -> Option<&str> {
     let name = line.strip_prefix("  ")?;
     let name = name.split(' ').next()?;

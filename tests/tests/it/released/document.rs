@@ -4,7 +4,7 @@ use std::collections::BTreeSet;
 
 use serde_json::{Map, Value};
 
-/// Schemas may stand in others' places.
+/// The keywords that compose a schema from other schemas.
 const PARTS: [&str; 3] = ["allOf", "oneOf", "anyOf"];
 
 pub(super) fn list(api: &Value, offered: &mut BTreeSet<String>) {
@@ -30,7 +30,7 @@ pub(super) fn list(api: &Value, offered: &mut BTreeSet<String>) {
     }
 }
 
-/// The fields of a body in all of its forms.
+/// Adds the fields of a body for each of its media types.
 fn document(api: &Value, body: &Value, place: &str, offered: &mut BTreeSet<String>) {
     for (_, form) in members(&body["content"]) {
         fields(api, &form["schema"], place, &mut Vec::new(), offered);
@@ -44,7 +44,7 @@ fn fields<'a>(
     within: &mut Vec<&'a str>,
     offered: &mut BTreeSet<String>,
 ) {
-    // A query's answer holds documents that hold such answers.
+    // The schema of a query response is recursive.
     let reference = schema["$ref"].as_str();
     if reference.is_some_and(|reference| within.contains(&reference)) {
         return;
@@ -73,7 +73,7 @@ fn fields<'a>(
     within.truncate(within.len() - usize::from(reference.is_some()));
 }
 
-/// What a reference leads to.
+/// Follows `$ref` to its target.
 fn resolved<'a>(api: &'a Value, mut value: &'a Value) -> &'a Value {
     while let Some(reference) = value["$ref"].as_str() {
         let place = reference.trim_start_matches('#');

@@ -1,4 +1,4 @@
-//! Routes, fields, parameters, flags, settings and metrics: what programs are written against.
+//! The public interface: routes, fields, parameters, flags, settings and metrics.
 
 use std::collections::BTreeSet;
 use std::fs;
@@ -12,7 +12,7 @@ use super::stored::Copy;
 use super::{RELEASES, commands, document, folder};
 use crate::house::tree;
 
-/// With a name in it, the present build is written down as the release of that name.
+/// Set this variable to a release name to record the current build as that release.
 const RECORD: &str = "ROOST_RECORD_RELEASE";
 
 #[test]
@@ -82,7 +82,7 @@ fn metric(line: &str, offered: &mut BTreeSet<String>) {
 }
 
 #[test]
-fn a_release_s_configuration_means_what_it_meant() {
+fn a_released_configuration_keeps_its_meaning() {
     for (release, _) in RELEASES {
         let data = Copy::of(release, "configuration");
         let file = data.path().join("node-1.toml");

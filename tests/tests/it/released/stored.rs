@@ -14,7 +14,7 @@ use super::{RELEASES, fleet, folder};
 const SECOND_HUB: &str = "hub b.local";
 /// An entry that only the data of 0.3 and later has.
 const PROVISIONING: &str = "provisioning";
-/// What a hub says of the present, not of what it has stored.
+/// Fields that describe live state rather than stored data.
 const PRESENT: [&str; 3] = [
     "connectionState",
     "connectionStateUpdatedTime",
@@ -22,7 +22,7 @@ const PRESENT: [&str; 3] = [
 ];
 
 #[tokio::test(flavor = "multi_thread")]
-async fn all_that_a_release_stored_is_there_and_the_same() {
+async fn data_stored_by_a_release_is_read_unchanged() {
     for (release, address) in RELEASES {
         let copy = Copy::of(release, "data");
         let data = copy.path();
@@ -73,7 +73,7 @@ impl Copy {
     }
 }
 
-/// What was lost or changed. What a later release adds is no difference.
+/// Appends missing or changed values to `lost`. Additions are ignored.
 fn compare(place: &str, then: &Value, now: &Value, lost: &mut Vec<String>) {
     match (then, now) {
         (Value::Object(then), Value::Object(now)) => {
@@ -92,7 +92,7 @@ fn compare(place: &str, then: &Value, now: &Value, lost: &mut Vec<String>) {
     }
 }
 
-/// All that a hub has stored, under the names of the release's own list.
+/// Reads everything that a hub stores, keyed as in the release's record.
 async fn everything(hub: &ServiceClient) -> anyhow::Result<Map<String, Value>> {
     let get = async |path: &str| hub.call::<Value>(Method::GET, path, None).await;
     let mut all = Map::new();

@@ -1,4 +1,4 @@
-//! What has left the hub stays, whoever writes to the same place later.
+//! Archived messages are never overwritten by later writes to the same destination.
 
 use std::collections::BTreeSet;
 
@@ -10,7 +10,7 @@ use super::commands::run;
 use super::{hub, numbered, numbers_at, restore, send, until_caught_up};
 use crate::fixture::OwnHub;
 
-/// Each target twice, as `{name}-a` and `{name}-b`.
+/// Routes to each target twice, as the endpoints `{name}-a` and `{name}-b`.
 async fn route(hub: &OwnHub, targets: &[Target], conditions: [&str; 2], start: Option<&str>) {
     let mut document = json!({});
     for target in targets {
@@ -41,7 +41,7 @@ async fn all_have(hub: &OwnHub, targets: &mut [Target], count: u64) {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_second_endpoint_a_restore_and_a_replay_take_nothing_away() {
+async fn a_second_endpoint_a_restore_and_a_replay_overwrite_nothing() {
     let mut hub = hub("routes-archive").await;
     let keeps = |name: &str| ["folder", "minio", "azurite", "postgresql", "nats"].contains(&name);
     let mut targets = Target::start_chosen_among(keeps, &hub.host(), hub.folder())

@@ -6,7 +6,7 @@ use serde_json::{Value, json};
 use super::{hub, records, send};
 use crate::fixture::OwnHub;
 
-/// Status, entity tag and body.
+/// Writes the routing document and returns the status, entity tag and body.
 async fn put(hub: &OwnHub, document: &Value, etag: &str) -> (u16, String, String) {
     let request = hub
         .request(Method::PUT, "/admin/routing")

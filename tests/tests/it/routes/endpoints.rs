@@ -7,11 +7,11 @@ use serde_json::{Value, json};
 use super::{PATIENCE, has_all_servers, hub, send, sum, target, until_health};
 use crate::fixture::OwnHub;
 
-/// Signs that mean something in SQL, JSON, headers and the line protocol.
+/// Characters that are special in SQL, JSON, headers and the line protocol.
 const AWKWARD: &str = "O'Neil said \"a,b=c\" \\ -- ü";
 const SITE: &str = "hall B";
 
-/// Each target as the endpoint of its name, and once more for each of its wrong settings.
+/// Returns a routing document with an endpoint for each target, and another for each of its invalid settings.
 fn routing(targets: &[Target]) -> Value {
     let names: Vec<_> = targets.iter().map(|target| &target.name).collect();
     let mut document = json!({"enrichments": [{"key": "site", "value": "$twin.tags.site", "endpointNames": names}]});
@@ -40,7 +40,7 @@ async fn every_endpoint_gets_its_messages_and_names_what_is_wrong() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn so_does_every_endpoint_without_tls_self_signed_or_behind_a_proxy() {
+async fn endpoints_work_without_tls_self_signed_or_behind_a_proxy() {
     let hub = hub("routes-variants").await;
     let names = [
         "nginx",

@@ -8,7 +8,7 @@ use super::commands::run;
 use super::{PATIENCE, hub};
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_further_hub_reaches_neither_the_node_nor_a_folder_that_is_not_its_own() {
+async fn an_additional_hub_cannot_reach_the_node_or_foreign_folders() {
     let hub = hub("routes-further").await;
     let address = hub.host();
     let listener = std::net::TcpListener::bind((address.as_str(), 0)).unwrap();

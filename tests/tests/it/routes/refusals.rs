@@ -1,4 +1,4 @@
-//! Whose fault a refusal is: the message's, which is dead-lettered, or the endpoint's, for which messages wait.
+//! Refused deliveries: a bad message is dead-lettered, while a faulty endpoint keeps messages queued.
 
 use std::time::Duration;
 

@@ -1,4 +1,4 @@
-//! An endpoint that retention overtakes, and files that end by their size.
+//! Endpoints that fall behind retention, and file rotation by size.
 
 use reqwest::Method;
 use serde_json::json;
@@ -9,7 +9,7 @@ const MESSAGES: u64 = 200;
 const CHUNK_BYTES: u64 = 9 << 20;
 
 #[tokio::test(flavor = "multi_thread")]
-async fn what_retention_takes_is_counted_and_the_rest_is_delivered_in_files_of_bounded_size() {
+async fn messages_lost_to_retention_are_counted_and_the_rest_is_delivered_in_bounded_files() {
     let hub = hub("routes-retention").await;
     let retention = json!({"retention": {"partition_size": "16MiB"}});
     hub.call(Method::PATCH, "/admin/hub", Some(&retention))

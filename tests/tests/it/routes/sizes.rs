@@ -59,7 +59,7 @@ async fn a_topic_that_refuses_whole_batches_loses_only_what_is_too_large_or_inva
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn files_of_several_parts_arrive_whole_also_if_they_come_to_one_name() {
+async fn multipart_files_arrive_intact_even_if_their_names_collide() {
     let hub = hub("routes-parts").await;
     let writes_files = |name: &str| ["folder", "minio", "azurite"].contains(&name);
     let started = Target::start_chosen_among(writes_files, &hub.host(), hub.folder()).await;
@@ -71,7 +71,7 @@ async fn files_of_several_parts_arrive_whole_also_if_they_come_to_one_name() {
     send(&hub, &device, &[], &bodies).await;
 
     let mut document = json!({});
-    // Both endpoints of a target come to the same name for their files.
+    // Both endpoints of a target generate the same file name.
     for (target, rest) in targets.iter().flat_map(|target| [(target, 0), (target, 1)]) {
         let name = format!("{}-{rest}", target.name);
         let endpoint = target.add_to(&mut document, &name, &format!("$body.n % 2 = {rest}"));

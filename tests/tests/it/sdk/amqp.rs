@@ -40,13 +40,13 @@ async fn device_story(name: &str, transport: &str) {
 }
 
 #[tokio::test]
-async fn the_npm_device_sdk_does_all_of_it_over_amqp() {
+async fn the_npm_device_sdk_works_over_amqp() {
     let _alone = FEEDBACK.lock().await;
     device_story("sdk-amqp", "plain").await;
 }
 
 #[tokio::test]
-async fn the_npm_device_sdk_does_all_of_it_over_web_sockets() {
+async fn the_npm_device_sdk_works_over_web_sockets() {
     let _alone = FEEDBACK.lock().await;
     device_story("sdk-amqp-ws", "web-sockets").await;
 }
@@ -84,7 +84,7 @@ async fn the_npm_device_sdk_serves_a_module_over_amqp_and_over_web_sockets() {
 }
 
 #[tokio::test]
-async fn the_npm_event_hubs_client_hears_what_becomes_of_a_device() {
+async fn the_npm_event_hubs_client_receives_device_change_events() {
     let id = "sdk-lifecycle";
     let partitions = owner(0).partition_count().await.unwrap();
     let partition = roost_model::partition_of(&id.parse().unwrap(), partitions);
@@ -119,7 +119,7 @@ async fn the_npm_event_hubs_client_reads_what_a_device_sends() {
 }
 
 #[tokio::test]
-async fn a_gateway_multiplexes_devices_and_each_stands_for_itself() {
+async fn a_gateway_multiplexes_independent_devices() {
     let mut devices = Vec::new();
     for number in 0..5 {
         let device = TestDevice::create(&format!("sdk-gateway-{number}")).await;
@@ -137,7 +137,7 @@ async fn a_gateway_multiplexes_devices_and_each_stands_for_itself() {
 }
 
 #[tokio::test]
-async fn the_pypi_event_hubs_client_reads_on_where_it_was() {
+async fn the_pypi_event_hubs_client_resumes_at_its_position() {
     let device = TestDevice::create("sdk-eh-pypi").await;
     let arguments = [
         "--events".to_owned(),
@@ -153,7 +153,7 @@ async fn the_pypi_event_hubs_client_reads_on_where_it_was() {
     assert_eq!(told.trim(), "ok");
 }
 
-/// A partition with something to read, and a consumer group that only this story reads for.
+/// Prepares a partition with events and a consumer group for one test.
 async fn stream_of(name: &str) -> TestDevice {
     let device = TestDevice::create(name).await;
     let client = device.client(node(0)).await.unwrap();
@@ -205,7 +205,7 @@ async fn the_npm_event_hubs_client_steals_a_partition_from_another_node() {
 }
 
 #[tokio::test]
-async fn the_pypi_service_sdk_sends_messages_and_hears_of_them() {
+async fn the_pypi_service_sdk_sends_messages_and_receives_feedback() {
     let _alone = FEEDBACK.lock().await;
     let device = TestDevice::create("sdk-c2d-pypi").await;
     let arguments = [

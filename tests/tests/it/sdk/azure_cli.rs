@@ -30,7 +30,7 @@ impl AzureCli {
             .args(words.split(' '))
             .args(values)
             .args(login)
-            // HTTPS takes its trust from here, AMQP and MQTT from there.
+            // HTTPS reads its trusted CAs from the first variable, AMQP and MQTT from the second.
             .env("REQUESTS_CA_BUNDLE", &file().ca)
             .env("SSL_CERT_FILE", &file().ca)
             .env("AZURE_CORE_COLLECT_TELEMETRY", "no")
@@ -40,7 +40,7 @@ impl AzureCli {
         command
     }
 
-    /// What a command printed, when it has succeeded.
+    /// Runs a command and returns its output if it succeeds.
     async fn text(&self, words: &str, values: &[&str]) -> anyhow::Result<String> {
         let output = self.command(words, values).output().await;
         let output = output.with_context(|| self.0.display().to_string())?;
@@ -50,7 +50,7 @@ impl AzureCli {
         Ok(String::from_utf8(output.stdout)?)
     }
 
-    /// The same as JSON; null for nothing.
+    /// Like [`Self::text`], but parses the output as JSON. Empty output is null.
     async fn json(&self, words: &str, values: &[&str]) -> anyhow::Result<Value> {
         let text = self.text(words, values).await?;
         if text.trim().is_empty() {
@@ -71,7 +71,7 @@ impl AzureCli {
 
 #[tokio::test]
 #[ignore = "needs ROOST_AZ: an az with the extension azure-iot"]
-async fn the_azure_cli_keeps_the_registry_and_twins() {
+async fn the_azure_cli_manages_the_registry_and_twins() {
     let az = AzureCli::from_environment();
     let gateway = "az-gateway";
     let leaf = "az-leaf";
@@ -88,7 +88,7 @@ async fn the_azure_cli_keeps_the_registry_and_twins() {
     let children = az.json(list, &["-d", gateway]).await.unwrap();
     assert_eq!(children, json!([leaf]));
 
-    // It names devices with Edge twice when it is to renew all.
+    // The CLI lists Edge devices twice when renewing all keys.
     let renew = ["-n", "any", "-d", gateway, gateway, "--kt", "secondary"];
     let renewed = az.json("iot hub device-identity renew-key", &renew);
     let renewed = renewed.await.unwrap();
@@ -105,7 +105,7 @@ async fn the_azure_cli_keeps_the_registry_and_twins() {
 
 #[tokio::test]
 #[ignore = "needs ROOST_AZ: an az with the extension azure-iot"]
-async fn the_azure_cli_talks_to_a_device_and_is_one() {
+async fn the_azure_cli_acts_as_back_end_and_device() {
     let az = AzureCli::from_environment();
     let _alone = FEEDBACK.lock().await;
     let device = TestDevice::create("az-device").await;

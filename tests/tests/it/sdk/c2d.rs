@@ -95,9 +95,9 @@ async fn the_device_sdk_receives_messages_over_web_sockets() {
     story("sdk-c2d-ws", true).await;
 }
 
-/// The SDK closes its socket right behind its last packet, and does not say so in TLS.
+/// The SDK closes its socket right after its last packet, without a TLS `close_notify`.
 #[tokio::test]
-async fn what_is_acknowledged_at_the_last_moment_does_not_come_again() {
+async fn a_message_acknowledged_just_before_closing_is_not_redelivered() {
     for (name, websockets) in [("sdk-c2d-last-mqtt", false), ("sdk-c2d-last-ws", true)] {
         let device = TestDevice::create(name).await;
         for number in 0..5 {

@@ -22,7 +22,7 @@ async fn story(index: usize, credential: Credential, websockets: bool) {
 
     let address = node(index).address.to_string();
     let mut arguments: Vec<String> = match credential {
-        // The gateway changes where the SDK connects to, and nothing that it says.
+        // The gateway setting changes only the address that the SDK connects to.
         Credential::Key => {
             let key = device.credential.connection_string();
             vec![
@@ -51,7 +51,7 @@ async fn story(index: usize, credential: Credential, websockets: bool) {
     }
 }
 
-/// As `device_mqtt.py` sends message `n`.
+/// Asserts that `event` matches message `n` of `device_mqtt.py`.
 fn check(event: &Event, run: &str, n: usize) {
     assert_eq!(
         event.system("message-id"),

@@ -13,7 +13,7 @@ use super::python;
 
 const DEVICES: usize = 8;
 const MESSAGES: usize = 150;
-/// Between messages of a device, so that they last as long as both kills.
+/// The send interval of each device, chosen so that sending spans both kills.
 const PACE: Duration = Duration::from_millis(40);
 const PATIENCE: Patience = Patience::seconds(180);
 /// Events that the client asks for before it has handled them.
@@ -54,7 +54,7 @@ impl Ground {
         }
     }
 
-    /// How often each body was read, and that each was.
+    /// Asserts that every body was read and returns the count of each.
     fn count<'t>(&self, told: &'t str) -> BTreeMap<&'t str, usize> {
         let mut seen: BTreeMap<&str, usize> = BTreeMap::new();
         for line in told.lines() {
@@ -107,7 +107,7 @@ async fn kill(cluster: &mut DevCluster, owner: &ServiceClient) {
     }
 }
 
-/// Waits until the leaders of the partitions are as they should be.
+/// Waits until the partition leaders satisfy `fine`.
 async fn leaders(owner: &ServiceClient, fine: impl Fn(&[Option<u64>]) -> bool) {
     let settled = until("leaders", PATIENCE, async || {
         let status = owner.cluster().await.map_err(|error| error.to_string())?;
@@ -121,7 +121,7 @@ async fn leaders(owner: &ServiceClient, fine: impl Fn(&[Option<u64>]) -> bool) {
     settled.await.unwrap();
 }
 
-/// All devices say everything that they have to say.
+/// Publishes all messages of all devices.
 async fn publish_all(devices: &[(DeviceId, (Client, String))]) {
     let all = devices.iter();
     let all = all.map(|(device, client)| publish(device, client));

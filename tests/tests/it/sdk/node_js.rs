@@ -8,18 +8,18 @@ use crate::fixture::file;
 
 static MODULES: OnceCell<PathBuf> = OnceCell::const_new();
 
-/// Runs a script of `tests/node`, which says `ok` when its story came true.
+/// Runs a script in `tests/node`, which prints `ok` on success.
 ///
 /// # Errors
-/// The script failed; the text holds what it said.
+/// Returns an error with the script's output if it fails.
 pub(crate) async fn run(script: &str, arguments: &[(&str, &str)]) -> anyhow::Result<()> {
     run_with(&file().ca, script, arguments).await
 }
 
-/// The same with another cluster's CA.
+/// Like [`run`], with another cluster's CA.
 ///
 /// # Errors
-/// As [`run`].
+/// See [`run`].
 pub(crate) async fn run_with(
     ca: &Path,
     script: &str,
@@ -31,7 +31,7 @@ pub(crate) async fn run_with(
         .iter()
         .flat_map(|(name, value)| [format!("--{name}"), (*value).to_owned()]);
     let output = Command::new("node")
-        // About server names in TLS that are addresses.
+        // Suppresses the warning about IP addresses as TLS server names.
         .arg("--no-deprecation")
         .arg(folder.join(script))
         .args(arguments)

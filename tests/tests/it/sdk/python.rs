@@ -10,18 +10,18 @@ use crate::fixture::file;
 
 static INTERPRETER: OnceCell<PathBuf> = OnceCell::const_new();
 
-/// Runs a script of `tests/python` and gives what it printed.
+/// Runs a script in `tests/python` and returns its output.
 ///
 /// # Errors
-/// The script failed; the text holds what it said.
+/// Returns an error with the script's output if it fails.
 pub(crate) async fn run(script: &str, arguments: &[String]) -> anyhow::Result<String> {
     run_with(&file().ca, script, arguments).await
 }
 
-/// The same with another cluster's authority.
+/// Like [`run`], with another cluster's CA.
 ///
 /// # Errors
-/// As [`run`].
+/// See [`run`].
 pub(crate) async fn run_with(
     ca: &Path,
     script: &str,
@@ -37,9 +37,9 @@ pub(crate) async fn run_with(
         .arg(path)
         .args(arguments)
         .env("PYTHONDONTWRITEBYTECODE", "1")
-        // The service SDK's HTTP library takes its trust from here.
+        // Trusted CAs for the service SDK's HTTP library.
         .env("REQUESTS_CA_BUNDLE", ca)
-        // And uamqp, in which it sends messages, from here.
+        // Trusted CAs for uamqp, which the SDK uses to send messages.
         .env("SSL_CERT_FILE", ca)
         .kill_on_drop(true)
         .output()

@@ -34,13 +34,13 @@ async fn the_service_sdk_lists_and_counts_devices() {
 }
 
 #[tokio::test]
-async fn the_service_sdk_runs_bulk_operations_and_lines_go_in_and_out() {
+async fn the_service_sdk_runs_bulk_operations_with_import_and_export() {
     let owner = file().connection_strings.iothubowner.clone();
     let mut arguments = vec![
         "--connection-string".to_owned(),
         owner,
         "--prefix".into(),
-        // Behind all others: whoever lists the first thousand devices finds his own.
+        // Sorts last, so that tests that list the first 1,000 devices still find their own.
         "zz-bulk".into(),
     ];
     for index in 1..3 {

@@ -7,7 +7,7 @@ use serde_json::json;
 use super::tools::{expect, expect_error, upload};
 use crate::fixture::{POLICIES, SOON, cluster, file, owner};
 
-/// The lines of the log of changes that have all of these texts in them, at any node, as soon as there are some.
+/// Waits for audit lines at any node that contain all of `texts`, and returns them.
 async fn lines(texts: &[&str]) -> Vec<String> {
     let found = until("a line about a change", SOON, async || {
         let logs = file().nodes.iter().map(|node| cluster().node_log(node.id));

@@ -1,4 +1,4 @@
-//! `certificateAuthority`: certificates below an authority whose possession was proven.
+//! `certificateAuthority`: certificates issued by a CA with proof of possession.
 
 use rcgen::{CertificateParams, DistinguishedName, DnType, Issuer, KeyPair};
 use reqwest::Method;
@@ -18,7 +18,7 @@ fn by_authority() -> Value {
     json!({ "type": "certificateAuthority" })
 }
 
-/// Registers an authority and proves possession, each step at another node.
+/// Registers a CA and proves possession, each step at a different node.
 async fn register(name: &str, authority: &TestAuthority) {
     let path = format!("/admin/certificates/{name}");
     let put = expect(200, upload(0, Method::PUT, &path, &authority.pem)).await;
@@ -38,7 +38,7 @@ async fn delete(name: &str) {
     expect(204, upload(0, Method::DELETE, &path, "")).await;
 }
 
-/// Lets a test have a verified authority for a while.
+/// Runs `test` with a temporary verified CA.
 pub(crate) async fn with_authority(name: &str, test: impl AsyncFnOnce(&TestAuthority)) {
     let _room = AUTHORITIES.lock().await;
     let authority = TestAuthority::new(name);
@@ -60,7 +60,7 @@ fn attach(
 
 /// Both made with `openssl ca`, the device's without extensions, as `openssl x509 -req` does it, too.
 #[tokio::test]
-async fn a_device_whose_certificate_is_of_x509_version_1_comes_in() {
+async fn an_x509_version_1_certificate_is_accepted() {
     let _room = AUTHORITIES.lock().await;
     let pem = include_str!("openssl/authority.pem");
     let key = KeyPair::from_pem(include_str!("openssl/authority-key.pem")).unwrap();
@@ -92,7 +92,7 @@ async fn a_device_whose_certificate_is_of_x509_version_1_comes_in() {
 }
 
 #[tokio::test]
-async fn a_device_comes_in_once_its_authority_is_verified_and_is_out_once_it_is_deleted() {
+async fn a_device_has_access_from_ca_verification_until_ca_deletion() {
     let _room = AUTHORITIES.lock().await;
     let authority = TestAuthority::new("Story of an authority");
     let device = create("ca-story", by_authority()).await;
@@ -224,7 +224,7 @@ async fn a_revocation_list_cuts_who_is_in_it_and_nobody_else() {
 }
 
 #[tokio::test]
-async fn asking_for_a_new_proof_takes_the_ground_away_until_it_is_given() {
+async fn requesting_a_new_proof_suspends_a_ca_until_it_is_verified() {
     let _room = AUTHORITIES.lock().await;
     let authority = TestAuthority::new("Asked again");
     register("asked-again", &authority).await;
@@ -241,7 +241,7 @@ async fn asking_for_a_new_proof_takes_the_ground_away_until_it_is_given() {
 }
 
 #[tokio::test]
-async fn uploads_that_are_no_authority_and_versions_that_passed_are_refused() {
+async fn invalid_ca_uploads_and_stale_etags_are_refused() {
     let _room = AUTHORITIES.lock().await;
     let authority = TestAuthority::new("Careful");
     let leaf = authority.issue("device").pem;
@@ -282,7 +282,7 @@ async fn uploads_that_are_no_authority_and_versions_that_passed_are_refused() {
 }
 
 #[tokio::test]
-async fn a_hub_takes_twenty_five_authorities_and_no_more() {
+async fn a_hub_has_at_most_twenty_five_cas() {
     let _room = AUTHORITIES.lock().await;
     let there: Vec<Value> = owner(0)
         .call(Method::GET, "/admin/certificates", None)

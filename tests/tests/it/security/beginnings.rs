@@ -1,5 +1,4 @@
-//! What comes before a session: a certificate that the client can read, and load balancers that say for whom they
-//! connect.
+//! Connection setup: server certificate selection and the PROXY protocol.
 
 use std::io::{Read as _, Write as _};
 use std::net::TcpStream;
@@ -14,7 +13,7 @@ use rustls::{ClientConfig, ClientConnection, RootCertStore};
 
 use crate::fixture::{OwnHub, SOON, cluster, file};
 
-/// Of a device whose library has no ECDSA.
+/// Returns the TLS configuration of a device without ECDSA support.
 fn rsa_only() -> Arc<ClientConfig> {
     let authority = file().trust().unwrap();
     let mut roots = RootCertStore::empty();
@@ -47,7 +46,7 @@ fn shake_hands(node: &DevNode, port: u16) -> std::io::Result<()> {
     Ok(())
 }
 
-/// Sends bytes and gives what the other side says until it has closed the connection.
+/// Sends bytes and returns everything received until the connection closes.
 fn say(node: &DevNode, port: u16, bytes: &[u8]) -> Vec<u8> {
     let mut socket = TcpStream::connect((node.address, port)).unwrap();
     // Below the hub's handshake timeout of 30 s, which closes connections too.
@@ -59,9 +58,9 @@ fn say(node: &DevNode, port: u16, bytes: &[u8]) -> Vec<u8> {
 }
 
 #[tokio::test]
-async fn devices_that_read_rsa_certificates_only_are_served() {
+async fn rsa_only_devices_can_connect() {
     let node = &file().nodes[0];
-    // Its key is made once the cluster serves.
+    // The RSA key is generated after the cluster starts serving.
     let served = until("an RSA certificate", SOON, async || {
         let mut ports = ports(node).into_iter();
         ports.try_for_each(|port| shake_hands(node, port))
@@ -70,7 +69,7 @@ async fn devices_that_read_rsa_certificates_only_are_served() {
 }
 
 #[tokio::test]
-async fn a_load_balancer_without_the_setting_is_told_its_name() {
+async fn an_unexpected_proxy_header_is_reported_with_the_setting_name() {
     let node = &file().nodes[0];
     for (number, port) in ports(node).into_iter().enumerate() {
         let answer = say(node, port, b"PROXY TCP4 192.0.2.7 10.0.0.1 50000 8883\r\n");
@@ -93,14 +92,14 @@ async fn a_load_balancer_without_the_setting_is_told_its_name() {
 }
 
 #[tokio::test]
-async fn the_client_behind_a_load_balancer_stands_in_the_log() {
+async fn the_client_behind_a_load_balancer_is_logged() {
     let hub = OwnHub::start("balanced", 1, &[("PROXY__FROM", "127.0.0.1")]).await;
     let node = hub.node(1);
     for port in ports(&node) {
         let client = format!("192.0.2.7:{port}");
         let header = format!("PROXY TCP4 192.0.2.7 10.0.0.1 {port} 1\r\nGET / HTTP/1.1\r\n\r\n");
         say(&node, port, header.as_bytes());
-        // Not from a load balancer that is to say so.
+        // A connection without the required PROXY header.
         say(&node, port, b"GET / HTTP/1.1\r\n\r\n");
         let told = until("both lines in the log", SOON, async || {
             let log = hub.log(1);

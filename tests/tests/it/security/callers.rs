@@ -39,11 +39,11 @@ pub(super) struct Caller {
     pub(super) token: Option<String>,
     /// The device in the paths that it calls.
     pub(super) device: &'static str,
-    /// Its own identity; none for policies and strangers.
+    /// The caller's identity, or `None` for policies and unauthenticated callers.
     pub(super) identity: Option<Identity>,
 }
 
-/// The first two words of each row of a table, and the names behind them: who may do that.
+/// Parses a rights table into a map from each row's first two words to the allowed callers.
 pub(super) fn rows(table: &'static str) -> BTreeMap<(String, String), BTreeSet<&'static str>> {
     let rows = table.lines().filter(|row| !row.is_empty()).map(|row| {
         let mut words = row.split_whitespace();
@@ -68,7 +68,7 @@ pub(super) fn fill(template: &str, device: &str) -> String {
     segments.collect::<Vec<_>>().join("/")
 }
 
-/// The bearers of the hub's policies.
+/// Returns a caller for each of the hub's policies.
 pub(super) async fn policies(device: &'static str) -> Vec<Caller> {
     let mut callers = Vec::new();
     for (name, policy) in POLICIES {
@@ -83,7 +83,7 @@ pub(super) async fn policies(device: &'static str) -> Vec<Caller> {
     callers
 }
 
-/// Makes the identities that call about the devices `lamp` and `edge`.
+/// Creates the identities that make requests for the devices `lamp` and `edge`.
 pub(super) async fn identities(lamp: &'static str, edge: &'static str) -> Vec<Caller> {
     let plain = json!({});
     let is_edge = json!({ "capabilities": { "iotEdge": true } });
@@ -96,7 +96,7 @@ pub(super) async fn identities(lamp: &'static str, edge: &'static str) -> Vec<Ca
         identity("n", &other_module, &plain, lamp).await,
         identity("x", &format!("{lamp}-other"), &plain, lamp).await,
     ];
-    // There for those who call about it.
+    // Exists only as a target of requests.
     identity("m", &format!("{edge}/module"), &plain, edge).await;
     callers
 }

@@ -106,7 +106,7 @@ impl Tenants {
                 hostname: None,
             });
             wire.flush().unwrap();
-            // Behind the header and the mechanisms.
+            // Skip the protocol header and the mechanisms.
             let outcome = std::iter::from_fn(|| wire.receive().unwrap())
                 .nth(2)
                 .unwrap();
@@ -260,7 +260,7 @@ fn request(node: &OwnHub, key: &ConnectionString, method: Method, path: &str) ->
         .header("Authorization", token(key))
 }
 
-/// Gives the connection string of the new hub's owner.
+/// Creates a hub and returns its owner's connection string.
 async fn create_hub(node: &OwnHub, operator: &ConnectionString, name: &str) -> ConnectionString {
     let create = request(node, operator, Method::POST, "/admin/hubs");
     let answer = create

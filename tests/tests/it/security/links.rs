@@ -113,7 +113,7 @@ async fn every_caller_has_the_links_that_the_table_says_and_no_others() {
     assert!(wrong.is_empty(), "{}", wrong.join("\n"));
 }
 
-/// Asks `$management` about the event stream, and gives the status of the answer.
+/// Queries `$management` for the event stream and returns the response status.
 fn management_status(peer: &mut Peer) -> Value {
     let requests = 10;
     let answers = 11;

@@ -206,7 +206,7 @@ GET    /$servicebus/websocket                                          *
 GET    /bridges/{hub}/{node}/{stream}/{side}                           *
 ";
 
-/// These routes need nothing but the right, and cannot be taken back.
+/// Irreversible routes that any authorized request would trigger.
 const NOT_CALLED: [&str; 2] = ["/admin/cluster/upgrade", "/admin/cluster/key"];
 
 /// No identity has this entity tag, so an authorized DELETE removes nothing.
@@ -214,7 +214,7 @@ const NO_VERSION: &str = "\"bm9uZQ==\"";
 
 const LAMP: &str = "rights-lamp";
 
-/// What the program writes about its table of routes.
+/// Returns the routes in the generated OpenAPI document.
 fn routes() -> BTreeSet<(String, String)> {
     let path = Path::new(env!("CARGO_MANIFEST_DIR")).join("../docs/openapi.json");
     let page: Value = serde_json::from_slice(&std::fs::read(path).unwrap()).unwrap();

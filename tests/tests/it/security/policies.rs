@@ -155,7 +155,7 @@ async fn sessions_that_a_key_opened_are_cut_with_it_and_those_of_the_other_key_s
 }
 
 #[tokio::test]
-async fn a_hub_has_sixteen_policies_and_ten_that_serve_and_always_an_owner() {
+async fn a_hub_has_at_most_sixteen_policies_ten_for_services_and_always_an_owner() {
     let _turn = POLICIES.lock().await;
     let there: Vec<Value> = owner(0)
         .call(Method::GET, "/admin/policies", None)
@@ -219,7 +219,7 @@ async fn a_hub_has_sixteen_policies_and_ten_that_serve_and_always_an_owner() {
 const ALL: &str = "RegistryRead, RegistryWrite, ServiceConnect, DeviceConnect";
 
 #[tokio::test]
-async fn what_is_no_policy_and_versions_that_passed_are_refused() {
+async fn invalid_policies_and_stale_etags_are_refused() {
     let _turn = POLICIES.lock().await;
     let request =
         |name: &str, body: Value| owner(2).authorized(Method::PUT, &path(name)).json(&body);
@@ -265,7 +265,7 @@ async fn what_is_no_policy_and_versions_that_passed_are_refused() {
 }
 
 #[tokio::test]
-async fn only_who_has_every_permission_may_see_or_change_them() {
+async fn reading_or_changing_policies_requires_every_permission() {
     let strings = &file().connection_strings;
     for connection_string in [&strings.service, &strings.device] {
         let client = ServiceClient::new(file(), node(0), connection_string).unwrap();

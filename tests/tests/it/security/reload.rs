@@ -11,12 +11,12 @@ use rustls::{ClientConfig, RootCertStore};
 
 use crate::fixture::{RawMqtt, SOON, TestDevice, cluster, file, node};
 
-/// The folder of the development cluster, which is its authority's, too.
+/// Returns the development cluster's folder, which also holds its CA.
 fn folder() -> PathBuf {
     file().ca.parent().map(Path::to_owned).unwrap()
 }
 
-/// Has the command line sign another server certificate in the place of the one in use.
+/// Replaces the server certificate using the command line.
 fn issue_again() {
     let mut command = Command::new(roost_chaos::harness::roost_binary().unwrap());
     command
@@ -34,12 +34,12 @@ fn issue_again() {
     );
 }
 
-/// What is in the file.
+/// Reads the server certificate from its file.
 fn on_disk() -> CertificateDer<'static> {
     CertificateDer::from_pem_file(folder().join("server.pem")).unwrap()
 }
 
-/// What a new handshake sees; without resumption, in which no certificate is shown.
+/// Returns the certificate from a full handshake. A resumed handshake would present none.
 fn shown(node: &DevNode, https: bool) -> CertificateDer<'static> {
     let mut roots = RootCertStore::empty();
     roots

@@ -1,4 +1,4 @@
-//! A token that runs out while its device sends: the SDK renews it by connecting anew.
+//! Token expiry while a device is sending. The SDK renews a token by reconnecting.
 
 use std::collections::BTreeSet;
 use std::time::Duration;
@@ -11,8 +11,7 @@ use crate::fixture::{
 };
 use crate::sdk::python;
 
-/// The SDK renews two minutes before the end of a token, so one of this life is renewed every four
-/// seconds.
+/// The SDK renews a token two minutes before it expires, so this lifetime causes a renewal every four seconds.
 const TOKEN_LIFE: u64 = 124;
 const RENEWALS: u64 = 4;
 
@@ -77,7 +76,7 @@ async fn taking_over_with_a_new_token_fires_no_will_and_keeps_what_was_sent() {
         publish.id = number;
         old.send(&publish.bytes());
     }
-    // At another node, while the messages are under way.
+    // Reconnect at another node while the messages are in flight.
     let (mut new, code) = ask(node(1), &with_will(device.connect_packet()));
     assert_eq!(code, Some(ACCEPTED));
     let mut acknowledged = 0;
@@ -94,7 +93,7 @@ async fn taking_over_with_a_new_token_fires_no_will_and_keeps_what_was_sent() {
     }
     println!("{acknowledged} of 50 were acknowledged on the old connection");
     let events = device.events().await;
-    // What was stored and not acknowledged in time is sent again and may stand there twice.
+    // Messages stored but not acknowledged in time are resent and may appear twice.
     let mut seen = BTreeSet::new();
     let first_of_each: Vec<_> = events
         .iter()

@@ -39,7 +39,7 @@ async fn story(id: &str, certificate: &TestCertificate, stranger: &TestCertifica
         let error = send(id, &refused, 1, websockets, "stranger")
             .await
             .unwrap_err();
-        // What the SDK makes of CONNACK 5.
+        // The SDK's error for CONNACK 5.
         assert!(error.to_string().contains("CredentialError"), "{error}");
     }
     let events = owner(2).events(partition, begin).await.unwrap();
@@ -96,7 +96,7 @@ async fn a_device_with_a_self_signed_certificate_sends_over_both_transports_to_e
 }
 
 #[tokio::test]
-async fn a_device_with_a_certificate_of_an_authority_sends_over_both_transports_to_every_node() {
+async fn a_device_with_a_ca_signed_certificate_sends_over_both_transports_to_every_node() {
     with_authority("sdk", async |authority| {
         create("sdk-x509-ca", json!({ "type": "certificateAuthority" })).await;
         let certificate = authority.issue_through("Factory", "sdk-x509-ca");

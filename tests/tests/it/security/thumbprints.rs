@@ -12,7 +12,7 @@ const YES: [Option<u8>; 2] = [Some(ACCEPTED); 2];
 const NO: [Option<u8>; 2] = [Some(NOT_AUTHORIZED); 2];
 
 #[tokio::test]
-async fn the_primary_and_the_secondary_certificate_open_the_door_at_every_node() {
+async fn the_primary_and_secondary_certificates_authenticate_at_every_node() {
     let first = TestCertificate::self_signed("whatever");
     let second = TestCertificate::self_signed("it says");
     let [_, sha256] = first.thumbprints();
@@ -67,7 +67,7 @@ async fn a_certificate_that_does_not_fit_is_answered_with_connack_5_and_its_reas
     assert_eq!(answers(node(2), &expired, &old), NO);
     log_tells(&expired, "the certificate expired at 2001-01-01").await;
 
-    // A key is not asked for, a certificate is not taken.
+    // A device registered with a key cannot authenticate with a certificate.
     let with_key = create("x509-key", json!({ "type": "sas" })).await;
     assert_eq!(answers(node(0), &with_key, &own), NO);
     log_tells(
@@ -78,7 +78,7 @@ async fn a_certificate_that_does_not_fit_is_answered_with_connack_5_and_its_reas
 }
 
 #[tokio::test]
-async fn events_carry_how_their_sender_proved_itself() {
+async fn events_carry_the_senders_authentication_method() {
     let certificate = TestCertificate::self_signed("any");
     let [_, sha256] = certificate.thumbprints();
     create("x509-stamp", json!({ "type": "none" })).await;

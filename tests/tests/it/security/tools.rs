@@ -29,7 +29,7 @@ pub(crate) async fn create(identity: &str, authentication: Value) -> Identity {
     identity
 }
 
-/// The bearer of a policy at the node with this index.
+/// Returns a client that uses `policy` at the node with this index.
 pub(crate) async fn bearer(index: usize, policy: &str) -> ServiceClient {
     let path = format!("/admin/policies/{policy}");
     let found: Value = owner(0).call(Method::GET, &path, None).await.unwrap();
@@ -67,7 +67,7 @@ pub(super) fn connect(identity: &Identity) -> Connect {
     }
 }
 
-/// What a node answers to CONNECT of an identity that shows a certificate, over TLS 1.2 and 1.3.
+/// Connects with a client certificate over TLS 1.2 and 1.3 to get the node's CONNACK.
 pub(super) fn answers(
     node: &DevNode,
     identity: &Identity,
@@ -79,7 +79,7 @@ pub(super) fn answers(
     })
 }
 
-/// The log of some node has a line about this identity with this text in it.
+/// Waits until any node logs a line about `identity` that contains `text`.
 pub(super) async fn log_tells(identity: &Identity, text: &str) {
     let id = identity.to_string();
     let told = until("a line in a log", SOON, async || {
@@ -97,12 +97,12 @@ pub(super) async fn log_tells(identity: &Identity, text: &str) {
     told.await.unwrap();
 }
 
-/// A request of the hub's owner at a node with a body as it is.
+/// Builds an owner request with a raw body.
 pub(super) fn upload(index: usize, method: Method, path: &str, body: &str) -> RequestBuilder {
     owner(index).authorized(method, path).body(body.to_owned())
 }
 
-/// The answer must have this status; the document in it, or null.
+/// Asserts the response status and returns the JSON body, or null.
 pub(super) async fn expect(status: u16, request: RequestBuilder) -> Value {
     let answer = request.send().await.unwrap();
     let found = answer.status().as_u16();
@@ -111,7 +111,7 @@ pub(super) async fn expect(status: u16, request: RequestBuilder) -> Value {
     serde_json::from_str(&text).unwrap_or_default()
 }
 
-/// The answer must be this error, told in header and body alike.
+/// Asserts that the response has this error in both its header and its body.
 pub(super) async fn expect_error(status: u16, code: u64, name: &str, request: RequestBuilder) {
     let answer = request.send().await.unwrap();
     assert_error(name, answer, status, name, code).await;

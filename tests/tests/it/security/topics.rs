@@ -1,4 +1,4 @@
-//! The topics of MQTT: who connects as whom, and who may then publish and subscribe to what, against written tables.
+//! Rights over MQTT: connect, publish and subscribe for each kind of caller, checked against tables.
 
 use std::collections::BTreeMap;
 
@@ -44,9 +44,9 @@ publish  $SYS/broker
 publish  telemetry
 ";
 
-/// Filters, and who is granted them. All others find 0x80 in SUBACK.
+/// Filters and the clients that may subscribe to them. All others get 0x80 in SUBACK.
 ///
-/// A filter with wildcards is granted to whom it can bring something, and brings what is for that client alone.
+/// A wildcard filter is granted if it can match one of the client's topics, and delivers only that client's messages.
 const SUBSCRIBED: &str = "
 subscribe  devices/{id}/messages/devicebound/#                d e
 subscribe  devices/{id}/messages/#                            d e

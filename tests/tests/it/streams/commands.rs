@@ -1,4 +1,4 @@
-//! `roost tunnel` and `roost agent`, with each other and with Azure's kind of end.
+//! `roost tunnel` and `roost agent`, with each other and with Azure-style peers.
 
 use std::net::SocketAddr;
 use std::process::Stdio;
@@ -309,7 +309,7 @@ async fn with_certificate(id: &str, certificate: &TestCertificate) -> ([Running;
 }
 
 #[tokio::test]
-async fn an_agent_with_a_certificate_loses_its_tunnels_with_that() {
+async fn an_agent_loses_its_tunnels_when_its_certificate_is_revoked() {
     let certificate = TestCertificate::self_signed("tunnel-thumbprint");
     let [_, thumbprint] = certificate.thumbprints();
     output_of(&[

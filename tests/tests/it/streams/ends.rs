@@ -101,7 +101,7 @@ pub(crate) async fn echo_server() -> SocketAddr {
     address
 }
 
-/// A connection through which an echo has just come.
+/// Connects and verifies one echo.
 pub(crate) async fn echoing(address: SocketAddr) -> TcpStream {
     let mut socket = TcpStream::connect(address).await.unwrap();
     assert_echoes(&mut socket).await;
@@ -114,7 +114,7 @@ pub(crate) async fn assert_echoes(socket: &mut TcpStream) {
     assert_eq!(echoed.unwrap(), 0x1234_5678);
 }
 
-/// The connection is reset, so that nobody takes it for complete.
+/// Asserts a connection reset, which cannot be mistaken for a complete transfer.
 pub(crate) async fn assert_reset(socket: &mut TcpStream) {
     let error = timeout(SOON.limit, socket.read_u8())
         .await

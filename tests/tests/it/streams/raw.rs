@@ -145,7 +145,7 @@ impl StreamDevice {
     }
 }
 
-/// The next message that is no ping.
+/// Returns the next message, skipping pings.
 pub(crate) async fn receive(socket: &mut Socket) -> Message {
     loop {
         match timeout(SOON.limit, socket.next())
@@ -160,7 +160,7 @@ pub(crate) async fn receive(socket: &mut Socket) -> Message {
     }
 }
 
-/// A message gets through in each direction.
+/// Asserts that a message passes in each direction.
 pub(crate) async fn assert_carries([service, device]: &mut [Socket; 2]) {
     service.send(Message::binary("there")).await.unwrap();
     assert_eq!(receive(device).await, Message::binary("there"));
@@ -177,7 +177,7 @@ pub(crate) async fn assert_closed(socket: &mut Socket, code: u16, cause: &str) {
     }
 }
 
-/// The hub has ended the stream by its rules, and forwards nothing any more.
+/// Asserts that the hub closed the stream for a policy violation and forwards nothing more.
 pub(crate) async fn assert_cut(mut ends: [Socket; 2], cause: &str) {
     for end in &mut ends {
         end.send(Message::binary("too late")).await.unwrap();

@@ -1,4 +1,4 @@
-//! A stream ends with the credentials of its ends, before their change is acknowledged.
+//! Revoking either peer's credential closes a stream before the change is acknowledged.
 
 use reqwest::Method;
 use serde_json::{Value, json};
