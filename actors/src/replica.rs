@@ -37,6 +37,8 @@ pub(crate) use hand_off::describe_incomplete;
 use repair::Repair;
 
 const POLL_INTERVAL: Duration = Duration::from_millis(500);
+/// File rows that one read returns.
+const PAGE_FILES: usize = 256;
 
 /// A hosted replica and its file store. Dropping it clears its repair progress and gauge.
 struct Replica {

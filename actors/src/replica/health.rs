@@ -8,7 +8,7 @@ use roost_cluster::{Check, Defect, PartitionHandle, blocking};
 use roost_model::{ETag, PartitionId};
 use tokio::time::timeout;
 
-use super::repair::PAGE_FILES;
+use super::PAGE_FILES;
 use crate::node::Context;
 use crate::node::files::RepairProgress;
 

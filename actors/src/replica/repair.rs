@@ -9,12 +9,11 @@ use roost_model::ETag;
 use roost_model::file::FileContent;
 use tokio::time::{Instant, sleep};
 
-use super::Replica;
 use super::collect::Collector;
+use super::{PAGE_FILES, Replica};
 use crate::node::files::{RepairProgress, RepairRequests};
 use crate::wire::files::MissingFiles;
 
-pub(super) const PAGE_FILES: usize = 256;
 /// Lost files of one partition that are listed by name.
 const MAX_LOST_LISTED: usize = 1000;
 const CONCURRENT_FETCHES: usize = 4;

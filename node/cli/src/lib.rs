@@ -6,6 +6,8 @@ mod cli;
 mod dev;
 mod fetch_backup;
 mod pki;
+#[cfg(test)]
+mod released_tests;
 mod service;
 mod simulate;
 mod transfer;

@@ -108,7 +108,7 @@ impl Paint {
         }
     }
 
-    #[cfg(test)]
+    /// Returns a painter that adds no colours.
     pub fn never() -> Self {
         Self { enabled: false }
     }

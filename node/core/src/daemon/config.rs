@@ -220,6 +220,4 @@ fn absolute(path: &Path, folder: &Path) -> Result<PathBuf, ConfigError> {
 }
 
 #[cfg(test)]
-mod released_tests;
-#[cfg(test)]
 mod tests;

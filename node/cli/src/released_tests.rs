@@ -14,7 +14,7 @@ use roost_cluster::{
 use roost_edge::TlsConfig;
 use roost_model::{EventSources, HubConfiguration, HubName, Limits, NodeId, Retention};
 
-use crate::client::pki::Authority;
+use crate::pki::Authority;
 
 #[tokio::test]
 async fn literals_of_the_first_release_load_a_certificate_and_start_a_node() {
