@@ -17,10 +17,10 @@ use rustls::ClientConfig;
 
 use crate::targets::Targets;
 
-/// Longer than anything but a hang takes.
+/// A timeout that only a hang should reach.
 const PATIENCE: Duration = Duration::from_secs(20);
 
-/// A hub, and where its nodes speak AMQP.
+/// A hub and the AMQP addresses of its nodes.
 struct Hub {
     file: DevFile,
     targets: Targets,
@@ -36,7 +36,7 @@ impl Hub {
         Ok(Self { file, targets, tls })
     }
 
-    /// Connects and proves who it is; blocks.
+    /// Connects and authenticates. Blocks the thread.
     fn connect(&self, number: usize, token: &str) -> anyhow::Result<Peer> {
         let mut peer = Peer::open(self.targets.of(number), Arc::clone(&self.tls), PATIENCE)?;
         let status = peer.put_token(token)?;

@@ -13,7 +13,7 @@ pub(crate) const FAREWELL: Duration = Duration::from_secs(5);
 /// Sends whenever there is room in the window.
 ///
 /// # Errors
-/// The recorder cannot be made. A broken connection stands in the measurement.
+/// The recorder cannot be made. A broken connection is recorded in the measurement.
 pub(crate) async fn run(
     connection: Connection,
     payload: Vec<u8>,

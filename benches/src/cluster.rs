@@ -20,7 +20,7 @@ use crate::targets::Targets;
 /// Both keys of every imported device.
 pub(crate) const KEY: &str = "AAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAA=";
 
-/// For a node to stop or to serve, also under a waiting fleet.
+/// Timeout for a node to stop or become ready, even while a fleet is waiting to connect.
 const NODE_PATIENCE: Patience = Patience::seconds(120);
 /// Devices of one import request.
 const IMPORT_BATCH: usize = 20_000;
@@ -37,7 +37,7 @@ pub(crate) struct Cluster {
     owner: ServiceClient,
 }
 
-/// A paused node, which goes on when this is dropped.
+/// A guard that resumes a paused node when dropped.
 #[derive(Debug)]
 pub(crate) struct Paused(Process);
 
@@ -78,8 +78,7 @@ impl Cluster {
         self.folder.join(format!("node-{}{ending}", self.id(node)))
     }
 
-    /// The process that holds the lock of the node's data folder. The number in a file that is not locked may be
-    /// another program's by now.
+    /// Returns the process that locks the node's data folder. The PID in an unlocked file may have been reused.
     pub(crate) fn process(&self, node: usize) -> Option<Process> {
         let file = File::open(self.path(node, "/roost.pid")).ok()?;
         let Err(TryLockError::WouldBlock) = file.try_lock_shared() else {

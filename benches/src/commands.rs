@@ -1,4 +1,4 @@
-//! Messages from a back end over HTTPS to devices over MQTT, and how long they take.
+//! Measures the latency of cloud-to-device messages, sent over HTTPS and delivered over MQTT.
 //!
 //! Each device has a number of senders; each sends a message, waits until the device has received it,
 //! and sends the next one. The device acknowledges by itself, which completes the message. At the end
@@ -85,7 +85,7 @@ async fn send(target: Target, size: usize, phases: Phases) -> anyhow::Result<Mea
     })
 }
 
-/// What is left in the queues once there was time to complete what was delivered.
+/// Returns the number of messages still queued after allowing time for completions.
 async fn left(targets: &[Target]) -> anyhow::Result<u64> {
     let deadline = Instant::now() + FAREWELL;
     loop {

@@ -7,7 +7,6 @@ use tokio::time::{MissedTickBehavior, interval};
 
 use crate::seat::Seat;
 
-/// A connection with its place.
 #[derive(Debug)]
 pub(crate) struct Connection {
     pub(crate) client: Client,

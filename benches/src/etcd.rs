@@ -19,7 +19,7 @@ const KEYS: u64 = 1000;
 /// majority when it is answered.
 ///
 /// # Errors
-/// A connection cannot be made. Puts that fail later stand in the report.
+/// A connection cannot be made. Puts that fail later are recorded in the report.
 pub(crate) async fn run(options: &Etcd) -> anyhow::Result<()> {
     let run = &options.run;
     let began = Instant::now();
@@ -128,7 +128,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_put_is_written_as_protobuf_wants_it() {
+    fn a_put_is_encoded_as_protobuf() {
         let bytes = message("k", &"v".repeat(200));
         assert_eq!(bytes[..5], [0, 0, 0, 0, 206]);
         assert_eq!(bytes[5..8], [0x0a, 1, b'k']);

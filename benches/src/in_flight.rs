@@ -43,8 +43,7 @@ impl<'a> InFlight<'a> {
         Ok(())
     }
 
-    /// Waits for the oldest acknowledgement and takes every other one that is there already.
-    /// Nothing is lost when the future is dropped.
+    /// Waits for the oldest acknowledgement, then drains any others that are ready. Cancel-safe.
     pub(crate) async fn acknowledged(
         &mut self,
         recorder: &mut Recorder,

@@ -1,6 +1,5 @@
-//! `roost-load`: puts load on MQTT brokers of this machine and measures how they take it, has a hub bring
-//! messages to devices, sends and reads over AMQP, finds out what the longest requests do to others, and
-//! takes a large fleet through failures.
+//! `roost-load`: a load generator for local MQTT brokers and hubs. It also measures cloud-to-device messages, AMQP, the
+//! effect of maximum-size requests on other clients, and large fleets under failures.
 //!
 //! ```text
 //! options ─► seats (credentials, topics) ─► connections at a bounded rate ─► closed loop | open loop | idle

@@ -6,7 +6,7 @@ use tokio::task::JoinSet;
 /// Relative error of a recorded latency: three digits are exact.
 const DIGITS: u8 = 3;
 
-/// When load begins, when it counts, and when it ends.
+/// The boundaries of the warm-up and measurement phases.
 #[derive(Debug, Clone, Copy)]
 pub(crate) struct Phases {
     /// Load begins.
@@ -29,7 +29,6 @@ impl Phases {
     }
 }
 
-/// What one connection measures.
 #[derive(Debug)]
 pub(crate) struct Recorder {
     phases: Phases,
@@ -55,13 +54,13 @@ impl Recorder {
         })
     }
 
-    /// A message that was, or should have been, sent at `begin` is acknowledged now.
+    /// Records the acknowledgement of a message that was sent, or due, at `begin`.
     pub(crate) fn acknowledged(&mut self, begin: Instant) {
         let now = Instant::now();
         self.measured.acked_in_all += 1;
         if (self.phases.from..self.phases.until).contains(&now) {
             let micros = u64::try_from(now.duration_since(begin).as_micros()).unwrap_or(u64::MAX);
-            // It fails only for lack of room, and this histogram makes room for itself.
+            // Cannot fail: the histogram resizes automatically.
             let _ = self.measured.latency.record(micros);
         }
     }
@@ -85,7 +84,7 @@ impl Measurement {
         })
     }
 
-    /// What those who run measure together, once the last one is done.
+    /// Waits for all tasks and merges their measurements.
     ///
     /// # Errors
     /// One of them could not measure.

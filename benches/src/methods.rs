@@ -67,7 +67,7 @@ pub(crate) async fn run(options: &Methods) -> anyhow::Result<()> {
     .print(run.json)
 }
 
-/// A device that says yes, with what it was given.
+/// Responds to each method call with success, echoing the payload.
 async fn answer(client: Client) {
     while let Some(message) = client.next_message().await {
         let Some((_, query)) = message.topic.split_once("/?") else {

@@ -1,4 +1,4 @@
-//! What the longest requests that the limits allow cost, and what others at the same node notice of them.
+//! Measures the cost of maximum-size requests and their effect on other clients of the same node.
 //!
 //! ```text
 //!  kind ─┬─► a tenth of the request ─► time, memory ─┐
@@ -32,7 +32,7 @@ use crate::options::Neighbours;
 /// Measures one kind of request after the other at the hub's first node, and prints the tables.
 ///
 /// # Errors
-/// The hub or its process cannot be used. A kind that is refused stands in the report.
+/// The hub or its process cannot be used. A kind that is refused is recorded in the report.
 pub(crate) async fn run(options: &Neighbours) -> anyhow::Result<()> {
     let node = Node::first_of(&options.hub)?;
     let mut fleet = Fleet::new(options.fleet);
@@ -77,7 +77,7 @@ async fn measure(
     })
 }
 
-/// Makes the request at least once, and until the time is over. Gives how long the longest one took.
+/// Repeats the request for `seconds`, at least once. Returns the longest duration.
 async fn repeat(request: &mut dyn Request, seconds: Duration) -> anyhow::Result<Duration> {
     let until = Instant::now() + seconds;
     let mut longest = Duration::ZERO;

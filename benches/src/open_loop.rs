@@ -9,10 +9,10 @@ use crate::connect::Connection;
 use crate::in_flight::InFlight;
 use crate::measurement::{Measurement, Phases, Recorder};
 
-/// Sends when the pacer says so; a full window delays the sending, not the clock.
+/// Sends on the pacer's schedule. Time spent waiting for the window counts as latency.
 ///
 /// # Errors
-/// The recorder cannot be made. A broken connection stands in the measurement.
+/// The recorder cannot be made. A broken connection is recorded in the measurement.
 pub(crate) async fn run(
     connection: Connection,
     payload: Vec<u8>,

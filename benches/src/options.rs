@@ -19,7 +19,7 @@ pub(crate) struct Options {
 pub(crate) enum Action {
     /// Publish with QoS 1 and measure acknowledgements.
     Publish(Publish),
-    /// Hold idle connections until standard input closes. Prints `ready` when all stand.
+    /// Hold idle connections until standard input closes. Prints `ready` when all are connected.
     Idle(Idle),
     /// Patch reported properties of devices of a hub, and measure the answers.
     Twins(Twins),
@@ -29,12 +29,11 @@ pub(crate) enum Action {
     AmqpPublish(AmqpPublish),
     /// Read the event stream over AMQP from its beginning.
     AmqpRead(AmqpRead),
-    /// Put values into an etcd cluster over gRPC: a peer for twins.
+    /// Put values into an etcd cluster over gRPC, as a baseline for twins.
     Etcd(Etcd),
     /// Send messages to devices over HTTPS and measure how they are delivered over MQTT.
     Commands(Commands),
-    /// Make the longest requests that the limits allow, and measure what they cost and what other clients of
-    /// the node notice.
+    /// Measure the cost of maximum-size requests and their effect on the node's other clients.
     Neighbours(Neighbours),
     /// Connect again and again with credentials that are refused, and measure the refusals.
     Refusals(Refusals),
@@ -42,15 +41,15 @@ pub(crate) enum Action {
     Register(Register),
     /// Set a rate limit for a hub, shift the load between its nodes, kill one, and measure what is admitted.
     Shares(Shares),
-    /// Attach a large fleet to the cluster of `roost dev`, let something happen to it, and measure what the devices
-    /// notice. Exits with 1 if a goal is missed.
+    /// Attach a large fleet to the cluster of `roost dev`, apply a failure or overload, and measure the effect on
+    /// devices. Exits with 1 if a goal is missed.
     Fleet(Fleet),
     /// One process of `fleet`.
     #[command(hide = true)]
     FleetWorker,
 }
 
-/// Whom to connect to, and as whom.
+/// The target broker and the client credentials.
 #[derive(Debug, Args)]
 pub(crate) struct Broker {
     /// `dev.json` of a hub that `roost dev` serves: load on all of its nodes over TLS. Devices are
@@ -60,7 +59,7 @@ pub(crate) struct Broker {
     /// Loopback addresses of a plain MQTT broker, `ip:port[,ip:port…]`, used in turn.
     #[arg(long, value_name = "ADDRESSES", required_unless_present = "hub")]
     pub(crate) target: Option<Targets>,
-    /// TLS to the plain broker, whose certificate this PEM file vouches for.
+    /// Connect to the plain broker over TLS, trusting the CA in this PEM file.
     #[arg(long, value_name = "FILE")]
     pub(crate) ca: Option<PathBuf>,
     /// Speak plain MQTT to the hub, with the client id as user name and this password. The devices must exist.
@@ -93,9 +92,8 @@ pub(crate) struct Publish {
     /// sleep in between; latency counts from the beginning of the connection.
     #[arg(long, conflicts_with_all = ["rate", "window"])]
     pub(crate) visits: bool,
-    /// Hold one QoS 1 subscriber with a persistent session on this filter: brokers that store nothing
-    /// for nobody have something to do then. At a hub it needs --password, and is the device
-    /// `load-subscriber`.
+    /// Keep one QoS 1 subscriber with a persistent session on this filter, since some brokers store nothing without
+    /// one. At a hub it needs --password, and is the device `load-subscriber`.
     #[arg(long, value_name = "FILTER")]
     pub(crate) subscriber: Option<String>,
     #[command(flatten)]
@@ -162,10 +160,10 @@ pub(crate) struct Etcd {
     pub(crate) run: Run,
 }
 
-/// How long, how much at a time, and how it is told.
+/// Duration, concurrency and output format of a run.
 #[derive(Debug, Args)]
 pub(crate) struct Run {
-    /// Messages or requests of one connection that wait for their answer.
+    /// Maximum messages or requests in flight per connection.
     #[arg(long, short = 'w', default_value_t = 1, value_parser = at_least_one)]
     pub(crate) window: usize,
     /// How long to measure, in seconds.
@@ -264,7 +262,7 @@ pub(crate) struct Register {
     /// Devices, each of which registers once.
     #[arg(long, default_value_t = 1_000, value_parser = at_least_one)]
     pub(crate) devices: usize,
-    /// Registrations that are under way at the same time.
+    /// Concurrent registrations.
     #[arg(long, short = 'c', default_value_t = 100, value_parser = at_least_one)]
     pub(crate) connections: usize,
 }

@@ -8,11 +8,10 @@ use crate::measurement::Phases;
 /// Shortest sleep. The timers of the asynchronous runtime tick in milliseconds, which would add as much
 /// to every latency; a thread wakes up ten times as exactly.
 const SLICE: Duration = Duration::from_micros(100);
-/// Messages that one connection may be late; more means that the rate cannot be kept.
+/// Maximum overdue messages per connection. Beyond this, the rate cannot be sustained.
 const BACKLOG: usize = 65_536;
 
-/// A thread that says which connection has to send when: `rate` messages per second in all, each
-/// connection in turn.
+/// A thread that schedules a total of `rate` messages per second, round-robin over the connections.
 #[derive(Debug)]
 pub(crate) struct Pacer {
     thread: thread::JoinHandle<u64>,
@@ -31,8 +30,8 @@ impl Pacer {
         (Self { thread }, receivers)
     }
 
-    /// Waits for the end of the load and gives the number of messages that were never sent, because
-    /// their connection was too far behind.
+    /// Waits for the end of the load and returns the number of messages that were never sent, because their connection
+    /// was too far behind.
     pub(crate) fn finish(self) -> u64 {
         self.thread.join().unwrap_or(u64::MAX)
     }
@@ -63,7 +62,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn every_connection_is_told_its_moments_in_turn() {
+    fn send_times_are_assigned_round_robin() {
         let phases = Phases::begin_now(Duration::ZERO, Duration::from_millis(50));
         let (pacer, receivers) = Pacer::start(2, 1000, phases);
         assert_eq!(pacer.finish(), 0);

@@ -17,7 +17,7 @@ impl Process {
         self.read("VmHWM:")
     }
 
-    /// The peak is what is resident now (proc(5), `clear_refs`).
+    /// Resets the peak to the current resident size (proc(5), `clear_refs`).
     pub(crate) fn forget_peak(self) -> anyhow::Result<()> {
         let path = format!("/proc/{}/clear_refs", self.0);
         std::fs::write(&path, "5").with_context(|| path)

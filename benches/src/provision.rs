@@ -6,7 +6,7 @@ use roost_model::DeviceId;
 use tokio::sync::Semaphore;
 use tokio::task::JoinSet;
 
-/// Calls to the registry that are under way at the same time.
+/// Maximum concurrent registry calls.
 const PARALLEL: usize = 32;
 
 /// Credentials of these devices, which are created unless they exist; in the order of the names.

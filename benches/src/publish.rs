@@ -15,7 +15,7 @@ use crate::{closed_loop, open_loop, visits};
 /// Connects, publishes, measures, and prints the report.
 ///
 /// # Errors
-/// A connection cannot be made. Connections that break later stand in the report.
+/// A connection cannot be made. Connections that break later are recorded in the report.
 pub(crate) async fn run(options: &Publish) -> anyhow::Result<()> {
     let broker = &options.broker;
     ensure!(
@@ -104,7 +104,7 @@ async fn load(options: &Publish, connections: Vec<Connection>) -> anyhow::Result
     Ok(sum)
 }
 
-/// Not all the same byte: no layer may win by compressing.
+/// Varies the bytes so that no layer benefits from compression.
 pub(crate) fn payload(size: usize) -> Vec<u8> {
     (0..size).map(|index| (index * 167 % 251) as u8).collect()
 }

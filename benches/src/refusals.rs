@@ -12,7 +12,7 @@ use crate::seat::Seat;
 /// Lets every seat be refused again and again, and prints the report, in which a refusal counts as acknowledged.
 ///
 /// # Errors
-/// The hub's files cannot be read. A connection that is accepted or breaks stands in the report.
+/// The hub's files cannot be read. A connection that is accepted or breaks is recorded in the report.
 pub(crate) async fn run(options: &Refusals) -> anyhow::Result<()> {
     let seats = Seat::all(&options.broker).await?;
     let phases = Phases::begin_now(options.run.warm_up, options.run.seconds);

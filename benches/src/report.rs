@@ -17,7 +17,7 @@ pub(crate) struct Report {
     size: usize,
     /// Wanted messages per second; null for as many as the window allows.
     rate: Option<u32>,
-    /// Time for all connections to stand.
+    /// Time taken to establish all connections.
     connect_seconds: f64,
     /// Length of the measurement.
     seconds: f64,

@@ -8,7 +8,7 @@ use crate::options::Broker;
 use crate::provision;
 use crate::targets::Targets;
 
-/// One place at a broker: how to connect, and what to publish to.
+/// The connect options and publish topic of one client.
 #[derive(Debug, Clone)]
 pub(crate) struct Seat {
     pub(crate) options: ConnectOptions,
@@ -16,7 +16,7 @@ pub(crate) struct Seat {
 }
 
 impl Seat {
-    /// A place for every connection.
+    /// Returns one seat per connection.
     ///
     /// # Errors
     /// A file cannot be read, or the hub's registry cannot be used.

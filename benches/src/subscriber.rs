@@ -18,7 +18,6 @@ pub(crate) struct Subscriber {
     delivered: Arc<Mutex<Delivered>>,
 }
 
-/// What a subscriber has received.
 #[derive(Debug, Clone, Copy, Default)]
 pub(crate) struct Delivered {
     pub(crate) messages: u64,
@@ -57,8 +56,8 @@ impl Subscriber {
         Ok(Self { client, delivered })
     }
 
-    /// Waits a little for what is under way and gives what was delivered. The
-    /// subscription is taken back, so that a later run finds no backlog.
+    /// Waits briefly for messages in flight and returns the delivery statistics. Unsubscribes, so that a later run
+    /// finds no backlog.
     ///
     /// # Errors
     /// The connection has broken.

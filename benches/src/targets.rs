@@ -1,8 +1,7 @@
 use std::net::SocketAddr;
 use std::str::FromStr;
 
-/// Addresses that get load. All of them are on this machine: a load generator that can be pointed
-/// elsewhere by a typing error is a weapon.
+/// Target addresses, restricted to loopback so that a typo cannot flood another host.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(crate) struct Targets(Vec<SocketAddr>);
 

@@ -19,7 +19,7 @@ const ANSWERS: &str = "$iothub/twin/res/";
 /// a value of the given size. The answer to a patch means that it is durable on a majority.
 ///
 /// # Errors
-/// A connection cannot be made. Connections that break later stand in the report.
+/// A connection cannot be made. Connections that break later are recorded in the report.
 pub(crate) async fn run(options: &Twins) -> anyhow::Result<()> {
     let run = &options.run;
     let seats = Seat::all(&options.broker).await?;
@@ -87,7 +87,7 @@ async fn exchange(
         while waiting.len() < window && now < phases.until {
             let topic = format!("$iothub/twin/PATCH/properties/reported/?$rid={next}");
             let patch = value(next, size);
-            // As the C SDK does: the answer says more than a PUBACK.
+            // Like the C SDK, rely on the twin response instead of a PUBACK.
             drop(
                 client
                     .publish(&topic, patch.as_bytes(), QoS::AtMostOnce)

@@ -12,7 +12,7 @@ use crate::seat::Seat;
 /// counts from its first packet to the acknowledgement.
 ///
 /// # Errors
-/// The recorder cannot be made. A visit that fails stands in the measurement, and is the last one.
+/// The recorder cannot be made. A visit that fails is recorded in the measurement, and is the last one.
 pub(crate) async fn run(
     seat: Seat,
     payload: Vec<u8>,

@@ -1,4 +1,4 @@
-//! Whether a real hub takes the longest requests as `roost-load neighbours` makes them: its limits may change.
+//! Checks that the requests of `roost-load neighbours` still fit a real hub's limits.
 
 use std::net::Ipv4Addr;
 use std::path::Path;

@@ -1,4 +1,4 @@
-//! The one thing that a simulation must take from the operating system: its randomness.
+//! A deterministic replacement for the operating system's randomness.
 //!
 //! Hash maps, the runtime's `select!`, elections and keys all get their random bits from
 //! `getrandom`. This binary brings its own: on a thread that has called [`seed`] the bytes follow
@@ -16,12 +16,12 @@ thread_local! {
     static SEEDED: RefCell<Option<StdRng>> = const { RefCell::new(None) };
 }
 
-/// From now on, what this thread asks the system for follows from `number`.
+/// Seeds all later `getrandom` calls on this thread with `number`.
 pub(crate) fn seed(number: u64) {
     SEEDED.set(Some(StdRng::seed_from_u64(number)));
 }
 
-/// False when the system has nothing to give.
+/// Returns `false` if system randomness is unavailable.
 fn fill(bytes: &mut [u8]) -> bool {
     let seeded = SEEDED.try_with(|seeded| match &mut *seeded.borrow_mut() {
         Some(random) => {
@@ -30,7 +30,7 @@ fn fill(bytes: &mut [u8]) -> bool {
         }
         None => false,
     });
-    // A thread that is ending has no locals any more.
+    // Thread-locals are unavailable while a thread exits.
     seeded.unwrap_or(false)
         || File::open("/dev/urandom")
             .and_then(|mut system| system.read_exact(bytes))

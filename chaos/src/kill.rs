@@ -25,11 +25,11 @@ use crate::harness::{DevCluster, DevFile, Patience, ServiceClient, Trust};
 use crate::load::{Load, Publisher, Reading, audit};
 use nemesis::Nemesis;
 
-/// Runs the whole story on a cluster of its own.
+/// Runs the scenario on a new cluster.
 ///
 /// # Errors
-/// The cluster, the registry or the event stream cannot be used. A broken promise is not an error here
-/// but stands in the report.
+/// The cluster, the registry or the event stream cannot be used. A violated guarantee is not an error here but is
+/// recorded in the report.
 pub async fn run(plan: &Plan) -> anyhow::Result<Report> {
     let folder = plan.folder.clone();
     let nodes = plan.nodes;

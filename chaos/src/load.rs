@@ -1,5 +1,5 @@
-//! Devices that publish and note what was acknowledged, and what is found when that is held against the
-//! event stream. Both are kept as ranges, so that any number of messages can be checked.
+//! Publishing devices, and an audit of their acknowledgements against the event stream. Both sides are stored as
+//! ranges, so any number of messages can be checked.
 //!
 //! A message says its number and the connection that sent it. A device whose connection breaks goes
 //! on with the first message that was not acknowledged, so that such a message may be stored twice:
@@ -38,7 +38,7 @@ use crate::harness::{Patience, until};
 use pace::Turns;
 use publisher::Progress;
 
-/// For a peak to be reached, and then to be measured.
+/// Duration of the ramp-up to peak throughput, and of its measurement.
 const WARM_UP: Duration = Duration::from_secs(5);
 const MEASURED: Duration = Duration::from_secs(15);
 
@@ -62,13 +62,13 @@ pub(crate) struct Load {
 #[derive(Debug)]
 struct Device {
     home: u64,
-    /// Acknowledgements that it may still get for what was under way.
+    /// Acknowledgements that it may still get for what was in progress.
     window: u64,
     progress: Arc<Progress>,
 }
 
 impl Load {
-    /// Lets the devices loose, each at `rate` messages per second.
+    /// Starts the devices, each at `rate` messages per second.
     pub(crate) fn start(publishers: Vec<Publisher>, rate: u32) -> Self {
         let (stop, stopped) = watch::channel(false);
         let (pause, paused) = watch::channel(Duration::from_secs(1) / rate.max(1));
@@ -93,13 +93,13 @@ impl Load {
         }
     }
 
-    /// When the devices were let loose.
+    /// Returns the start time of the load.
     pub(crate) fn begin(&self) -> Instant {
         self.begin
     }
 
-    /// Has all devices send one message after the other for a while, and half as many from then on. Gives how
-    /// many messages per second were acknowledged at the peak.
+    /// Measures peak throughput with back-to-back sends, then continues at half that rate. Returns the peak in messages
+    /// per second.
     pub(crate) async fn halve_the_peak(&self) -> f64 {
         self.pause.send_replace(Duration::ZERO);
         sleep(WARM_UP).await;
@@ -132,7 +132,7 @@ impl Load {
     /// after now.
     ///
     /// # Errors
-    /// Some have not in time.
+    /// The wait times out.
     pub(crate) async fn goes_on(
         &self,
         patience: Patience,
@@ -145,7 +145,7 @@ impl Load {
     /// The same for every device that is connected to a node other than `nodes`.
     ///
     /// # Errors
-    /// Some have not in time.
+    /// The wait times out.
     pub(crate) async fn goes_on_without(
         &self,
         patience: Patience,
@@ -176,7 +176,7 @@ impl Load {
         .await
     }
 
-    /// Stops the devices once what they sent is acknowledged, and gives what they noted.
+    /// Stops the devices once what they sent is acknowledged, and returns what they noted.
     pub(crate) async fn finish(self) -> Vec<Journal> {
         self.stop.send_replace(true);
         self.running.join_all().await

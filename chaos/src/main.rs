@@ -29,18 +29,16 @@ enum Story {
     Kill(KillArguments),
     /// Let nodes join, leave, die and be replaced under load, and compare in the same way.
     Membership(MembershipArguments),
-    /// Kill the busiest node in the same way while back ends and devices use twins, messages and
-    /// methods at once, and hold every outcome against what is stored and what came.
+    /// Kill the busiest node while back ends and devices use twins, messages and methods, and check every outcome
+    /// against what was stored and delivered.
     Mixed(MixedArguments),
-    /// Upgrade a cluster of the release that ROOST_OLD_BINARY names node by node, go back and forward again, while
-    /// everybody works as in `mixed`.
+    /// Upgrade a cluster node by node from the release in ROOST_OLD_BINARY, roll back and upgrade again, under the
+    /// workload of `mixed`.
     Upgrade(UpgradeArguments),
-    /// Simulate clusters from seeds, break them in every way that a machine can, and hold them to
-    /// their promises.
+    /// Simulate clusters from seeds, inject faults, and check the invariants.
     Sim(simulate::Arguments),
-    /// Break networks, disks, data and processes while everybody works, and hold every outcome against
-    /// what is stored. Nodes get network namespaces and file systems of their own, which takes root; what
-    /// the machine does not permit is skipped.
+    /// Inject network, disk, data and process faults under load, and check every outcome against what is stored.
+    /// Per-node network namespaces and file systems need root; unsupported faults are skipped.
     Nemesis(NemesisArguments),
     /// Fail a hub's IP address over in every way, and move the hub between six nodes, while devices
     /// send to that address. Takes root.
@@ -61,7 +59,7 @@ struct RoutesArguments {
     /// Each kills a node while the endpoints work, and one while they are down.
     #[arg(long, default_value_t = 5)]
     rounds: usize,
-    /// Folder for keys, configurations and data; what is in it is lost.
+    /// Folder for keys, configurations and data; its contents are deleted.
     #[arg(long, default_value_os_t = std::env::temp_dir().join("roost-chaos-routes"))]
     data: PathBuf,
     /// Loopback address of the first node; the others have the addresses after it.
@@ -89,13 +87,13 @@ struct MovesArguments {
     /// For `roost hub move --rate`.
     #[arg(long, default_value = "20MB")]
     move_rate: String,
-    /// Only tell how long clients waited, whatever the goals.
+    /// Report client wait times without enforcing the goals.
     #[arg(long)]
     report_only: bool,
-    /// Folder for keys, configurations and data; what is in it is lost.
+    /// Folder for keys, configurations and data; its contents are deleted.
     #[arg(long, default_value_os_t = std::env::temp_dir().join("roost-chaos-moves"))]
     data: PathBuf,
-    /// Runs with different tags can go on side by side; it is the third byte of all addresses.
+    /// Third byte of all addresses. Runs with different tags can run concurrently.
     #[arg(long, default_value_t = 26, value_parser = clap::value_parser!(u8).range(1..=254))]
     tag: u8,
 }
@@ -117,7 +115,7 @@ struct KillArguments {
     /// Messages per second and device.
     #[arg(long, default_value_t = 40)]
     rate: u32,
-    /// Folder for the cluster's data; what is in it is lost.
+    /// Folder for the cluster's data; its contents are deleted.
     #[arg(long, default_value_os_t = std::env::temp_dir().join("roost-chaos-kill"))]
     data: PathBuf,
     /// Loopback address of the first node; the others have the addresses after it.
@@ -139,7 +137,7 @@ struct MembershipArguments {
     /// Partitions of the hub, at least one for each of four nodes.
     #[arg(long, default_value_t = 4)]
     partitions: u16,
-    /// Folder for keys, configurations and data; what is in it is lost.
+    /// Folder for keys, configurations and data; its contents are deleted.
     #[arg(long, default_value_os_t = std::env::temp_dir().join("roost-chaos-membership"))]
     data: PathBuf,
     /// Loopback address of the first node; the others have the addresses after it.
@@ -152,16 +150,16 @@ struct MixedArguments {
     /// Devices, spread evenly over the three nodes.
     #[arg(long, default_value_t = 6)]
     devices: usize,
-    /// Further devices that only send telemetry.
+    /// Additional devices that only send telemetry.
     #[arg(long, default_value_t = 6)]
     publishers: usize,
     /// How often a node is killed.
     #[arg(long, default_value_t = 10)]
     rounds: usize,
-    /// Kill the next node as soon as work goes on, before leaders are even again.
+    /// Kill the next node as soon as the workload resumes, before leaders are rebalanced.
     #[arg(long)]
     hasty: bool,
-    /// Folder for keys, configurations and data; what is in it is lost.
+    /// Folder for keys, configurations and data; its contents are deleted.
     #[arg(long, default_value_os_t = std::env::temp_dir().join("roost-chaos-mixed"))]
     data: PathBuf,
     /// Loopback address of the first node; the others have the addresses after it.
@@ -174,10 +172,10 @@ struct UpgradeArguments {
     /// Devices, spread evenly over the three nodes.
     #[arg(long, default_value_t = 6)]
     devices: usize,
-    /// Further devices that only send telemetry.
+    /// Additional devices that only send telemetry.
     #[arg(long, default_value_t = 12)]
     publishers: usize,
-    /// Folder for keys, configurations and data; what is in it is lost.
+    /// Folder for keys, configurations and data; its contents are deleted.
     #[arg(long, default_value_os_t = std::env::temp_dir().join("roost-chaos-upgrade"))]
     data: PathBuf,
     /// Loopback address of the first node; the others have the addresses after it.
@@ -187,16 +185,16 @@ struct UpgradeArguments {
 
 #[derive(Debug, clap::Args)]
 struct NemesisArguments {
-    /// Faults go on for this long; each comes once at least.
+    /// Minutes of fault injection; each fault runs at least once.
     #[arg(long, default_value_t = 0)]
     minutes: u64,
-    /// The faults, in this order; all by default. Each that this machine permits must take hold.
+    /// The faults, in this order; all by default. Each that this machine supports must take effect.
     #[arg(long, value_delimiter = ',')]
     faults: Vec<nemesis::Fault>,
-    /// Faults that must take hold even where this machine does not permit them, or the run fails.
+    /// Fail the run unless these faults take effect, even if this machine does not support them.
     #[arg(long, value_delimiter = ',')]
     required: Vec<nemesis::Fault>,
-    /// Only tell how long devices waited, whatever the goals: for a machine that is busy with other things.
+    /// Report device wait times without enforcing the goals. Use on a busy machine.
     #[arg(long)]
     report_only: bool,
     /// Nodes of the cluster.
@@ -208,18 +206,17 @@ struct NemesisArguments {
     /// Devices of the Python SDK.
     #[arg(long, default_value_t = 3)]
     sdk_devices: usize,
-    /// Further devices that only send telemetry.
+    /// Additional devices that only send telemetry.
     #[arg(long, default_value_t = 24)]
     publishers: usize,
     /// Messages per second of each of these; or `half-peak`: half of what the cluster takes from all of them,
     /// which is measured first.
     #[arg(long, default_value = "20")]
     rate: Pace,
-    /// Seconds that a fault stays once the others get on without the nodes that it hit.
+    /// Seconds to keep a fault active after the unaffected nodes have recovered.
     #[arg(long, default_value_t = 5)]
     hold: u64,
-    /// Let nodes keep their logs as any cluster does. Without, they keep so little that each one which comes
-    /// back needs copies of its partitions.
+    /// Use the default Raft log retention. Otherwise logs are so short that every returning node needs snapshots.
     #[arg(long)]
     usual_logs: bool,
     /// GiB of each node's disk. An eighth of it is for events; older ones go when they have been checked.
@@ -228,13 +225,13 @@ struct NemesisArguments {
     /// Decides what is damaged where.
     #[arg(long, default_value_t = 1)]
     seed: u64,
-    /// Folder for keys, configurations and data; what is in it is lost.
+    /// Folder for keys, configurations and data; its contents are deleted.
     #[arg(long, default_value_os_t = std::env::temp_dir().join("roost-chaos-nemesis"))]
     data: PathBuf,
     /// Folder for the history, the report and its picture.
     #[arg(long, default_value = "nemesis-report")]
     report: PathBuf,
-    /// Runs with different tags can go on side by side; it is the third byte of all addresses.
+    /// Third byte of all addresses. Runs with different tags can run concurrently.
     #[arg(long, default_value_t = 24, value_parser = clap::value_parser!(u8).range(1..=254))]
     tag: u8,
 }
@@ -292,7 +289,7 @@ async fn on_real_clusters(story: Story) -> anyhow::Result<ExitCode> {
     })
 }
 
-/// Runs until the end or until it is interrupted; either way networks and disks are taken away.
+/// Runs until done or interrupted, and removes the networks and disks in either case.
 async fn nemesis(plan: &nemesis::Plan) -> anyhow::Result<Vec<String>> {
     let report = tokio::select! {
         report = Box::pin(nemesis::run(plan)) => report?,

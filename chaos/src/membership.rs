@@ -28,11 +28,11 @@ const FOUNDERS: u64 = 3;
 /// The highest id that takes part.
 const MOST: u64 = 5;
 
-/// Runs the whole story on a cluster of its own.
+/// Runs the scenario on a new cluster.
 ///
 /// # Errors
-/// A node or a command does not do what it should, or the cluster does not settle in time. What
-/// devices should not have noticed stands in the report.
+/// A node or a command does not do what it should, or the cluster does not settle in time. What devices should not have
+/// noticed is recorded in the report.
 pub async fn run(plan: &Plan) -> anyhow::Result<Report> {
     run_until(plan, 0).await
 }

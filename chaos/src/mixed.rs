@@ -1,5 +1,4 @@
-//! Everything that a hub does at once, while the node that leads the most partitions is killed again
-//! and again.
+//! Runs all workloads at once while repeatedly killing the node that leads the most partitions.
 //!
 //! ```text
 //! devices: report, follow desired properties, take messages, run methods ──┐
@@ -53,19 +52,19 @@ use nemesis::Nemesis;
 use tunnel::Tunnels;
 
 const NODES: u64 = 3;
-/// As many for each node, so that none is always the busiest one.
+/// A multiple of the node count, so that no node is always the busiest.
 const PARTITIONS: u16 = 15;
-/// Feedback need not wait for company, and what a reader took and lost comes again soon.
+/// Short feedback batching and locks, so that feedback is delivered and redelivered quickly.
 pub(crate) const LIMITS: &str = "feedback_batch_seconds = 1\ndevicebound_lock_seconds = 10";
 const PATIENCE: Patience = Patience::seconds(180);
-/// Messages per second of one who only sends telemetry.
+/// Messages per second of each telemetry-only device.
 const RATE: u32 = 20;
 
-/// Runs the whole story on a cluster of its own.
+/// Runs the scenario on a new cluster.
 ///
 /// # Errors
-/// The cluster cannot be started, or work does not go on after a kill. A broken promise is not an
-/// error here but stands in the report.
+/// The cluster cannot be started, or work does not go on after a kill. A violated guarantee is not an error here but is
+/// recorded in the report.
 pub async fn run(plan: &Plan) -> anyhow::Result<Report> {
     run_until(plan, &Evidence::default(), 0).await
 }

@@ -1,5 +1,4 @@
-//! A cluster in which each node has a network, a disk and a clock of its own, and everything that can be done to
-//! them while everybody works.
+//! Injects faults under load into a cluster whose nodes each have their own network, disk and clock.
 //!
 //! ```text
 //!  devices and back ends (as in `mixed`) ── bridge ─┬─ [namespace, ext4 in a file, node]
@@ -44,19 +43,19 @@ use ground::Ground;
 use history::History;
 use scene::Scene;
 
-/// As many for each of three nodes, or of five.
+/// Divides evenly among three or five nodes.
 const PARTITIONS: u16 = 15;
 const START: Patience = Patience::seconds(180);
 /// How old the certificates of a cluster are whose clocks are set.
 const CERTIFICATE_DAYS: u32 = 7;
-/// For everything that was begun to come to its end.
+/// Timeout for draining the workload.
 const END: Duration = Duration::from_secs(600);
 
-/// Runs the whole story on a cluster of its own.
+/// Runs the scenario on a new cluster.
 ///
 /// # Errors
-/// The cluster cannot be started, or the report cannot be written. What the cluster does not come
-/// through is not an error here but stands in the report.
+/// The cluster cannot be started, or the report cannot be written. What the cluster does not come through is not an
+/// error here but is recorded in the report.
 pub async fn run(plan: &Plan) -> anyhow::Result<Report> {
     Box::pin(run_until(plan, &Evidence::default())).await
 }
@@ -69,7 +68,7 @@ pub async fn run_until(plan: &Plan, minimum: &Evidence) -> anyhow::Result<Report
     fs::create_dir_all(&plan.report).context("cannot make the report's folder")?;
     let begin = Instant::now();
     let mut history = History::create(&plan.report.join("history.jsonl"), begin)?;
-    // Nodes end before what they stand on is taken away, here and below: what comes last goes first.
+    // Locals drop in reverse order, so the nodes exit before their networks and disks are removed.
     let (ground, fleet) = prepare(plan).await?;
     let limits = limits(plan, &ground);
     let mut scene = start(plan, ground, fleet).await?;
@@ -107,7 +106,7 @@ pub async fn run_until(plan: &Plan, minimum: &Evidence) -> anyhow::Result<Report
     Ok(report)
 }
 
-/// Brings about one fault after the other.
+/// Injects the faults one at a time.
 async fn strike(
     plan: &Plan,
     scene: &mut Scene,
@@ -149,7 +148,7 @@ async fn prepare(plan: &Plan) -> anyhow::Result<(Ground, Fleet)> {
     let nodes = plan.nodes;
     let logs = plan.logs;
     let disk = plan.disk;
-    // Nodes read the time faster without.
+    // Fake clocks are slower to read, so they are used only when needed.
     let sets_clocks = plan.sets_clocks();
     let prepared = tokio::task::spawn_blocking(move || {
         let mut ground = Ground::clear(&folder, tag)?;
@@ -206,7 +205,7 @@ async fn start(plan: &Plan, ground: Ground, mut fleet: Fleet) -> anyhow::Result<
     ))
 }
 
-/// The capabilities that this machine lacks, in words.
+/// The capabilities that this machine lacks, as text.
 fn limits(plan: &Plan, ground: &Ground) -> Vec<String> {
     let mut limits = Vec::new();
     if let Err(why) = ground.network() {

@@ -1,9 +1,8 @@
 use std::fmt::Display;
 use std::io::Write as _;
 
-/// Prints what a run came to, also from a test that passes: the harness of tests keeps to itself what
-/// `println!` says there.
+/// Prints a report, bypassing the test harness's capture of `println!`.
 pub fn publish(report: &impl Display) {
-    // That nobody listens breaks no promise.
+    // A closed standard output is not a failure.
     let _ = writeln!(std::io::stdout(), "{report}");
 }

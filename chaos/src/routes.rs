@@ -16,7 +16,7 @@ pub use audit::{Delivery, Report};
 
 const NODES: [u64; 3] = [1, 2, 3];
 const PARTITIONS: u16 = 4;
-/// Longer than a lane's timeout and its longest pause together.
+/// Longer than a route worker's timeout and its longest pause together.
 const PATIENCE: Patience = Patience::seconds(180);
 const JSON: [(&str, &str); 2] = [("$.ct", "application/json"), ("$.ce", "utf-8")];
 
@@ -196,7 +196,7 @@ async fn health(fleet: &Fleet) -> anyhow::Result<Vec<Value>> {
     Ok(serde_json::from_value(answer["value"].take())?)
 }
 
-/// Over all partitions of an endpoint.
+/// Sums a field over all partitions of an endpoint.
 fn sum(endpoint: &Value, member: &str) -> u64 {
     let lanes = endpoint["partitions"].as_array().into_iter().flatten();
     lanes.filter_map(|lane| lane[member].as_u64()).sum()

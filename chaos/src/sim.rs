@@ -1,4 +1,4 @@
-//! A cluster in a box: nodes, disks, network and time are simulated, the hub's code is not.
+//! Deterministic simulation: the hub's real code on simulated nodes, disks, network and time.
 //!
 //! ```text
 //!             World ── one millisecond at a time

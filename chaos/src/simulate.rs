@@ -15,7 +15,7 @@ use roost_engine::SeededBug;
 
 use crate::entropy;
 
-/// Runs without end begin at a multiple of this, so that no two of them meet.
+/// Open-ended runs start at a multiple of this seed, so that their ranges do not overlap.
 const APART: u64 = 1_000_000;
 
 static FIRST_PANIC: OnceLock<String> = OnceLock::new();
@@ -29,22 +29,22 @@ pub(crate) struct Arguments {
     /// Run the seeds from the first one to before the second one, as in `1..100`.
     #[arg(long, value_parser = range)]
     seeds: Option<Range<u64>>,
-    /// Run seed after seed for so many minutes.
+    /// Run seed after seed for this many minutes.
     #[arg(long)]
     minutes: Option<u64>,
-    /// Seeds that run at the same time; as many as there are processors when nothing is said.
+    /// Seeds to run concurrently; defaults to the number of processors.
     #[arg(long)]
     jobs: Option<NonZero<usize>>,
-    /// Seconds of simulated time in which a cluster is used and broken.
+    /// Simulated seconds of load and fault injection.
     #[arg(long, default_value_t = 20)]
     seconds: u64,
-    /// Print what the hub logs as well, on standard error; `RUST_LOG` says how much.
+    /// Also print the hub's log to standard error, filtered by `RUST_LOG`.
     #[arg(long)]
     replay: bool,
-    /// Give the hub a bug on purpose, to see whether it is found.
+    /// Inject a known bug to test that the checks find it.
     #[arg(long, value_parser = bug)]
     bug: Option<SeededBug>,
-    /// Folder for the disks of one seed, which is lost.
+    /// Folder for the disks of one seed; its contents are deleted.
     #[arg(long, hide = true)]
     disks: Option<PathBuf>,
 }
@@ -100,7 +100,7 @@ fn record_first_panic() {
     }));
 }
 
-/// On a thread of its own: what a thread has drawn before would show.
+/// Runs on a new thread, since existing thread-local random state would break determinism.
 fn simulate(seed: u64, disks: &Path, duration: Duration) -> anyhow::Result<Report> {
     let plan = Plan {
         seed,

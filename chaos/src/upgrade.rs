@@ -1,4 +1,4 @@
-//! Three nodes of an earlier release become nodes of this one, and go back, while everybody works.
+//! Upgrades three nodes from an earlier release and rolls them back, under load.
 //!
 //! ```text
 //! 1 is upgraded ─► 2 and 1 are killed in turn, and need copies of each other's release ─► 1 goes back
@@ -21,11 +21,11 @@ pub use report::{Report, Step};
 
 use story::{Checks, Story};
 
-/// Runs the whole story on a cluster of its own.
+/// Runs the scenario on a new cluster.
 ///
 /// # Errors
-/// A node or a command does not do what it should, or the cluster does not settle in time. A broken promise is not
-/// an error here but stands in the report.
+/// A node or a command does not do what it should, or the cluster does not settle in time. A violated guarantee is not
+/// an error here but is recorded in the report.
 pub async fn run(plan: &Plan) -> anyhow::Result<Report> {
     let mut story = Story::start(plan, Checks::Thorough).await?;
     story.upgrades(1).await?;

@@ -42,7 +42,7 @@ impl Uploads {
         let versions = names.entry(name.to_owned()).or_default();
         versions.acknowledged = version;
         versions.acknowledgements += 1;
-        // An earlier deletion may still be under way.
+        // An earlier deletion may still be in progress.
         if version.is_some() {
             versions.unknown.remove(&version);
         }
@@ -56,7 +56,7 @@ impl Uploads {
         self.0.lock().values().map(|one| one.acknowledgements).sum()
     }
 
-    /// Names the breach if a read has given neither the last acknowledged version nor one of unknown outcome.
+    /// Names the violation if a read has given neither the last acknowledged version nor one of unknown outcome.
     pub(crate) fn check(&self, name: &str, read: Option<&[u8]>) -> Option<String> {
         let names = self.0.lock();
         let versions = names.get(name)?;

@@ -21,7 +21,7 @@ async fn a_hub_keeps_its_address_through_failures_and_a_move() {
         rate: 10,
         event_bytes: 30_000_000,
         move_rate: "20MB".to_owned(),
-        // `make chaos` holds them.
+        // `make chaos` enforces the timing goals.
         holds_goals: false,
         folder: Path::new(env!("CARGO_TARGET_TMPDIR")).join("moves"),
         tag: 25,

@@ -1,5 +1,5 @@
-//! Each node has a network and a disk of its own, and loses processes, time and links while everybody
-//! works: the promises of the mixed story hold, and every fault takes effect. Needs root.
+//! Injects process, timing and network faults under load, with a network and disk per node. The mixed workload's
+//! invariants must hold, and every fault must take effect. Needs root.
 
 use std::path::Path;
 use std::time::Duration;

@@ -24,7 +24,7 @@ const MESSAGES: usize = 4;
 const TWO_DAYS: i32 = 2 * 24 * 60 * 60;
 /// Five retention checks at the interval that the test sets.
 const MANY_RETENTION_ROUNDS: Duration = Duration::from_secs(10);
-/// For what must happen; a machine that compiles next to it takes longer.
+/// A timeout generous enough for a machine that is also compiling.
 const PATIENCE: Patience = Patience::seconds(180);
 
 /// Its description in `roost cluster status`.
@@ -115,7 +115,8 @@ fn set_up_clocks(fleet: &mut Fleet, variables: &[&str]) -> anyhow::Result<Clocks
     Ok(clocks)
 }
 
-/// Has every device send its events, and sends messages to devices whose partitions `node` leads. Gives those devices.
+/// Has every device send its events, and sends messages to devices whose partitions `node` leads. Returns those
+/// devices.
 async fn fill(fleet: &Fleet, status: &ClusterStatus, node: u64) -> anyhow::Result<Vec<DeviceId>> {
     let owner = fleet.service(1)?;
     let mut addressees: Vec<DeviceId> = Vec::new();

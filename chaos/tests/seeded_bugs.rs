@@ -8,10 +8,10 @@ use roost_engine::SeededBug;
 /// Seeds that are tried before a bug counts as not found.
 const SEEDS: u64 = 100;
 
-/// Part of the breach of a cluster that does not serve again.
+/// Part of the violation of a cluster that does not serve again.
 const NOT_HEALED: &str = "after every fault was taken away";
 
-/// The breaches that a run of this seed reports.
+/// The violations that a run of this seed reports.
 fn broken(seed: u64, bug: Option<SeededBug>) -> Vec<String> {
     let mut command = Command::new(env!("CARGO_BIN_EXE_roost-chaos"));
     command.args(["sim", "--seed", &seed.to_string()]);
@@ -26,7 +26,7 @@ fn broken(seed: u64, bug: Option<SeededBug>) -> Vec<String> {
     broken.map(str::to_owned).collect()
 }
 
-/// Asserts that some seed reports a breach containing `promise` with the bug, and no breach without it.
+/// Asserts that some seed reports a violation containing `promise` with the bug, and no violation without it.
 ///
 /// `first_seed` found the bug last time and is tried first. A change to the hub or the simulation can invalidate it; the
 /// test then searches the other seeds and prints the replacement.

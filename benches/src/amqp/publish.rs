@@ -19,11 +19,11 @@ use crate::report::Report;
 /// The link of a device's telemetry.
 const LINK: u32 = 7;
 
-/// Every connection, a thread and a device of its own, sends telemetry; the outcome of a message means
-/// that it is durable on a majority, as PUBACK does.
+/// Sends telemetry with one thread and device per connection. Like a PUBACK, an outcome means that the message is
+/// durable on a majority.
 ///
 /// # Errors
-/// A connection cannot be made. Connections that break later stand in the report.
+/// A connection cannot be made. Connections that break later are recorded in the report.
 pub(crate) async fn run(options: &AmqpPublish) -> anyhow::Result<()> {
     let hub = Arc::new(Hub::read(&options.hub)?);
     let names = (0..options.connections).map(|number| format!("amqp-{number}"));
@@ -76,7 +76,7 @@ fn connect(hub: &Hub, number: usize, device: &DeviceCredential) -> anyhow::Resul
 }
 
 fn message(run: &Run) -> bytes::Bytes {
-    // Not all the same byte: no layer may win by compressing.
+    // Varies the bytes so that no layer benefits from compression.
     let body: Vec<u8> = (0..run.size)
         .map(|index| (index * 167 % 251) as u8)
         .collect();

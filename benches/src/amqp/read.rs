@@ -11,14 +11,13 @@ use serde::Serialize;
 use super::Hub;
 use crate::options::AmqpRead;
 
-/// Deliveries that the hub may have under way on a link. What the npm and PyPI clients give is less.
+/// Maximum deliveries in flight per link. The npm and PyPI clients grant less.
 const CREDIT: u32 = 4_096;
-/// So long without an event means that there are no more.
+/// The stream counts as exhausted after this long without an event.
 const QUIET: Duration = Duration::from_secs(2);
 /// The first link that reads; those before it belong to `$cbs`.
 const FIRST: u32 = 10;
 
-/// What a run found.
 #[derive(Debug, Default, Serialize)]
 struct Found {
     label: String,
@@ -30,8 +29,7 @@ struct Found {
     events_per_second: f64,
 }
 
-/// One connection reads partitions from their beginning, on a link for each, until there are no more
-/// events or the time is over.
+/// Reads partitions from the start over one connection, one link each, until the stream or the time is exhausted.
 ///
 /// # Errors
 /// The hub refuses, or breaks off.

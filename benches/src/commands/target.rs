@@ -77,7 +77,7 @@ impl Target {
                     .first_chunk()
                     .map(|n| u64::from_be_bytes(*n));
                 let waiting = number.and_then(|number| lock(&arrived).remove(&number));
-                // A repetition finds nobody.
+                // A redelivery has no waiter.
                 if let Some(waiting) = waiting {
                     let _ = waiting.send(());
                 }
@@ -92,7 +92,7 @@ impl Target {
         })
     }
 
-    /// The number of the next message, and what resolves when the device has it.
+    /// Returns the next message number and a receiver that resolves on its delivery.
     pub(super) fn expect(&self) -> (u64, oneshot::Receiver<()>) {
         let number = self.next.fetch_add(1, Ordering::Relaxed);
         let (send, arrival) = oneshot::channel();
@@ -102,7 +102,7 @@ impl Target {
 
     pub(super) async fn send(&self, number: u64, size: usize) -> anyhow::Result<()> {
         let mut body = number.to_be_bytes().to_vec();
-        // Not all the same byte: no layer may win by compressing.
+        // Varies the bytes so that no layer benefits from compression.
         body.extend((8..size).map(|index| (index * 167 % 251) as u8));
         self.service
             .send_message(&self.device, &[], body)

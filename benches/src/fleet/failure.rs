@@ -13,7 +13,7 @@ use super::stage::{POLICY, Stage};
 use crate::process::Process;
 
 const WAIT_GOAL_SECONDS: f64 = 2.0;
-/// Nothing tells the others of a pause; they find out by a timeout.
+/// Other nodes detect a pause only by timeout.
 const PAUSE_WAIT_GOAL_SECONDS: f64 = 4.0;
 const RETURN_GOAL: Duration = Duration::from_secs(90);
 const MEMORY_GOAL: f64 = 2.0;
@@ -85,7 +85,7 @@ pub(super) async fn run(stage: &Stage<'_>, goals: &mut Goals) -> anyhow::Result<
 fn check_nodes(stage: &Stage<'_>, before: &[Before], goals: &mut Goals) {
     let growth = before.iter().filter_map(|before| {
         let process = stage.cluster.process(before.node)?;
-        // A node that takes a hub over has reason to grow.
+        // A node that takes over a hub is expected to use more memory.
         let is_survivor = process.0 == before.process.0 && stage.options.scenario != Scenario::Move;
         let peak = process.peak().ok().filter(|_| is_survivor)?;
         Some(peak as f64 / before.resident as f64)

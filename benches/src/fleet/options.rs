@@ -27,10 +27,10 @@ pub(crate) struct Fleet {
     /// How the devices are attached.
     #[arg(long, value_enum, default_value_t = Transport::Amqp)]
     pub(super) over: Transport,
-    /// What happens to them.
+    /// The failure or overload to apply.
     #[arg(long, value_enum, default_value_t = Scenario::Kill)]
     pub(super) scenario: Scenario,
-    /// Messages a second of all devices together, which send in turn.
+    /// Total messages per second; devices send in turn.
     #[arg(long, default_value_t = 2_000, value_parser = within(1, 10_000_000))]
     pub(super) rate: usize,
     /// Bytes of a message.
@@ -75,7 +75,7 @@ pub(super) enum Scenario {
     TwinReads,
     /// The fleet offers three times as many messages as the hub stores at its peak.
     MessageRush,
-    /// Further devices offer three times as many MQTT connects as the hub completes at its peak.
+    /// Additional devices offer three times as many MQTT connects as the hub completes at its peak.
     ConnectRush,
 }
 

@@ -1,4 +1,4 @@
-//! What the scenario and its workers tell each other.
+//! The protocol between the scenario and its workers.
 
 use std::collections::BTreeMap;
 use std::ops::Range;
@@ -9,7 +9,7 @@ use serde::{Deserialize, Serialize};
 
 /// Devices of one gateway.
 pub(super) const GATEWAY_SIZE: usize = 1_000;
-/// Reasons that are told apart.
+/// Maximum number of distinct reasons recorded.
 const MAX_REASONS: usize = 32;
 
 /// The first line that a worker reads.
@@ -60,9 +60,9 @@ pub(super) struct Orders {
 pub(super) enum Load {
     #[default]
     None,
-    /// So many a second, whatever the hub does.
+    /// A fixed rate per second (open loop).
     Rate(f64),
-    /// So many are unanswered at any time.
+    /// A fixed number of outstanding requests (closed loop).
     InFlight(usize),
 }
 
@@ -105,7 +105,7 @@ pub(super) struct Counts {
     pub(super) unsent: u64,
     /// Devices that lost their connection or link, although the disturbance was not about them.
     pub(super) thrown_out: u64,
-    /// How often bystanders waited so many microseconds for an answer, to three digits.
+    /// Histogram of bystanders' response times in microseconds, to three significant digits.
     pub(super) waits: BTreeMap<u64, u64>,
     /// Why connections and links ended or were refused.
     pub(super) reasons: BTreeMap<String, u64>,
@@ -145,7 +145,7 @@ impl Counts {
         }
     }
 
-    /// The wait that this share of the waits does not exceed, in seconds; 0 without any.
+    /// Returns the `share` quantile of the waits in seconds, or 0 if there are none.
     pub(super) fn wait_quantile(&self, share: f64) -> f64 {
         let rank = (self.waits.values().sum::<u64>() as f64 * share).ceil() as u64;
         let mut seen = 0;

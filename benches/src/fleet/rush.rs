@@ -11,7 +11,7 @@ use super::protocol::{Assignment, Counts, Load, Role};
 use super::stage::{Stage, VISITORS, print_reasons};
 use super::workers::Workers;
 
-/// The rush offers so many times the peak.
+/// The rush offers this many times the peak.
 const OVERLOAD: f64 = 3.0;
 /// The part of its peak that the hub should complete meanwhile.
 const COMPLETION_GOAL: f64 = 0.8;
@@ -62,7 +62,7 @@ pub(super) async fn run(
     Ok(())
 }
 
-/// Operations a second with so many in flight.
+/// Measures operations per second at a fixed concurrency.
 async fn measure_peak(
     stage: &Stage<'_>,
     workers: &Workers,

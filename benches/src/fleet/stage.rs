@@ -19,7 +19,7 @@ pub(super) const POLICY: &str = "load-fleet";
 pub(super) const VISITORS: usize = 10_000;
 
 const SOCKETS_PER_PROCESS: usize = 10_000;
-/// Attaching is given up when no further device attaches for so long.
+/// Attaching fails after this long without progress.
 const ATTACH_TIMEOUT: Duration = Duration::from_secs(60);
 /// The time that the last messages get for their answers.
 const DRAIN_TIMEOUT: Duration = Duration::from_secs(15);
@@ -203,7 +203,7 @@ impl<'a> Stage<'a> {
     }
 }
 
-/// Refuses what cannot work on this cluster, and makes what the scenario needs before devices come.
+/// Checks that the cluster supports the scenario, and sets it up before devices connect.
 async fn prepare(options: &Fleet, cluster: &Cluster) -> anyhow::Result<()> {
     let nodes = cluster.nodes().len();
     if options.over == Transport::Mqtt {

@@ -27,7 +27,7 @@ const PACE_INTERVAL: Duration = Duration::from_millis(4);
 /// Messages that wait for a connection's task.
 const GATEWAY_QUEUE: usize = 8_192;
 const SOCKET_QUEUE: usize = 16;
-/// The backoff of a device doubles from the first to the longest, and is between half of it and all.
+/// The backoff doubles from this value up to the maximum, with jitter between 50 and 100 %.
 const INITIAL_BACKOFF: Duration = Duration::from_secs(1);
 const MAX_BACKOFF: Duration = Duration::from_secs(8);
 

@@ -18,7 +18,7 @@ const POLL_INTERVAL: Duration = Duration::from_millis(20);
 /// A worker in the middle of thousands of handshakes reads its orders late.
 const ORDER_TIMEOUT: Duration = Duration::from_secs(60);
 
-/// Processes with the same role. They end with this.
+/// Worker processes with the same role, terminated on drop.
 #[derive(Debug)]
 pub(super) struct Workers {
     workers: Vec<Worker>,
@@ -44,7 +44,7 @@ struct Heard {
 }
 
 impl Workers {
-    /// Divides the assignment's devices between so many processes at most.
+    /// Divides the assignment's devices among at most `processes` workers.
     pub(super) async fn start(assignment: &Assignment, processes: usize) -> anyhow::Result<Self> {
         let all = assignment.devices.clone();
         let mut each = all.len().div_ceil(processes);

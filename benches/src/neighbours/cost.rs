@@ -5,15 +5,15 @@ use serde::Serialize;
 use super::request::Request;
 use crate::process::Process;
 
-/// How often a request is made to find out what it takes.
+/// Repetitions used to measure a request's cost.
 const ROUNDS: usize = 11;
 
-/// What a request takes while nobody else asks for anything.
+/// The cost of a request on an otherwise idle node.
 #[derive(Debug, Clone, Copy, Serialize)]
 pub(super) struct Cost {
     /// Median, in seconds.
     pub(super) seconds: f64,
-    /// By how many bytes the node's memory grows the first time. Later, it has kept some of it.
+    /// Memory growth on the first request, in bytes. Later requests reuse retained memory.
     pub(super) memory: u64,
 }
 

@@ -11,13 +11,13 @@ use super::request::Size;
 
 /// Characters of the longest text that a twin holds, and of a tenth of it.
 pub(super) const LONG: usize = 4_000;
-/// One in so many devices has such texts.
+/// One in this many devices reports these strings.
 const TALKATIVE: usize = 6;
 /// Keys of all of these devices: nobody connects with them.
 const KEY: &str = "MDEyMzQ1Njc4OWFiY2RlZjAxMjM0NTY3ODlhYmNkZWY=";
 /// No device has this number.
 pub(super) const NOWHERE: u32 = 2_000_000;
-/// For indexes of all partitions.
+/// Timeout for all partitions to build their indexes.
 const INDEXING: Patience = Patience::seconds(120);
 
 /// Devices with twins, which are imported, exported and asked for.
@@ -84,7 +84,7 @@ fn reported(number: usize) -> serde_json::Value {
     }
 }
 
-/// Asks for a path until no partition is scanned for it.
+/// Queries `path` until no partition needs a scan.
 async fn until_indexed(node: &Node, path: &str) -> anyhow::Result<()> {
     let query =
         json!({ "query": format!("SELECT deviceId FROM devices WHERE {path} = {NOWHERE}") });

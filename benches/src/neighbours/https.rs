@@ -9,7 +9,7 @@ use super::node::{Node, PATIENCE};
 use super::request::Request;
 
 const CONTINUATION: &str = "x-ms-continuation";
-/// Bytes of an answer's end that are looked at.
+/// Number of trailing response bytes that are inspected.
 const TAIL: usize = 1024;
 /// A page without rows.
 const NO_ROWS: usize = "[]".len();
@@ -84,7 +84,7 @@ impl Https {
             let tail = String::from_utf8_lossy(&tail);
             let is_right = status.is_success() && tail.contains(self.end);
             ensure!(is_right, "{} {}: {status} {tail}", self.method, self.path);
-            // A page without rows ended because its time was over, and not what there is to look at.
+            // An empty page with a continuation token hit its time limit; the query is not finished.
             if continuation.is_none() || length > NO_ROWS {
                 return Ok(());
             }

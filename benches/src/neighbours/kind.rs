@@ -14,7 +14,7 @@ use super::fleet::Fleet;
 use super::node::Node;
 use super::request::{Request, Size};
 
-/// In the order in which they are measured: the fleet is a tenth of itself for the first export only.
+/// Request kinds in measurement order. Only the first export runs with a tenth of the fleet.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, ValueEnum)]
 pub(crate) enum Kind {
     /// An export of all devices and twins.
@@ -66,7 +66,7 @@ pub(crate) enum Kind {
 }
 
 impl Kind {
-    /// In the tables.
+    /// Returns the name used in the report.
     pub(super) fn name(self) -> &'static str {
         match self {
             Self::Export => "export",
@@ -95,7 +95,7 @@ impl Kind {
         }
     }
 
-    /// How much of the fleet there has to be for a request of this size.
+    /// Returns the fleet size that a request of this size needs.
     pub(super) fn fleet(self, size: Size) -> Size {
         match self {
             Self::Export => size,

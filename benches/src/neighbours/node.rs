@@ -14,7 +14,7 @@ use crate::process::Process;
 use crate::provision;
 use crate::targets::Targets;
 
-/// Longer than anything but a hang takes.
+/// A timeout that only a hang should reach.
 pub(super) const PATIENCE: Duration = Duration::from_secs(300);
 
 /// The link on which a device sends telemetry over AMQP.
@@ -23,7 +23,7 @@ pub(super) const TELEMETRY: u32 = 7;
 /// The node that is measured, and what its clients need.
 #[derive(Debug, Clone)]
 pub(super) struct Node {
-    /// The hub, as if it had no other node: whoever is held up elsewhere would not count.
+    /// The hub restricted to this node, because delays at other nodes are not measured.
     hub: DevFile,
     place: DevNode,
     pub(super) owner: ServiceClient,
@@ -62,7 +62,7 @@ impl Node {
         devices.into_iter().next().context("a device was asked for")
     }
 
-    /// How a device connects that has no token, and shows a certificate.
+    /// Returns the connect options of a device that authenticates with a certificate.
     pub(super) fn certified(
         &self,
         device: &str,
@@ -80,7 +80,6 @@ impl Node {
         })
     }
 
-    /// A device over MQTT.
     pub(super) async fn client(&self, device: &DeviceCredential) -> anyhow::Result<Client> {
         let options = self.trust.options(self.place.mqtt_address(), device);
         Ok(Client::connect(options).await?)

@@ -1,4 +1,4 @@
-//! Clients that ask for little and often, and how long they wait.
+//! Clients that send small, frequent requests and measure their latency.
 
 use std::sync::{Arc, OnceLock};
 use std::time::{Duration, Instant};
@@ -19,15 +19,14 @@ use tokio::time::{sleep_until, timeout};
 use super::node::{Node, PATIENCE, TELEMETRY};
 use crate::measurement::Measurement;
 
-/// How often each of them asks.
+/// Interval between a client's requests.
 const EVERY: Duration = Duration::from_millis(25);
-/// How many there are.
 const DEVICES: usize = 4;
 const BACK_ENDS: usize = 2;
 
 const BODY: &[u8] = b"{\"temperature\":21.5}";
 
-/// Somebody who is not to notice what others ask for.
+/// A client whose latency should not depend on other clients' requests.
 #[derive(Debug)]
 enum Neighbour {
     /// A device that sends telemetry with QoS 1.
@@ -55,7 +54,7 @@ pub(super) struct Latency {
     pub(super) longest: f64,
 }
 
-/// Does this while neighbours ask for their things.
+/// Runs the given work while measuring the neighbours' latency.
 ///
 /// # Errors
 /// A neighbour cannot connect, or the work fails.
@@ -87,7 +86,7 @@ pub(super) async fn beside<T>(
     Ok((done?, Noticed::new(sums)))
 }
 
-/// All of them, after a first answer.
+/// Connects all neighbours and completes one request on each.
 async fn neighbours(node: &Node) -> anyhow::Result<Vec<Neighbour>> {
     let mut neighbours = Vec::new();
     for number in 0..DEVICES {
@@ -111,8 +110,8 @@ async fn neighbours(node: &Node) -> anyhow::Result<Vec<Neighbour>> {
     Ok(neighbours)
 }
 
-/// Asks at fixed moments, and waits for one answer at a time. Latency counts from the moment at which something
-/// should have been asked for, so that whoever had to wait meanwhile counts as well.
+/// Sends requests on a fixed schedule, one at a time. Latency counts from the scheduled time, which avoids coordinated
+/// omission.
 async fn steadily(
     mut neighbour: Neighbour,
     after: Duration,

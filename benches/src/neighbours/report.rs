@@ -8,12 +8,11 @@ use super::others::{Latency, Noticed};
 
 /// Milliseconds below which the 99th percentile of the neighbours has to stay.
 const NOTICED: f64 = 100.0;
-/// How much more ten times the input may take.
+/// Maximum cost ratio for ten times the input.
 const GROWTH: f64 = 12.0;
-/// Less memory is not told from what a node takes and gives back besides, in bytes.
+/// Noise floor of memory measurements, in bytes.
 const GRAIN: u64 = 2 * 1024 * 1024;
 
-/// What one kind of request came to.
 #[derive(Debug, Serialize)]
 pub(super) struct Measured {
     pub(super) tenth: Cost,
@@ -26,7 +25,7 @@ pub(super) struct Measured {
 /// All kinds: two tables, or one line of JSON.
 #[derive(Debug, Serialize)]
 pub(super) struct Report {
-    /// The neighbours when nobody else asks for anything.
+    /// The neighbours' latency without other load.
     alone: Noticed,
     requests: Vec<Row>,
 }
@@ -193,7 +192,7 @@ mod tests {
     }
 
     #[test]
-    fn what_grows_faster_than_its_input_or_holds_up_others_is_told() {
+    fn superlinear_cost_and_delayed_neighbours_are_reported() {
         assert!(measured([0.01, 0.12], [0, 20], 1.0).grows_with_its_input());
         assert!(!measured([0.01, 0.13], [0, 0], 1.0).grows_with_its_input());
         assert!(!measured([0.01, 0.1], [1, 30], 1.0).grows_with_its_input());

@@ -2,9 +2,9 @@ use std::fmt::Debug;
 
 use futures::future::BoxFuture;
 
-/// Something that a client may ask of a hub, ready to be asked again and again.
+/// A prepared, repeatable request to a hub.
 pub(super) trait Request: Debug + Send {
-    /// Asks, and waits until the hub has answered as it should.
+    /// Sends the request and waits for the expected response.
     fn make(&mut self) -> BoxFuture<'_, anyhow::Result<()>>;
 }
 

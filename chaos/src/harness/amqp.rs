@@ -1,4 +1,4 @@
-//! An AMQP 1.0 client that says exactly what it is told to, for tests and measurements.
+//! A low-level AMQP 1.0 client for tests and benchmarks.
 //!
 //! [`Wire`] is bytes and frames over TLS; [`frames`] is what a well-behaved client says, to be
 //! changed at will; [`Peer`] has an open connection with one session.

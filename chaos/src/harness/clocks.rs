@@ -10,9 +10,8 @@ const LIBRARY: &str = "faketime/libfaketimeMT.so.1";
 const SHARED: [&str; 2] = ["faketime_shm_", "sem.faketime_sem_"];
 const SHARED_FOLDER: &str = "/dev/shm";
 
-/// A wall clock for each place. All processes of a machine have the kernel's; `libfaketime` stands between
-/// a node and the C library, and adds what a file says. Clocks that nobody sets are left alone, and so is the
-/// time since the boot.
+/// A wall clock per node. `libfaketime` intercepts the C library's calls and adds an offset read from a file. Monotonic
+/// clocks and uptime are unaffected.
 #[derive(Debug)]
 pub struct Clocks {
     folder: PathBuf,
@@ -21,7 +20,7 @@ pub struct Clocks {
 }
 
 impl Clocks {
-    /// Makes them in `folder`, all of them right.
+    /// Creates the clocks in `folder`, with zero offsets.
     ///
     /// # Errors
     /// There is no library for it on this machine, or it does nothing here.
@@ -42,7 +41,7 @@ impl Clocks {
         library().is_some()
     }
 
-    /// Words that stand before the command of a process with the clock of a place.
+    /// Returns the command prefix that runs a process with the clock of `place`.
     pub fn launcher(&self, place: u64) -> Vec<String> {
         let file = self.file(place);
         let mut words = with(&self.preload);
@@ -53,8 +52,7 @@ impl Clocks {
         words
     }
 
-    /// Words that stand before a command which is to find the time of so many days ago. There are none where
-    /// the library is not installed.
+    /// Returns the command prefix that sets the clock back by `days`; empty if the library is not installed.
     pub fn days_ago(days: u32) -> Vec<String> {
         let Some(preload) = library() else {
             return Vec::new();
@@ -64,8 +62,7 @@ impl Clocks {
         words
     }
 
-    /// Lets the clock of a place be so many seconds ahead; negative for behind. Processes see it within
-    /// two seconds.
+    /// Lets the clock of a place be this many seconds ahead; negative for behind. Processes see it within two seconds.
     ///
     /// # Errors
     /// The file cannot be written.
@@ -81,7 +78,7 @@ impl Clocks {
         self.folder.join(format!("clock-{place}"))
     }
 
-    /// Sees a process with a clock that is wrong.
+    /// Verifies that a child process observes a clock offset.
     fn try_out(&self) -> anyhow::Result<()> {
         const HOUR: i32 = 3600;
         self.set(1, HOUR)?;
@@ -111,7 +108,7 @@ fn with(preload: &Path) -> Vec<String> {
     ]
 }
 
-/// The time that a process finds which is started by `launcher`, in seconds since 1970.
+/// Returns the Unix time in seconds as seen by a process started with `launcher`.
 fn seconds(launcher: &[String]) -> anyhow::Result<i64> {
     let (program, words) = launcher.split_first().context("an empty launcher")?;
     let output = Command::new(program)
@@ -125,7 +122,7 @@ fn seconds(launcher: &[String]) -> anyhow::Result<i64> {
         .with_context(|| format!("date: {}", String::from_utf8_lossy(&output.stderr)))
 }
 
-/// Takes away what was shared by processes that are no more.
+/// Removes shared memory left by dead processes.
 pub(crate) fn sweep() {
     let Ok(entries) = fs::read_dir(SHARED_FOLDER) else {
         return;

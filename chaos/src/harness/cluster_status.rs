@@ -89,10 +89,10 @@ impl ClusterStatus {
 }
 
 impl ServiceClient {
-    /// Waits until this node tells of leaders that satisfy `condition`.
+    /// Waits until the cluster status at this node satisfies `condition`.
     ///
     /// # Errors
-    /// It has not in time.
+    /// The wait times out.
     pub async fn until_led(
         &self,
         what: &str,

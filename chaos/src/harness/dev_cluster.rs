@@ -134,7 +134,7 @@ impl DevCluster {
 struct Restarted(Child);
 
 impl Drop for Restarted {
-    /// Sees the process off.
+    /// Reaps the process.
     fn drop(&mut self) {
         let _ = self.0.kill();
         let _ = self.0.wait();
@@ -161,7 +161,7 @@ impl DevProcess {
         remove_stale(&folder.join(DevFile::NAME))?;
         let child = Command::new(binary)
             .arg("dev")
-            // By itself a hub tells of messages only.
+            // By default a hub emits only message events.
             .env(
                 "ROOST_HUB__EVENTS",
                 r#"["twinChangeEvents", "deviceLifecycleEvents"]"#,
@@ -184,7 +184,7 @@ impl DevProcess {
             if let Some(status) = self.child.try_wait()? {
                 bail!("roost dev ended with {status}:\n{}", self.log_text());
             }
-            // It appears at once and whole, and when the cluster serves.
+            // The file is written atomically once the cluster is ready.
             if folder.join(DevFile::NAME).exists() {
                 return DevFile::read(folder);
             }
@@ -219,8 +219,8 @@ impl Drop for DevProcess {
     }
 }
 
-/// Opens and locks the log. The lock belongs to the open file, which becomes the cluster's output, so
-/// it ends when the last process of the cluster has: addresses are claimed together with the log.
+/// Opens and locks the log, which also reserves the addresses. The cluster's processes inherit the file as their
+/// output, so the lock is held until the last one exits.
 fn claim(log: &Path) -> anyhow::Result<File> {
     let file = OpenOptions::new()
         .create(true)

@@ -61,22 +61,22 @@ impl DevFile {
 }
 
 impl DevNode {
-    /// Where it speaks MQTT over TLS.
+    /// Returns the address for MQTT over TLS.
     pub fn mqtt_address(&self) -> SocketAddr {
         (self.address, self.mqtt).into()
     }
 
-    /// Where it speaks AMQP over TLS.
+    /// Returns the address for AMQP over TLS.
     pub fn amqp_address(&self) -> SocketAddr {
         (self.address, self.amqp).into()
     }
 
-    /// Where it speaks HTTPS and MQTT over WebSocket.
+    /// Returns the address for HTTPS and MQTT over WebSocket.
     pub fn https_address(&self) -> SocketAddr {
         (self.address, self.https).into()
     }
 
-    /// Where it tells of its readiness and its numbers.
+    /// Returns the address for readiness probes and metrics.
     pub fn metrics_address(&self) -> SocketAddr {
         (self.address, self.metrics).into()
     }

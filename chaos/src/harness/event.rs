@@ -6,7 +6,7 @@ use base64::engine::general_purpose::STANDARD;
 use roost_model::Timestamp;
 use serde::Deserialize;
 
-/// One event as the service API tells it.
+/// An event as returned by the service API.
 #[derive(Debug, Clone, Deserialize)]
 #[serde(rename_all = "camelCase")]
 pub struct Event {
@@ -24,7 +24,7 @@ pub struct Event {
 #[serde(rename_all = "camelCase")]
 pub struct EventPage {
     pub events: Vec<Event>,
-    /// Where to read on.
+    /// The start of the next page.
     pub next_sequence_number: u64,
 }
 

@@ -22,7 +22,7 @@ pub const EVERYTHING: u64 = 4 << 30;
 /// The shape and settings of a fleet.
 #[derive(Debug, Clone)]
 pub struct FleetPlan {
-    /// Folder for keys, configurations, logs and data; what is in it is lost.
+    /// Folder for keys, configurations, logs and data; its contents are deleted.
     pub folder: PathBuf,
     /// Loopback address of node 1; node n has the n-th one from here.
     pub first_address: Ipv4Addr,
@@ -31,7 +31,7 @@ pub struct FleetPlan {
     /// The highest id that a node will ever have: certificates cover its address.
     pub most: u64,
     pub partitions: u16,
-    /// Kinds of events that the hub tells of its devices, as `hub.events` has them.
+    /// The device event kinds to emit (`hub.events`).
     pub events: &'static [&'static str],
     /// The lines of `[limits]`: what differs from the defaults.
     pub limits: &'static str,
@@ -43,8 +43,7 @@ pub struct FleetPlan {
 /// How much of their Raft logs nodes keep.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Logs {
-    /// A hundred entries behind a flush, which comes every second: a node that was away needs copies of its
-    /// partitions.
+    /// Keeps 100 entries after each flush, once a second, so a returning node needs snapshots.
     Short,
     /// The default amount: a returning node catches up from the log.
     Usual,
@@ -56,8 +55,7 @@ pub struct Place {
     pub address: Ipv4Addr,
     /// The data folder.
     pub data: PathBuf,
-    /// A command that starts the node: its name, and the words that stand before the node's own. Empty
-    /// when the node is started by itself.
+    /// The command prefix that launches the node; empty to run it directly.
     pub launcher: Vec<String>,
 }
 
@@ -72,13 +70,13 @@ pub struct Fleet {
     releases: BTreeMap<u64, Release>,
     /// The command prefix of `roost pki`.
     issuing: Vec<String>,
-    /// Whether nodes let go of old events at once after their time has moved.
+    /// Whether retention runs immediately after the cluster's time jumps.
     trims_at_once: bool,
     /// Connection string of the policy `iothubowner`.
     owner: String,
     /// Connection string of the cluster key, once there is one.
     cluster_key: Option<String>,
-    /// PEM text of the authority.
+    /// The CA certificate, as PEM.
     authority: String,
     running: BTreeMap<u64, NodeProcess>,
     /// Nodes that are somewhere else than the plan says.
@@ -99,8 +97,7 @@ impl Fleet {
         Self::prepare_with(plan, Vec::new())
     }
 
-    /// The same, with words that stand before each `roost pki`: they can have it find another time, so that
-    /// certificates are older than the cluster.
+    /// Like [`Fleet::prepare`], with a command prefix for `roost pki`, which can backdate the certificates.
     ///
     /// # Errors
     /// As for [`Fleet::prepare`].
@@ -169,7 +166,7 @@ impl Fleet {
         Ok(())
     }
 
-    /// Writes certificate and configuration of node `id`, as [`Fleet::start`] does; gives the latter's path.
+    /// Writes certificate and configuration of node `id`, as [`Fleet::start`] does; returns the latter's path.
     ///
     /// # Errors
     /// The files cannot be written.
@@ -204,7 +201,7 @@ impl Fleet {
         Ok(file)
     }
 
-    /// Ends node `id` with SIGKILL; gives how it ended.
+    /// Kills node `id` with SIGKILL and returns its exit status.
     ///
     /// # Errors
     /// The node does not run.
@@ -222,7 +219,7 @@ impl Fleet {
         Ok(rustix::process::kill_process(self.pid(id)?, signal)?)
     }
 
-    /// The process of node `id`. Its number is not given to another one before its end was noticed here.
+    /// Returns the PID of node `id`. It cannot be reused until the fleet has reaped the process.
     ///
     /// # Errors
     /// The node does not run.
@@ -247,8 +244,8 @@ impl Fleet {
         self.releases.insert(id, release.clone());
     }
 
-    /// From their next start on, nodes let go of events that are too old as soon as their time has moved. They
-    /// would wait for an hour otherwise, and nobody would see that a wrong clock had decided.
+    /// Makes nodes apply retention immediately after a time jump, from their next start. The default delay of an hour
+    /// would hide the effect of a wrong clock.
     pub fn trim_at_once(&mut self) {
         self.trims_at_once = true;
     }
@@ -264,7 +261,7 @@ impl Fleet {
         Ok(fs::remove_dir_all(self.data(id))?)
     }
 
-    /// How the process of node `id` ended by itself; `None` while it runs.
+    /// Returns the exit status of node `id`, or `None` while it runs.
     ///
     /// # Errors
     /// It was not started.
@@ -306,7 +303,7 @@ impl Fleet {
         self.cluster_key = Some(connection_string.to_owned());
     }
 
-    /// The bearer of a policy's connection string, of whatever hub, at node `id`.
+    /// Returns a client of node `id` that uses a policy's connection string for any hub.
     ///
     /// # Errors
     /// The connection string cannot be read.
@@ -384,7 +381,7 @@ fn data_of(folder: &Path, id: u64) -> PathBuf {
     folder.join(format!("node-{id}"))
 }
 
-/// Runs `roost pki`, by `launcher` if it is not empty, and gives what it printed.
+/// Runs `roost pki`, by `launcher` if it is not empty, and returns what it printed.
 fn pki(
     launcher: &[String],
     binary: &Path,

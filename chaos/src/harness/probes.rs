@@ -68,7 +68,7 @@ impl Probes {
     /// Waits until the node serves.
     ///
     /// # Errors
-    /// It does not in time.
+    /// The wait times out.
     pub async fn until_ready(&self, patience: Patience) -> anyhow::Result<()> {
         until("a node that serves", patience, async || {
             let told = self.readiness().await.map_err(|error| error.to_string())?;

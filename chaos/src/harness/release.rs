@@ -18,8 +18,7 @@ const RELEASED_BY_DEFAULT: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/../../sh
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Release {
     pub binary: PathBuf,
-    /// Settings that this release has brought are not in the configuration of an earlier one, which would refuse
-    /// them.
+    /// Whether new settings may be configured. An earlier release would reject them.
     pub(super) is_current: bool,
 }
 
@@ -89,7 +88,7 @@ impl Release {
     }
 }
 
-/// The binary gets its name only when it is whole.
+/// Unpacks the binary and renames it into place when complete.
 fn unpack(archive: &Path, binary: &Path) -> anyhow::Result<()> {
     let packed = binary.with_extension(format!("{}.xz", std::process::id()));
     std::io::copy(&mut File::open(archive)?, &mut File::create(&packed)?)?;

@@ -7,7 +7,7 @@ use serde::Deserialize;
 use super::ServiceClient;
 use super::service::accepted;
 
-/// For the replicas of one partition to read all their rows.
+/// Timeout for a partition's replicas to read all their rows.
 const READING: Duration = Duration::from_secs(600);
 
 /// The response to `GET /admin/cluster/partitions/{p}/checksums`.
@@ -26,7 +26,7 @@ struct Checksums {
 pub struct Replicas {
     /// How many were read.
     pub compared: u64,
-    /// Replicas that differ or were missing, in words.
+    /// Replicas that differ or were missing, as text.
     pub broken: Vec<String>,
 }
 
@@ -69,7 +69,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_replica_that_differs_or_is_not_there_is_told() {
+    fn a_divergent_or_missing_replica_is_reported() {
         let compare = |replicas: serde_json::Value| {
             let told = json!({"partition": 3, "appliedIndex": 7, "replicas": replicas});
             let mut all = Replicas::default();

@@ -35,7 +35,7 @@ pub struct ServiceClient {
     hub: HubName,
     policy: String,
     key: SymmetricKey,
-    /// The bearer of the cluster key, who signs the requests about the cluster once there is such a key.
+    /// The client that signs cluster requests, once a cluster key exists.
     pub(super) operator: Option<Box<ServiceClient>>,
 }
 
@@ -65,7 +65,7 @@ impl ServiceClient {
         Self::new(cluster, node, &cluster.connection_strings.iothubowner)
     }
 
-    /// The bearer of a policy's connection string at `node`, whatever host the string names.
+    /// Creates a client of `node` from a policy's connection string, ignoring its host name.
     ///
     /// # Errors
     /// The connection string or the certificate cannot be read.
@@ -73,8 +73,7 @@ impl ServiceClient {
         Self::at(node.https_address(), &cluster.trust()?, connection_string)
     }
 
-    /// The bearer of a policy's connection string at the node with this address; `trust` is the
-    /// PEM text of the certificate to trust.
+    /// Creates a client of `node` from a policy's connection string. `trust` is the trusted certificate, as PEM.
     ///
     /// # Errors
     /// The connection string or the certificate cannot be read.
@@ -233,7 +232,7 @@ impl ServiceClient {
         }
     }
 
-    /// Where the next event of a partition will stand.
+    /// Returns the sequence number of a partition's next event.
     ///
     /// # Errors
     /// As for [`ServiceClient::call`].

@@ -131,7 +131,7 @@ impl Target {
         }))
     }
 
-    /// Adds it to a routing document as the endpoint `name`, with a route of that name. Gives the endpoint.
+    /// Adds it to a routing document as the endpoint `name`, with a route of that name. Returns the endpoint.
     pub fn add_to<'d>(
         &self,
         document: &'d mut Value,

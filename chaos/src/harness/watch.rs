@@ -8,7 +8,7 @@ use tokio::time::Instant;
 /// Caps the extra delay that [`until`] adds after a slow poll.
 const MAX_POLL_BACKOFF: Duration = Duration::from_millis(250);
 
-/// How long a condition is waited for, and how often it is looked at.
+/// The timeout and polling interval of a wait.
 #[derive(Debug, Clone, Copy)]
 pub struct Patience {
     pub limit: Duration,
@@ -25,8 +25,7 @@ impl Patience {
     }
 }
 
-/// Waits until `look` finds something. What it finds meanwhile, `Err(why_not_yet)`, is told if the
-/// wait is in vain.
+/// Polls `look` until it returns `Ok`. A timeout reports the last `Err`.
 ///
 /// # Errors
 /// Nothing was found in time.

@@ -8,7 +8,7 @@ use super::hit::Hit;
 
 /// How long the survivors may take to have a leader for every partition.
 const ELECTIONS: Patience = Patience::seconds(30);
-/// How long a restarted node may take to serve, to catch up and to get its share of leaders back.
+/// Timeout for a restarted node to become ready, catch up and regain its share of leaders.
 const RETURN: Patience = Patience::seconds(60);
 
 /// Kills nodes and starts them again.

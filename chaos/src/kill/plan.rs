@@ -13,7 +13,7 @@ pub struct Plan {
     pub window: usize,
     /// Messages per second that each device wants to send.
     pub rate: u32,
-    /// Folder for the cluster's data; what is in it is lost.
+    /// Folder for the cluster's data; its contents are deleted.
     pub folder: PathBuf,
     /// Loopback address of the first node.
     pub first_address: Ipv4Addr,

@@ -11,7 +11,7 @@ const HEADER: &str = "
                   longest (median) pause of devices at survivors
 round victim led        after the kill    after the restart   dropped   recovery";
 
-/// The whole story.
+/// The result of a run.
 #[derive(Debug, Clone)]
 pub struct Report {
     /// How long devices published.
@@ -39,7 +39,7 @@ impl Report {
         }
     }
 
-    /// Every broken promise in words; empty when all were kept.
+    /// Describes every violated guarantee; empty if all held.
     pub fn broken_promises(&self) -> Vec<String> {
         let mut broken = self.findings.broken.clone();
         broken.extend(self.replicas.broken.iter().cloned());

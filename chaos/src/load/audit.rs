@@ -38,10 +38,10 @@ pub(crate) fn audit(journals: &[Journal], mut stored: Stored) -> Findings {
     findings
 }
 
-/// Holds one device's events, in the order of storage, against its connections. What a connection
-/// stored must be the beginning of what it sent, at least as far as it was acknowledged.
+/// Checks a device's events, in storage order, against its connections. Each connection must have stored a prefix of
+/// what it sent that includes every acknowledged message.
 ///
-/// Gives the number of messages that more than one connection stored.
+/// Returns the number of messages that more than one connection stored.
 pub(crate) fn compare(connections: &[Connection], stored: &[Run], broken: &mut Vec<String>) -> u64 {
     if !stored.is_sorted_by_key(|run| run.connection) {
         broken.push("events of an older connection stand behind those of a newer one".to_owned());
@@ -83,7 +83,7 @@ pub(crate) fn compare(connections: &[Connection], stored: &[Run], broken: &mut V
     repeated(stored)
 }
 
-/// How many of the numbers stand there more than once, counted each time but the first.
+/// Counts duplicates, excluding each first occurrence.
 fn repeated(stored: &[Run]) -> u64 {
     let mut runs = stored.to_vec();
     runs.sort_unstable_by_key(|run| run.first);
@@ -134,7 +134,7 @@ mod tests {
     }
 
     #[test]
-    fn what_was_not_acknowledged_may_be_stored_or_not_and_then_again() {
+    fn unacknowledged_messages_may_be_stored_again_after_a_reconnect() {
         for first in [3, 4, 5] {
             let mut stored: Vec<_> = (0..first).map(|number| (number, 0)).collect();
             stored.extend((3..6).map(|number| (number, 1)));
@@ -145,7 +145,7 @@ mod tests {
     }
 
     #[test]
-    fn a_missing_acknowledged_message_is_told() {
+    fn a_missing_acknowledged_message_is_reported() {
         for (stored, lost) in [
             (&[(0, 0), (1, 0), (3, 1), (4, 1), (5, 1)][..], "2 to 2"),
             (&[(0, 0), (1, 0), (2, 0)], "3 to 5"),
@@ -160,7 +160,7 @@ mod tests {
     }
 
     #[test]
-    fn disorder_within_and_across_connections_is_told() {
+    fn reordering_within_and_across_connections_is_reported() {
         let swapped = [(0, 0), (2, 0), (1, 0), (3, 1), (4, 1), (5, 1)];
         assert!(!broken(&two_connections(), &swapped).is_empty());
         let late = [(0, 0), (1, 0), (2, 0), (3, 1), (3, 0), (4, 1), (5, 1)];
@@ -174,7 +174,7 @@ mod tests {
     }
 
     #[test]
-    fn events_that_nobody_sent_are_told() {
+    fn events_that_nobody_sent_are_reported() {
         assert!(!broken(&[connection(0, 1, 1)], &[(0, 0), (1, 0)]).is_empty());
         assert!(!broken(&[connection(0, 1, 1)], &[(0, 0), (1, 7)]).is_empty());
     }

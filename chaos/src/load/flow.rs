@@ -5,8 +5,8 @@ use tokio::time::Instant;
 
 use super::journal::{NOTABLE, Wait};
 
-/// Whether a partition takes writes: how long none was acknowledged while devices waited for it. A single device may
-/// wait for longer, where it has to wait for its turn.
+/// Tracks a partition's write availability: periods without any acknowledgement while devices wait. A single device may
+/// wait longer because of queueing.
 #[derive(Debug)]
 pub(crate) struct Flow {
     state: Mutex<State>,
@@ -18,7 +18,7 @@ struct State {
     waiting: usize,
     /// The last acknowledgement, or when the first of these began to wait, if that was later.
     since: Instant,
-    /// In the order of their ends.
+    /// Ordered by end time.
     gaps: Vec<Wait>,
 }
 
@@ -44,7 +44,7 @@ impl Flow {
         state.waiting += 1;
     }
 
-    /// One of them got it, and may be owed another one.
+    /// Records an acknowledgement. `is_owed` is true if the device awaits another.
     pub(super) fn acknowledged(&self, now: Instant, is_owed: bool) {
         let mut state = self.state.lock();
         let length = now.saturating_duration_since(state.since);

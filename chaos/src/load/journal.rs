@@ -6,18 +6,17 @@ use tokio::time::Instant;
 
 use super::flow::Flow;
 
-/// Shorter waits are not kept: a busy device has thousands of them, and nobody minds.
+/// Shorter waits are harmless and too numerous to record.
 pub(super) const NOTABLE: Duration = Duration::from_millis(50);
 
-/// A device's sent and acknowledged messages, in as many words as it had connections and noticed
-/// waits, however many messages that were.
+/// A device's sent and acknowledged messages. Its size depends on connections and long waits, not on the message count.
 ///
 /// Messages are numbered from 0, and acknowledged in order.
 #[derive(Debug)]
 pub(crate) struct Journal {
     pub(crate) device: DeviceId,
     pub(crate) connections: Vec<Connection>,
-    /// In the order of their ends.
+    /// Ordered by end time.
     pub(crate) waits: Vec<Wait>,
     pub(crate) begin: Instant,
     /// Acknowledgements in each second since then.
@@ -27,7 +26,7 @@ pub(crate) struct Journal {
     waits_since: Option<Instant>,
     /// Shared with the devices of its partition, if that is known; else its own.
     pub(crate) flow: Arc<Flow>,
-    /// Whether it has told of something that it sent and that is not acknowledged.
+    /// Whether the device is registered with `flow` as awaiting an acknowledgement.
     is_owed: bool,
 }
 
@@ -55,7 +54,7 @@ pub(crate) struct Wait {
 }
 
 impl Wait {
-    /// The longest that ended between two moments, of some in the order of their ends.
+    /// Returns the longest wait that ended between `begin` and `end`. `waits` must be ordered by end time.
     pub(super) fn longest(waits: &[Self], begin: Instant, end: Instant) -> Duration {
         let first = waits.partition_point(|wait| wait.until < begin);
         let during = waits[first..].iter().take_while(|wait| wait.until <= end);
@@ -95,7 +94,7 @@ impl Journal {
         });
     }
 
-    /// Notes the next message and gives its number and its connection's.
+    /// Notes the next message and returns its number and its connection's.
     pub(crate) fn sends(&mut self) -> Option<(u64, usize)> {
         let number = self.connections.len().checked_sub(1)?;
         let connection = &mut self.connections[number];
@@ -137,7 +136,7 @@ impl Journal {
         self.is_owed
     }
 
-    /// The connection is gone. From when it has something to send, at `due`, the device waits for another one.
+    /// Records a disconnect. The wait counts from `due`, when the device next has a message to send.
     pub(crate) fn broke(&mut self, why: String, due: Instant) {
         let now = Instant::now();
         self.waits_since.get_or_insert(due.max(now));
@@ -159,7 +158,7 @@ impl Journal {
         Some(self.connections[..count].last()?.node)
     }
 
-    /// Connections to other nodes than `victim` that broke between two moments, in words.
+    /// Connections to other nodes than `victim` that broke between two moments, as text.
     pub(crate) fn dropped(&self, victim: Option<u64>, begin: Instant, end: Instant) -> Vec<String> {
         let others = self.connections.iter().filter(|c| Some(c.node) != victim);
         let breaks = others.filter_map(|connection| connection.broken.as_ref());
@@ -200,7 +199,7 @@ mod tests {
     }
 
     #[test]
-    fn who_has_lost_its_connection_waits_from_when_it_has_something_to_send() {
+    fn a_disconnected_device_waits_from_when_its_next_message_is_due() {
         let mut journal = Journal::new("d".parse().unwrap());
         journal.connected(1);
         journal.sends();

@@ -7,7 +7,7 @@ use tokio::time::{Instant, sleep_until};
 /// How much devices send.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Pace {
-    /// So many messages per second and device.
+    /// Messages per second per device.
     Rate(u32),
     /// Half of what all devices together get acknowledged when each sends one message after the other, which is
     /// measured first.
@@ -43,8 +43,8 @@ impl Turns {
         }
     }
 
-    /// Unacknowledged messages that a device may have, of `most`. One that never pauses has one: the peak is to
-    /// be of the same kind of traffic as the load that follows it, as a message of a batch costs much less.
+    /// Returns the in-flight limit: `most`, or 1 while the peak is measured. Batched messages are much cheaper, so they
+    /// would overstate the peak for the paced load that follows.
     pub(super) fn window(&self, most: usize) -> usize {
         if self.pause.borrow().is_zero() {
             most.min(1)
@@ -58,7 +58,7 @@ impl Turns {
         self.next
     }
 
-    /// Makes it now.
+    /// Makes the next send due immediately.
     pub(super) fn hurry(&mut self) {
         self.next = Instant::now();
     }

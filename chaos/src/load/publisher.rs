@@ -87,7 +87,7 @@ impl Publisher {
         }
     }
 
-    /// As one of the devices of a partition.
+    /// Shares `flow` with the other devices of the partition.
     pub(crate) fn among(mut self, flow: &Arc<Flow>) -> Self {
         self.journal.flow = Arc::clone(flow);
         self

@@ -12,11 +12,11 @@ use crate::harness::{Event, ServiceClient};
 
 /// Between two pages when the last one was not full.
 const PAUSE: Duration = Duration::from_millis(250);
-/// So many events are many: the next ones are there already.
+/// A page of this size indicates a backlog.
 const MANY: usize = 500;
-/// For one page. A node that stands still does not answer, and another one is asked.
+/// Timeout per page, after which another node is tried: a paused node never responds.
 const PATIENCE: Duration = Duration::from_secs(5);
-/// How often in a row nobody may have an answer when all nodes should be there.
+/// Maximum consecutive failures once all nodes should be up.
 const TRIES: u32 = 20;
 
 /// Reads every event of a hub while more are stored, so that nothing needs to be kept until the end, neither
@@ -27,11 +27,10 @@ pub(crate) struct Reading {
     over: watch::Sender<bool>,
 }
 
-/// The events that were read.
 #[derive(Debug, Default)]
 pub(crate) struct Read {
     pub(crate) telemetry: Stored,
-    /// The events in which the hub told of each device.
+    /// The hub-generated events of each device.
     pub(crate) told: BTreeMap<String, Vec<Vec<u8>>>,
 }
 

@@ -8,7 +8,7 @@ use super::Journal;
 #[derive(Debug, Clone, Default)]
 pub struct Stalls {
     pub longest: Duration,
-    /// The device that it hit.
+    /// The device with the longest wait.
     pub device: String,
     /// The median over all devices.
     pub median: Duration,

@@ -9,7 +9,7 @@ pub(crate) struct Stored {
     devices: BTreeMap<String, Vec<Run>>,
     /// How many events that are.
     pub(crate) events: u64,
-    /// Events that none of these devices can have sent, in words.
+    /// Events that none of these devices can have sent, as text.
     pub(crate) odd: Vec<String>,
 }
 
@@ -18,12 +18,12 @@ pub(crate) struct Stored {
 pub(crate) struct Run {
     pub(crate) connection: usize,
     pub(crate) first: u64,
-    /// The number behind the last one.
+    /// The exclusive end of the range.
     pub(crate) end: u64,
 }
 
 impl Stored {
-    /// Takes in the next event of a partition.
+    /// Adds the next event of a partition.
     pub(crate) fn add_event(&mut self, event: &Event) {
         self.events += 1;
         let Some((number, connection)) = parse(event) else {

@@ -13,7 +13,7 @@ pub(crate) struct Overview {
 }
 
 impl Overview {
-    /// `views` by the node that told.
+    /// `views` is keyed by the reporting node.
     pub(crate) fn new(views: BTreeMap<u64, ClusterStatus>) -> Self {
         Self { views }
     }
@@ -22,7 +22,7 @@ impl Overview {
     /// and agree on a leader, and no member leads or holds two more than another.
     ///
     /// # Errors
-    /// The conditions that are not met yet, in words.
+    /// The conditions that are not met yet, as text.
     pub(crate) fn settled(&self) -> Result<(), String> {
         let members: BTreeSet<u64> = self.views.keys().copied().collect();
         let mut led: BTreeMap<u64, usize> = members.iter().map(|id| (*id, 0)).collect();
@@ -112,7 +112,7 @@ impl Overview {
         held.collect()
     }
 
-    /// How many partitions `ends` have ends that no other node than `without` has in its log any more.
+    /// Counts the partitions whose logs every node except `without` has purged past `ends`.
     pub(super) fn out_of_reach(&self, ends: &BTreeMap<u16, u64>, without: u64) -> usize {
         let all = self.partitions();
         let gone = |partition: &u16, end: u64| {

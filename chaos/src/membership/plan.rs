@@ -12,7 +12,7 @@ pub struct Plan {
     pub rate: u32,
     /// Partitions of the hub, at least one per node.
     pub partitions: u16,
-    /// Folder for keys, configurations and data; what is in it is lost.
+    /// Folder for keys, configurations and data; its contents are deleted.
     pub folder: PathBuf,
     /// Loopback address of the first node.
     pub first_address: Ipv4Addr,

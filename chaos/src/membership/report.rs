@@ -4,7 +4,7 @@ use crate::load::{Findings, Journal, Stalls};
 
 use super::phase::{Phase, Span};
 
-/// The whole story.
+/// The result of a run.
 #[derive(Debug, Clone)]
 pub struct Report {
     pub phases: Vec<Phase>,
@@ -20,7 +20,7 @@ impl Report {
         Self { phases, findings }
     }
 
-    /// Every broken promise in words; empty when all were kept.
+    /// Describes every violated guarantee; empty if all held.
     pub fn broken_promises(&self) -> Vec<String> {
         let mut broken = self.safety_violations();
         for phase in &self.phases {

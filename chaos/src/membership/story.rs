@@ -12,7 +12,7 @@ use super::overview::Overview;
 use super::phase::Span;
 use super::{FOUNDERS, MOST, Plan};
 
-/// For what must happen; a machine that compiles next to it takes longer.
+/// A timeout generous enough for a machine that is also compiling.
 const PATIENCE: Patience = Patience::seconds(180);
 /// The readiness texts of a founder that is alone, and of a further node before it is admitted.
 const UNFORMED: &str = "waiting for the cluster to be formed";
@@ -73,7 +73,7 @@ impl Story {
         self.ends("a fourth node joins", None, begin, note).await
     }
 
-    /// Node 3 ends by itself, and says why.
+    /// Removes node 3, which must exit and log the reason.
     pub(super) async fn a_living_node_is_removed(&mut self) -> anyhow::Result<()> {
         let begin = Instant::now();
         self.removes(3).await?;
@@ -84,7 +84,7 @@ impl Story {
             .await
     }
 
-    /// It is told so again, whatever it has on its disk, and nobody else notices.
+    /// The removed node is refused again, whatever its data, without disturbing the others.
     pub(super) async fn the_removed_node_starts_again(&mut self) -> anyhow::Result<()> {
         // Leaderships are still handed back when everything else has settled.
         until("leaders as planned", PATIENCE, async || {
@@ -124,7 +124,7 @@ impl Story {
             .await
     }
 
-    /// Node 4 is killed and comes back on its data when the others have forgotten what it lacks.
+    /// Kills node 4 and restarts it after the others have purged the entries that it lacks.
     pub(super) async fn a_replica_lags_too_far(&mut self) -> anyhow::Result<()> {
         let ends = self.overview().await?.ends_at(4);
         let begin = Instant::now();
@@ -226,7 +226,7 @@ impl Story {
         .await
     }
 
-    /// How many snapshots came to a node, which must be some.
+    /// Describes how many snapshots a node installed. Fails if there were none.
     async fn snapshots_at(&self, id: u64) -> anyhow::Result<String> {
         let count = self.fleet.probes(id)?.metric(SNAPSHOTS).await?;
         ensure!(count >= 1.0, "no snapshot came to node {id}");
@@ -294,7 +294,7 @@ async fn settled(fleet: &Fleet, members: &BTreeSet<u64>) -> anyhow::Result<()> {
     .await
 }
 
-/// Waits until a node tells this reason why it is not ready.
+/// Waits until a node reports `why` as a reason for not being ready.
 async fn says(fleet: &Fleet, id: u64, why: &str) -> anyhow::Result<()> {
     until("a node that waits for others", PATIENCE, async || {
         let told = fleet.probes(id).map_err(|error| error.to_string())?;

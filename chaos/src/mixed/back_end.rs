@@ -78,7 +78,7 @@ async fn outcome(answer: Response) -> Outcome<Answer> {
 }
 
 impl<A> Outcome<A> {
-    /// With what matters of the answer.
+    /// Maps the value of a successful outcome.
     pub(super) fn map<B>(self, read: impl FnOnce(A) -> B) -> Outcome<B> {
         match self {
             Outcome::Acked(answer) => Outcome::Acked(read(answer)),

@@ -7,11 +7,11 @@ use super::Work;
 use crate::harness::{Fleet, Patience, until};
 use crate::membership::overview::Overview;
 
-/// Waits until everything is as before: every node serves, every partition has its replicas, which keep up, leaders
-/// are even, and everybody gets on.
+/// Waits for full recovery: all nodes are ready, all replicas are present and caught up, leaders are balanced, and all
+/// clients make progress.
 ///
 /// # Errors
-/// It is not so in time.
+/// The wait times out.
 pub(crate) async fn settled(
     fleet: &Fleet,
     nodes: &[u64],

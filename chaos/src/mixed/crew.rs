@@ -1,4 +1,4 @@
-//! Everybody who works on the hub at once.
+//! The concurrent clients of the mixed workload.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -34,10 +34,9 @@ const ACCESS: Duration = Duration::from_secs(1);
 const UPLOAD: Duration = Duration::from_secs(1);
 const JOB: Duration = Duration::from_secs(2);
 const VISIT: Duration = Duration::from_millis(200);
-/// A node that stands still grants no session; the next one is tried then.
+/// Connect timeout, after which the next node is tried: a paused node never responds.
 const CONNECT: Duration = Duration::from_secs(5);
-/// For everything to come to its end; feedback that was handed out and lost comes again when its
-/// lock has lapsed.
+/// Timeout for draining. Lost feedback is redelivered only after its lock expires.
 const QUIET: Patience = Patience::seconds(180);
 
 /// All devices and back ends.
@@ -51,9 +50,9 @@ pub(super) struct Crew {
     pub(super) uploads: Arc<Uploads>,
     pub(super) nodes: Arc<[ServiceClient]>,
     stage: watch::Sender<Stage>,
-    /// They end when it is time to rest.
+    /// Tasks that stop at `Stage::Rest`.
     workers: JoinSet<()>,
-    /// They end when it is over.
+    /// Tasks that stop at `Stage::Over`.
     devices: JoinSet<()>,
 }
 
@@ -61,7 +60,7 @@ pub(super) struct Crew {
 type Ways = (Vec<Route>, String);
 
 impl Crew {
-    /// Creates the devices and lets everybody loose. `nodes` serve devices and back ends.
+    /// Creates the devices and starts all clients against `nodes`.
     pub(super) async fn start(
         fleet: &Fleet,
         nodes: u64,
@@ -128,7 +127,7 @@ impl Crew {
         Ok(((1..=nodes).map(route).collect(), credential.topic(&[])))
     }
 
-    /// One device, its back ends, and two more identities: one that is always connected anew, and a guest.
+    /// Starts a device, its back ends, and two more identities that test session takeover and revocation.
     fn employ(&mut self, ledger: Arc<Ledger>, (own, _): Ways, others: [Ways; 2], turn: usize) {
         let [(rival, rivals_topic), (guest, guests_topic)] = others;
         let device = Device::new(Arc::clone(&ledger), own, turn);
@@ -198,7 +197,7 @@ impl Crew {
     /// Waits until every device has reported or sent twice more, and there is as much of every other kind.
     ///
     /// # Errors
-    /// It does not go on in time.
+    /// The wait times out.
     pub(super) async fn goes_on(&self, patience: Patience) -> anyhow::Result<()> {
         let each = || {
             let reported = (self.ledgers.iter()).map(|one| (&one.device, one.reports.acked()));
@@ -233,8 +232,7 @@ impl Crew {
         sum
     }
 
-    /// Lets what was begun come to its end, and disconnects the devices. What does not come to its
-    /// end is told in `broken`.
+    /// Drains pending operations and disconnects the devices. Adds unfinished operations to `broken`.
     pub(super) async fn finish(&mut self, broken: &mut Vec<String>) {
         self.stage.send_replace(Stage::Rest);
         join(&mut self.workers, broken).await;
@@ -259,7 +257,7 @@ impl Crew {
         join(&mut self.devices, broken).await;
     }
 
-    /// No message is under way for a device, or why not.
+    /// Checks that no message is pending for a device.
     async fn has_its_messages(&self, ledger: &Ledger) -> Result<(), String> {
         let device = &ledger.device;
         let waiting = self.nodes[0].waiting_messages(device).await;
@@ -277,7 +275,7 @@ impl Crew {
         }
     }
 
-    /// A device knows its newest desired properties, or why not.
+    /// Checks that a device has its latest desired properties.
     async fn knows_its_twin(&self, ledger: &Ledger) -> Result<(), String> {
         let device = &ledger.device;
         let twin: anyhow::Result<Value> = self.nodes[0]
@@ -306,14 +304,14 @@ impl Crew {
     }
 }
 
-/// Waits for all of them, and tells of those that panicked.
+/// Joins all tasks and adds panics to `broken`.
 async fn join(tasks: &mut JoinSet<()>, broken: &mut Vec<String>) {
     while let Some(ended) = tasks.join_next().await {
         broken.extend(ended.err().map(|error| error.to_string()));
     }
 }
 
-/// Acknowledged messages of which nothing was told yet.
+/// Returns the acknowledged messages that have no feedback yet.
 fn untold(messages: &Journal<String, u64>, feedback: &Feedback) -> Vec<String> {
     let attempts = messages.attempts();
     let acked = attempts.iter().filter(|attempt| attempt.acked().is_some());

@@ -6,7 +6,6 @@ pub(super) struct History {
     pub(super) changes: Vec<Change>,
 }
 
-/// One change of a twin.
 #[derive(Debug)]
 pub(super) struct Change {
     /// The version of the whole twin.
@@ -26,7 +25,7 @@ pub(super) struct Section {
 }
 
 impl History {
-    /// The changes of which the hub has told in events with these bodies.
+    /// Builds the history from the bodies of twin change events.
     pub(super) fn of(bodies: &[Vec<u8>]) -> Self {
         let mut desired = Map::new();
         let mut reported = Map::new();
@@ -67,7 +66,7 @@ impl Section {
     }
 }
 
-/// A section without what the hub says about it.
+/// Returns a section without the hub's metadata.
 pub(super) fn properties(section: &Value) -> Map<String, Value> {
     let all = section.as_object().into_iter().flatten();
     let own = all.filter(|(name, _)| !name.starts_with('$'));
@@ -75,7 +74,7 @@ pub(super) fn properties(section: &Value) -> Map<String, Value> {
         .collect()
 }
 
-/// Does to a section what a patch says. These workloads write no objects into properties.
+/// Applies a patch to a section. These workloads write no nested objects.
 pub(super) fn merge(section: &mut Map<String, Value>, patch: &Map<String, Value>) {
     for (name, value) in patch {
         match value {

@@ -1,5 +1,4 @@
-//! The invariants, one promise per file. Each looks at all that is known of one device, and tells what
-//! is broken in words.
+//! The invariants, one per file. Each checks the records of one device and describes the violations.
 
 mod acked;
 #[cfg(test)]
@@ -28,7 +27,7 @@ use super::session::Session;
 use super::workload::feedback::Batch;
 use crate::load::Run;
 
-/// How long a session may be there that does not count any more, on a busy machine.
+/// How long an invalidated session may stay open on a busy machine.
 const CUT: Duration = Duration::from_secs(10);
 
 /// All that is known of one device.
@@ -42,7 +41,7 @@ pub(super) struct Facts<'a> {
     pub(super) batches: &'a [Batch],
     /// Its registry entry in the end, as each node tells it.
     pub(super) entries: &'a [Value],
-    /// The stored events of the identity that is always connected anew, of the guest, and of the device itself.
+    /// The stored events of the identity that is always connected again, of the guest, and of the device itself.
     pub(super) rivals: &'a [Run],
     pub(super) visits: &'a [Run],
     pub(super) telemetry: &'a [Run],
@@ -80,8 +79,8 @@ impl<'a> Facts<'a> {
         }
     }
 
-    /// Whether a session that did not count any more from a moment on was there much longer. A node that was hit
-    /// may have heard of it late.
+    /// Returns whether a session invalidated at `moment` stayed open too long. A node under a fault may learn of it
+    /// late.
     fn outlives(&self, session: &Session, moment: Instant) -> bool {
         let bound = moment + CUT;
         let excused = self.excuses.iter().any(|excuse| {
@@ -91,7 +90,7 @@ impl<'a> Facts<'a> {
     }
 }
 
-/// Holds every promise against a device.
+/// Checks all invariants for a device.
 pub(super) fn check(facts: &Facts<'_>) -> Findings {
     let all: [Invariant; 12] = [
         history::check,

@@ -9,18 +9,17 @@ use tokio::time::Instant;
 /// Why a request was refused that no node took: the one that was asked is down.
 pub(super) const NOT_SENT: &str = "NotSent";
 
-/// How an attempt ended, as far as the one who made it can know.
+/// The outcome of an attempt as seen by its client.
 #[derive(Debug, Clone)]
 pub(super) enum Outcome<A> {
-    /// It was done, and the hub said this.
+    /// Succeeded with this response.
     Acked(A),
-    /// It was not done, by the name of the error.
+    /// Had no effect; holds the error's name.
     Refused(String),
-    /// It may have been done or not, or may still be.
+    /// May have taken effect, or may still do so.
     Unknown(String),
 }
 
-/// One attempt.
 #[derive(Debug)]
 pub(super) struct Attempt<Q, A> {
     pub(super) asked: Q,
@@ -29,7 +28,7 @@ pub(super) struct Attempt<Q, A> {
     pub(super) outcome: Outcome<A>,
 }
 
-/// The attempts of one who makes one at a time, in their order.
+/// The attempts of a sequential client, in order.
 #[derive(Debug)]
 pub(super) struct Journal<Q, A> {
     attempts: Mutex<Vec<Attempt<Q, A>>>,
@@ -45,7 +44,7 @@ pub struct Tally {
     pub refused: u64,
     /// May have been done or not.
     pub unknown: u64,
-    /// The longest time without an answer for one who attempts one thing after the other.
+    /// The longest time that a sequential client went without a response.
     pub stall: Duration,
 }
 
@@ -134,7 +133,6 @@ impl<Q, A> Attempt<Q, A> {
 }
 
 impl Tally {
-    /// Both together.
     pub(super) fn and(self, other: Self) -> Self {
         Self {
             attempts: self.attempts + other.attempts,

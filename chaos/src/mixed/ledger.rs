@@ -27,7 +27,7 @@ pub(super) struct Ledger {
     pub(super) sent: Mutex<Sent>,
     /// Operations on the device's registry entry; one journal per writer, with the count that each was told.
     pub(super) entries: Vec<Journal<EntryCall, u64>>,
-    /// Sessions of an identity that is always connected anew.
+    /// Sessions of the identity that tests session takeover.
     pub(super) rivals: Sessions,
     /// Changes of a guest's status, and the guest's sessions.
     pub(super) access: Journal<Access, ()>,
@@ -110,7 +110,7 @@ pub(super) struct Connection {
 }
 
 impl Ledger {
-    /// Kinds of work that must get on.
+    /// Number of workloads that must make progress.
     pub(super) const KINDS: usize = 8;
 
     pub(super) fn new(device: DeviceId, writers: usize) -> Self {
@@ -131,12 +131,12 @@ impl Ledger {
         }
     }
 
-    /// The identity that is always connected anew.
+    /// Returns the identity that tests session takeover.
     pub(super) fn rival(&self) -> String {
         format!("{}-rival", self.device)
     }
 
-    /// The identity that may connect and may not.
+    /// Returns the identity that is alternately disabled and enabled.
     pub(super) fn guest(&self) -> String {
         format!("{}-guest", self.device)
     }
@@ -183,7 +183,7 @@ impl Ledger {
 }
 
 impl Sent {
-    /// Begins a connection; gives its index.
+    /// Begins a connection; returns its index.
     pub(super) fn connected(&mut self, node: u64) -> usize {
         self.connections.push(Connection {
             node,

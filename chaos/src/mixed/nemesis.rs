@@ -11,7 +11,7 @@ use crate::load::{Journal, Stalls};
 
 /// How long the survivors may take to have a leader for every partition.
 const ELECTIONS: Patience = Patience::seconds(90);
-/// How long a restarted node may take to serve, to catch up and to get its share of leaders back.
+/// Timeout for a restarted node to become ready, catch up and regain its share of leaders.
 const RETURN: Patience = Patience::seconds(180);
 /// A connection may break a moment after the node at its other end was killed.
 const GRACE: Duration = Duration::from_secs(2);
@@ -72,9 +72,8 @@ impl Nemesis {
         }
     }
 
-    /// Kills the node that leads the most partitions; among equals, the one that was spared for the
-    /// longest time. Waits until work of every kind goes on without it, starts it again, and waits
-    /// until leaders are even, unless it is hasty, and work goes on.
+    /// Kills the busiest leader, preferring the least recently killed on a tie. Restarts it once all workloads resume,
+    /// then waits for balanced leaders (unless `hasty`) and more progress.
     pub(super) async fn round(&mut self, work: &Work) -> anyhow::Result<Hit> {
         let status = self.fleet.service(1)?;
         let status = status

@@ -19,7 +19,7 @@ pub(crate) struct Excuse {
     pub(crate) to: Instant,
 }
 
-/// The whole story.
+/// The result of a run.
 #[derive(Debug)]
 pub struct Report {
     /// How long everybody worked.
@@ -31,13 +31,13 @@ pub struct Report {
     pub evidence: Evidence,
     /// Telemetry in the background.
     pub telemetry: Findings,
-    /// Messages per second that were acknowledged when no device held back, if that was measured.
+    /// Peak throughput in acknowledged messages per second, if measured.
     pub peak: Option<f64>,
     pub(super) excuses: Vec<Excuse>,
     broken: Vec<String>,
 }
 
-/// How much of everything the invariants have looked at.
+/// Counts of the operations that the invariants checked.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
 pub struct Evidence {
     /// Changes of twins in the event stream.
@@ -54,7 +54,7 @@ pub struct Evidence {
     pub notices: u64,
     /// Connections of devices that broke.
     pub broken_connections: u64,
-    /// Messages whose senders were told of their end.
+    /// Messages whose senders received feedback.
     pub feedback: u64,
     /// Deliveries of a message behind its first one.
     pub redelivered: u64,
@@ -140,7 +140,7 @@ impl Report {
         self.broken.extend(broken);
     }
 
-    /// Every broken promise in words; empty when all were kept.
+    /// Describes every violated guarantee; empty if all held.
     pub fn broken_promises(&self) -> &[String] {
         &self.broken
     }
@@ -160,7 +160,6 @@ impl Excuse {
 }
 
 impl Evidence {
-    /// Both together.
     pub(super) fn and(self, other: Self) -> Self {
         Self {
             changes: self.changes + other.changes,

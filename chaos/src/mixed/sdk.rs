@@ -24,7 +24,6 @@ const PROGRAM: &str = include_str!("sdk.py");
 /// Between two messages of a device.
 const PAUSE: Duration = Duration::from_millis(100);
 
-/// The running process.
 #[derive(Debug)]
 pub(super) struct SdkDevices {
     process: Child,

@@ -1,4 +1,4 @@
-//! Connections that send telemetry, and how long each of them counted.
+//! Telemetry sessions and their lifetimes.
 
 use std::sync::atomic::{AtomicU64, Ordering};
 
@@ -31,7 +31,7 @@ pub(super) struct Session {
 }
 
 impl Sessions {
-    /// Notes a session that the hub has just granted; gives its index.
+    /// Notes a session that the hub has just granted; returns its index.
     pub(super) fn begin(&self, node: u64, asked: Instant) -> usize {
         let mut all = self.all.lock();
         all.push(Session {
@@ -60,7 +60,7 @@ impl Sessions {
             let payload = format!("{number} {index}");
             let published = tokio::select! {
                 published = publish(&client, topic, payload.as_bytes()) => published.is_ok(),
-                // Nobody answers: what is wrong is told by those who wait for rest.
+                // A missing response is reported by the wait for the workload to drain.
                 () = past(&mut stage, Stage::Over) => false,
             };
             if !published {

@@ -3,12 +3,12 @@ use std::time::Duration;
 use tokio::sync::watch;
 use tokio::time::{Interval, MissedTickBehavior, interval};
 
-/// How far a run is.
+/// The phase of a run.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub(super) enum Stage {
-    /// Everybody works.
+    /// All clients are active.
     Work,
-    /// Nobody begins anything new; what was begun comes to its end.
+    /// Pending operations finish, and no new ones start.
     Rest,
     /// Devices disconnect.
     Over,
@@ -19,7 +19,7 @@ pub(super) async fn past(stage: &mut watch::Receiver<Stage>, last: Stage) {
     let _ = stage.wait_for(|stage| *stage > last).await;
 }
 
-/// When one who works attempts the next thing.
+/// Paces a client's attempts.
 #[derive(Debug)]
 pub(super) struct Turns {
     stage: watch::Receiver<Stage>,
@@ -27,7 +27,7 @@ pub(super) struct Turns {
 }
 
 impl Turns {
-    /// One every `pace`, none to make up for those that were missed.
+    /// Ticks every `pace`, skipping missed ticks.
     pub(super) fn every(pace: Duration, stage: watch::Receiver<Stage>) -> Self {
         let mut ticks = interval(pace);
         ticks.set_missed_tick_behavior(MissedTickBehavior::Delay);

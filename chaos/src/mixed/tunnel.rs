@@ -18,7 +18,7 @@ use crate::harness::{Fleet, Patience, until};
 
 const DEVICE: &str = "mixed-tunnel";
 const CONNECTION_INTERVAL: Duration = Duration::from_millis(100);
-/// Each connection sends so many numbers, with a pause after each, so that kills find it open.
+/// Each connection sends this many numbers, with a pause after each, so that kills find it open.
 const NUMBERS: u64 = 20;
 const NUMBER_INTERVAL: Duration = Duration::from_millis(10);
 /// Longer than every timeout of the two commands together.

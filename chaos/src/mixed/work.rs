@@ -1,4 +1,4 @@
-//! Everybody who works on a hub, from their beginning to what their work shows in the end.
+//! Starts, monitors and audits the mixed workload.
 
 use std::sync::Arc;
 
@@ -18,12 +18,12 @@ use crate::load::{Flow, Journal, Load, Pace, Publisher, Read, Reading, audit};
 
 /// How long work may take to begin.
 const PATIENCE: Patience = Patience::seconds(180);
-/// Unacknowledged messages that one who only sends telemetry may have.
+/// Maximum unacknowledged messages per telemetry-only device.
 const WINDOW: usize = 16;
 /// Messages per second of one of them until the peak is measured.
 const FIRST_RATE: u32 = 1;
 
-/// How many work, and how hard.
+/// The number of clients and their rate.
 #[derive(Debug, Clone, Copy)]
 pub(crate) struct Hands {
     /// Nodes 1 to this are asked.
@@ -32,19 +32,19 @@ pub(crate) struct Hands {
     pub(crate) devices: usize,
     /// The same of the Python SDK.
     pub(crate) sdk_devices: usize,
-    /// Further devices that only send telemetry.
+    /// Additional devices that only send telemetry.
     pub(crate) publishers: usize,
     /// How much these send.
     pub(crate) pace: Pace,
 }
 
-/// Work that goes on.
+/// A running workload.
 #[derive(Debug)]
 pub(crate) struct Work {
     pub(super) crew: Crew,
     pub(super) load: Load,
     reading: Reading,
-    /// Messages per second that were acknowledged when no device held back, if that was measured.
+    /// Peak throughput in acknowledged messages per second, if measured.
     peak: Option<f64>,
     begin: Instant,
 }
@@ -60,7 +60,7 @@ pub(crate) struct Done {
 }
 
 impl Work {
-    /// Creates the devices, lets everybody loose and waits until all work.
+    /// Creates the devices, starts all clients and waits until they make progress.
     ///
     /// # Errors
     /// The registry cannot be used, or work does not begin in time.
@@ -100,10 +100,10 @@ impl Work {
         })
     }
 
-    /// Waits until everybody gets on.
+    /// Waits until all clients make progress.
     ///
     /// # Errors
-    /// They do not in time.
+    /// The wait times out.
     pub(crate) async fn goes_on(&self, patience: Patience) -> anyhow::Result<()> {
         tokio::try_join!(
             self.crew.goes_on(patience),
@@ -112,10 +112,10 @@ impl Work {
         Ok(())
     }
 
-    /// Waits until telemetry gets on from every device that is connected to a node other than `nodes`.
+    /// Waits for telemetry progress from every device that is not connected to one of `nodes`.
     ///
     /// # Errors
-    /// It does not in time.
+    /// The wait times out.
     pub(crate) async fn goes_on_without(
         &self,
         patience: Patience,
@@ -124,8 +124,7 @@ impl Work {
         self.load.goes_on_without(patience, nodes).await
     }
 
-    /// Lets everything that was begun come to its end, and holds every promise against it. All nodes
-    /// must be there. Connections may have broken for the reasons in `excuses`.
+    /// Drains the workload and checks all invariants. All nodes must be up. `excuses` lists the permitted disconnects.
     ///
     /// # Errors
     /// The stored data cannot be read.
@@ -164,7 +163,7 @@ impl Work {
 }
 
 impl Crew {
-    /// Holds every promise against what is known of its devices. Gives back what others have stored.
+    /// Checks the invariants of its own devices. Returns the events of other devices.
     async fn hold(&self, mut read: Read, report: &mut Report) -> anyhow::Result<Read> {
         let batches = self.feedback.batches();
         for ledger in &self.ledgers {

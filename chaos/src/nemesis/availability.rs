@@ -1,4 +1,4 @@
-//! How long devices waited, and which lost their connections, by what was done meanwhile.
+//! Device wait times and disconnects, per fault.
 
 use std::fmt;
 use std::time::Duration;
@@ -8,7 +8,7 @@ use super::goal::{Goal, Goals};
 use super::strike::{Hold, Strike};
 use crate::load::{Journal, Stalls};
 
-/// The devices' view of one fault, from its beginning until all was as before.
+/// The devices' view of one fault, from injection to recovery.
 #[derive(Debug, Clone)]
 pub struct Glimpse {
     pub fault: Fault,
@@ -23,7 +23,7 @@ pub struct Glimpse {
     pub dropped: Vec<String>,
 }
 
-/// All of a run.
+/// Availability over a whole run.
 #[derive(Debug, Clone, Default)]
 pub struct Availability {
     pub glimpses: Vec<Glimpse>,
@@ -103,7 +103,7 @@ fn glimpse(strike: &Strike, journals: &[Journal]) -> Glimpse {
         });
         elsewhere.map(|(node, _, why)| format!("{} at node {node}: {why}", journal.device))
     });
-    // A partition may have nobody else at the moment than devices of a node that stands still.
+    // All of a partition's active devices may be connected to a paused node.
     let gaps = others.iter().map(|journal| {
         let own = journal.longest_wait(strike.begun, strike.healed);
         let shared = journal.flow.longest_gap(strike.begun, strike.healed);

@@ -1,4 +1,4 @@
-/// Numbers that follow from a seed (splitmix64).
+/// A seeded random number generator (splitmix64).
 #[derive(Debug)]
 pub(super) struct Chance(u64);
 

@@ -1,5 +1,5 @@
-//! The faults of real clusters, one per file. Each waits until the others get on without the
-//! nodes that it hits, stays for a while, looks whether it has taken hold, and takes itself away.
+//! Faults for real clusters, one per file. Each waits for the unaffected nodes to make progress, stays active for a
+//! while, verifies that it took effect, and is then reverted.
 
 mod bandwidth;
 mod bit_flip;
@@ -60,7 +60,6 @@ pub enum Fault {
 }
 
 impl Fault {
-    /// Every one.
     pub const ALL: [Self; 20] = [
         Self::Kill,
         Self::Pause,
@@ -115,7 +114,7 @@ impl Fault {
         matches!(self, Self::ClockShift | Self::WakeUp)
     }
 
-    /// Brings it about and takes it away again.
+    /// Injects the fault and then reverts it.
     ///
     /// # Errors
     /// The cluster does not get on as it must. Nothing that was brought about stays.

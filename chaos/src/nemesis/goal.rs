@@ -16,10 +16,9 @@ const GOALS: [(Fault, Duration); 5] = [
 /// The consequence of a wait that is longer than the goal.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Goals {
-    /// The run has failed if it waited for more than so many times the goal: once on a machine that has nothing
-    /// else to do, a few times on one that has.
+    /// The run fails if a wait exceeds this multiple of the goal: 1 on an idle machine, more on a busy one.
     Times(u32),
-    /// It is told, and that is all.
+    /// Missed goals are only reported.
     Told,
 }
 

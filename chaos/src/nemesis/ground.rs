@@ -19,7 +19,7 @@ use anyhow::Context;
 
 use crate::harness::{Clocks, Place, sweep_clocks};
 
-/// Networks, disks and clocks for a number of places, and why there are none.
+/// The nodes' networks, disks and clocks, or the reasons why they are unavailable.
 ///
 /// Whatever happens to a run, they are taken away with their owner; what a run that was killed itself
 /// has left behind, the next one takes away.

@@ -102,7 +102,7 @@ impl History {
         Ok(())
     }
 
-    /// Everything is in the file.
+    /// Flushes the file.
     ///
     /// # Errors
     /// The file cannot be written.

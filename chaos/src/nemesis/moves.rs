@@ -38,9 +38,9 @@ pub struct Plan {
     pub event_bytes: u64,
     /// For `roost hub move --rate`.
     pub move_rate: String,
-    /// Whether times beyond their goals break the run. They are for a machine that does nothing else.
+    /// Whether missed timing goals fail the run. The goals assume an idle machine.
     pub holds_goals: bool,
-    /// Folder for keys, configurations and data; what is in it is lost.
+    /// Folder for keys, configurations and data; its contents are deleted.
     pub folder: PathBuf,
     /// The third byte of all addresses.
     pub tag: u8,
@@ -49,7 +49,7 @@ pub struct Plan {
 /// Something that happens to the address, its holder, or the hub.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, ValueEnum)]
 pub enum Step {
-    /// Addresses, moves and callers of the keeper that must be refused.
+    /// Addresses, moves and callers of the address daemon that must be refused.
     Refusals,
     /// `roost hub address move`.
     Planned,
@@ -57,17 +57,17 @@ pub enum Step {
     Stop,
     /// The holder is killed.
     Kill,
-    /// The holder and its keeper are killed.
+    /// The holder and its address daemon are killed.
     KillBoth,
-    /// Only the keeper is killed.
+    /// Only the address daemon is killed.
     KillKeeper,
     /// The holder gets SIGSTOP.
     Pause,
     /// The holder's cable is pulled.
     Cable,
-    /// The same for a second.
+    /// The holder's cable is pulled for one second.
     CableBriefly,
-    /// The holder and the other nodes do not hear each other, and clients hear all.
+    /// The holder is partitioned from the other nodes; clients still reach all.
     Split,
     /// The meta leader is killed, and holds no address.
     MetaLeader,

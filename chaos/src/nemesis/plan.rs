@@ -14,26 +14,26 @@ pub struct Plan {
     pub devices: usize,
     /// Devices of the Python SDK, with back ends of their own.
     pub sdk_devices: usize,
-    /// Further devices that only send telemetry.
+    /// Additional devices that only send telemetry.
     pub publishers: usize,
     /// How much these send.
     pub pace: Pace,
-    /// Each is brought about once at least, and again in the same order while there is time.
+    /// Faults to inject, each at least once, repeated in order while time remains.
     pub faults: Vec<Fault>,
-    /// Faults that must take hold even where the machine does not permit them, or the run fails.
+    /// Fail the run unless these faults take effect, even if this machine does not support them.
     pub required: Vec<Fault>,
     /// The consequence of devices that wait for too long.
     pub goals: Goals,
     /// No fault is begun after this time.
     pub time: Duration,
-    /// How long a fault stays once the others have got on without the nodes that it hit.
+    /// How long a fault stays active after the unaffected nodes have recovered.
     pub hold: Duration,
     pub logs: Logs,
     /// Bytes of each node's disk.
     pub disk: u64,
     /// Decides what is damaged where.
     pub seed: u64,
-    /// Folder for keys, configurations and data; what is in it is lost.
+    /// Folder for keys, configurations and data; its contents are deleted.
     pub folder: PathBuf,
     /// Folder for the history, the report and its picture.
     pub report: PathBuf,

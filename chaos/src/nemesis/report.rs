@@ -14,7 +14,7 @@ use super::{Fault, Goals, Plan};
 use crate::mixed::{self, Done};
 use timeline::Timeline;
 
-/// The whole story.
+/// The result of a run.
 #[derive(Debug)]
 pub struct Report {
     pub strikes: Vec<Strike>,
@@ -56,8 +56,7 @@ impl Report {
         }
     }
 
-    /// Faults that were not seen to take hold although this machine permits them, or although they are required
-    /// whatever it permits.
+    /// Returns the supported or required faults that had no observed effect.
     pub fn missing(&self) -> Vec<Fault> {
         let mut faults = self.required.clone();
         let tried = self.strikes.iter();
@@ -74,8 +73,7 @@ impl Report {
         strikes.any(|strike| which(strike) && strike.hold == Hold::Installed)
     }
 
-    /// Every broken promise in words; empty when all were kept, goals included, and every fault took hold that
-    /// had to.
+    /// Describes all violated guarantees, missed goals and faults that failed to take effect.
     pub fn broken_promises(&self) -> Vec<String> {
         let mut broken = self.broken.clone();
         if let Some(work) = &self.work {
@@ -150,7 +148,7 @@ mod tests {
     }
 
     #[test]
-    fn a_run_whose_fault_did_not_take_hold_has_failed_if_it_could_have_or_must() {
+    fn a_supported_or_required_fault_without_effect_fails_the_run() {
         let skipped = || Hold::Skipped("not here".to_owned());
         let not_seen = || Hold::Indeterminate("not seen".to_owned());
         let missing = |hold, required: &[Fault]| report(hold, required).missing();
@@ -165,7 +163,7 @@ mod tests {
     }
 
     #[test]
-    fn a_missed_goal_fails_a_run_unless_it_is_only_told() {
+    fn a_missed_goal_fails_a_run_unless_it_is_report_only() {
         let mut report = report(Hold::Installed, &[]);
         let longest = Duration::from_millis(700);
         report.availability.glimpses = vec![Glimpse {
@@ -194,7 +192,7 @@ mod tests {
     }
 
     #[test]
-    fn a_page_and_a_picture_come_of_a_run_that_never_worked() {
+    fn a_failed_run_still_renders_its_report_and_timeline() {
         let report = report(Hold::Installed, &[]);
         assert!(markdown::render(&report).contains("| kill |"));
         assert!(report.timeline.svg().ends_with("</svg>\n"));

@@ -1,4 +1,4 @@
-//! The cluster that is broken, with those who work on it.
+//! The cluster under test and its workload.
 
 use std::collections::BTreeMap;
 use std::process::ExitStatus;
@@ -13,16 +13,16 @@ use super::ground::Ground;
 use crate::harness::{ClusterStatus, Fleet, Patience, Probes, ServiceClient, until};
 use crate::mixed::{Work, settled};
 
-/// How long the others may take to lead everything and to get on.
+/// Timeout for the surviving nodes to take over and make progress.
 const TAKEOVER: Patience = Patience::seconds(90);
-/// How long the cluster may take to be as before.
+/// Timeout for full recovery.
 const RECOVERY: Patience = Patience::seconds(180);
 
 /// Everything that a fault works with. A *place* is a network, an address and a disk; nodes come and go
 /// there, each with an id of its own.
 #[derive(Debug)]
 pub(super) struct Scene {
-    // Nodes end before what they stand on is taken away.
+    // Dropped first, so that nodes exit before their environment is removed.
     pub(super) fleet: Fleet,
     pub(super) ground: Ground,
     pub(super) chance: Chance,
@@ -54,7 +54,7 @@ impl Scene {
         }
     }
 
-    /// Ends the scene: ground and cluster, those who work on it, and the place of somebody to ask.
+    /// Returns the environment, the cluster, the workload and a node to query.
     pub(super) fn end(self) -> (Ground, Fleet, Work, u64) {
         let teller = self.nodes.values().next().copied().unwrap_or_default();
         (self.ground, self.fleet, self.work, teller)
@@ -78,7 +78,7 @@ impl Scene {
         let mut places: Vec<(u64, usize)> = self.nodes.iter().map(with).collect();
         let turn = self.chance.below(places.len() as u64);
         let count = places.len() as u64;
-        // Nodes that lead equally many take turns by chance.
+        // Break ties randomly.
         places.sort_by_key(|(place, led)| (usize::MAX - led, (place + turn) % count));
         Ok(places)
     }
@@ -103,7 +103,7 @@ impl Scene {
         others.map(|(_, id)| *id).collect()
     }
 
-    /// Lets the wall clock in a place be so many seconds ahead; negative for behind.
+    /// Lets the wall clock in a place be this many seconds ahead; negative for behind.
     ///
     /// # Errors
     /// There are no clocks that can be set.
@@ -112,7 +112,7 @@ impl Scene {
         clocks.set(place, ahead)
     }
 
-    /// Waits until others lead everything that a node led, and devices elsewhere get on.
+    /// Waits until other nodes have taken over a node's partitions and their devices make progress.
     pub(super) async fn goes_on_without(&self, place: u64) -> anyhow::Result<()> {
         let id = self.id(place)?;
         let led_by_others = |status: &ClusterStatus| status.is_led_without(id);
@@ -122,7 +122,7 @@ impl Scene {
         self.gets_on(&[place]).await
     }
 
-    /// Waits until devices get on that are not connected to one of these places.
+    /// Waits for progress of the devices that are not connected to `without`.
     pub(super) async fn gets_on(&self, without: &[u64]) -> anyhow::Result<()> {
         self.work.goes_on_without(TAKEOVER, without).await
     }
@@ -152,7 +152,7 @@ impl Scene {
         Ok(())
     }
 
-    /// Waits until the node in a place, which cannot write, ends by itself. Gives how, in words.
+    /// Waits for a node that cannot write to exit, and describes the exit.
     ///
     /// # Errors
     /// It runs on: it would serve what it cannot keep. It is killed then.
@@ -176,8 +176,8 @@ impl Scene {
         self.fleet.start(id, peers)
     }
 
-    /// Starts the node in a place, whose data is not as it was. It serves, or it ends and is replaced.
-    /// Gives what it did, in words.
+    /// Starts a node on altered data. It must become ready, or exit and be replaced. Returns a description of the
+    /// result.
     ///
     /// # Errors
     /// It does neither. It is replaced then, too.
@@ -206,7 +206,7 @@ impl Scene {
         Ok(format!("{what}; node {new} replaced it"))
     }
 
-    /// Has the node in a place work for a while, and replaces it then. Gives what happened, in words.
+    /// Has the node in a place work for a while, and replaces it then. Returns what happened, as text.
     pub(super) async fn retire(&mut self, place: u64) -> anyhow::Result<String> {
         self.gets_on(&[place]).await?;
         self.hold().await;
@@ -254,15 +254,14 @@ impl Scene {
         Ok(new)
     }
 
-    /// Waits until everything is as before: every partition has its replicas, which keep up, leaders are
-    /// even, every node serves, and everybody gets on.
+    /// Waits for full recovery: all nodes are ready, all replicas are present and caught up, leaders are balanced, and
+    /// all clients make progress.
     pub(super) async fn settled(&self) -> anyhow::Result<()> {
         let nodes: Vec<u64> = self.nodes.values().copied().collect();
         settled(&self.fleet, &nodes, &self.work, RECOVERY).await
     }
 
-    /// Why a node has ended, in its own words, or else what it has logged last: requests that end with it may
-    /// be logged behind the reason.
+    /// Returns a node's logged exit reason, or else its last log line. Aborted requests may be logged after the reason.
     fn last_words(&self, id: u64) -> String {
         let log = self.fleet.log(id);
         let mut lines = log.lines().rev().filter(|line| !line.trim().is_empty());

@@ -4,7 +4,7 @@ use std::process::Command;
 
 use anyhow::{Context, bail};
 
-/// Runs a command to its end and gives what it printed.
+/// Runs a command to its end and returns what it printed.
 ///
 /// # Errors
 /// It cannot be started, or fails; the text holds what it said.

@@ -6,30 +6,30 @@ use tokio::time::Instant;
 use super::Fault;
 use crate::mixed::Excuse;
 
-/// A connection may break a moment after what broke it.
+/// A disconnect may lag its cause by this much.
 const GRACE: Duration = Duration::from_secs(2);
 
-/// Whether a fault was there.
+/// Whether a fault took effect.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum Hold {
-    /// It was seen to be.
+    /// Its effect was observed.
     Installed,
-    /// It was not brought about, because the machine does not permit it, for this reason.
+    /// Unsupported on this machine, for the given reason.
     Skipped(String),
-    /// It was brought about, and its effect was not seen.
+    /// Injected, but no effect was observed.
     Indeterminate(String),
 }
 
 /// The effects of a fault, as its injector reports them.
 #[derive(Debug, Clone)]
 pub(super) struct Hit {
-    /// The places of the nodes that it hit; what happens at others is held against the hub.
+    /// The affected nodes. Disruption at any other node counts as a violation.
     pub(super) places: Vec<u64>,
     pub(super) begun: Instant,
-    /// It was taken away.
+    /// When the fault was removed.
     pub(super) ended: Instant,
     pub(super) hold: Hold,
-    /// The observations, in words.
+    /// The observations, as text.
     pub(super) note: String,
 }
 
@@ -41,7 +41,7 @@ pub struct Strike {
     pub places: Vec<u64>,
     pub(super) begun: Instant,
     pub(super) ended: Instant,
-    /// All was as before.
+    /// When the cluster had recovered.
     pub(super) healed: Instant,
     pub hold: Hold,
     pub note: String,
@@ -62,7 +62,7 @@ impl Hit {
 }
 
 impl Hold {
-    /// Installed if it was seen to be, by what was seen.
+    /// Returns `Installed` if `seen`, and `Indeterminate` otherwise.
     pub(super) fn seen(seen: bool, otherwise: impl Into<String>) -> Self {
         if seen {
             Self::Installed
@@ -85,7 +85,7 @@ impl Strike {
         }
     }
 
-    /// How long the cluster took to be as before.
+    /// Returns the cluster's recovery time.
     pub fn recovery(&self) -> Duration {
         self.healed - self.ended
     }

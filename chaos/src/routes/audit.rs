@@ -1,4 +1,4 @@
-//! Holds what an endpoint has against what devices noted.
+//! Compares an endpoint's messages with the devices' journals.
 
 use std::collections::{HashMap, HashSet};
 use std::fmt;
@@ -53,7 +53,7 @@ impl Delivery {
         }
     }
 
-    /// First arrivals must be what the stream must be: complete, and in the order of each device.
+    /// Checks that first arrivals are complete and in order for each device.
     pub(crate) fn of(
         target: &str,
         once: bool,

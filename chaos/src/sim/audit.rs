@@ -21,17 +21,17 @@ use super::workload::{DEVICES, GUESTS, number};
 pub(super) use routed::Routed;
 
 const PAGE: usize = 500;
-/// Longer than any machine stands still.
+/// Longer than any simulated pause.
 const A_WHILE: Duration = Duration::from_secs(60);
 
-/// Everything that clients can ask for, and what was there before.
+/// A hub's final client-visible state, plus the events that have expired.
 #[derive(Debug, Clone, Default)]
 pub(super) struct Audit {
-    /// Telemetry by its place, that which went for its age included.
+    /// Telemetry by position, including events removed by retention.
     pub(super) events: BTreeMap<Place, StoredEvent>,
     /// Numbers of the messages that wait for a device.
     pub(super) waiting: BTreeSet<u64>,
-    /// Numbers of those that were given up.
+    /// Numbers of the dead-lettered messages.
     pub(super) dead_letters: BTreeSet<u64>,
     /// When the time was in doubt.
     pub(super) doubts: Doubts,
@@ -64,8 +64,8 @@ pub(super) struct StoredEvent {
 // === impl Audit ===
 
 impl Audit {
-    /// Whether an event may have been dated so early that it was old when it came: a node whose virtual machine stood
-    /// still for seconds goes on in the past, which shows where events stay for seconds only.
+    /// Returns whether an event may have been past retention on arrival. A resumed virtual machine's clock is seconds
+    /// behind, which matters when retention is that short.
     pub(super) fn may_come_old(&self, sent: &Operation) -> bool {
         self.retention < A_WHILE && self.doubts.touch(sent.asked_at, sent.answered_at)
     }

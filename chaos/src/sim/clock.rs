@@ -1,4 +1,4 @@
-//! Time in a simulated world: one for the world, and what each machine takes it for.
+//! The true simulated time, and each machine's view of it.
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
@@ -12,11 +12,11 @@ use super::random::Random;
 
 /// When every world begins: some day, in milliseconds since the Unix epoch.
 const BEGINNING: u64 = 1_750_000_000_000;
-/// How much faster or slower than real time an uptime goes at most, in millionths.
+/// Maximum drift of the uptime clock, in parts per million.
 const LARGEST_DRIFT: u64 = 50;
 /// How long a machine has been up at most when the world begins, in milliseconds.
 const LONGEST_UPTIME: u64 = 100 * 24 * 60 * 60 * 1000;
-/// How long it takes until NTP has put the clock of a virtual machine right that stood still, in milliseconds.
+/// Milliseconds until NTP corrects the clock of a resumed virtual machine.
 const CORRECTION: u64 = 3_000;
 
 /// The world's time in milliseconds since it began. Cheap to clone.
@@ -56,7 +56,7 @@ impl WorldTime {
         date(self.now())
     }
 
-    /// Goes on by a millisecond, and says to when.
+    /// Advances by one millisecond and returns the new time.
     pub(super) fn step(&self) -> u64 {
         self.0.fetch_add(1, Ordering::Relaxed) + 1
     }
@@ -84,8 +84,8 @@ impl NodeClock {
         }
     }
 
-    /// Lets the wall clock be ahead of the world by this much, in milliseconds; negative for behind. It stays so
-    /// when the machine starts anew.
+    /// Lets the wall clock be ahead of the world by this much, in milliseconds; negative for behind. It stays so when
+    /// the machine starts again.
     pub(super) fn set_ahead(&self, milliseconds: i64) {
         self.machine.lock().ahead = milliseconds;
     }
@@ -100,13 +100,13 @@ impl NodeClock {
         self.world.date()
     }
 
-    /// Whether the machine stood still for more than so many milliseconds, and NTP has not helped yet.
+    /// Whether the machine stood still for more than this many milliseconds, and NTP has not helped yet.
     pub(super) fn has_missed(&self, milliseconds: u64) -> bool {
         let (missed, until) = self.machine.lock().missed;
         missed > milliseconds && self.world.now() < until
     }
 
-    /// Lets the uptime go faster by so many millionths. For a world that has not begun.
+    /// Sets the uptime drift in parts per million. Call before the simulation starts.
     #[cfg(test)]
     pub(super) fn set_drift(&self, drift: i64) {
         self.machine.lock().drift = drift;
@@ -117,7 +117,7 @@ impl NodeClock {
         self.machine.lock().up = (0, self.world.now());
     }
 
-    /// All clocks of the machine have stood still for so many milliseconds. Nobody tells the uptime.
+    /// Records a pause of all the machine's clocks. The uptime is never corrected.
     pub(super) fn miss(&self, milliseconds: u64) {
         let now = self.world.now();
         let mut machine = self.machine.lock();

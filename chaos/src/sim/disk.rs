@@ -29,15 +29,15 @@ pub(super) struct Disk {
     failing: Option<Database>,
     /// Nothing more fits.
     full: bool,
-    /// It takes writes and does not come to an end with them.
+    /// Writes are accepted but never complete.
     hangs: bool,
     /// Like `hangs`, but it outlasts a restart.
     is_frozen: bool,
-    /// When the fsync under way ends.
+    /// When the fsync in progress ends.
     busy_until: Option<u64>,
     /// While a process runs.
     log: Option<LogFile>,
-    /// Something that had been synced is not what it was.
+    /// Synced data has been corrupted.
     damaged: bool,
 }
 
@@ -62,11 +62,11 @@ pub(super) enum Loss {
     Nothing,
     /// All that was not synced is lost.
     Unsynced,
-    /// A write was under way, and some of its first bytes are there.
+    /// A write was in progress, and some of its first bytes are there.
     TornWrite,
-    /// A write was under way. The file is as long as if all were there, and some pages of it are empty.
+    /// A write was in progress. The file is as long as if all were there, and some pages of it are empty.
     MissingPages,
-    /// As [`Loss::Unsynced`], and one bit of what was synced is another one.
+    /// Like [`Loss::Unsynced`], and one synced bit is flipped.
     FlippedBit,
 }
 
@@ -139,7 +139,7 @@ impl Disk {
         self.full = full;
     }
 
-    /// Lets it be at work until a crash.
+    /// Makes writes hang until the next crash.
     pub(super) fn hang(&mut self) {
         self.hangs = true;
     }
@@ -158,7 +158,7 @@ impl Disk {
         self.damaged
     }
 
-    /// Its data is of no use to the cluster any more: a node that refuses it is replaced.
+    /// Marks the data as unusable, so that a node that rejects it is replaced.
     pub(super) fn write_off(&mut self) {
         self.damaged = true;
     }
@@ -224,7 +224,7 @@ impl Disk {
         }
     }
 
-    /// Notes what is on the disk for good. Some fsyncs are asked for and waited for at once.
+    /// Records how much is durable. Some fsyncs happen synchronously.
     pub(super) fn note_syncs(&mut self, drive: &LogDrive) -> anyhow::Result<()> {
         if let Some(log) = &mut self.log
             && std::mem::replace(&mut log.syncs, drive.syncs()) != drive.syncs()
@@ -235,7 +235,7 @@ impl Disk {
         Ok(())
     }
 
-    /// Takes from a copy of the log database, made at the moment of a crash, what is lost.
+    /// Applies `loss` to a copy of the log database taken at the crash.
     pub(super) fn crash(&mut self, copied_log: &Path, loss: Loss) -> anyhow::Result<()> {
         let mut log = self.log.take().context("nothing was mounted")?;
         log.follow_rotation()?;

@@ -1,4 +1,4 @@
-//! One wrong clock in a cluster that is well otherwise: every node names it, and none goes by it.
+//! One wrong clock in an otherwise healthy cluster: every node must report it, and none may use it.
 
 use std::time::Duration;
 
@@ -16,7 +16,7 @@ const WRONG: Duration = Duration::from_secs(2);
 const SMALLEST: u64 = 10_000;
 const LARGEST: u64 = 10 * 365 * 24 * 60 * 60 * 1000;
 
-/// Sets one clock wrong and right again. Gives what was broken.
+/// Skews one clock, restores it, and returns the violations.
 ///
 /// # Errors
 /// As [`World::step`].
@@ -47,7 +47,7 @@ pub(super) fn run(world: &mut World, random: &mut Random) -> anyhow::Result<Vec<
     Ok(breaches)
 }
 
-/// Whether every node has measured that this one's clock is ahead by so many milliseconds, and no other one's.
+/// Whether every node has measured that this one's clock is ahead by this many milliseconds, and no other one's.
 fn all_say(world: &World, wrong: NodeId, ahead: i64) -> bool {
     let stay = || world.nodes.values().filter(|node| world.stays(node.id()));
     stay().all(|node| {

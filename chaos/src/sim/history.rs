@@ -26,7 +26,7 @@ pub struct History {
 
 #[derive(Debug, Default)]
 struct Inner {
-    /// Counts everything that is written down: a clock that never stands still.
+    /// A logical clock, incremented for every record.
     moment: u64,
     operations: Vec<Operation>,
 }
@@ -36,7 +36,6 @@ struct Inner {
 pub struct Operation {
     /// The node whose client it was.
     pub node: NodeId,
-    /// The client's call.
     pub call: Call,
     /// When it asked.
     pub invoked: u64,
@@ -50,7 +49,7 @@ pub struct Operation {
     pub outcome: Outcome,
 }
 
-/// An operation that is under way. Dropped without an outcome it stays unknown for ever.
+/// A pending operation. If it is dropped, its outcome stays unknown.
 #[derive(Debug)]
 pub struct Open {
     history: History,
@@ -78,7 +77,6 @@ impl History {
         }
     }
 
-    /// The world's time.
     pub(super) fn time(&self) -> &WorldTime {
         &self.time
     }
@@ -143,7 +141,7 @@ impl Operation {
 // === impl Open ===
 
 impl Open {
-    /// The client hears of it.
+    /// Records the outcome that the client received.
     pub fn end(self, outcome: Outcome) {
         let mut inner = self.history.inner.lock();
         let number = self.number;

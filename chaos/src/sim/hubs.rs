@@ -21,7 +21,7 @@ use super::workload::{Workload, new_processes};
 use super::world::{PARTITIONS, World};
 use super::{invariant, plan};
 
-/// Worlds in a hundred that get a second hub.
+/// Percentage of worlds that get a second hub.
 const WITH_SECOND_HUB: u64 = 20;
 /// Between two looks at the meta states, in milliseconds.
 const DISCOVER_EVERY: u64 = 10;
@@ -189,7 +189,7 @@ impl SimHubs {
         }
     }
 
-    /// Everything that running nodes still have of deleted hubs, in words.
+    /// Everything that running nodes still have of deleted hubs, as text.
     pub(super) fn leftovers(&self, world: &World) -> Vec<String> {
         let mut found = Vec::new();
         for hub in self.all().filter(|hub| hub.is_deleted()) {
@@ -206,7 +206,7 @@ impl SimHubs {
         found
     }
 
-    /// Starts an operator in every new process. The release before has no commands for hubs.
+    /// Starts an operator in every new process. The previous release has no commands for hubs.
     fn start_operators(&mut self, world: &World) {
         let Some((_, unit)) = &self.second else {
             return;
@@ -295,7 +295,7 @@ impl SimHub {
         operations
     }
 
-    /// Adds the hub to the texts of breaches.
+    /// Adds the hub to the texts of violations.
     pub(super) fn label(&self, breaches: Vec<String>) -> impl Iterator<Item = String> {
         breaches
             .into_iter()

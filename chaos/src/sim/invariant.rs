@@ -1,5 +1,5 @@
-//! The invariants of a run, one promise per file. Each looks at a hub's whole history and at what the
-//! healed cluster says in the end, and names every breach that it finds.
+//! The invariants of a run, one promise per file. Each looks at a hub's whole history and at what the healed cluster
+//! says in the end, and names every violation that it finds.
 
 mod credentials;
 mod dates;
@@ -31,7 +31,7 @@ use messages::Facts;
 pub(super) use isolation::{check_meta, leftovers};
 pub(super) use replicas::{are_level as replicas_are_level, check as check_replicas};
 
-/// A promise, held against what clients saw.
+/// An invariant check that returns its violations.
 type Check = fn(&[Operation], &Audit) -> Vec<String>;
 
 const CHECKS: &[(&str, Check)] = &[
@@ -72,13 +72,13 @@ const ISOLATION: &str = "no hub sees anything of another";
 const TIME: &str = "nodes know the time while most clocks are right";
 const ORDER_OF_DATES: &str = "dates of events never go back";
 
-/// Whether senders were told of every message that has come to an end.
+/// Returns whether every finished message has produced feedback.
 pub(super) fn is_feedback_complete(operations: &[Operation], audit: &Audit) -> bool {
     let facts = Facts::new(operations, &audit.doubts);
     feedback::untold(&facts, operations, audit).next().is_none()
 }
 
-/// Every breach of a promise to the clients of one hub.
+/// Every violation of a promise to the clients of one hub.
 pub(super) fn check_hub(hub: UnitId, operations: &[Operation], audit: &Audit) -> Vec<String> {
     let found = CHECKS
         .iter()
@@ -90,7 +90,7 @@ pub(super) fn check_hub(hub: UnitId, operations: &[Operation], audit: &Audit) ->
     breaches
 }
 
-/// Every breach of a promise about the cluster's time.
+/// Every violation of a promise about the cluster's time.
 pub(super) fn check_time(world: &World) -> Vec<String> {
     let mut breaches = Vec::new();
     let told = |promise, what: &String| format!("{promise}: {what}");

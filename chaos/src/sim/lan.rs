@@ -1,4 +1,4 @@
-//! The link on which simulated machines answer for a hub's address, and the promise that two seldom do.
+//! A simulated LAN that checks how long two machines hold a hub's address at once.
 
 use std::collections::BTreeMap;
 use std::net::{IpAddr, Ipv4Addr};
@@ -15,7 +15,7 @@ use super::node::SimNode;
 
 /// The address of the first hub, in worlds in which it has one.
 pub(super) const ADDRESS: IpAddr = IpAddr::V4(Ipv4Addr::new(10, 0, 0, 61));
-/// Milliseconds for which two machines may answer at once: a right, on a clock that is 5 % slow.
+/// Maximum overlap of two holders in milliseconds: one lease on a clock that is 5 % slow.
 const LONGEST_OVERLAP: u64 = ADDRESS_RIGHT.as_millis() as u64 * 100 / 95 + 1;
 const PROBING: Duration = Duration::from_millis(150);
 
@@ -42,7 +42,7 @@ struct Holding {
     answers: bool,
 }
 
-/// The keeper beside one process.
+/// The address daemon of one process.
 #[derive(Debug)]
 struct SimKeeper {
     lan: SimLan,
@@ -61,7 +61,7 @@ impl SimLan {
         SimLan(Arc::new(Mutex::new(link)))
     }
 
-    /// A keeper for the process that the node runs now.
+    /// Returns an address daemon for the node's current process.
     pub(super) fn keeper(&self, node: &SimNode) -> Arc<dyn AddressKeeper> {
         Arc::new(SimKeeper {
             lan: self.clone(),
@@ -70,7 +70,8 @@ impl SimLan {
         })
     }
 
-    /// One millisecond: the address goes with its process or its right, and a machine that sleeps answers nothing.
+    /// Advances by one millisecond. An address is released when its process exits or its lease expires, and a suspended
+    /// machine does not respond.
     pub(super) fn step(&self, nodes: &BTreeMap<NodeId, SimNode>) {
         let link = &mut *self.0.lock();
         link.holdings.retain(|id, holding| {

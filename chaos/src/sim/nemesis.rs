@@ -19,14 +19,14 @@ const LONGEST_PEACE: u64 = 3_000;
 /// How long a fault lasts, in milliseconds.
 const SHORTEST: u64 = 50;
 const LONGEST: u64 = 5_000;
-/// The same for a wrong clock: nobody notices.
+/// Maximum duration of a clock fault; longer because it goes unnoticed.
 const LONGEST_WRONG: u64 = 20_000;
 /// The same for a hung disk, so that most hangs outlast the stall timeout.
 const LONGEST_HANG: u64 = 25_000;
 /// How far a clock is off, in milliseconds: from a second up to ten years, ...
 const SMALLEST: u64 = 1_000;
 const LARGEST: u64 = 10 * 365 * 24 * 60 * 60 * 1000;
-/// ... and as far as the release before can bear.
+/// ... and as far as the previous release can bear.
 const LARGEST_BEFORE: u64 = 30_000;
 
 /// Draws faults, installs them, and takes them away when their time is over.
@@ -49,7 +49,7 @@ impl Nemesis {
         }
     }
 
-    /// Does what is to be done at this moment.
+    /// Injects and removes the faults that are due.
     pub(super) fn act(&mut self, world: &mut World) -> anyhow::Result<()> {
         let now = world.time.now();
         while let Some(due) = self.lasting.first_entry().filter(|due| *due.key() <= now) {
@@ -109,7 +109,7 @@ impl Nemesis {
         }
     }
 
-    /// Something that ends processes.
+    /// Draws a fault that terminates processes.
     fn draw_end(&mut self, world: &World, node: NodeId) -> Option<Fault> {
         let runs = world.nodes.get(&node).is_some_and(|node| node.is_running());
         // An upgrade needs restarts.
@@ -124,7 +124,7 @@ impl Nemesis {
                     *self.random.pick(&power_cut)
                 },
             },
-            // Its disk is lost then, and another one may not be before somebody has taken its place.
+            // This destroys the node's data, and no other node may lose its data until this one is replaced.
             20..22 if runs && world.may_lose_data() => Fault::Crash {
                 node,
                 loss: Loss::FlippedBit,
@@ -146,7 +146,7 @@ impl Nemesis {
         Some(fault)
     }
 
-    /// Something that makes links and disks slow, or stops them.
+    /// Draws a fault that slows or blocks links or disks.
     fn draw_strain(&mut self, node: NodeId, other: NodeId) -> Fault {
         match self.random.between(0, 43) {
             0..9 => Fault::Isolate { node },
@@ -175,7 +175,7 @@ impl Nemesis {
         }
     }
 
-    /// Something that makes clocks differ.
+    /// Draws a clock fault.
     fn draw_clock(&mut self, world: &World, node: NodeId) -> Option<Fault> {
         let still = match self.random.between(0, 99) {
             0..25 => Standstill::Process,

@@ -1,4 +1,4 @@
-//! The network of a simulated world: connections whose bytes take their time, or stay away.
+//! A simulated network whose paths can be delayed or blocked.
 //!
 //! The bytes of a connection arrive in order, as with TCP; connections overtake each other. On a
 //! blocked path bytes wait, as they do while TCP sends them again and again, and neither end is
@@ -49,7 +49,7 @@ struct State {
 /// The conditions of the paths, each from one node to another.
 struct Paths {
     random: Random,
-    /// Bytes stay away.
+    /// Paths that deliver nothing.
     blocked: BTreeSet<(NodeId, NodeId)>,
     /// Longest delay where it is not the usual one, in milliseconds.
     slow: BTreeMap<(NodeId, NodeId), u64>,
@@ -94,7 +94,7 @@ impl SimNetwork {
         }
     }
 
-    /// Lets bytes of one node to another stay away, or arrive again.
+    /// Blocks or unblocks the path from one node to another.
     pub(super) fn block(&self, from: NodeId, to: NodeId, blocked: bool) {
         let mut state = self.state.lock();
         if blocked {
@@ -135,7 +135,7 @@ impl SimNetwork {
         wires.for_each(|wire| wire.break_off());
     }
 
-    /// A node has ended. Its peers' connections break if they are `told`; else they hear no more.
+    /// Removes a node that has exited. Its connections are reset if `told`, and go silent otherwise.
     pub(super) fn leave(&self, node: NodeId, told: bool) {
         let mut state = self.state.lock();
         state.listeners.remove(&node);
@@ -148,7 +148,7 @@ impl SimNetwork {
         }
     }
 
-    /// Brings what is due by `now` to where it belongs.
+    /// Delivers everything that is due by `now`.
     pub(super) fn deliver(&self, now: u64) {
         let mut state = self.state.lock();
         let state = &mut *state;

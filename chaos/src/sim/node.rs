@@ -95,7 +95,7 @@ struct Life {
     refused: Arc<OnceLock<String>>,
     drive: LogDrive,
     storage: Storage,
-    /// Is set when the process has ended in good order; there while it was asked to.
+    /// Present once a graceful stop is requested, and set when it completes.
     ending: Option<Arc<OnceLock<()>>>,
     /// In the history, from when it serves.
     service: Option<Open>,
@@ -138,7 +138,6 @@ impl SimNode {
         }
     }
 
-    /// Its number.
     pub(super) fn id(&self) -> NodeId {
         self.id
     }
@@ -184,7 +183,7 @@ impl SimNode {
         self.plan.config.newest_level
     }
 
-    /// Has its next process be of the release that knows no higher level than this.
+    /// Makes the next process run the release that supports at most `level`.
     pub(super) fn install(&mut self, level: Level) {
         self.plan.config.newest_level = level;
     }
@@ -193,7 +192,7 @@ impl SimNode {
         &mut self.disk
     }
 
-    /// Whether something is lost that it had on disk for good.
+    /// Returns whether synced data has been lost.
     pub(super) fn is_damaged(&self) -> bool {
         self.disk.is_damaged()
     }
@@ -241,7 +240,7 @@ impl SimNode {
         Ok(())
     }
 
-    /// Asks the process to end in good order, as a service manager does.
+    /// Asks the process to end gracefully, as a service manager does.
     pub(super) fn stop(&mut self) {
         let Some(life) = &mut self.life else { return };
         let (None, Some(services)) = (&life.ending, life.services.get()) else {
@@ -258,7 +257,7 @@ impl SimNode {
         });
     }
 
-    /// Lives for a millisecond, unless it does not run.
+    /// Runs the process, if any, for one millisecond.
     pub(super) fn step(&mut self, now: u64) -> anyhow::Result<()> {
         let Some(life) = &mut self.life else {
             return Ok(());
@@ -284,7 +283,7 @@ impl SimNode {
         Ok(())
     }
 
-    /// Lets the process stand still, or go on.
+    /// Pauses or resumes the process.
     pub(super) fn hold(&mut self, still: Option<Standstill>) {
         let still = still.filter(|_| self.is_running());
         let before = std::mem::replace(&mut self.still, still);
@@ -299,7 +298,7 @@ impl SimNode {
         }
     }
 
-    /// Tells its present process from earlier ones.
+    /// Returns a number that distinguishes the current process from earlier ones.
     pub(super) fn process(&self) -> u32 {
         self.copies
     }
@@ -312,12 +311,12 @@ impl SimNode {
         )
     }
 
-    /// Whether there is a process that does not stand still.
+    /// Returns whether the process is running and not paused.
     pub(super) fn is_awake(&self) -> bool {
         self.is_running() && self.still.is_none()
     }
 
-    /// Writes down from when on the process serves, and by which release. The end follows with its own.
+    /// Records when the process starts serving, and its release. The record ends when the process exits.
     pub(super) fn note_service(&mut self, history: &History) {
         let call = Call::Serve {
             level: self.level(),
@@ -337,7 +336,7 @@ impl SimNode {
         }
     }
 
-    /// Whether it was asked to end in good order and has not ended yet.
+    /// Whether it was asked to end gracefully and has not ended yet.
     pub(super) fn is_ending(&self) -> bool {
         self.life.as_ref().is_some_and(|life| life.ending.is_some())
     }

@@ -42,7 +42,7 @@ pub(super) fn leave(at: &SimNode, old: NodeId) {
     at.spawn(async move {
         let may_go =
             |meta: &Arc<MetaState>| meta.retired.contains(&old) || meta.nodes.len() as u64 > NODES;
-        // Ends with the node, and so does this.
+        // The wait fails only when the node stops, which also ends this task.
         let _ = cluster.meta().wait_for(may_go).await;
         tokio::time::sleep(OVERLAP).await;
         let gone = RemovalError::Rejected(MetaRejection::UnknownNode(old));
@@ -56,8 +56,8 @@ pub(super) fn leave(at: &SimNode, old: NodeId) {
     });
 }
 
-/// Finishes the upgrade as soon as every node runs the new release; asks again and again. A node of the release before
-/// has no command for that.
+/// Finishes the upgrade as soon as every node runs the new release; asks again and again. A node of the previous
+/// release has no command for that.
 pub(super) fn finish_upgrade(at: &SimNode, history: &History) {
     let Some(services) = at.services().filter(|_| at.level() == Level::NEWEST) else {
         return;

@@ -1,4 +1,4 @@
-//! How the nodes of a world are configured: as they usually are, or so that what is rare happens often.
+//! Configuration of simulated nodes: the defaults, or values that make rare events frequent.
 
 use std::collections::BTreeMap;
 use std::fmt;
@@ -19,7 +19,7 @@ use super::world::{HUB, NODES, PARTITIONS, SECOND_HUB};
 
 const PORT: u16 = 7400;
 const DAY: Duration = Duration::from_secs(24 * 60 * 60);
-/// Longer than any clock can be wrong: nothing goes for its age.
+/// Exceeds any clock error, so nothing expires.
 pub(super) const FOREVER: Duration = Duration::from_secs(1_000 * 365 * 24 * 60 * 60);
 
 /// The lasting conditions of a world, beside the faults that come and go.
@@ -121,7 +121,7 @@ impl fmt::Display for Conditions {
 }
 
 impl Conditions {
-    /// Nothing is special.
+    /// Returns the default conditions.
     #[cfg(test)]
     pub(super) fn usual() -> Conditions {
         Conditions {
@@ -135,8 +135,8 @@ impl Conditions {
         }
     }
 
-    /// The conditions of a seed. Where the time may be wrong for good reasons nothing goes for its age, so that no
-    /// event may be missed there.
+    /// Draws the conditions for a seed. If the cluster's time may legitimately be wrong, retention is unlimited, so
+    /// that any missing event is a violation.
     pub(super) fn draw(seed: u64) -> Conditions {
         let mut random = Random::new(seed, "conditions");
         let kind = random.between(0, 99);
@@ -196,7 +196,7 @@ fn raft(random: &mut Random) -> RaftTimings {
     }
 }
 
-/// In most worlds sessions are given up and actors put to rest early.
+/// Draws timings. Most worlds expire sessions and stop idle actors early.
 fn timings(random: &mut Random) -> Timings {
     let usual = Timings {
         retention_interval: Duration::ZERO,

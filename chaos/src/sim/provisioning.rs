@@ -31,7 +31,7 @@ const DEVICE: &str = "pump";
 /// The writes of a change of hubs: six of the registration's row, two of the old identity, its lock, and two of the new one.
 const WRITES: usize = 11;
 
-/// A webhook that names the hub in it.
+/// An allocation webhook that returns the stored hub name.
 #[derive(Debug)]
 struct Allocator(Mutex<&'static str>);
 
@@ -224,7 +224,7 @@ impl Story {
         versions
     }
 
-    /// Begins a move at a node and runs until its `count`th write. Gives the node that has applied that first.
+    /// Begins a move at a node and runs until its `count`th write. Returns the node that has applied that first.
     fn move_until(&mut self, node: NodeId, hub: &'static str, count: usize) -> NodeId {
         let mut seen: BTreeSet<_> = self
             .versions()

@@ -3,8 +3,7 @@
 use rand::rngs::StdRng;
 use rand::{Rng as _, SeedableRng as _};
 
-/// A stream of random numbers for one purpose, so that what one part of the world draws does not
-/// change what another one gets.
+/// An independent random stream per purpose, so that draws in one component do not affect another.
 #[derive(Debug, Clone)]
 pub(super) struct Random(StdRng);
 
@@ -31,8 +30,7 @@ impl Random {
         self.between(0, 99) < percent
     }
 
-    /// A number from `low` up to and including `high`, with as many small ones as large ones: each power of two
-    /// is as likely as any other. `low` must be above 0.
+    /// Returns a roughly log-uniform number in `low..=high`. `low` must be positive.
     pub(super) fn magnitude(&mut self, low: u64, high: u64) -> u64 {
         let power = self.between(low.ilog2().into(), high.ilog2().into());
         let least = low.max(1 << power);
@@ -40,7 +38,7 @@ impl Random {
         self.between(least, most)
     }
 
-    /// One of them; there must be at least one.
+    /// Picks a random element. `choices` must not be empty.
     pub(super) fn pick<'a, T>(&mut self, choices: &'a [T]) -> &'a T {
         &choices[self.0.random_range(0..choices.len())]
     }

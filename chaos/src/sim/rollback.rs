@@ -22,7 +22,7 @@ use super::random::Random;
 use super::world::{NODES, PARTITIONS, World};
 
 const STEP_TIMEOUT: Duration = Duration::from_secs(60);
-/// Either history gets up to so many entries in each partition, so that either can be the longer one.
+/// Either history gets up to this many entries in each partition, so that either can be the longer one.
 const MOST_ENTRIES: u64 = 12;
 
 /// Where the entries of one [`write`] stand in a partition's log.
@@ -45,7 +45,7 @@ pub(super) fn is_possible(world: &World) -> bool {
     world.nodes.len() as u64 == NODES && world.nodes.keys().all(|node| world.stays(*node))
 }
 
-/// Gives what was broken.
+/// Runs the rollback scenario and returns the violations.
 ///
 /// # Errors
 /// A step does not come about, or as [`World::step`].

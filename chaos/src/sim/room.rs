@@ -9,12 +9,11 @@ const MEMORY: &str = "/dev/shm";
 const NAME: &str = "roost-sim-";
 const LOCK: &str = "lock";
 
-/// A folder of a process's own, which goes with it. What a killed process leaves, the next one clears
-/// away.
+/// A per-process temporary folder. The next process removes those left by a killed one.
 #[derive(Debug)]
 pub struct Room {
     path: PathBuf,
-    /// Held for as long as somebody is in there.
+    /// Held while the folder is in use.
     _lock: File,
 }
 
@@ -34,7 +33,7 @@ impl Room {
         };
         clear_away(&parent)?;
         let name = format!("{NAME}{}-{purpose}", std::process::id());
-        // Nobody may take it for one that was left before it is locked.
+        // Hide the folder until it is locked, so that it is not mistaken for an abandoned one.
         let hidden = parent.join(format!(".{name}"));
         fs::create_dir_all(&hidden)?;
         let lock = File::create(hidden.join(LOCK))?;
@@ -44,7 +43,6 @@ impl Room {
         Ok(Room { path, _lock: lock })
     }
 
-    /// The folder.
     pub fn path(&self) -> &Path {
         &self.path
     }
@@ -58,7 +56,7 @@ impl Drop for Room {
     }
 }
 
-/// Removes rooms in which nobody is any more.
+/// Removes abandoned folders.
 fn clear_away(parent: &Path) -> io::Result<()> {
     for entry in fs::read_dir(parent)? {
         let entry = entry?;
@@ -77,7 +75,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_room_that_was_left_is_cleared_away_and_one_that_is_used_is_not() {
+    fn only_abandoned_folders_are_removed() {
         let used = Room::make("used").unwrap();
         let left = Room::make("left").unwrap();
         let path = left.path().to_owned();

@@ -1,4 +1,4 @@
-//! One run: form a cluster, use it, break it, heal it, and hold it to its promises.
+//! One run: form a cluster, inject faults under load, heal it, and check the invariants.
 
 use std::collections::BTreeMap;
 use std::path::PathBuf;
@@ -23,14 +23,14 @@ const FORMING: Duration = Duration::from_secs(60);
 const SETTING_UP: Duration = Duration::from_secs(60);
 /// Within this much simulated time a healed cluster serves everybody everywhere.
 const HEALING: Duration = Duration::from_secs(20);
-/// Clients end within this: the longest deadline of a call, and a session's patience.
+/// Timeout for clients to stop: covers the longest call deadline and a session's timeout.
 const ENDING: Duration = Duration::from_secs(30);
 const AUDITING: Duration = Duration::from_secs(20);
-/// Senders are told of every message within this: a clock that was ahead, and a lock that was held.
+/// Timeout for all feedback to arrive: covers a clock that was ahead and a held lock.
 const TELLING: Duration = Duration::from_secs(90);
-/// Between two looks whether they are, in milliseconds.
+/// Polling interval for feedback, in milliseconds.
 const LISTEN_EVERY: u64 = 500;
-/// Between two looks at replicas while the world is being broken.
+/// Interval between replica comparisons during fault injection.
 const COMPARE_EVERY: Duration = Duration::from_secs(5);
 
 /// The share of the runs that end with the rollback of a machine.
@@ -41,9 +41,9 @@ const ROLLBACK_PERCENT: u64 = 30;
 pub struct Plan {
     /// Everything follows from it.
     pub seed: u64,
-    /// Where the simulated disks lie; what is in it is lost.
+    /// Where the simulated disks lie; its contents are deleted.
     pub folder: PathBuf,
-    /// How long the world is used and broken.
+    /// Duration of the load and fault injection.
     pub duration: Duration,
     /// Whether the history is printed while it happens.
     pub echo: bool,
@@ -52,7 +52,6 @@ pub struct Plan {
 /// The result of a run.
 #[derive(Debug, Clone)]
 pub struct Report {
-    /// The run's seed.
     pub seed: u64,
     /// Promises that were broken.
     pub violations: Vec<String>,
@@ -161,7 +160,7 @@ pub(super) fn prove_liveness(world: &mut World, hubs: &mut SimHubs) -> anyhow::R
     Ok(())
 }
 
-/// Stops the clients of living hubs; those of deleted hubs must end by themselves. Returns a breach if some do not.
+/// Stops the clients of living hubs; those of deleted hubs must end by themselves. Returns a violation if some do not.
 pub(super) fn stop_clients(world: &mut World, hubs: &SimHubs) -> anyhow::Result<Vec<String>> {
     hubs.living().for_each(|hub| hub.workload.stop());
     world.run_until(ENDING, |_| hubs.clients() == 0)?;
@@ -177,7 +176,7 @@ pub(super) fn stop_clients(world: &mut World, hubs: &SimHubs) -> anyhow::Result<
         .collect())
 }
 
-/// Asks a cluster that is well for everything that it keeps, and holds it against what happened.
+/// Reads the healed cluster's state and checks it against the history.
 pub(super) fn check_promises(world: &mut World, hubs: &SimHubs) -> anyhow::Result<Vec<String>> {
     let mut violations: Vec<String> = hubs.breaches.iter().cloned().collect();
     if !world.run_until(HEALING, |world| world.has_arrived())? {

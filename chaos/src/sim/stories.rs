@@ -1,4 +1,4 @@
-//! Worlds in which something certain happens, for what chance seldom brings about.
+//! Scripted scenarios for cases that random runs rarely reach.
 
 mod beginnings;
 mod divergence;
@@ -90,7 +90,7 @@ fn all_know(world: &World, plan: impl Fn(&MetaState) -> bool) -> bool {
 fn a_replica_that_is_to_move_votes_after_a_restart_until_its_group_has_let_it_go() {
     let _in_place = InPlace::enter();
     let mut world = formed(1, "move");
-    // It is let in and never comes, so what is planned for it cannot be done.
+    // The node is admitted but never starts, so moves to it cannot complete.
     let fourth = NodeId(4);
     operator::join(&world.nodes[&NodeId(1)], fourth);
     let planned = |meta: &MetaState| meta.nodes.contains_key(&fourth);
@@ -108,8 +108,8 @@ fn a_replica_that_is_to_move_votes_after_a_restart_until_its_group_has_let_it_go
         .map(NodeId)
         .partition(|node| plans[moving].contains(node));
 
-    // One of those who stay goes. The one who is to leave starts again and knows the plan from the first
-    // moment; then the other one who stays does.
+    // Crash a replica that stays. Then restart the departing one, which knows the plan from startup, and after it the
+    // other replica that stays.
     world.crash(stay[1], Loss::Unsynced).unwrap();
     world.nodes.get_mut(&leave[0]).unwrap().stop();
     assert!(
@@ -137,7 +137,7 @@ fn inhabited(seed: u64, name: &str) -> (World, Workload) {
             .run_until(LIMIT, |world| workload.set_up(world))
             .unwrap()
     );
-    // Until leaders are where they stay.
+    // Time for leadership to settle.
     pass(&mut world, 10_000);
     (world, workload)
 }
@@ -194,8 +194,8 @@ fn leader_and_edge(world: &World) -> (NodeId, NodeId) {
     (leader, edges.find(|node| *node != leader).unwrap())
 }
 
-/// A world in which a device is connected to a node that does not lead its partition. Gives the node that
-/// leads it, and the one that it is connected to.
+/// A world in which a device is connected to a node that does not lead its partition. Returns the node that leads it,
+/// and the one that it is connected to.
 fn connected(seed: u64, name: &str) -> (World, NodeId, NodeId, Session) {
     let (mut world, workload) = inhabited(seed, name);
     let (leader, edge) = leader_and_edge(&world);
@@ -216,7 +216,7 @@ fn a_session_stays_whose_leader_alone_has_lost_a_link_to_its_edge() {
     // Until the edge has named its session, as it does in the beginning.
     pass(&mut world, 1_000);
     world.network.break_off(leader, edge);
-    // Longer than a session is doubted.
+    // Longer than the session grace period.
     pass(&mut world, 40_000);
     assert_eq!(session.closed().now_or_never(), None, "it was given up");
     let held = held(&world, leader, session.identity());
@@ -238,7 +238,7 @@ fn a_session_that_was_given_up_ends_as_soon_as_its_edge_can_be_told() {
     assert!(world.run_until(LIMIT, ended).unwrap());
 }
 
-/// Has a node do something; filled with what it comes to.
+/// Spawns a task on a node and returns a slot for its result.
 pub(super) fn done<T: Send + 'static>(
     node: &SimNode,
     task: impl Future<Output = T> + Send + 'static,

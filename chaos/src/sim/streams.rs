@@ -1,5 +1,4 @@
-//! The event streams of simulated hubs, as their replicas have them while the world goes on: events come, and go when
-//! they are old.
+//! Tracks the events that replicas add and expire during a simulation.
 
 use std::collections::BTreeMap;
 
@@ -34,7 +33,7 @@ struct Stream {
 // === impl Streams ===
 
 impl Streams {
-    /// Takes in what has come and gone since the last look.
+    /// Records the events added and removed since the last call.
     ///
     /// # Errors
     /// When a replica cannot be read.

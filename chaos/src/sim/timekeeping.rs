@@ -1,4 +1,4 @@
-//! Whether the nodes of a world know what time it is, and whether they must.
+//! Checks that nodes agree with the true time whenever they are required to.
 //!
 //! They must as long as fewer than half of the clocks are wrong or away. When some node has another time, and more
 //! clocks were wrong than that, the time is in doubt until all nodes know it again: what rests on right clocks is
@@ -18,10 +18,10 @@ use super::world::{NODES, World};
 pub(super) const TOLERANCE: u64 = 1_000;
 /// A clock that is off by more milliseconds is wrong.
 const WRONG: u64 = 300;
-/// Others may not have heard for so many milliseconds that a clock was set.
+/// Milliseconds that other nodes may take to notice a clock change.
 const HEARSAY: u64 = 5_000;
 
-/// Periods in which some node took another time for the world's, in the world's milliseconds.
+/// Periods in which some node's time was wrong, in simulated milliseconds.
 #[derive(Debug, Clone, Default)]
 pub(super) struct Doubts(Vec<Range<u64>>);
 
@@ -36,7 +36,7 @@ pub(super) struct Timekeeping {
     nobody_knew_until: u64,
     /// Why nodes need not know the time, until all do.
     excuse: Option<Excuse>,
-    /// Whether it has been told that a node does not know the time, until all do.
+    /// Suppresses repeated reports until all nodes have the correct time again.
     is_told: bool,
     /// When all that ran knew the time last.
     known_at: u64,
@@ -47,7 +47,7 @@ pub(super) struct Timekeeping {
 /// Why a node's time may be wrong, and in which direction.
 #[derive(Debug, Clone, Copy)]
 enum Excuse {
-    /// Any.
+    /// It may be ahead or behind.
     Any(&'static str),
     /// It may be behind. A node that is ahead would drop data that it must keep.
     Behind(&'static str),
@@ -62,7 +62,7 @@ impl Doubts {
         doubts.any(|doubt| doubt.start <= to && from <= doubt.end)
     }
 
-    /// The one that lasts.
+    /// Returns the period that is still open.
     fn open(&mut self) -> Option<&mut Range<u64>> {
         self.0.last_mut().filter(|doubt| doubt.end == u64::MAX)
     }
@@ -96,7 +96,7 @@ impl Timekeeping {
         }
     }
 
-    /// Some nodes do not know the time: they have an excuse, or a promise is broken.
+    /// Handles nodes whose time is wrong: records a violation unless the error is permitted.
     fn doubt(&mut self, world: &World, off: &[(NodeId, i64)]) {
         let excuse = self.excuse;
         let errors = off.iter().map(|(_, ahead)| ahead.unsigned_abs());
@@ -179,7 +179,7 @@ impl Excuse {
         }
     }
 
-    /// Whether it is one for a time that is ahead by so many milliseconds.
+    /// Returns whether this permits an offset of `ahead` milliseconds.
     fn covers(self, ahead: i64) -> bool {
         match self {
             Excuse::Any(_) => true,

@@ -1,4 +1,4 @@
-//! An upgrade of a simulated cluster, node by node, which takes its time and sometimes goes back.
+//! A rolling upgrade of a simulated cluster, with occasional rollbacks.
 
 use roost_model::Level;
 
@@ -13,9 +13,9 @@ const BACK: u64 = 20;
 #[derive(Debug)]
 pub(super) struct Upgrade {
     random: Random,
-    /// The level of the release before.
+    /// The level of the previous release.
     old: Level,
-    /// The release before is still installed somewhere, or may be again.
+    /// The previous release is still installed somewhere, or may be again.
     is_on: bool,
     /// Whether nodes are being replaced already.
     has_begun: bool,
@@ -37,7 +37,7 @@ impl Upgrade {
         }
     }
 
-    /// Whether nodes may run the release before.
+    /// Whether nodes may run the previous release.
     pub(super) fn is_on(&self) -> bool {
         self.is_on && self.reached < Level::NEWEST
     }

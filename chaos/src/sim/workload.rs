@@ -49,7 +49,7 @@ pub(super) const GUESTS: u64 = 2;
 /// Each hub numbers its values in a range of this length.
 const VALUES_PER_HUB: u64 = 100_000_000;
 const RETRY: Duration = Duration::from_millis(100);
-/// No run comes there, whatever its clocks do.
+/// Later than any simulated clock can reach.
 const FAR_FUTURE: Timestamp = Timestamp::from_secs(4_000_000_000);
 
 /// The clients of one hub, at all nodes.
@@ -248,7 +248,7 @@ impl Workload {
         node.spawn(files::run(self.client(services)));
     }
 
-    /// Lets every client end with what it is at.
+    /// Tells all clients to stop after their current operation.
     pub(super) fn stop(&self) {
         self.shared.stopping.send_replace(true);
     }
@@ -357,19 +357,18 @@ impl Client {
         self.shared.next_value.fetch_add(1, Ordering::Relaxed)
     }
 
-    /// One that is always registered.
+    /// Picks a permanently registered device.
     fn pick_device(&mut self) -> Device {
         let devices = self.shared.devices.lock();
         self.random.pick(&devices[..DEVICES as usize]).clone()
     }
 
-    /// One that may be gone at the moment.
+    /// Picks a device that may currently be deleted.
     fn pick_guest(&mut self) -> Device {
         let devices = self.shared.devices.lock();
         self.random.pick(&devices[DEVICES as usize..]).clone()
     }
 
-    /// Any.
     fn pick_any(&mut self) -> Device {
         let devices = self.shared.devices.lock();
         self.random.pick(&devices).clone()
@@ -413,7 +412,7 @@ impl Device {
         }
     }
 
-    /// A token until some second.
+    /// Returns a token that expires at `expires_at`.
     fn token(&self, expires_at: Timestamp) -> String {
         roost_mqtt::azure::password(self.host, &self.identity, &self.key, expires_at)
     }

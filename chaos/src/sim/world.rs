@@ -33,16 +33,16 @@ pub(super) const SECOND_HUB: &str = "second.roost.internal";
 pub(super) const NODES: u64 = 3;
 /// Partitions of its first hub.
 pub(super) const PARTITIONS: u16 = 2;
-/// How often it is looked whether processes ended by themselves, in milliseconds.
+/// Interval between checks for exited processes, in milliseconds.
 const SUPERVISE_EVERY: u64 = 20;
 /// How long it takes until such a process is started again, in milliseconds.
 const RESTART_AFTER: u64 = 500;
 /// How long a disk is at work before a crash in the middle of it, in milliseconds.
 const AT_WORK: u64 = 30;
-/// How often it is looked which events have come and gone, in milliseconds.
+/// Interval between scans for added and expired events, in milliseconds.
 const READ_EVERY: u64 = 500;
 
-/// Everything there is in a run.
+/// The complete state of a simulation.
 #[derive(Debug)]
 pub(super) struct World {
     seed: u64,
@@ -178,7 +178,7 @@ impl World {
         }
     }
 
-    /// One millisecond.
+    /// Advances by one millisecond.
     ///
     /// # Errors
     /// When a disk of the machine that simulates does not work.
@@ -250,7 +250,7 @@ impl World {
         due.into_iter().try_for_each(|node| self.start(node))
     }
 
-    /// Goes on until something is so, for `limit` at most. False when it has not come.
+    /// Runs until the condition holds. Returns `false` if `limit` elapses first.
     ///
     /// # Errors
     /// As [`World::step`].
@@ -277,7 +277,7 @@ impl World {
         })
     }
 
-    /// Whether no move is under way, and the address, if there is one, is at its holder and nowhere else.
+    /// Whether no move is in progress, and the address, if there is one, is at its holder and nowhere else.
     pub(super) fn has_arrived(&self) -> bool {
         let nodes = self.nodes.values().filter(|node| self.stays(node.id()));
         nodes.filter_map(SimNode::services).all(|services| {

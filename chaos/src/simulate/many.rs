@@ -20,7 +20,6 @@ const POLL: Duration = Duration::from_millis(5);
 const ALLOCATOR: &str = "glibc.malloc.tcache_count=4096:glibc.malloc.mxfast=0:glibc.malloc.top_pad=16777216:\
                          glibc.malloc.mmap_threshold=33554432:glibc.malloc.trim_threshold=1073741824";
 
-/// One seed that is running.
 struct Run {
     seed: u64,
     process: Child,
@@ -64,7 +63,7 @@ pub(super) fn run(
                 run.print_failure(&why, arguments)?;
                 failed.push(run.seed);
             }
-            // Whatever the run came to, its disks go.
+            // Remove the disks whatever the outcome.
             fs::remove_dir_all(&run.folder)?;
         }
         running = still;

@@ -10,9 +10,9 @@ pub struct Plan {
     pub earlier: Release,
     /// Devices, spread evenly over the nodes. Each has back ends of its own.
     pub devices: usize,
-    /// Further devices that only send telemetry.
+    /// Additional devices that only send telemetry.
     pub publishers: usize,
-    /// Folder for keys, configurations and data; what is in it is lost.
+    /// Folder for keys, configurations and data; its contents are deleted.
     pub folder: PathBuf,
     /// Loopback address of the first node; the others have the addresses after it.
     pub first_address: Ipv4Addr,

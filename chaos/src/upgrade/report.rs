@@ -4,7 +4,7 @@ use std::time::Duration;
 use crate::mixed;
 use crate::routes::Delivery;
 
-/// The whole story.
+/// The result of a run.
 #[derive(Debug)]
 pub struct Report {
     pub steps: Vec<Step>,
@@ -14,7 +14,7 @@ pub struct Report {
     pub work: mixed::Report,
 }
 
-/// Something that was done to the cluster, after which all was as before.
+/// A completed step, including the cluster's recovery.
 #[derive(Debug, Clone)]
 pub struct Step {
     pub what: String,
@@ -22,7 +22,7 @@ pub struct Step {
 }
 
 impl Report {
-    /// Every broken promise in words; empty when all were kept.
+    /// Describes every violated guarantee; empty if all held.
     pub fn broken_promises(&self) -> &[String] {
         self.work.broken_promises()
     }

@@ -73,7 +73,7 @@ impl Routed {
         })
     }
 
-    /// Waits until the second hub's devices get on.
+    /// Waits until the second hub's devices make progress.
     pub(super) async fn goes_on(&self) -> anyhow::Result<()> {
         self.load.goes_on(PATIENCE, |_| true).await
     }
@@ -83,7 +83,7 @@ impl Routed {
         tokio::try_join!(self.first.catches_up(), self.second.catches_up()).map(drop)
     }
 
-    /// Holds what the endpoints have against what was acknowledged; `journals` are those of the first hub's devices.
+    /// Compares the endpoints' messages with the acknowledged ones. `journals` belong to the first hub's devices.
     pub(super) async fn finish(self, journals: &[Journal]) -> anyhow::Result<Vec<Delivery>> {
         self.load.until_acked(MIN_ACKED).await?;
         let of_second = self.load.finish().await;

@@ -17,15 +17,15 @@ use crate::load::Pace;
 use crate::mixed::{Evidence, Excuse, Hands, LIMITS, Work, settled};
 
 pub(super) const NODES: u64 = 3;
-/// Messages per second of one who only sends telemetry.
+/// Messages per second of each telemetry-only device.
 const RATE: u32 = 20;
-/// For what must happen; a machine that compiles next to it takes longer.
+/// A timeout generous enough for a machine that is also compiling.
 pub(super) const PATIENCE: Patience = Patience::seconds(180);
-/// A connection may break a moment after what broke it.
+/// A disconnect may lag its cause by this much.
 const GRACE: Duration = Duration::from_secs(2);
 /// The hub's error for a partition that changes too fast to be compared.
 const BUSY: &str = "were never at the same entry";
-/// Counts the copies of partitions that a node's replicas gave to others.
+/// The metric that counts snapshots sent by a node.
 const COPIES: &str = "roost_raft_snapshots_sent_total";
 /// How often a node is killed until its copies come from the intended node.
 const COPY_ATTEMPTS: usize = 3;
@@ -39,7 +39,7 @@ const MIN_ACKED_PER_PUBLISHER: u64 = 170;
 pub(super) enum Checks {
     /// After each step the leaders are even again and all replicas are equal.
     Thorough,
-    /// After each step all nodes are ready and everybody gets on. Replicas are compared in the end.
+    /// After each step all nodes are ready and all clients make progress. Replicas are compared at the end.
     Quick,
 }
 
@@ -59,7 +59,7 @@ pub(super) struct Story {
 }
 
 impl Story {
-    /// Three nodes of the earlier release, and everybody who works.
+    /// Starts three nodes of the earlier release, and the workload.
     pub(super) async fn start(plan: &Plan, checks: Checks) -> anyhow::Result<Self> {
         // As many for each node.
         let partitions = match checks {
@@ -149,8 +149,8 @@ impl Story {
         self.ends(what, &[node], begin).await
     }
 
-    /// A leader is killed and comes back when the others no longer have what it lacks. The node `from`, of the
-    /// other release, gives it copies of partitions.
+    /// Kills a leader and restarts it after the others have purged the entries that it lacks. Node `from`, of the other
+    /// release, must send it snapshots.
     pub(super) async fn needs_copies(&mut self, node: u64, from: u64) -> anyhow::Result<()> {
         let given = async |fleet: &Fleet| fleet.probes(from)?.metric(COPIES).await;
         self.settles().await?;
@@ -315,7 +315,7 @@ impl Story {
         self.ends(what, &[node], begin).await
     }
 
-    /// Lets everybody come to the end, and holds every promise against what they noted.
+    /// Drains the workload and checks all invariants.
     pub(super) async fn end(self) -> anyhow::Result<Report> {
         let minimum = Evidence {
             changes: MIN_TWIN_CHANGES_PER_DEVICE * self.hands.devices as u64,

@@ -168,7 +168,7 @@ impl Hub {
         }
     }
 
-    /// Every device sends one event at a node; gives their connections, which are still open.
+    /// Every device sends one event at a node; returns their connections, which are still open.
     pub(crate) async fn send(&self, node: u64, body: &[u8]) -> anyhow::Result<Vec<Client>> {
         self.send_from(&self.devices, node, body).await
     }
@@ -345,7 +345,7 @@ fn file_bytes(number: usize) -> Vec<u8> {
     (0..lines).flat_map(line).collect()
 }
 
-/// Receives a batch of feedback, and gives it back.
+/// Receives a feedback batch and abandons it.
 async fn peek_feedback(owner: &ServiceClient) -> anyhow::Result<Value> {
     let batch = owner.authorized(Method::GET, FEEDBACK).send().await?;
     let lock = batch.headers().get(ETAG).context("no batch is ready")?;

@@ -40,7 +40,7 @@ async fn bodies(owner: &ServiceClient, partitions: u16) -> anyhow::Result<Vec<St
     Ok(bodies)
 }
 
-/// The first hub on nodes 1 to 3, the second on nodes 3 to 5. Gives the connection string of the second one's owner.
+/// The first hub on nodes 1 to 3, the second on nodes 3 to 5. Returns the connection string of the second one's owner.
 async fn two_hubs(hub: &mut Hub) -> anyhow::Result<String> {
     let confined = run(
         &hub.fleet.operator(1),

@@ -159,7 +159,7 @@ async fn of_several_survivors_the_longest_copy_of_each_partition_is_taken() -> a
         .await?;
     hub.start(1..=1).await?;
 
-    // Only of the partition that node 4 has no copy of are the last events lost, and the table has said so.
+    // Only the partition without a replica on node 4 loses its last events, as the table reported.
     let found = hub.contents(1).await?;
     let lost: Vec<&String> = before
         .keys()

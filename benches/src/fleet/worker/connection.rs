@@ -12,7 +12,7 @@ use crate::fleet::protocol::Temporary;
 
 /// Longer than any run.
 const TOKEN_LIFETIME: Duration = Duration::from_secs(24 * 60 * 60);
-/// One in so many connections never has the temporary credential.
+/// One in this many connections never uses the temporary credential.
 const BYSTANDER_SHARE: usize = 10;
 
 #[derive(Debug)]
@@ -118,7 +118,7 @@ impl<'a> Connection<'a> {
         }
     }
 
-    /// Counts an answer. Its wait counts only at a bystander.
+    /// Counts a response. Records its latency only for bystanders.
     pub(super) fn answered(&self, offer: &Offer, is_accepted: bool) {
         let state = self.state();
         let disturbance = self.shared.orders().disturbance;
@@ -131,7 +131,7 @@ impl<'a> Connection<'a> {
         }
     }
 
-    /// Counts the end, and gives back the place in the ramp if it is still needed.
+    /// Records the disconnect, and returns the ramp-up permit if it is still needed.
     pub(super) fn end(self, reason: &str) -> Option<SemaphorePermit<'a>> {
         self.devices_detached(self.attached());
         self.shared.counts().record_reason(reason);

@@ -20,7 +20,7 @@ use crate::fleet::protocol::{
 use crate::publish::payload;
 use crate::targets::Targets;
 
-/// Gateways and sockets that attach for the first time at once. Nothing holds them back when they return.
+/// Maximum concurrent first attaches of gateways and sockets. Reconnects are not limited.
 const RAMP_GATEWAYS: usize = 8;
 const RAMP_SOCKETS: usize = 64;
 

@@ -20,7 +20,7 @@ use crate::fleet::protocol::Temporary;
 
 /// Unacknowledged messages of a device.
 const WINDOW: usize = 16;
-/// That of the C SDK.
+/// Matches the C SDK.
 const KEEP_ALIVE_SECONDS: u16 = 240;
 /// How long a device waits for CONNACK, and for its twin.
 const ANSWER_TIMEOUT: Duration = Duration::from_secs(30);

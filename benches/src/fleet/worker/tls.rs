@@ -60,7 +60,7 @@ impl TlsSocket {
         }
     }
 
-    /// Appends what has arrived to `input`. The end of the connection is reported once nothing came before it.
+    /// Appends received data to `input`. Reports EOF only when no data precedes it.
     pub(super) fn receive(&mut self, input: &mut BytesMut) -> anyhow::Result<()> {
         let before = input.len();
         for _ in 0..READS_AT_ONCE {

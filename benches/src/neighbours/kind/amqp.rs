@@ -68,7 +68,7 @@ pub(super) fn tokens(node: &Node, size: Size) -> impl Request + use<> {
 pub(super) fn renewal(node: &Node, size: Size) -> anyhow::Result<impl Request + use<>> {
     let mut peer = node.peer()?;
     attach_senders(&mut peer, FIRST, &device_addresses(size, "events"))?;
-    // A long run takes more answers than a peer has credit for at first.
+    // A long run needs more than the initial credit for responses.
     peer.say(&frames::credit(CBS_ANSWERS, 0, u32::MAX))?;
     let requests = vec![token_request(node, &[]); size.of(RENEWALS)];
     Ok(Blocking(move || put_tokens(&mut peer, &requests)))

@@ -1,4 +1,4 @@
-//! A device that shows certificates when it connects.
+//! A device that authenticates with a certificate chain.
 
 use std::sync::Arc;
 
@@ -18,7 +18,7 @@ use crate::neighbours::node::Node;
 use crate::neighbours::request::{Request, Size};
 
 const DEVICE: &str = "longest-chain";
-/// Names in a certificate, which make it about 6 KB long. Ten of them are nearly what TLS sends.
+/// Names per certificate, making it about 6 KB. Ten such certificates approach the TLS size limit.
 const NAMES: usize = 95;
 
 /// A new connection over MQTT each time.
@@ -45,12 +45,12 @@ pub(super) async fn connect(node: &Node, size: Size) -> anyhow::Result<Connect> 
         .load_private_key(key)?;
     let shown = SingleCertAndKey::from(CertifiedKey::new(chain, key));
     config.client_auth_cert_resolver = Arc::new(shown);
-    // A resumed session shows none.
+    // A resumed session presents no certificates.
     config.resumption = Resumption::disabled();
     Ok(Connect(node.certified(DEVICE, config)?))
 }
 
-/// One that nobody else has signed, and its key.
+/// Returns a self-signed certificate and its key.
 fn certificate() -> anyhow::Result<(CertificateDer<'static>, PrivateKeyDer<'static>)> {
     let names = (0..NAMES).map(|number| format!("{number:0>50}.example"));
     let params = CertificateParams::new(names.collect::<Vec<_>>())?;
@@ -77,7 +77,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_chain_has_nearly_as_much_as_a_device_may_show() {
+    fn a_chain_is_close_to_the_size_limit() {
         let chain = certificate().unwrap().0.len() * MAX_CHAIN_CERTIFICATES;
         assert!(
             (MAX_CHAIN_BYTES / 10 * 9..MAX_CHAIN_BYTES).contains(&chain),

@@ -16,7 +16,7 @@ const FILTER: usize = 1_300;
 
 const REPORT: &str = "$iothub/twin/PATCH/properties/reported/?$rid=1";
 
-/// A SUBSCRIBE with filters that bring nothing.
+/// A SUBSCRIBE whose filters match no messages.
 #[derive(Debug)]
 pub(super) struct Subscribe {
     client: Client,

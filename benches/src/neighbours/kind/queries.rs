@@ -1,4 +1,4 @@
-//! Queries up to their longest.
+//! Queries of up to the maximum length.
 
 use std::fmt::Write as _;
 
@@ -23,7 +23,7 @@ fn ask(node: &Node, query: &str) -> Https {
         .json(&json!({ "query": query }))
 }
 
-/// Patterns of `piece` again and again that match nearly, everywhere: the texts have no `b`.
+/// Builds patterns of repeated `piece` that almost match at every position: the strings contain no `b`.
 pub(super) fn like(node: &Node, size: Size, piece: &str) -> Https {
     let texts = match size {
         Size::Tenth => "short",
@@ -41,7 +41,7 @@ pub(super) fn like(node: &Node, size: Size, piece: &str) -> Https {
     ask(node, &query(room / PATTERNS))
 }
 
-/// What `next` writes of one number after the other, as long as there is room.
+/// Concatenates the output of `next` for successive numbers, up to the length limit.
 fn fill(
     size: Size,
     mut query: String,
@@ -71,7 +71,7 @@ pub(super) fn condition(node: &Node, size: Size) -> Https {
     ask(node, &query)
 }
 
-/// Devices without the tag would be one group more than there may be.
+/// Excludes untagged devices, which would exceed the group limit by one.
 pub(super) fn groups(node: &Node, size: Size) -> Https {
     let path = match size {
         Size::Tenth => "tags.few",

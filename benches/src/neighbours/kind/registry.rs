@@ -1,4 +1,4 @@
-//! The registry and its twins.
+//! Maximum-size registry and twin requests.
 
 use reqwest::Method;
 use roost_model::Limits;
@@ -20,7 +20,7 @@ const FULL_TWINS: usize = 1000;
 /// The device whose twin [`twin`] fills.
 pub(super) const FULL_TWIN: &str = "longest-twin";
 
-/// A section of a twin with as many properties as so many bytes allow.
+/// A section of a twin with as many properties as this many bytes allow.
 pub(super) fn section(bytes: usize) -> Value {
     properties(bytes / PROPERTY)
 }
@@ -89,7 +89,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_bulk_call_has_nearly_as_much_as_a_body_may() {
+    fn a_bulk_call_is_close_to_the_body_limit() {
         let operation = properties(BULK_PROPERTIES).to_string().len() + 100;
         assert!((1_000_000..1 << 20).contains(&(operation * 100)));
     }

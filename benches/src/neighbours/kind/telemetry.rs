@@ -1,4 +1,4 @@
-//! Messages of devices with as much in them as there may be, over each protocol.
+//! Maximum-size telemetry messages over each protocol.
 
 use std::fmt::Write as _;
 
@@ -21,12 +21,11 @@ use crate::neighbours::request::{Request, Size};
 
 /// Bytes of a property's name and value: `p0001` and `x`.
 const PROPERTY: usize = 6;
-/// The same in a topic, with what stands between.
+/// Bytes of a property in a topic, including separators.
 const PROPERTY_IN_TOPIC: usize = PROPERTY + 2;
 /// Properties of an AMQP message; names and values are about 8,000 values.
 const AMQP_PROPERTIES: usize = 4_000;
 
-/// A message over MQTT.
 #[derive(Debug)]
 pub(super) struct Publish {
     client: Client,
@@ -34,14 +33,13 @@ pub(super) struct Publish {
     payload: Vec<u8>,
 }
 
-/// A message over AMQP.
 #[derive(Debug)]
 pub(super) struct Sent {
     peer: Peer,
     message: Bytes,
 }
 
-/// What a message may have besides so many properties.
+/// Returns a payload that fills the space left by the properties.
 fn payload(size: Size, properties: usize) -> Vec<u8> {
     let most = size.of(Limits::default().max_message_bytes);
     vec![b'x'; most - properties * PROPERTY]

@@ -6,10 +6,10 @@ use roost_amqp::codec::performative::{Attach, Begin, Flow, Open, Transfer};
 use roost_amqp::codec::terminus::{Source, Target, TargetArchetype};
 use roost_amqp::codec::{Encode as _, Map, Role, SenderSettleMode, SequenceNo, Value};
 
-/// Transfer frames that the peer may always send, and how many it is told that we may.
+/// The incoming and outgoing session window, in transfer frames.
 const WINDOW: u32 = 1 << 30;
 
-/// An open with nothing in it that could be refused.
+/// Returns a minimal valid `open`.
 pub fn open() -> Open {
     Open {
         container_id: "peer".to_owned(),
@@ -25,7 +25,7 @@ pub fn open() -> Open {
     }
 }
 
-/// A session that takes whatever comes.
+/// Returns a `begin` with effectively unlimited windows.
 pub fn begin() -> Begin {
     Begin {
         remote_channel: None,
@@ -64,7 +64,7 @@ pub fn attach(handle: u32, role: Role, address: &str) -> Attach {
     }
 }
 
-/// So much credit from a receiver that has had so many deliveries.
+/// Returns a `flow` that grants `credit` after `delivery_count` deliveries.
 pub fn credit(handle: u32, delivery_count: u32, credit: u32) -> Flow {
     Flow {
         next_incoming_id: Some(SequenceNo(0)),
@@ -81,7 +81,7 @@ pub fn credit(handle: u32, delivery_count: u32, credit: u32) -> Flow {
     }
 }
 
-/// A whole delivery that awaits its outcome.
+/// Returns an unsettled single-frame `transfer`.
 pub fn transfer(handle: u32, delivery: u32) -> Transfer {
     Transfer {
         handle,

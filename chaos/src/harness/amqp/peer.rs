@@ -22,22 +22,21 @@ const CHANNEL: u16 = 0;
 const CBS_SENDER: u32 = 0;
 const CBS_RECEIVER: u32 = 1;
 
-/// A client with an open connection and a session. Frames that it is not asked for are lost to it, so
-/// one thing is done at a time.
+/// A client with an open connection and session. It discards frames that it is not waiting for, so operations must be
+/// sequential.
 #[derive(Debug)]
 pub struct Peer {
-    /// For what this does not do.
+    /// The underlying connection, for raw access.
     pub wire: Wire,
     next_delivery: u32,
     has_cbs: bool,
 }
 
-/// A performative from the hub, and what came behind it.
+/// A performative from the hub, with its payload.
 #[derive(Debug, Clone, PartialEq)]
 pub struct Said {
     /// Its session.
     pub channel: u16,
-    /// The frame's performative.
     pub performative: Performative,
     /// The message of a transfer.
     pub payload: Bytes,
@@ -50,7 +49,7 @@ pub struct Farewell {
     pub what: &'static str,
     /// The condition of its error; empty without one.
     pub condition: String,
-    /// For people.
+    /// The human-readable error description.
     pub description: String,
     /// The name of the service's error code, from the error's info; empty without one.
     pub code: String,
@@ -69,7 +68,7 @@ impl Peer {
         Self::open_on(Wire::connect(address, tls, patience)?, &frames::open())
     }
 
-    /// The same on a connection on which nothing but a SASL layer was, with this open.
+    /// Sends `open` and begins a session on a connection that has completed at most the SASL exchange.
     ///
     /// # Errors
     /// The node does not answer as it should.
@@ -91,7 +90,7 @@ impl Peer {
         Ok(peer)
     }
 
-    /// On a connection that is about to be open, or ended.
+    /// Wraps a connection without performing the handshake.
     pub fn on(wire: Wire) -> Self {
         Self {
             wire,
@@ -108,7 +107,7 @@ impl Peer {
         self.say_with(body, &[])
     }
 
-    /// Sends a performative with something behind it.
+    /// Sends a performative with a payload.
     ///
     /// # Errors
     /// The connection is gone.
@@ -138,7 +137,7 @@ impl Peer {
         }
     }
 
-    /// Waits for something and passes over the rest.
+    /// Waits for a matching performative, discarding others.
     ///
     /// # Errors
     /// The hub ends a link, the session or the connection instead, or says nothing.
@@ -159,7 +158,7 @@ impl Peer {
         }
     }
 
-    /// Waits for the end of something and passes over the rest.
+    /// Waits for a `detach`, `end` or `close`, discarding other frames.
     ///
     /// # Errors
     /// The connection is gone without a word, or nothing is said.
@@ -208,7 +207,7 @@ impl Peer {
         }
     }
 
-    /// Queues a message, in as many parts as it needs, and gives its number.
+    /// Queues a message, in as many parts as it needs, and returns its number.
     pub fn queue_message(&mut self, handle: u32, format: u32, payload: &[u8]) -> u32 {
         let delivery = self.next_delivery;
         self.next_delivery += 1;
@@ -229,7 +228,7 @@ impl Peer {
     /// Sends a message and waits for its outcome.
     ///
     /// # Errors
-    /// The hub ends the link or more instead.
+    /// The hub closes the link, session or connection.
     pub fn send(
         &mut self,
         handle: u32,
@@ -244,7 +243,7 @@ impl Peer {
     /// The outcome of a message that was sent.
     ///
     /// # Errors
-    /// The hub ends the link or more instead.
+    /// The hub closes the link, session or connection.
     pub fn outcome(&mut self, delivery: u32) -> anyhow::Result<DeliveryState> {
         let said = self.await_said("an outcome", |said| match &said.performative {
             Performative::Disposition(found) => {
@@ -273,24 +272,24 @@ impl Peer {
         Ok(())
     }
 
-    /// Sends this to `$cbs` and gives its outcome.
+    /// Sends this to `$cbs` and returns its outcome.
     ///
     /// # Errors
-    /// The hub ends something instead.
+    /// The hub closes the link, session or connection.
     pub fn send_cbs(&mut self, request: &[u8]) -> anyhow::Result<DeliveryState> {
         self.attach_cbs()?;
         self.send(CBS_SENDER, 0, request)
     }
 
-    /// Sends this to `$cbs` and gives the status of the answer.
+    /// Sends this to `$cbs` and returns the status of the answer.
     ///
     /// # Errors
-    /// The hub ends something instead.
+    /// The hub closes the link, session or connection.
     pub fn ask_cbs(&mut self, request: &[u8]) -> anyhow::Result<i64> {
         Ok(self.ask_cbs_told(request)?.0)
     }
 
-    /// The same with what the answer says to people.
+    /// Sends a request to `$cbs` and returns the response's status and description.
     fn ask_cbs_told(&mut self, request: &[u8]) -> anyhow::Result<(i64, String)> {
         self.attach_cbs()?;
         let _ = self.queue_message(CBS_SENDER, 0, request);
@@ -306,18 +305,18 @@ impl Peer {
         Ok((i64::try_from(status)?, told.unwrap_or_default().to_owned()))
     }
 
-    /// Puts a token and gives the status of the answer.
+    /// Puts a token and returns the status of the answer.
     ///
     /// # Errors
-    /// The hub ends something instead.
+    /// The hub closes the link, session or connection.
     pub fn put_token(&mut self, token: &str) -> anyhow::Result<i64> {
         self.ask_cbs(&frames::put_token(u64::from(self.next_delivery), token))
     }
 
-    /// Puts a token and gives the status of the answer and what it says to people.
+    /// Puts a token and returns the response's status and description.
     ///
     /// # Errors
-    /// The hub ends something instead.
+    /// The hub closes the link, session or connection.
     pub fn put_token_told(&mut self, token: &str) -> anyhow::Result<(i64, String)> {
         self.ask_cbs_told(&frames::put_token(u64::from(self.next_delivery), token))
     }

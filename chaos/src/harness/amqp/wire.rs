@@ -20,7 +20,7 @@ const READ: usize = 64 * 1024;
 /// Far beyond what a node sends.
 const MAX_FRAME: usize = 16 * 1024 * 1024;
 
-/// A TLS connection to a node's AMQP port on which anything can be said. It blocks its thread.
+/// A blocking TLS connection to a node's AMQP port that can send arbitrary bytes.
 #[derive(Debug)]
 pub struct Wire {
     stream: StreamOwned<ClientConnection, TcpStream>,
@@ -55,7 +55,7 @@ impl Heard {
 }
 
 impl Wire {
-    /// Connects and waits no longer than `patience` for anything that the node does.
+    /// Connects, with `patience` as the I/O timeout.
     ///
     /// # Errors
     /// The node takes no connection.
@@ -76,7 +76,7 @@ impl Wire {
         Ok(wire)
     }
 
-    /// Waits this long from now on.
+    /// Sets the I/O timeout.
     ///
     /// # Errors
     /// The socket is gone.
@@ -85,12 +85,12 @@ impl Wire {
         self.stream.sock.set_write_timeout(Some(patience))
     }
 
-    /// Puts bytes behind what is not sent yet.
+    /// Appends bytes to the send buffer.
     pub fn queue(&mut self, bytes: &[u8]) {
         self.output.put_slice(bytes);
     }
 
-    /// Puts a frame behind what is not sent yet.
+    /// Appends a frame to the send buffer.
     pub fn queue_frame(&mut self, channel: u16, body: &impl Encode, payload: &[u8]) {
         put_frame(&mut self.output, 0, channel, |out| {
             body.encode(out);
@@ -98,7 +98,7 @@ impl Wire {
         });
     }
 
-    /// Puts a frame of the SASL layer behind what is not sent yet.
+    /// Appends a SASL frame to the send buffer.
     pub fn queue_sasl(&mut self, body: &impl Encode) {
         put_frame(&mut self.output, 1, 0, |out| body.encode(out));
     }
@@ -118,8 +118,7 @@ impl Wire {
         self.stream.flush()
     }
 
-    /// The next header or frame; none when the node has closed the connection. Frames without a body,
-    /// which only say that the node is alive, are passed over.
+    /// Returns the next header or frame, or `None` at EOF. Skips heartbeats.
     ///
     /// # Errors
     /// The node says nothing for too long, or no AMQP.
@@ -163,7 +162,7 @@ impl Wire {
         }))
     }
 
-    /// Reads what there is, waiting for something; false at the end.
+    /// Blocks until data arrives. Returns `false` at EOF.
     fn read(&mut self) -> io::Result<bool> {
         let start = self.input.len();
         self.input.resize(start + READ, 0);
@@ -171,7 +170,7 @@ impl Wire {
         self.input.truncate(start + *read.as_ref().unwrap_or(&0));
         match read {
             Ok(count) => Ok(count > 0),
-            // However the end is told.
+            // A closed connection can surface as several kinds of error.
             Err(error) => match error.kind() {
                 ErrorKind::UnexpectedEof
                 | ErrorKind::ConnectionReset
@@ -183,7 +182,7 @@ impl Wire {
     }
 }
 
-/// A frame with a true length in front.
+/// Appends a frame with the correct length prefix.
 fn put_frame(out: &mut BytesMut, kind: u8, channel: u16, write: impl FnOnce(&mut BytesMut)) {
     let start = out.len();
     out.put_slice(&[0, 0, 0, 0, 2, kind]);

@@ -36,13 +36,13 @@ impl NodeProcess {
         Pid::from_raw(i32::try_from(self.0.id())?).context("process 0")
     }
 
-    /// Ends it with SIGKILL; gives how it ended.
+    /// Kills the process with SIGKILL and returns its exit status.
     pub(super) fn kill(mut self) -> anyhow::Result<ExitStatus> {
         self.0.kill()?;
         Ok(self.0.wait()?)
     }
 
-    /// How it ended, if it did.
+    /// Returns the exit status, or `None` while the process runs.
     pub(super) fn ended(&mut self) -> anyhow::Result<Option<ExitStatus>> {
         Ok(self.0.try_wait()?)
     }

@@ -56,7 +56,7 @@ impl Case {
         }
     }
 
-    /// The breaches that an invariant finds.
+    /// The violations that an invariant finds.
     pub(super) fn check<'a>(
         &'a self,
         invariant: fn(&Facts<'_>, &mut Findings),

@@ -9,8 +9,8 @@ use crate::mixed::ledger::Connection;
 /// The desired properties after each of their versions.
 type Contents<'a> = BTreeMap<u64, &'a Map<String, Value>>;
 
-/// On one connection, a device is told of every version behind the one that it was subscribed at, in
-/// order and once. With each of them it has the properties of that version, and in the end the last one.
+/// Each connection is notified of every version after its subscription, once and in order. The device's properties
+/// match each version, and finally the latest.
 pub(super) fn check(facts: &Facts<'_>, findings: &mut Findings) {
     let contents: Contents<'_> = facts
         .history
@@ -94,7 +94,7 @@ mod tests {
     }
 
     #[test]
-    fn a_version_that_is_left_out_or_comes_again_is_told() {
+    fn a_skipped_or_repeated_version_is_reported() {
         let told = |versions: &[u64]| {
             let notices: Vec<_> = versions
                 .iter()
@@ -111,7 +111,7 @@ mod tests {
     }
 
     #[test]
-    fn a_removed_property_that_the_device_keeps_is_told() {
+    fn a_removed_property_that_the_device_keeps_is_reported() {
         let Value::Object(after) = json!({"b": 1}) else {
             unreachable!()
         };

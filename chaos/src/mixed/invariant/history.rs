@@ -3,8 +3,7 @@ use serde_json::{Map, Value};
 use super::{Facts, Findings};
 use crate::mixed::history::{Section, properties};
 
-/// Every change counts `$version` up by one and is told once, and all nodes have the twin to which the
-/// changes lead.
+/// Each change increments `$version` and emits one event, and all nodes hold the resulting twin.
 pub(super) fn check(facts: &Facts<'_>, findings: &mut Findings) {
     let history = facts.history;
     let broken = &mut findings.broken;

@@ -7,8 +7,8 @@ use crate::mixed::workload::feedback::{Batch, Record};
 
 const SUCCESS: &str = "Success";
 
-/// An acknowledged message comes to the device, and its sender is told once that it was completed. One that
-/// was refused does not come; one whose outcome is unknown comes and is told of, or neither.
+/// An acknowledged message is delivered and gets one completion feedback. A refused one is not delivered. One of
+/// unknown outcome has both delivery and feedback, or neither.
 pub(super) fn check(facts: &Facts<'_>, findings: &mut Findings) {
     let ledger = facts.ledger;
     let sent = ledger.sent.lock();
@@ -54,7 +54,7 @@ pub(super) fn check(facts: &Facts<'_>, findings: &mut Findings) {
     findings.evidence.repeated += again.count() as u64;
 }
 
-/// The different ends that senders were told of, by message.
+/// Returns the distinct feedback outcomes of each message.
 fn told(
     device: &str,
     batches: &[Batch],
@@ -158,7 +158,7 @@ mod tests {
     }
 
     #[test]
-    fn feedback_comes_again_only_when_nobody_said_that_it_was_read() {
+    fn feedback_is_redelivered_only_until_completed() {
         let mut broken = Vec::new();
         let again = [batch(&[("a", "1")], false), batch(&[("a", "1")], true)];
         let ends = told("d", &again, &mut broken);

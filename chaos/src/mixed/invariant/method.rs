@@ -3,8 +3,7 @@ use std::collections::BTreeMap;
 use super::{Facts, Findings};
 use crate::mixed::journal::Outcome;
 
-/// A device runs what it was called for once at most: once if its answer arrived, not at all if the
-/// call was refused.
+/// A method runs at most once: exactly once if its response arrived, and never if the call was refused.
 pub(super) fn check(facts: &Facts<'_>, findings: &mut Findings) {
     let sent = facts.ledger.sent.lock();
     let mut runs: BTreeMap<&str, usize> = BTreeMap::new();

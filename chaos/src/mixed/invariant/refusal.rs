@@ -9,16 +9,15 @@ use crate::mixed::ledger::Ledger;
 const CHANGED: &str = "412 PreconditionFailed";
 const QUEUE_FULL: &str = "403 DeviceMaximumQueueDepthExceeded";
 const NOT_ONLINE: &str = "404 DeviceNotOnline";
-/// The head of a request did not come in time, as far as a node can tell that stood still meanwhile.
+/// A node that was paused may time out reading a request's headers.
 const NOT_READ: &str = "408";
-/// The device's node stood still for so long that its session was given up. The device may hear that before its
-/// connection ends.
+/// The session expired while its node was paused. The device may get this status before it is disconnected.
 const GIVEN_UP: &str = "400";
-/// Within this time.
+/// The time within which that disconnect must follow.
 const CUT: Duration = Duration::from_secs(10);
 
-/// Nobody is refused what a hub in good order grants: a tag may be out of date, a queue full, a device
-/// away, a node down.
+/// Requests are refused only for expected reasons: a stale ETag, a full queue, an offline device or a node that is
+/// down.
 pub(super) fn check(facts: &Facts<'_>, findings: &mut Findings) {
     let ledger = facts.ledger;
     let mut look = |name: &str, refusals: Vec<String>, allowed: &[&str]| {

@@ -5,9 +5,8 @@ use super::{Facts, Findings};
 use crate::mixed::ledger::EntryCall;
 use crate::mixed::workload::entry::count;
 
-/// A tag lets one write of a registry entry through at most, so that no count is lost; a client that begins after
-/// another was told of a count reads that or a later one, whatever node is asked, and all nodes have the same in
-/// the end.
+/// At most one registry write succeeds per ETag, so no increment is lost. Reads at any node see every count observed
+/// before they began, and all nodes converge.
 pub(super) fn check(facts: &Facts<'_>, findings: &mut Findings) {
     let mut tags = BTreeSet::new();
     let mut counts = BTreeSet::new();
@@ -101,7 +100,7 @@ mod tests {
     }
 
     #[test]
-    fn a_lost_count_and_a_read_of_the_past_are_told() {
+    fn a_lost_increment_and_a_stale_read_are_reported() {
         let twice = [write("a", Outcome::Acked(1)), write("a", Outcome::Acked(2))];
         assert!(broken(&twice, &[2])[0].contains("let two writes through"));
         let lost = [write("a", Outcome::Acked(1)), write("b", Outcome::Acked(1))];

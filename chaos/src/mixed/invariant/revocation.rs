@@ -46,8 +46,8 @@ fn shuts(attempt: &Attempt<Access, ()>) -> bool {
     attempt.asked == Access::Disabled && attempt.acked().is_some()
 }
 
-/// Whether what began and ended at these moments had a device to do with that was disabled all the time: that was
-/// acknowledged before, and nobody had tried to enable it by the end.
+/// Returns whether the device was certainly disabled from `begun` to `ended`: disabling was acknowledged before, and no
+/// attempt to enable it had started.
 fn is_shut(access: &[Attempt<Access, ()>], begun: Instant, ended: Instant) -> bool {
     let before = access.partition_point(|one| one.ended < begun);
     let Some(shut) = access[..before].iter().rposition(shuts) else {
@@ -93,7 +93,7 @@ mod tests {
     }
 
     #[test]
-    fn a_disabled_device_that_goes_on_is_told() {
+    fn a_disabled_device_that_stays_active_is_reported() {
         let refused = || Outcome::Refused("412".to_owned());
         let message = broken(500, 1500, 1600, Outcome::Acked(()));
         assert!(message[0].contains("a message of session 0 was acknowledged"));

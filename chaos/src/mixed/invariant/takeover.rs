@@ -4,8 +4,8 @@ use super::{Facts, Findings};
 use crate::load::{Connection, Run, compare};
 use crate::mixed::session::Session;
 
-/// One session of an identity counts, the newest: nothing that an older one sends once a newer one was granted
-/// is acknowledged, what both sent is stored in the order of the sessions, and the older one is cut.
+/// Only an identity's newest session is valid. A replaced session is closed, its later messages are not acknowledged,
+/// and messages are stored in session order.
 pub(super) fn check(facts: &Facts<'_>, findings: &mut Findings) {
     let sessions = facts.ledger.rivals.all();
     let newer = sessions.iter().skip(1);
@@ -32,7 +32,7 @@ pub(super) fn acked_after(session: &Session, moment: Instant) -> Option<usize> {
     messages.position(|(sent, acked)| *sent > moment && acked.is_some())
 }
 
-/// Holds what is stored of some sessions against what they sent.
+/// Compares the sessions' stored messages with those that they sent.
 pub(super) fn stored(what: &str, sessions: &[Session], runs: &[Run], broken: &mut Vec<String>) {
     let connections = sessions.iter().map(|session| Connection {
         node: session.node,
@@ -78,7 +78,7 @@ mod tests {
     }
 
     #[test]
-    fn two_sessions_that_count_at_once_are_told() {
+    fn two_simultaneously_active_sessions_are_reported() {
         let acked = broken(&[(1050, Some(1060))], 1200, &[(0, 0), (0, 1)]);
         assert!(acked[0].contains("message 0 of session 0 was acknowledged"));
         let uncut = broken(&[(100, Some(110))], 60_000, &[(0, 0), (0, 1)]);

@@ -52,7 +52,7 @@ mod tests {
     }
 
     #[test]
-    fn an_acknowledged_message_that_is_lost_or_late_is_told() {
+    fn a_lost_or_late_acknowledged_message_is_reported() {
         for broken in [
             &[0, 1, 2, 3][..],
             &[0, 2, 3, 4],

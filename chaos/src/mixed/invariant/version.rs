@@ -4,7 +4,7 @@ use super::{Facts, Findings};
 use crate::mixed::journal::Attempt;
 use crate::mixed::ledger::Seen;
 
-/// A version that somebody was told of, and when.
+/// A version that a client observed, and when.
 #[derive(Debug, Clone, Copy)]
 pub(super) struct Told {
     pub(super) begun: Instant,
@@ -14,8 +14,8 @@ pub(super) struct Told {
     pub(super) write: bool,
 }
 
-/// A client that begins after another was told of a version reads that one or a later one, and one that
-/// writes makes a later one: versions never go back, whatever node is asked.
+/// Versions never decrease at any node: a read returns at least any version observed before it began, and a write
+/// creates a later one.
 pub(super) fn check(facts: &Facts<'_>, findings: &mut Findings) {
     let ledger = facts.ledger;
     let mut desired = Vec::new();
@@ -76,7 +76,7 @@ fn acked<Q, A>(attempt: &Attempt<Q, A>) -> Option<((Instant, Instant), &A)> {
     Some(((attempt.begun, attempt.ended), attempt.acked()?))
 }
 
-/// The first one who was told less than another before.
+/// Describes the first observation that is older than a preceding one.
 pub(super) fn first_step_back(name: &str, told: Vec<Told>) -> Option<String> {
     let mut by_begin = told.clone();
     let mut by_end = told;
@@ -118,7 +118,7 @@ mod tests {
     }
 
     #[test]
-    fn only_who_begins_after_the_other_ended_must_know_what_it_knew() {
+    fn versions_are_ordered_only_between_non_overlapping_calls() {
         let fine = [
             (0, 10, 3, true),
             (5, 20, 2, false),

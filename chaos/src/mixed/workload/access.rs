@@ -16,8 +16,8 @@ use crate::mixed::stage::{Stage, Turns};
 /// Between two messages of a guest.
 const SEND: Duration = Duration::from_millis(50);
 
-/// An operator who disables and enables a guest in turn. Each change is for the entry that was read just
-/// before, so that one whose answer was lost cannot be made behind the next one.
+/// Alternately disables and enables a guest. Each write is conditional, so one whose response was lost cannot apply
+/// after the next.
 pub(in crate::mixed) async fn admit(ledger: Arc<Ledger>, mut back_end: BackEnd, mut turns: Turns) {
     let path = format!("/devices/{}", ledger.guest());
     while turns.next().await {

@@ -10,8 +10,7 @@ use crate::mixed::journal::Outcome;
 use crate::mixed::ledger::{EntryCall, Ledger};
 use crate::mixed::stage::Turns;
 
-/// The writer with this number, who reads the device's registry entry and counts its status reason up by one
-/// if the entry is still the same.
+/// Increments the status reason of the device's registry entry with compare-and-set.
 pub(in crate::mixed) async fn write(
     ledger: Arc<Ledger>,
     writer: usize,

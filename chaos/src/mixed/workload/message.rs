@@ -8,8 +8,7 @@ use crate::mixed::back_end::BackEnd;
 use crate::mixed::ledger::Ledger;
 use crate::mixed::stage::Turns;
 
-/// Sends a device messages that want to hear of every outcome. They wait for an hour, as the hub has
-/// it by default.
+/// Sends messages that request full feedback, with the default time to live of one hour.
 pub(in crate::mixed) async fn send(ledger: Arc<Ledger>, mut back_end: BackEnd, mut turns: Turns) {
     let path = format!("/devices/{}/messages/devicebound", ledger.device);
     let mut number = 0;

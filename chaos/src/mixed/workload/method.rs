@@ -11,7 +11,7 @@ use crate::mixed::stage::Turns;
 /// The shortest that the hub takes, in seconds.
 const RESPONSE_TIMEOUT: u32 = 5;
 
-/// Has a device do something, each time under an id of its own, which the device notes and answers.
+/// Calls direct methods, each with a unique id that the device records and returns.
 pub(in crate::mixed) async fn call(ledger: Arc<Ledger>, mut back_end: BackEnd, mut turns: Turns) {
     let path = format!("{}/methods", twin_path(&ledger.device));
     let mut number = 0;

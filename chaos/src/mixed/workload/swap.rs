@@ -9,11 +9,10 @@ use crate::mixed::journal::Outcome;
 use crate::mixed::ledger::{Ledger, Mark, Swap};
 use crate::mixed::stage::Turns;
 
-/// The property that all who swap count up together.
+/// The counter that all conditional writers increment.
 pub(in crate::mixed) const SHARED: &str = "shared";
 
-/// The writer with this number, who reads the twin and counts the shared property up by one if the
-/// twin is still the same.
+/// Increments the twin's shared property with compare-and-set.
 pub(in crate::mixed) async fn write(
     ledger: Arc<Ledger>,
     writer: usize,

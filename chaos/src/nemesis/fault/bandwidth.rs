@@ -4,7 +4,7 @@ use crate::nemesis::ground::Burden;
 use crate::nemesis::scene::Scene;
 use crate::nemesis::strike::{Hit, Hold};
 
-/// One node may send little: what is more waits, and what waits for too long is lost.
+/// Limits a node's outgoing bandwidth. Excess packets are queued, and dropped if they wait too long.
 pub(super) async fn strike(scene: &mut Scene) -> anyhow::Result<Hit> {
     let (place, _) = scene.busiest().await?;
     let network = match scene.ground.network() {

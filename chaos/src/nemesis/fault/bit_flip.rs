@@ -6,7 +6,7 @@ use crate::nemesis::chance::Chance;
 use crate::nemesis::scene::Scene;
 use crate::nemesis::strike::Hit;
 
-/// One bit of a killed node's data is another one when it starts.
+/// Kills a node, flips one bit of its data, and restarts it.
 pub(super) async fn strike(scene: &mut Scene) -> anyhow::Result<Hit> {
     damage::strike(scene, flip).await
 }

@@ -6,7 +6,7 @@ use super::wrong_clock::{Stored, is_off_by, others_tell};
 use crate::nemesis::scene::Scene;
 use crate::nemesis::strike::{Hit, Hold};
 
-/// So many seconds ahead, or behind: more than events are kept, and than tokens and messages live.
+/// The clock offset in seconds. It exceeds event retention and the lifetimes of tokens and messages.
 const WRONG: i32 = 2 * 24 * 60 * 60;
 /// Covers several retention checks at the interval that `Ground::place` sets.
 const RETENTION_ROUND: Duration = Duration::from_secs(8);
@@ -20,8 +20,8 @@ enum Since {
     Start,
 }
 
-/// The wall clock of the node that leads the most jumps two days ahead or back, or is so when the node starts; later
-/// it jumps to where it was. Nobody loses a connection or waits for it, and nothing that is stored is touched.
+/// Shifts the busiest leader's wall clock by two days in either direction, while it runs or across a restart, then
+/// restores it. The shift must cause no disconnects, stalls or changes to stored data.
 pub(super) async fn strike(scene: &mut Scene) -> anyhow::Result<Hit> {
     let (place, _) = scene.busiest().await?;
     let ahead = match scene.chance.below(2) {
@@ -76,11 +76,11 @@ async fn comes(scene: &mut Scene, place: u64, ahead: i32, since: Since) -> anyho
     scene.start(place)?;
     went?;
     set?;
-    // It leads its share again, by its own clock if anything does.
+    // Wait until the node leads partitions again, so that any use of its own clock shows.
     scene.settled().await
 }
 
-/// Leaves the clock wrong until leaders have looked for events that are too old, and looks at what is stored.
+/// Keeps the clock wrong until retention has run, then checks the stored data.
 async fn stands(scene: &Scene, place: u64, ahead: i32, stored: &Stored) -> anyhow::Result<()> {
     let begin = Instant::now();
     scene.gets_on(&[]).await?;

@@ -13,9 +13,9 @@ use crate::nemesis::strike::{Hit, Hold};
 /// The two databases of a node, as its folder has them.
 const DATABASES: [&str; 2] = ["log", "state"];
 
-/// Kills a node, lets `damage` change one file of its data, and starts it again. `damage` gives what it
-/// did, in words, and whether the file is another one now. A node that comes across the damage ends and is
-/// replaced; so is one that has not, a while later, as it would at some other time.
+/// Kills a node, applies `damage` to one data file, and restarts it. `damage` returns a description and whether the
+/// file changed. The node is replaced when it detects the damage and exits, or else after a while, since it could exit
+/// later.
 pub(super) async fn strike(
     scene: &mut Scene,
     damage: impl FnOnce(&Path, &mut Chance) -> anyhow::Result<(String, bool)>,
@@ -47,13 +47,13 @@ pub(super) async fn strike(
     })
 }
 
-/// One of the files that hold something, of the log or of the state.
+/// Picks a data file of the log or state database.
 fn choose(data: &Path, chance: &mut Chance) -> anyhow::Result<PathBuf> {
     let mut files = Vec::new();
     collect(data, &mut files)?;
-    // The order of a folder is not the same twice.
+    // Directory order is not deterministic.
     files.sort_unstable();
-    // The log is a file or two among hundreds, and what was promised stands there first.
+    // Pick the database first: the log is only a file or two among hundreds, but receives acknowledged writes first.
     let database = DATABASES[usize::try_from(chance.below(2))?];
     files.retain(|file| file.starts_with(data.join(database)));
     let turn = usize::try_from(chance.below(files.len() as u64))?;
@@ -72,7 +72,7 @@ fn collect(folder: &Path, files: &mut Vec<PathBuf>) -> anyhow::Result<()> {
     Ok(())
 }
 
-/// Tables, blobs, logs and manifests; not what the engine says for people to read.
+/// Matches tables, blobs, write-ahead logs and manifests, but not the engine's diagnostic files.
 fn holds_data(path: &Path) -> bool {
     let name = path
         .file_name()

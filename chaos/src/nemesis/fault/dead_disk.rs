@@ -11,15 +11,14 @@ use crate::nemesis::strike::{Hit, Hold};
 
 /// How a disk dies, and how it is mended.
 pub(super) struct Death {
-    /// Gives why it cannot be brought about here, if it cannot.
+    /// Injects the failure, or returns why this machine does not support it.
     pub(super) kill: fn(&Disks, u64) -> anyhow::Result<Option<String>>,
-    /// Whether it was there, by how a write beside the data went, and by what the node said when it ended.
+    /// Returns whether the failure took effect, given a probe write's result and the node's exit message.
     pub(super) seen: fn(&io::Result<Duration>, &str) -> bool,
     pub(super) mend: fn(&Disks, u64) -> anyhow::Result<()>,
 }
 
-/// The disk of the node that leads the most dies, and the node must end. Later the disk is mended, and the
-/// node is started again.
+/// Fails the busiest leader's disk and expects the node to exit, then repairs the disk and restarts the node.
 pub(super) async fn strike(scene: &mut Scene, death: Death) -> anyhow::Result<Hit> {
     let (place, _) = scene.busiest().await?;
     let disks = match scene.ground.disks() {

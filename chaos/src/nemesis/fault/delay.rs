@@ -7,10 +7,10 @@ use crate::nemesis::strike::{Hit, Hold};
 
 /// An answer that is late takes at least this many milliseconds.
 const LATE: u128 = 40;
-/// For a node to answer at all.
+/// Timeout for any response from a node.
 const ANSWER: Patience = Patience::seconds(20);
 
-/// Everything that one node sends comes late, and not always equally late.
+/// Adds delay and jitter to a node's outgoing packets.
 pub(super) async fn strike(scene: &mut Scene) -> anyhow::Result<Hit> {
     let (place, _) = scene.busiest().await?;
     let network = match scene.ground.network() {
@@ -36,7 +36,7 @@ pub(super) async fn strike(scene: &mut Scene) -> anyhow::Result<Hit> {
     })
 }
 
-/// Milliseconds until a node has told whether it is ready. One that does not answer is asked again.
+/// Returns the latency of a readiness probe in milliseconds, retrying on failure.
 async fn answers_after(scene: &Scene, place: u64) -> anyhow::Result<u128> {
     let probes = scene.fleet.probes(scene.id(place)?)?;
     until("an answer", ANSWER, async || {

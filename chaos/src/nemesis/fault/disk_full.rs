@@ -6,12 +6,11 @@ use crate::nemesis::ground::Disks;
 use crate::nemesis::scene::Scene;
 use crate::nemesis::strike::Hit;
 
-/// The disk of the node that leads the most has no free byte, and it must end. Later there is room again,
-/// and the node is started again.
+/// Fills the busiest leader's disk and expects the node to exit, then frees the space and restarts the node.
 pub(super) async fn strike(scene: &mut Scene) -> anyhow::Result<Hit> {
     let death = Death {
         kill: |disks, place| disks.fill(place).map(|()| None),
-        // The node leaves room when it ends: files that it had deleted and still used.
+        // Exiting frees the space of deleted files that the node still had open.
         seen: |probe, end| is_full(probe) || end.contains("No space left on device"),
         mend: Disks::free,
     };

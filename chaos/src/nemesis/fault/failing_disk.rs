@@ -5,8 +5,7 @@ use crate::nemesis::ground::Disks;
 use crate::nemesis::scene::Scene;
 use crate::nemesis::strike::Hit;
 
-/// Every write and every fsync of the node that leads the most fails, and it must end. Later its disk is
-/// repaired, and the node is started again.
+/// Fails all writes and fsyncs of the busiest leader and expects it to exit, then repairs its disk and restarts it.
 pub(super) async fn strike(scene: &mut Scene) -> anyhow::Result<Hit> {
     let death = Death {
         kill: |disks, place| match disks.trigger(place) {

@@ -7,7 +7,7 @@ use crate::nemesis::strike::{Hit, Hold};
 
 const SIGKILL: i32 = 9;
 
-/// The node that leads the most is killed with SIGKILL, and started again.
+/// The busiest leader is killed with SIGKILL, and started again.
 pub(super) async fn strike(scene: &mut Scene) -> anyhow::Result<Hit> {
     let (place, led) = scene.busiest().await?;
     let begun = Instant::now();

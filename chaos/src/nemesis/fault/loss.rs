@@ -6,7 +6,7 @@ use crate::nemesis::strike::{Hit, Hold};
 /// Percent of the packets to the node that are lost.
 const LOST: u32 = 10;
 
-/// Some of what is sent to one node is lost on its way, by other nodes and by clients.
+/// Drops a share of the packets that nodes and clients send to one node.
 pub(super) async fn strike(scene: &mut Scene) -> anyhow::Result<Hit> {
     let (place, _) = scene.busiest().await?;
     let network = match scene.ground.network() {

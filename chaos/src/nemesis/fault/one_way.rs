@@ -2,7 +2,7 @@ use super::separation::separate;
 use crate::nemesis::scene::Scene;
 use crate::nemesis::strike::Hit;
 
-/// The node that leads the most hears all others, and none hears it.
+/// Drops the busiest leader's packets to other nodes. It still receives theirs.
 pub(super) async fn strike(scene: &mut Scene) -> anyhow::Result<Hit> {
     let (place, _) = scene.busiest().await?;
     let others = scene.places().into_iter().filter(|other| *other != place);

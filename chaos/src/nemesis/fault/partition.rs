@@ -4,7 +4,7 @@ use super::separation::separate;
 use crate::nemesis::scene::Scene;
 use crate::nemesis::strike::Hit;
 
-/// Two nodes lose each other; everybody else sees both.
+/// Cuts the link between two nodes. All others still reach both.
 pub(super) async fn strike(scene: &mut Scene) -> anyhow::Result<Hit> {
     let places = scene.by_leaders().await?;
     let mut two = places.iter().map(|(place, _)| *place);

@@ -6,7 +6,7 @@ use tokio::time::Instant;
 use crate::nemesis::scene::Scene;
 use crate::nemesis::strike::{Hit, Hold};
 
-/// The node that leads the most stands still (SIGSTOP), with all its connections open, and goes on later.
+/// Pauses the busiest leader with SIGSTOP, leaving its connections open, then resumes it.
 pub(super) async fn strike(scene: &mut Scene) -> anyhow::Result<Hit> {
     let (place, led) = scene.busiest().await?;
     let id = scene.id(place)?;

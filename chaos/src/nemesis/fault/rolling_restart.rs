@@ -3,8 +3,7 @@ use tokio::time::Instant;
 use crate::nemesis::scene::Scene;
 use crate::nemesis::strike::{Hit, Hold};
 
-/// Every node is told to stop and started again, one after the other, each when all is well: what an
-/// operator does for a new version.
+/// Restarts each node gracefully, waiting for recovery in between, as in a rolling upgrade.
 pub(super) async fn strike(scene: &mut Scene) -> anyhow::Result<Hit> {
     let places = scene.places();
     let begun = Instant::now();

@@ -5,8 +5,8 @@ use tokio::time::Instant;
 use crate::nemesis::scene::Scene;
 use crate::nemesis::strike::{Hit, Hold};
 
-/// Loses everything that the first of each pair sends to the second. If `led`, others must lead what the
-/// first of `places` led. Clients reach all nodes.
+/// Drops all packets from the first node of each pair to the second. If `led`, other nodes must take over the
+/// partitions led by the first of `places`. Clients still reach all nodes.
 pub(super) async fn separate(
     scene: &mut Scene,
     pairs: &[(u64, u64)],
@@ -43,7 +43,7 @@ pub(super) async fn separate(
     })
 }
 
-/// Both ways between every one of `some` and every other one of `all`.
+/// Returns the links in both directions between `some` and the rest of `all`.
 pub(super) fn around(some: &[u64], all: &[u64]) -> Vec<(u64, u64)> {
     let others = all.iter().filter(|place| !some.contains(place));
     let pairs = others.flat_map(|other| some.iter().map(|one| (*one, *other)));

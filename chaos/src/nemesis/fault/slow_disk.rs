@@ -7,9 +7,9 @@ use crate::nemesis::ground::Disks;
 use crate::nemesis::scene::Scene;
 use crate::nemesis::strike::{Hit, Hold};
 
-/// No write gets through for this long,
+/// Duration of each freeze.
 const STILL: Duration = Duration::from_millis(200);
-/// this often.
+/// Period of the freezes.
 const EVERY: Duration = Duration::from_millis(300);
 
 /// Freezes the busiest leader's disk briefly many times, and then until the other nodes have taken over.

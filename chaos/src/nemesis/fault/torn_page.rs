@@ -14,11 +14,11 @@ use crate::nemesis::strike::{Hit, Hold};
 
 /// Bytes that a disk writes atomically.
 const PAGE: usize = 4096;
-/// Bytes of a write that was under way.
+/// Bytes of a write that was in progress.
 const UNFINISHED: usize = 3 * PAGE;
 
-/// The power of the node that leads the most fails: the last write to its log, or to one of its manifests, lacks pages.
-/// Everybody else has what it had, and nobody may have to replace it.
+/// Simulates a power failure at the busiest leader: its last log or manifest write lacks pages. The other nodes have
+/// its data, and it must recover without being replaced.
 pub(super) async fn strike(scene: &mut Scene) -> anyhow::Result<Hit> {
     let (place, _) = scene.busiest().await?;
     let id = scene.id(place)?;
@@ -48,13 +48,13 @@ pub(super) async fn strike(scene: &mut Scene) -> anyhow::Result<Hit> {
     })
 }
 
-/// Takes pages out of the last write of a database's write-ahead log. Gives what, in words.
+/// Zeroes pages of the last write in a database's write-ahead log. Returns a description.
 fn tear_log(data: &Path, database: &str, chance: &mut Chance) -> anyhow::Result<String> {
     let log = newest_log(&data.join(database))?;
     let mut bytes = fs::read(&log)?;
     let mut writes = records::writes(&bytes);
     let all = writes.len();
-    // One that lies within a page is there or is not. Those behind the one that is torn never were.
+    // A write within one page is atomic. Writes after the torn one are discarded.
     while writes.last().is_some_and(|write| pages(write).len() < 2) {
         writes.pop();
     }
@@ -72,7 +72,7 @@ fn tear_log(data: &Path, database: &str, chance: &mut Chance) -> anyhow::Result<
     ))
 }
 
-/// Leaves an edit in a database's manifest that was being written, without some of its pages. Gives what, in words.
+/// Leaves a partly written edit in a database's manifest. Returns a description.
 fn tear_manifest(data: &Path, database: &str, chance: &mut Chance) -> anyhow::Result<String> {
     let current = fs::read_to_string(data.join(database).join("CURRENT"))?;
     let name = Path::new(database).join(current.trim());
@@ -90,7 +90,7 @@ fn begin_write(bytes: &mut Vec<u8>) -> Range<usize> {
     begin..bytes.len()
 }
 
-/// Makes some pages of a write zero, as those are that did not get to the disk, at least one of them whole.
+/// Zeroes some pages of a write, including at least one full page, as if they never reached the disk.
 fn tear(bytes: &mut [u8], write: &Range<usize>, chance: &mut Chance) -> String {
     let pages = pages(write);
     // The first one holds what was there before the write.
@@ -132,7 +132,7 @@ fn newest_log(database: &Path) -> anyhow::Result<PathBuf> {
     newest.with_context(|| format!("no log in {}", database.display()))
 }
 
-/// The same file with other bytes, which are on the disk then.
+/// Overwrites a file and syncs it.
 fn replace(path: &Path, bytes: &[u8]) -> anyhow::Result<()> {
     let mut file = File::create(path)?;
     file.write_all(bytes)?;

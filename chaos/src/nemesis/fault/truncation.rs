@@ -6,7 +6,7 @@ use crate::nemesis::chance::Chance;
 use crate::nemesis::scene::Scene;
 use crate::nemesis::strike::Hit;
 
-/// A file of a killed node's data has lost its end when the node starts.
+/// Kills a node, truncates one of its data files, and restarts it.
 pub(super) async fn strike(scene: &mut Scene) -> anyhow::Result<Hit> {
     damage::strike(scene, cut).await
 }

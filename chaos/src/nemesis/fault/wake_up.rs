@@ -5,11 +5,11 @@ use super::wrong_clock::{Stored, is_off_by, others_tell};
 use crate::nemesis::scene::Scene;
 use crate::nemesis::strike::{Hit, Hold};
 
-/// So many seconds behind, more than messages to devices live unless their sender says otherwise.
+/// The clock offset in seconds. It exceeds the default lifetime of cloud-to-device messages.
 const BEHIND: i32 = -3 * 60 * 60;
 
-/// The machine of the node that leads the most sleeps, as a virtual one does: when the node goes on, its wall clock
-/// stands where it stood hours ago, and is set right a little later.
+/// Simulates a suspended virtual machine: the busiest leader resumes with its wall clock hours behind, and the clock is
+/// corrected shortly after.
 pub(super) async fn strike(scene: &mut Scene) -> anyhow::Result<Hit> {
     let (place, led) = scene.busiest().await?;
     let id = scene.id(place)?;
@@ -46,7 +46,7 @@ pub(super) async fn strike(scene: &mut Scene) -> anyhow::Result<Hit> {
     })
 }
 
-/// Everybody gets on while the clock is behind, and nothing is dated by it.
+/// Checks that clients make progress while the clock is behind, and that no timestamp comes from it.
 async fn stays_behind(scene: &Scene, place: u64, stored: &Stored) -> anyhow::Result<()> {
     others_tell(scene, place, BEHIND).await?;
     scene.hold().await;

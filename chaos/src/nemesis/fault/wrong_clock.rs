@@ -8,13 +8,13 @@ use anyhow::{Context, ensure};
 use crate::harness::{Patience, now, until};
 use crate::nemesis::scene::Scene;
 
-/// A clock counts as set when it is this close; a node tells its seconds without fractions.
+/// Tolerance for clock offsets in seconds; nodes report whole seconds.
 const CLOSE: i32 = 3;
 /// For the new time to be seen in a node's answers, and by the other nodes.
 const SEEN: Patience = Patience::seconds(90);
-/// Events are dated by the machine's time, and as much more or less at most.
+/// Maximum difference between event timestamps and the host's clock.
 const DATED_WITHIN: Duration = Duration::from_secs(2);
-/// Counts the messages that replicas gave up.
+/// The metric that counts dead-lettered messages.
 const DEAD_LETTERS: &str = "roost_partition_messages_dead_lettered_total";
 
 /// The hub's contents before a clock went wrong, as the other nodes tell them.
@@ -24,7 +24,7 @@ pub(super) struct Stored {
     place: u64,
     /// Where each partition ended that held anything.
     ends: BTreeMap<u16, u64>,
-    /// Messages that each other node gave up since its start.
+    /// Messages that each other node has dead-lettered since it started.
     dead_letters: BTreeMap<u64, f64>,
 }
 
@@ -48,7 +48,7 @@ impl Stored {
         })
     }
 
-    /// Holds all of it against what the hub has now, and what it stores from now on against the machine's time.
+    /// Checks that the recorded data is still stored, and that new events carry the host's time.
     ///
     /// # Errors
     /// Lists the data that is gone, or dated wrongly.
@@ -75,7 +75,7 @@ impl Stored {
 
     async fn dates_are_right(&self, scene: &Scene) -> anyhow::Result<()> {
         let witness = scene.witness(&[self.place])?;
-        // Before the first of them is asked: what comes while the others are is dated then.
+        // Read the time before the first query, since events arrive while the others run.
         let begin = now();
         let mut ends = BTreeMap::new();
         for partition in self.ends.keys() {
@@ -107,7 +107,7 @@ impl Stored {
     }
 }
 
-/// Waits until the answers of the node in a place say that its clock is off by so many seconds.
+/// Waits until the answers of the node in a place say that its clock is off by this many seconds.
 pub(super) async fn is_off_by(scene: &Scene, place: u64, ahead: i32) -> anyhow::Result<()> {
     let probes = scene.fleet.probes(scene.id(place)?)?;
     until("a node's clock", SEEN, async || {
@@ -122,7 +122,7 @@ pub(super) async fn is_off_by(scene: &Scene, place: u64, ahead: i32) -> anyhow::
     .await
 }
 
-/// Waits until all other nodes tell operators that the clock of the node in a place is off by so many seconds.
+/// Waits until all other nodes tell operators that the clock of the node in a place is off by this many seconds.
 pub(super) async fn others_tell(scene: &Scene, place: u64, ahead: i32) -> anyhow::Result<()> {
     let metric = format!(
         "roost_clock_offset_seconds{{peer=\"{}\"}}",

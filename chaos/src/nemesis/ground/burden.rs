@@ -4,13 +4,13 @@ use super::wire::Wire;
 /// An impairment of all packets that a node sends.
 #[derive(Debug, Clone, Copy)]
 pub(in crate::nemesis) enum Burden {
-    /// It comes 60 ms later, 20 ms more or less.
+    /// A delay of 60 ± 20 ms.
     Late,
-    /// 2 Mbit/s, about what it needs; what is more waits, and what waits for too long is lost.
+    /// A limit of 2 Mbit/s, about what a node needs. Excess packets are queued, and dropped if they wait too long.
     Narrow,
 }
 
-/// A node with a burden, which is taken from it when this is dropped.
+/// A guard that removes a node's impairment when dropped.
 #[derive(Debug)]
 pub(in crate::nemesis) struct Burdened<'a> {
     network: &'a Network,
@@ -25,7 +25,7 @@ enum By {
 }
 
 impl Burden {
-    /// As `tc` has it.
+    /// Returns the arguments for `tc`.
     fn queue(self) -> &'static [&'static str] {
         match self {
             Self::Late => &["netem", "delay", "60ms", "20ms"],
@@ -33,7 +33,7 @@ impl Burden {
         }
     }
 
-    /// As the program between node and bridge has it.
+    /// Returns the arguments for the user-space relay.
     fn words(self) -> &'static [&'static str] {
         match self {
             Self::Late => &["late", "40", "80"],
@@ -60,7 +60,7 @@ impl<'a> Burdened<'a> {
         }
     }
 
-    /// Takes the burden away. Gives how many packets had to wait for others.
+    /// Removes the impairment and returns the number of packets that had to queue.
     pub(in crate::nemesis) fn lift(mut self) -> u64 {
         match &mut self.by {
             By::Kernel => {

@@ -17,7 +17,7 @@ pub(in crate::nemesis) struct Disks {
     places: u64,
 }
 
-/// A file system that lets no write through; it does again when this is dropped.
+/// A guard that thaws a frozen file system when dropped.
 #[derive(Debug)]
 pub(in crate::nemesis) struct Frozen(String);
 
@@ -27,7 +27,7 @@ impl Disks {
     /// # Errors
     /// This machine or its kernel does not permit it.
     pub(super) fn lay(folder: &Path, places: u64, size: u64) -> anyhow::Result<Self> {
-        // From here on, what was made is taken away again, whatever fails.
+        // From here on, `Drop` cleans up after any failure.
         let disks = Self {
             folder: folder.to_owned(),
             places,
@@ -60,7 +60,7 @@ impl Disks {
             let free: u64 = free.lines().last().context("df")?.trim().parse()?;
             let taken = fs::metadata(&filler).map_or(0, |file| file.len());
             let wanted = (taken + free).to_string();
-            // A few blocks are needed to keep account of the others, so the last ones may be missing.
+            // Metadata needs a few blocks, so the allocation may fall short.
             let _ = run(&["fallocate", "-l", &wanted, &filler]);
         }
         // Block by block, until there is none.
@@ -77,8 +77,8 @@ impl Disks {
         Ok(fs::remove_file(self.folder(place).join(FILLER))?)
     }
 
-    /// Writes a block beside a node's data and waits until it is on the disk. Gives how long that took.
-    /// Blocks the thread.
+    /// Writes a block beside a node's data and waits until it is on the disk. Returns how long that took. Blocks the
+    /// thread.
     ///
     /// # Errors
     /// It cannot be written.
@@ -119,7 +119,7 @@ impl Disks {
     /// It cannot be unmounted or mounted.
     pub(in crate::nemesis) fn repair(&self, place: u64) -> anyhow::Result<()> {
         run(&["umount", &text(&self.folder(place))])?;
-        // Its status tells that something was corrected.
+        // A non-zero exit status reports that errors were corrected.
         let _ = run(&["e2fsck", "-f", "-y", &text(&self.image(place))]);
         self.mount(place)
     }
@@ -129,8 +129,7 @@ impl Disks {
         let folder = text(&self.folder(place));
         let options = "loop,errors=remount-ro";
         run(&["mount", "-t", "ext4", "-o", options, &image, &folder])?;
-        // Past the machine's cache, as disks are: else an fsync of one file waits for all that was written to others.
-        // Where that does not go, it stays as it is.
+        // Bypass the host's page cache where supported. Otherwise an fsync of one file waits for writes to all others.
         let _ = run(&["losetup", "--direct-io=on", &self.device(place)?]);
         Ok(())
     }
@@ -162,7 +161,7 @@ impl Drop for Frozen {
     }
 }
 
-/// Takes away what a run that was killed itself has left behind.
+/// Removes the leftovers of a killed run.
 pub(super) fn sweep(folder: &Path) {
     let mounts = fs::read_to_string("/proc/self/mounts").unwrap_or_default();
     let points = mounts.lines().filter_map(|line| line.split(' ').nth(1));

@@ -33,7 +33,7 @@ impl Network {
     /// # Errors
     /// This machine or its kernel does not permit it.
     pub(super) fn lay(tag: u8, places: u64) -> anyhow::Result<Self> {
-        // From here on, what was made is taken away again, whatever fails.
+        // From here on, `Drop` cleans up after any failure.
         let network = Self { tag, places };
         let bridge = network.bridge();
         let own = format!("10.213.{tag}.254/24");
@@ -102,18 +102,18 @@ impl Network {
         .map(drop)
     }
 
-    /// Words that start a command in a place's namespace. It keeps the process's number.
+    /// Returns the command prefix that enters the namespace of `place`. The PID is preserved.
     pub(in crate::nemesis) fn launcher(&self, place: u64) -> Vec<String> {
         let space = format!("--net=/run/netns/{}", self.space(place));
         vec!["nsenter".to_owned(), space, "--".to_owned()]
     }
 
-    /// Links that can be torn.
+    /// Returns a guard for cutting links.
     pub(in crate::nemesis) fn tear(&self) -> Torn<'_> {
         Torn::new(self)
     }
 
-    /// Lays a burden on everything that a node sends.
+    /// Impairs all packets that a node sends.
     ///
     /// # Errors
     /// Neither the kernel nor a program can do it.
@@ -171,7 +171,7 @@ impl Network {
         let _ = run(&["tc", "-n", &space, "qdisc", "del", "dev", PORT, "root"]);
     }
 
-    /// Sends a node's packets through a program from now on, which treats them as `words` say.
+    /// Routes a node's packets through a user-space relay with the arguments `words`.
     pub(super) fn wire(&self, place: u64, words: &[&str]) -> anyhow::Result<Wire> {
         Wire::lay(&self.bridge(), &self.outer(place), words)
     }
@@ -203,7 +203,7 @@ impl Drop for Network {
     }
 }
 
-/// Takes away what a run that was killed itself has left behind, its nodes first.
+/// Removes the leftovers of a killed run, starting with its nodes.
 pub(super) fn sweep(tag: u8) {
     let Ok(spaces) = run(&["ip", "netns", "list"]) else {
         return;
@@ -221,8 +221,8 @@ pub(super) fn sweep(tag: u8) {
     let _ = run(&["ip", "link", "del", &bridge(tag)]);
 }
 
-/// Takes the namespace of a place away, and the pair of interfaces that leads there. The kernel would do that as
-/// well, but some time later, when the next run may want their names.
+/// Deletes a namespace and its veth pair. The kernel's own cleanup is asynchronous, and could collide with the next
+/// run's names.
 fn remove(tag: u8, place: &str) {
     let _ = run(&["ip", "link", "del", &outer(tag, place)]);
     let _ = run(&["ip", "netns", "del", &space(tag, place)]);

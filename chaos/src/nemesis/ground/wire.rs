@@ -7,8 +7,8 @@ use crate::nemesis::shell::run;
 
 const PROGRAM: &str = include_str!("wire.py");
 
-/// A program that stands between the interface of a node and the bridge, and hands on what the node sends
-/// late, or slowly. When this is dropped the interface is on the bridge again, as before.
+/// A user-space relay between a node's interface and the bridge that delays or throttles outgoing packets. Dropping it
+/// reattaches the interface to the bridge.
 #[derive(Debug)]
 pub(super) struct Wire {
     program: Child,
@@ -21,7 +21,7 @@ pub(super) struct Wire {
 }
 
 impl Wire {
-    /// Puts it there; `words` say what it does. Connections go on.
+    /// Inserts the relay with the arguments `words`. Existing connections survive.
     ///
     /// # Errors
     /// Interfaces cannot be made, or the program does not start.
@@ -31,7 +31,7 @@ impl Wire {
         run(&[
             "ip", "link", "add", &instead, "type", "veth", "peer", "name", &end,
         ])?;
-        // From here on, what was made is taken away again, whatever fails.
+        // From here on, every failure path removes the new interfaces.
         let program = Command::new("python3")
             .args(["-c", PROGRAM, outer, &end])
             .args(words)
@@ -61,7 +61,7 @@ impl Wire {
         Ok(wire)
     }
 
-    /// Ends the program; what is under way is handed on. Gives what it says in the end.
+    /// Stops the relay, which flushes its pending packets, and returns its final output.
     pub(super) fn end(&mut self) -> String {
         drop(self.program.stdin.take());
         let said = self.next_line();

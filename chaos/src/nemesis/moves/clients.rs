@@ -114,7 +114,7 @@ impl Clients {
         Ok(IdleDevices(ends.collect()))
     }
 
-    /// Of the messages that were sent within a span.
+    /// Returns the p99 latency of the messages sent between `begin` and `end`.
     pub(super) fn p99(&self, (begin, end): (Instant, Instant)) -> Duration {
         let latencies = self.latencies.lock();
         let within = latencies
@@ -128,7 +128,7 @@ impl Clients {
             .unwrap_or_default()
     }
 
-    /// Stops them, and holds what was acknowledged against what is stored.
+    /// Stops the clients and compares their acknowledged messages with the stored ones.
     pub(super) async fn finish(mut self, site: &Site) -> anyhow::Result<(Vec<Journal>, Findings)> {
         self.timers.shutdown().await;
         let journals = self.load.finish().await;

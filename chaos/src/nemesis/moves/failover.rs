@@ -16,7 +16,7 @@ use crate::harness::{Signal, until};
 
 /// The holder tells the others of its connections once a second.
 const LISTED: Duration = Duration::from_millis(1500);
-/// Longer than a former holder's right: what it does wrong, it does in this time.
+/// Longer than a former holder's lease, so any misbehaviour shows within this time.
 const AFTERMATH: Duration = Duration::from_secs(4);
 
 /// The name of a step's row, and its goal for new connections in milliseconds.

@@ -1,4 +1,4 @@
-//! What must be refused with its cause, and strangers that have a hub's address.
+//! Checks refusals and their reasons, and conflicts with other hosts over a hub's address.
 
 use anyhow::{bail, ensure};
 

@@ -1,4 +1,4 @@
-//! Six machines with a node and a keeper each, and one for a stranger.
+//! Six machines that each run a node and an address daemon, and one conflicting host.
 
 use std::collections::BTreeMap;
 use std::fs::File;
@@ -15,7 +15,7 @@ use crate::nemesis::ground::{Ground, Network};
 
 pub(super) const HUB: &str = "fleet.example.com";
 pub(super) const NODES: u64 = 6;
-/// The place of the stranger, and the number of an address that nobody has at first.
+/// The index of the conflicting host, and of an initially unused address.
 pub(super) const STRANGER: u64 = 7;
 pub(super) const SPARE: u64 = 8;
 /// The number of the hub's address. The nodes' certificate covers it.
@@ -25,7 +25,7 @@ pub(super) const PATIENCE: Patience = Patience::seconds(180);
 
 #[derive(Debug)]
 pub(super) struct Site {
-    // Processes end before their namespaces go.
+    // Dropped first, so that nodes exit before their environment is removed.
     pub(super) fleet: Fleet,
     keepers: BTreeMap<u64, Child>,
     pub(super) network: Network,
@@ -113,7 +113,7 @@ impl Site {
         self.until_well().await
     }
 
-    /// With further settings, as variables.
+    /// Starts a node's address daemon with `settings` as environment variables.
     pub(super) fn start_keeper(&mut self, id: u64, settings: &[&str]) -> anyhow::Result<()> {
         let folder = self.fleet.folder();
         let words = self.launcher(id);

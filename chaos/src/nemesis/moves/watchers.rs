@@ -17,7 +17,7 @@ use super::site::PATIENCE;
 use crate::harness::until;
 
 const EVERY: Duration = Duration::from_millis(5);
-/// A request that takes longer counts as not served; later ones are under way by then.
+/// A request that takes longer counts as not served; later ones are in progress by then.
 const ANSWER: Duration = Duration::from_millis(250);
 const SNIFFER: &str = include_str!("owners.py");
 

@@ -73,7 +73,7 @@ fn pauses(stalls: &Stalls) -> String {
     format!("{longest} ({median}) ms")
 }
 
-/// Text that does not end its cell.
+/// Escapes text for a table cell.
 fn cell(text: &str) -> String {
     text.replace('|', "\\|").replace('\n', " ")
 }

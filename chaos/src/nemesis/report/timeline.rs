@@ -82,7 +82,6 @@ impl Timeline {
         }
     }
 
-    /// The picture.
     pub(super) fn svg(&self) -> String {
         let mut faults: Vec<Fault> = self.bars.iter().map(|bar| bar.fault).collect();
         faults.sort_unstable();
@@ -128,7 +127,7 @@ impl Timeline {
         svg
     }
 
-    /// A fault: dark while it was there, light until all was as before.
+    /// Draws a fault: dark while active, light until recovery.
     fn bar(&self, svg: &mut String, bar: &Bar, row: usize, bottom: f64) {
         let color = COLORS[row % COLORS.len()];
         let row = f64::from(u32::try_from(row).unwrap_or(u32::MAX));

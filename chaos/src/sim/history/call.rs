@@ -31,7 +31,7 @@ pub enum Call {
     },
     /// A back end reads a value.
     Read { register: Register, device: String },
-    /// An operator lets a device connect, or sees to it that it cannot.
+    /// An operator grants or revokes a device's access.
     Admit { device: String, access: Access },
     /// A device's session is told the version of its desired properties.
     Notice {
@@ -39,11 +39,11 @@ pub enum Call {
         epoch: ConnectionEpoch,
         version: u64,
     },
-    /// A back end has a device do something.
+    /// A back end invokes a direct method.
     Invoke { device: String, number: u64 },
-    /// A device does it.
+    /// A device executes a direct method.
     Perform { device: String, number: u64 },
-    /// A back end sends a device a message, until some time or for as long as it takes.
+    /// A back end sends a device a message, with an optional expiry.
     Enqueue {
         device: String,
         message: u64,
@@ -51,7 +51,7 @@ pub enum Call {
     },
     /// A device asks for its next message.
     Receive { device: String },
-    /// A device is done with a message.
+    /// A device completes a message.
     Complete { device: String, message: u64 },
     /// A device's session is given a message.
     Deliver {
@@ -59,15 +59,15 @@ pub enum Call {
         epoch: ConnectionEpoch,
         message: u64,
     },
-    /// A back end asks what became of messages.
+    /// A back end receives feedback.
     ReceiveFeedback,
-    /// A back end is done with what it was told about messages.
+    /// A back end completes a feedback batch.
     CompleteFeedback { messages: Vec<u64> },
     /// A leader proposes what was decided in a term that has passed.
     Propose { partition: PartitionId, term: u64 },
-    /// A process serves, of a release that knows no higher level, until it ends.
+    /// A process serves until it exits, running a release that supports at most `level`.
     Serve { level: Level },
-    /// An operator wants the cluster to use what the newest release has.
+    /// An operator finishes the upgrade.
     FinishUpgrade,
     /// An operator creates the second hub.
     CreateHub,
@@ -106,14 +106,14 @@ pub enum Outcome {
     Done(Value),
     /// It was refused for good, and nothing has changed.
     Refused(ErrorCode),
-    /// It may have been done or not, or may still be.
+    /// May have taken effect, or may still do so.
     Unknown,
 }
 
 /// The result of a successful call.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum Value {
-    /// Nothing more than that.
+    /// The call returns no value.
     Nothing,
     /// The session of an attach.
     Session(ConnectionEpoch),
@@ -127,7 +127,7 @@ pub enum Value {
     Feedback(Vec<End>),
 }
 
-/// How a message came to its end, and when.
+/// The final status of a message, and its time.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct End {
     pub message: u64,

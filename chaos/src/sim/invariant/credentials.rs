@@ -1,4 +1,4 @@
-//! A device connects with a token or certificate until that runs out, and not afterwards, by the world's time.
+//! A token or certificate is accepted until it expires in true time, and never after.
 
 use roost_model::ErrorCode;
 
@@ -50,7 +50,7 @@ mod tests {
     use crate::sim::invariant::testing::Story;
 
     #[test]
-    fn a_token_counts_until_it_runs_out() {
+    fn a_token_is_valid_until_it_expires() {
         let story = Story::new();
         story.pass(10_000);
         let connect = |expires_at, outcome| {

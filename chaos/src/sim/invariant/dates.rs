@@ -1,4 +1,4 @@
-//! An event has the date of the moment at which the hub took it, by the world's time.
+//! An event's timestamp is the true time at which the hub accepted it.
 
 use std::collections::BTreeMap;
 
@@ -21,7 +21,7 @@ pub(super) fn check(operations: &[Operation], audit: &Audit) -> Vec<String> {
         let Some(sent) = sent.get(&event.number) else {
             continue;
         };
-        // It may have been taken at any time after it was sent if nobody heard of it.
+        // An unacknowledged event may have been accepted at any time after it was sent.
         let taken_by = match sent.value() {
             Some(_) => sent.answered_at,
             None => u64::MAX,
@@ -30,7 +30,7 @@ pub(super) fn check(operations: &[Operation], audit: &Audit) -> Vec<String> {
             continue;
         }
         let too_early = dated.as_millis() + TOLERANCE < date(sent.asked_at).as_millis();
-        // Dates never go back: one that is too late stays until the time has come there.
+        // Timestamps never decrease, so one in the future repeats until the clock catches up.
         let too_late = taken_by < u64::MAX
             && dated.as_millis() > date(taken_by).as_millis() + TOLERANCE
             && !event.shares_date;

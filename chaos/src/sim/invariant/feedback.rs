@@ -1,5 +1,4 @@
-//! The sender of a message is told what became of it, and told the same again only until it has said that it
-//! has read it.
+//! A sender receives feedback for each message. Feedback is redelivered only until it is completed.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -55,7 +54,7 @@ fn told(operations: &[Operation]) -> impl Iterator<Item = (&Operation, End)> {
     })
 }
 
-/// Messages that came to an end of which nobody was told yet.
+/// Returns the finished messages that have no feedback yet.
 pub(super) fn untold(
     facts: &Facts<'_>,
     operations: &[Operation],
@@ -104,7 +103,7 @@ mod tests {
     }
 
     #[test]
-    fn the_sender_of_a_message_is_told_the_same_until_he_has_read_it() {
+    fn feedback_repeats_until_it_is_completed() {
         let story = completed();
         assert_eq!(story.breaches(check), 1, "he was not told");
         receive_feedback(&story, FeedbackStatus::Success, 1);
@@ -118,7 +117,7 @@ mod tests {
     }
 
     #[test]
-    fn a_message_has_one_end_and_one_that_it_can_have() {
+    fn a_message_has_exactly_one_valid_final_status() {
         let story = completed();
         receive_feedback(&story, FeedbackStatus::Success, 1);
         receive_feedback(&story, FeedbackStatus::Success, 2);

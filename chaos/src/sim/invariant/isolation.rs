@@ -125,7 +125,7 @@ mod tests {
         "d".to_owned()
     }
 
-    /// The number of breaches if the story happened in the first hub, and if it happened in the second.
+    /// The number of violations if the story happened in the first hub, and if it happened in the second.
     fn breaches(story: &Story, audit: &Audit) -> [usize; 2] {
         [FIRST_UNIT, SECOND].map(|hub| check(hub, &story.operations(), audit).len())
     }

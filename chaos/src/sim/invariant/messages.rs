@@ -1,6 +1,5 @@
-//! A message that the hub took reaches its device, waits for it, or was given up in the open; once
-//! its completion was acknowledged, nobody is given it again, and neither is a device that was registered
-//! anew after the one that it was for had been deleted.
+//! An accepted message is delivered, queued or dead-lettered. It is never delivered after its completion was
+//! acknowledged, nor to a device that was deleted and registered again.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -103,7 +102,7 @@ impl<'a> Facts<'a> {
         facts
     }
 
-    /// Why a device must not have been given a message by something that was `asked` for at some time.
+    /// Returns why delivering `message` to `device` in response to `asked` is a violation, if it is one.
     fn why_not(&self, device: &str, message: u64, asked: &Operation) -> Option<&'static str> {
         let sent = self.sent.get(&message);
         let Some(sent) = sent.filter(|sent| device_of(sent) == Some(device)) else {
@@ -142,8 +141,8 @@ impl<'a> Facts<'a> {
         }
     }
 
-    /// Whether a message may be gone without a word: its device may have been deleted after it was sent, and what
-    /// has an unknown outcome may be done at any time. While the time is in doubt, everything runs out.
+    /// Returns whether a message may vanish silently: its device may have been deleted after the send, possibly by a
+    /// late call of unknown outcome. Any message may expire while the cluster's time is uncertain.
     pub(super) fn may_be_gone(&self, sent: &Operation) -> bool {
         if self.doubts.touch(sent.asked_at, u64::MAX) {
             return true;

@@ -202,9 +202,8 @@ impl<'a> Operations<'a> {
         version > expected && !seen.any(|(other, _)| expected < other && other < version)
     }
 
-    /// Whether another version than `expected` can have been there while an operation was under way: of
-    /// somebody who had begun to write before it ended. A write that nobody saw can have done that
-    /// unless it expected an earlier version.
+    /// Returns whether a write that began before `refused` ended could have changed the version from `expected`. An
+    /// unobserved write could, unless it expected an earlier version.
     fn can_differ(&self, refused: &Operation, expected: u64) -> bool {
         self.operations.iter().any(|other| {
             let Call::Write {

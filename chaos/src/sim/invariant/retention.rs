@@ -1,4 +1,4 @@
-//! An event stays for as long as the hub keeps events, by the world's time and whatever clocks say.
+//! An event is kept for the full retention period in true time, whatever the nodes' clocks show.
 
 use std::collections::BTreeMap;
 

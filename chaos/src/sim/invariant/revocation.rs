@@ -72,7 +72,7 @@ mod tests {
     }
 
     #[test]
-    fn who_was_disabled_or_deleted_does_not_connect_until_he_is_let_in_again() {
+    fn a_disabled_or_deleted_device_cannot_connect_until_readmitted() {
         for access in [Access::Disabled, Access::Deleted] {
             let story = Story::new();
             story.attach("d", 1);
@@ -106,7 +106,7 @@ mod tests {
     }
 
     #[test]
-    fn who_may_have_been_let_in_again_may_connect() {
+    fn a_possibly_readmitted_device_may_connect() {
         let story = Story::new();
         // Nobody knows whether this is done, or when.
         admit(&story, Access::Granted).end(Outcome::Unknown);

@@ -1,5 +1,4 @@
-//! Sessions of a device have rising epochs, and a session that was replaced is acknowledged nothing
-//! that it sends afterwards.
+//! A device's sessions have increasing epochs, and nothing that a session sends after being replaced is acknowledged.
 
 use std::collections::BTreeMap;
 

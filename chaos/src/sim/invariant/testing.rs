@@ -15,7 +15,6 @@ impl Story {
         Story(History::new(WorldTime::default(), false))
     }
 
-    /// Begins a call.
     pub(super) fn begin(&self, call: Call) -> Open {
         self.0.begin(NodeId(1), call)
     }
@@ -50,7 +49,6 @@ impl Story {
         }
     }
 
-    /// Everything so far.
     pub(super) fn operations(&self) -> Vec<Operation> {
         self.0.operations()
     }
@@ -73,7 +71,7 @@ impl Story {
         }
     }
 
-    /// How many breaches a check finds so far, when nothing is left in the hub.
+    /// How many violations a check finds so far, when nothing is left in the hub.
     pub(super) fn breaches(&self, check: Check) -> usize {
         check(&self.0.operations(), &Audit::default()).len()
     }

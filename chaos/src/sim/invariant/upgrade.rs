@@ -1,4 +1,4 @@
-//! An upgrade is not finished while a node runs the release before.
+//! An upgrade is not finished while a node runs the previous release.
 
 use roost_model::Level;
 

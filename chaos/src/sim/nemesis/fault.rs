@@ -1,4 +1,4 @@
-//! The faults that there are.
+//! The simulated faults.
 
 use std::fmt;
 
@@ -8,7 +8,7 @@ use crate::sim::disk::{Database, Loss};
 use crate::sim::node::{SimNode, Standstill};
 use crate::sim::world::World;
 
-/// Something that is wrong with a world for a while.
+/// A temporary fault.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(in crate::sim) enum Fault {
     /// A node's process ends, and starts again later.
@@ -23,7 +23,7 @@ pub(in crate::sim) enum Fault {
     Leave { node: NodeId },
     /// A node is removed for good and another one takes its place.
     Replace { node: NodeId },
-    /// A process stands still, or its machine does.
+    /// A process or its machine is paused.
     Pause { node: NodeId, still: Standstill },
     /// Nothing gets to a node or comes from it.
     Isolate { node: NodeId },
@@ -45,9 +45,9 @@ pub(in crate::sim) enum Fault {
     FailDisk { node: NodeId, database: Database },
     /// Nothing more fits on a node's disk.
     FullDisk { node: NodeId },
-    /// A node's clock is ahead by so many milliseconds, or behind.
+    /// A node's clock is ahead by this many milliseconds, or behind.
     WrongClock { node: NodeId, ahead: i64 },
-    /// All clocks but one are, as if they had been set by the same wrong server.
+    /// All clocks but one are skewed, as if set by the same faulty time server.
     WrongClocks { spared: NodeId, ahead: i64 },
 }
 
@@ -87,7 +87,7 @@ impl Fault {
         Ok(())
     }
 
-    /// Takes it away, and leaves what `others` that last do to the same parts of the world.
+    /// Removes the fault, preserving overlapping effects of the active faults in `others`.
     pub(in crate::sim) fn remove(self, world: &mut World, others: &[Fault]) -> anyhow::Result<()> {
         match self {
             Fault::Crash { .. } | Fault::PowerCut { .. } => {
@@ -134,7 +134,7 @@ impl Fault {
         }
     }
 
-    /// Makes a condition hold or not; does nothing for what happens at one moment.
+    /// Enables or disables a lasting fault. A no-op for instantaneous ones.
     fn set(self, world: &mut World, holds: bool) {
         match self {
             Fault::Isolate { node } => {

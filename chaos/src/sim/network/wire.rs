@@ -13,7 +13,7 @@ use tokio::io::{AsyncRead, AsyncWrite, ReadBuf};
 
 use super::Paths;
 
-/// Bytes under way in one direction before the writer waits, like a socket's buffers.
+/// Bytes in progress in one direction before the writer waits, like a socket's buffers.
 const CAPACITY: usize = 64 * 1024;
 
 /// A connection. End 0 belongs to the dialer, end 1 to the acceptor.
@@ -68,7 +68,7 @@ impl Wire {
         End { wire, side }
     }
 
-    /// Whether one node has made it to another.
+    /// Returns whether `from` dialled this connection to `to`.
     pub(super) fn leads(&self, from: NodeId, to: NodeId) -> bool {
         self.nodes == [from, to]
     }

@@ -16,7 +16,7 @@ fn only_voted(world: &World) -> Vec<NodeId> {
     running.filter(has_only_voted).map(SimNode::id).collect()
 }
 
-/// Gives the node that was killed, and the two that have voted for it.
+/// Returns the node that was killed, and the two that have voted for it.
 fn kill_first_candidate(world: &mut World) -> (NodeId, Vec<NodeId>) {
     let both_voted = |world: &mut World| only_voted(world).len() == 2;
     assert!(world.run_until(LIMIT, both_voted).unwrap());

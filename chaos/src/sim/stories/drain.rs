@@ -1,4 +1,4 @@
-//! Devices that go, and devices that never came.
+//! Devices that disconnect early or never finish connecting.
 
 use bytes::Bytes;
 use roost_edge::Departure;
@@ -20,7 +20,7 @@ fn said(world: &World, node: NodeId, partition: PartitionId) -> Vec<Bytes> {
 }
 
 #[test]
-fn what_a_device_said_before_it_left_is_stored_although_nobody_led() {
+fn telemetry_sent_before_a_disconnect_survives_a_leaderless_period() {
     let _in_place = InPlace::enter();
     let (mut world, leader, edge, session) = connected(1, "farewell");
     let partition = partition_of(&device().device, PARTITIONS);

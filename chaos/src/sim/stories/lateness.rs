@@ -1,4 +1,4 @@
-//! Nodes that stand still.
+//! Paused nodes.
 
 use super::*;
 use crate::sim::node::Standstill;

@@ -1,4 +1,4 @@
-//! Leaders that go, and how long it takes until somebody else leads.
+//! Leader failover and its duration.
 
 use roost_cluster::RaftTimings;
 use roost_model::Event;
@@ -7,15 +7,15 @@ use super::*;
 use crate::sim::nemesis::Fault;
 use crate::sim::plan;
 
-/// Until leaders are where they belong.
+/// Time for leadership to settle.
 const SETTLED: u64 = 10_000;
 /// The longest fsync, in milliseconds: votes take their time, and elections overlap that need not.
 const LONGEST_SYNC: u64 = 100;
 /// The same, for a node that takes seconds to stop.
 const SLOW_STOP: u64 = 1_000;
 
-/// Goes on until leaders have settled, and gives the longest time in milliseconds for which a partition was
-/// without one.
+/// Goes on until leaders have settled, and returns the longest time in milliseconds for which a partition was without
+/// one.
 fn longest_without_leader(world: &mut World) -> u64 {
     let end = world.time.now() + SETTLED;
     let mut led = [world.time.now(); PARTITIONS as usize];
@@ -33,8 +33,7 @@ fn longest_without_leader(world: &mut World) -> u64 {
     longest
 }
 
-/// Has each node that leads something go in turn, and come back. Nobody may be without a leader for `limit`
-/// milliseconds.
+/// Takes each leader down in turn and brings it back. No partition may be leaderless for `limit` milliseconds.
 fn leaders_go(name: &str, limit: u64, go: impl Fn(&mut World, NodeId)) {
     let _in_place = InPlace::enter();
     for seed in 1..=5 {
@@ -54,7 +53,7 @@ fn leaders_go(name: &str, limit: u64, go: impl Fn(&mut World, NodeId)) {
 }
 
 #[test]
-fn who_is_handed_a_leadership_by_a_node_that_stops_keeps_it() {
+fn the_successor_of_a_stopping_leader_stays_leader() {
     // Five fsyncs.
     leaders_go("heir", 500, |world, node| {
         world.nodes.get_mut(&node).unwrap().stop();

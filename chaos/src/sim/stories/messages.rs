@@ -29,7 +29,7 @@ fn enqueue(world: &mut World, at: NodeId, text: &'static str) {
 #[test]
 fn a_message_whose_lock_lapses_on_its_way_is_not_overtaken() {
     let _in_place = InPlace::enter();
-    // Sessions are doubted for longer than locks last.
+    // The session grace period outlasts message locks.
     let usual = Timings::default().session_grace;
     let usual = |seed: &u64| plan::draw(*seed, 1, &[1]).unwrap().timings.session_grace == usual;
     let seed = (1..).find(usual).unwrap();

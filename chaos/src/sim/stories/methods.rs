@@ -8,7 +8,7 @@ use tokio::task::JoinSet;
 use super::*;
 use crate::sim::node::Standstill;
 
-/// Calls the device, which may take so many seconds to come.
+/// Invokes a method, waiting up to `seconds` for the device to connect.
 async fn call(hub: HubClient, seconds: u64) -> Result<MethodAnswer, HubError> {
     let call = MethodCall {
         name: "m".to_owned(),
@@ -28,7 +28,7 @@ fn a_call_reaches_a_device_whose_edge_hears_of_the_call_before_it_hears_of_the_s
     let other = others.find(|node| *node != leader && *node != edge);
     let other = other.unwrap();
 
-    // The device asks to be called, and goes. Its next connection need not ask again.
+    // The device subscribes to methods and disconnects. The subscription persists.
     let session = workload.attach(&world.nodes[&edge], 0);
     let attached = |_: &mut World| session.lock().is_some();
     assert!(world.run_until(LIMIT, attached).unwrap());
@@ -44,8 +44,8 @@ fn a_call_reaches_a_device_whose_edge_hears_of_the_call_before_it_hears_of_the_s
     let answer = done(&world.nodes[&other], call(hub, 30));
     pass(&mut world, 100);
 
-    // It comes back. Its edge stands still from the moment on that the leader has the session, and finds
-    // the leader's answer and the call together.
+    // The device reconnects. Its edge pauses once the leader has the session, then receives the leader's response and
+    // the call together.
     let session = workload.attach(&world.nodes[&edge], 0);
     let is_held = |world: &mut World| held(world, leader, &device()).is_some();
     assert!(world.run_until(LIMIT, is_held).unwrap());
@@ -72,7 +72,7 @@ fn a_call_reaches_a_device_whose_edge_hears_of_the_call_before_it_hears_of_the_s
 }
 
 #[test]
-fn only_so_many_calls_wait_for_a_device_and_none_whose_caller_has_gone() {
+fn waiting_calls_are_limited_and_dropped_with_their_caller() {
     let _in_place = InPlace::enter();
     let (mut world, _workload) = inhabited(1, "patient-callers");
     let (_, node) = leader_and_edge(&world);

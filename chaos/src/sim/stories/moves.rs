@@ -172,7 +172,7 @@ fn assert_another_node_takes_over(world: &mut World, former: NodeId) {
 }
 
 #[test]
-fn a_holder_that_is_cut_off_lets_go_within_its_right_whatever_its_clock() {
+fn an_isolated_holder_releases_the_address_within_its_lease_despite_drift() {
     let _in_place = InPlace::enter();
     let (mut world, holder) = with_slow_holder("cut");
     for other in [2, 3].map(NodeId) {
@@ -255,7 +255,7 @@ fn a_first_voter_that_was_away_until_its_replica_was_to_move_still_votes() {
             .await
             .unwrap()
     });
-    // It is let in and never comes, so the voters stay.
+    // The node is admitted but never starts, so the voters do not change.
     operator::join(&world.nodes[&NodeId(1)], NodeId(4));
     let is_to_go = |world: &mut World| {
         !meta(world, 1)

@@ -20,7 +20,7 @@ fn page(
     page.lock().take().unwrap()
 }
 
-/// Waits until all nodes serve and the first device's partition is led; gives its leader and another node.
+/// Waits until all nodes serve and the first device's partition is led; returns its leader and another node.
 fn leader_and_other(world: &mut World) -> (NodeId, NodeId) {
     let partition = partition_of(&device().device, PARTITIONS);
     let is_settled = |world: &mut World| world.is_ready() && is_led(world, partition);

@@ -10,7 +10,7 @@ use super::*;
 use crate::sim::endpoint::{Behaviour, ENDPOINT, is_invalid, save_routing};
 use crate::sim::random::Random;
 
-/// Longer than a lane's timeout and its longest backoff together.
+/// Longer than a route worker's timeout and its longest backoff together.
 const RECOVERY: Duration = Duration::from_secs(120);
 
 /// One device, at a node that does not lead its partition, and one route for all of its messages.
@@ -92,7 +92,7 @@ impl Story {
         })
     }
 
-    /// Mends the endpoint, waits for the backlog, and gives what the endpoint has taken.
+    /// Mends the endpoint, waits for the backlog, and returns what the endpoint has taken.
     fn recover(&mut self, sent: u64) -> Vec<u64> {
         self.world.endpoint.behave(Behaviour::Works);
         let received = Arc::clone(&self.world.endpoint.received);

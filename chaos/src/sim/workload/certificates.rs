@@ -1,4 +1,4 @@
-//! Devices that show a certificate: one whose is good for every run, and one whose ran out before.
+//! Two devices with certificates: one valid throughout the run, and one expired.
 
 use anyhow::Context as _;
 use roost_actors::{HubClient, IdentityDraft};

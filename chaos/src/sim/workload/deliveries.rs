@@ -1,4 +1,4 @@
-//! Devices that are given what the hub has for them, as over MQTT: messages, changes, methods.
+//! Devices that receive pushed messages, twin changes and methods, as over MQTT.
 
 use std::time::Duration;
 
@@ -13,7 +13,7 @@ use crate::sim::history::{Call, Outcome, Value};
 /// How long a session is given things at most, in milliseconds.
 const LONGEST_SESSION: u64 = 4_000;
 
-/// Connects any device and has it take what it is given.
+/// Connects a random device and processes its deliveries.
 pub(super) async fn run(mut client: Client) {
     while !client.is_stopping() {
         let device = client.pick_any();
@@ -29,7 +29,7 @@ pub(super) async fn run(mut client: Client) {
             if subscribed.await.is_ok() {
                 let length = Duration::from_millis(client.random.between(100, LONGEST_SESSION));
                 let stopped = client.stopped();
-                // A device that is cut off in the middle of it leaves what it holds to the next.
+                // An interrupted session leaves its locked messages to the next one.
                 tokio::select! {
                     () = handle_deliveries(&mut client, &device, &session) => {}
                     () = tokio::time::sleep(length) => {}

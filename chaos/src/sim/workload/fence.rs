@@ -1,5 +1,4 @@
-//! A client that decided something a term ago and was slow since, as an actor may be that its machine left no
-//! time: it proposes that only now.
+//! Proposes commands for a stale term, as an actor starved of CPU time might.
 
 use roost_cluster::{PartitionHandle, Role};
 use roost_model::PartitionId;
@@ -30,7 +29,7 @@ pub(super) async fn run(mut client: Client) {
     }
 }
 
-/// A partition that this node leads, if the one that is looked at is, and the term.
+/// Picks a partition, and returns it with its term if this node leads it.
 fn led(client: &mut Client) -> Option<(PartitionHandle, u64)> {
     let partitions = client.services.system.hub().partition_count();
     let number = client

@@ -89,7 +89,7 @@ fn body(bytes: &[u8]) -> FileBody<impl Stream<Item = io::Result<Bytes>> + use<>>
     }
 }
 
-/// Reads a file, and names the breach if it is not what was written.
+/// Reads a file, and names the violation if it is not what was written.
 async fn check(hub: &HubClient, shared: &Shared, name: &str) -> anyhow::Result<Option<String>> {
     let Some(file) = hub.file(&FileName::parse(name)?).await? else {
         return Ok(shared.uploads.check(name, None));

@@ -123,7 +123,7 @@ fn id(number: u64) -> anyhow::Result<JobId> {
     Ok(JobId::parse(&number.to_string())?)
 }
 
-/// Holds counters, records and twins against each other. Fails until every twin job has ended.
+/// Cross-checks counters, records and twins. Fails until every twin job has ended.
 pub(super) async fn audit(
     hub: &HubClient,
     shared: &Shared,

@@ -14,7 +14,7 @@ use crate::sim::history::{Call, End, Outcome, Value};
 const SHORTEST_LIFE: u64 = 100;
 const LONGEST_LIFE: u64 = 4_000;
 
-/// Sends messages to any device, and wants to hear what becomes of them.
+/// Sends messages to random devices, requesting feedback.
 pub(super) async fn send(mut client: Client) {
     while !client.is_stopping() {
         let device = client.pick_any();
@@ -75,7 +75,7 @@ async fn read_feedback_once(client: &mut Client) {
     let messages = ends.iter().map(|end| end.message).collect();
     open.end(Outcome::Done(Value::Feedback(ends)));
     if client.random.chance(20) {
-        // Whether it is heard does not matter: the lock lapses by itself.
+        // A failure is harmless: the lock expires.
         let _ = hub
             .settle_feedback(feedback.lock, Settlement::Abandon)
             .await;
@@ -108,7 +108,7 @@ pub(super) async fn fetch(mut client: Client) {
             request(&device, Settle { lock, how })
         };
         if client.random.chance(30) {
-            // Whether it is heard does not matter: the lock lapses by itself.
+            // A failure is harmless: the lock expires.
             let _ = edge.settle(settle(Settlement::Abandon)).await;
             continue;
         }

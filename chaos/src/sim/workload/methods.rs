@@ -1,4 +1,4 @@
-//! A back end that has devices do things.
+//! A back end that invokes direct methods.
 
 use std::time::Duration;
 

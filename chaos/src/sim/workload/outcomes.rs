@@ -14,7 +14,7 @@ const TIMEOUT: Duration = Duration::from_secs(90);
 const BACKOFF: Duration = Duration::from_millis(500);
 
 impl Workload {
-    /// The breaches of the promises about files and jobs.
+    /// The violations of the promises about files and jobs.
     pub(in crate::sim) fn audit_outcomes(&self, world: &mut World) -> anyhow::Result<Vec<String>> {
         let mut nodes = world.nodes.values();
         let node = nodes.find(|node| world.stays(node.id()) && !node.is_ending());

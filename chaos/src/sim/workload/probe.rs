@@ -33,7 +33,7 @@ impl Probes {
         }
     }
 
-    /// Begins with nodes whose layers have started, and tells whether all have shown everything.
+    /// Starts probes on newly started nodes, and returns whether all probes have succeeded.
     pub(in crate::sim) fn are_over(&mut self, world: &World) -> bool {
         // A node that was removed has nothing to show.
         let there = |node: &NodeId| world.nodes.contains_key(node);
@@ -56,7 +56,7 @@ impl Probes {
         self.missing.lock().is_empty()
     }
 
-    /// The unfinished steps, in words.
+    /// The unfinished steps, as text.
     pub(in crate::sim) fn missing(&self) -> Vec<String> {
         let missing = self.missing.lock();
         let texts = missing

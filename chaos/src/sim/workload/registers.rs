@@ -1,5 +1,5 @@
-//! Back ends that read values and write others over them, with and without a look at the version, and
-//! one that only reads: a write waits at a leader that was cut off, a read there must not be answered.
+//! Back ends that make conditional and unconditional writes, and one that only reads. Writers block at an isolated
+//! leader, so the reader checks that such a leader serves no reads.
 
 use std::time::Duration;
 

@@ -13,7 +13,7 @@ use crate::sim::history::{Call, Outcome, Value};
 /// Events that a session may send at most.
 const LONGEST_SESSION: u64 = 60;
 const DAY: Duration = Duration::from_secs(24 * 60 * 60);
-/// For how long a token is good, or has not been any more, in milliseconds.
+/// Bounds of the time until or since a token's expiry, in milliseconds.
 const SHORTEST_TOKEN: u64 = 4_000;
 const LONGEST_TOKEN: u64 = 24 * 60 * 60 * 1000;
 /// Unacknowledged events of a session.
@@ -103,7 +103,7 @@ pub(super) fn connect_request(
     }
 }
 
-/// An event that says a number. A large one takes more than a disk writes at once.
+/// Returns an event containing `number`. A large one exceeds the disk's atomic write size.
 fn event(number: u64, is_large: bool) -> Event {
     let mut event = Event {
         body: Bytes::from(number.to_string()),
@@ -134,7 +134,7 @@ async fn send(client: &mut Client, device: &Device, session: Session) {
             Ok(receipt) => {
                 under_way.spawn(async move {
                     let stored = receipt.await.map(|()| Value::Nothing);
-                    // A session that is over says nothing about what was under way.
+                    // A session that is over says nothing about what was in progress.
                     open.end(stored.map_or(Outcome::Unknown, Outcome::Done));
                 });
             }
@@ -146,7 +146,7 @@ async fn send(client: &mut Client, device: &Device, session: Session) {
         while under_way.len() >= WINDOW {
             under_way.join_next().await;
         }
-        // Events come in bursts: one entry of the log has several, and some are always under way.
+        // Events come in bursts: one entry of the log has several, and some are always in progress.
         if client.random.chance(20) {
             client.idle(300).await;
         }

@@ -70,7 +70,7 @@ impl World {
         }
     }
 
-    /// Has every process that stays let in who is to join, remove who is to leave, finish the upgrade, and move things.
+    /// Issues pending joins, removals, upgrade commands and moves at every node that is not leaving.
     pub(super) fn operate(&mut self) {
         let mut orders = std::mem::take(&mut self.orders);
         for node in self.nodes.values().filter(|node| self.stays(node.id())) {

@@ -3,14 +3,12 @@
 use anyhow::ensure;
 use bytes::{Buf as _, BufMut as _, Bytes, BytesMut};
 
-/// The types of frames.
 pub(super) const AMQP: u8 = 0;
 pub(super) const SASL: u8 = 1;
 
 /// Bytes of a frame's header, and of a protocol header.
 const HEADER: usize = 8;
 
-/// The body of a frame.
 #[derive(Debug)]
 pub(super) enum Frame {
     Amqp(Bytes),

@@ -26,7 +26,7 @@ const TWIN_REQUESTS: u32 = 2;
 
 /// The wait before a refused link or twin read is tried again.
 const RETRY_DELAY: Duration = Duration::from_secs(1);
-/// No message is added while so many bytes wait for the socket.
+/// No message is added while this many bytes wait for the socket.
 const MAX_OUTPUT: usize = 256 * 1024;
 /// Credit for the answers to twin reads.
 const TWIN_CREDIT: u32 = 1_000;

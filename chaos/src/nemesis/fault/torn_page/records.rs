@@ -7,7 +7,6 @@ const BLOCK: usize = 32 << 10;
 /// Checksum, length, kind.
 const HEADER: usize = 7;
 
-/// Kinds of records.
 const FULL: u8 = 1;
 const FIRST: u8 = 2;
 const MIDDLE: u8 = 3;
@@ -44,7 +43,7 @@ pub(super) fn writes(file: &[u8]) -> Vec<Range<usize>> {
     }
 }
 
-/// A write of `length` bytes as it stands behind `at` other bytes.
+/// Encodes a write of `length` bytes at file offset `at`.
 pub(super) fn write_at(at: usize, mut length: usize) -> Vec<u8> {
     let mut bytes = Vec::new();
     let mut is_first = true;

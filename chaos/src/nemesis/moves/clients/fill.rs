@@ -1,4 +1,4 @@
-//! Gives the hub its size.
+//! Fills the hub to its planned size.
 
 use std::fmt::Write as _;
 
@@ -28,7 +28,7 @@ pub(super) async fn register(site: &Site, count: usize) -> anyhow::Result<()> {
         .map(drop)
 }
 
-/// Stores events that cannot be compressed, and gives where each partition ends then.
+/// Stores events that cannot be compressed, and returns where each partition ends then.
 pub(super) async fn store_events(
     site: &Site,
     devices: &[DeviceCredential],

@@ -73,7 +73,7 @@ impl SdkDevice {
         .await
     }
 
-    /// Gives the numbers of its acknowledged messages.
+    /// Returns the numbers of its acknowledged messages.
     pub(super) async fn finish(mut self) -> anyhow::Result<Vec<u64>> {
         self.process.kill().await?;
         Ok(self.acked.lock().clone())
