@@ -22,8 +22,8 @@ fi
 "${build[@]}" --bin roost "$@"
 # A copy, because other checkouts write to the same path of the cache.
 if [ -L roost ] || ! cmp -s "$built" roost; then
-  rm -f roost
-  install "$built" roost
+  install "$built" roost.new
+  mv -f roost.new roost
 fi
 if [ "$SECONDS" -ge 60 ]; then
   printf 'built ./roost in %d min %02d s\n' $((SECONDS / 60)) $((SECONDS % 60))

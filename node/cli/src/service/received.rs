@@ -33,7 +33,12 @@ impl<'de, T: DeserializeOwned> Deserialize<'de> for Received<T> {
 impl<T> Received<T> {
     /// Returns the original JSON of the items in a page's `value` field.
     pub(crate) fn items(&self) -> &[Value] {
-        self.json["value"].as_array().map_or(&[], Vec::as_slice)
+        self.list("value")
+    }
+
+    /// Returns the array in a field as it was received, or nothing if the field is absent.
+    pub(crate) fn list(&self, field: &str) -> &[Value] {
+        self.json[field].as_array().map_or(&[], Vec::as_slice)
     }
 }
 

@@ -6,10 +6,10 @@ use std::time::Duration;
 use anyhow::bail;
 use clap::Args;
 use roost::output::{Paint, one_line, say};
-use roost_admin::{ClusterStatus, ReplicaChecksums, Verification};
+use roost_admin::{ClusterStatus, ReplicaChecksums};
 
 use super::hub_query;
-use crate::service::{ServiceClient, ServiceError, TargetArgs};
+use crate::service::{Received, ServiceClient, ServiceError, TargetArgs};
 
 /// How long the replicas of one partition may take to read all their rows.
 const SCAN_TIMEOUT: Duration = Duration::from_secs(30 * 60);
@@ -49,17 +49,20 @@ impl VerifyArgs {
                 client
                     .get_within(&path, &query, SCAN_TIMEOUT)
                     .await?
-                    .json::<Verification>()
+                    .json::<Received<ReplicaChecksums>>()
                     .await
             };
             let verdict = match compared.await {
-                Ok(compared) if compared.problems.is_empty() => verdict(&compared.checksums),
+                Ok(compared) if compared.list("problems").is_empty() => verdict(&compared),
                 Ok(compared) => {
-                    let (Ok(rows) | Err(rows)) = verdict(&compared.checksums);
-                    Err(format!(
-                        "{}; rows: {rows}",
-                        one_line(&compared.problems.join("; "))
-                    ))
+                    let (Ok(rows) | Err(rows)) = verdict(&compared);
+                    let problems = Vec::from_iter(
+                        compared
+                            .list("problems")
+                            .iter()
+                            .filter_map(|text| text.as_str()),
+                    );
+                    Err(format!("{}; rows: {rows}", one_line(&problems.join("; "))))
                 }
                 // A partition that cannot be compared must not hide a difference in the next one.
                 Err(error @ ServiceError::Refused(_)) if error.is_transient() => {
