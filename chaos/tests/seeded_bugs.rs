@@ -79,7 +79,7 @@ fn a_read_at_a_leader_that_no_longer_leads_is_found() {
 
 #[test]
 fn a_log_that_is_cut_off_too_early_is_found() {
-    assert_found(SeededBug::LostPurgeBound, 1, NOT_HEALED);
+    assert_found(SeededBug::LostPurgeBound, 2, NOT_HEALED);
 }
 
 #[test]

@@ -16,6 +16,8 @@ use crate::wire::files::MissingFiles;
 
 /// Lost files of one partition that are listed by name.
 const MAX_LOST_LISTED: usize = 1000;
+/// A health check looks for every file of a partition that has at most this many.
+const MAX_FILES_PER_CHECK: u64 = 1000;
 const CONCURRENT_FETCHES: usize = 4;
 const RETRY_INTERVAL: Duration = Duration::from_secs(2);
 /// Between retries, wait at least this multiple of the time that the last retry took.
@@ -67,6 +69,7 @@ impl Repair {
         if is_new_folder
             || requests.verifications.get(&partition) != self.served.verifications.get(&partition)
             || self.next_recheck.is_none_or(|due| due <= Instant::now())
+            || (requests.checks != self.served.checks && self.is_recheck_cheap(replica))
         {
             self.cursor = ETag(0);
             self.next_recheck = Some(Instant::now() + RECHECK_INTERVAL);
@@ -117,6 +120,12 @@ impl Repair {
             .partitions()
             .await?
             .contains(&replica.handle.id()))
+    }
+
+    /// Returns whether a health check can afford to look for all files again.
+    fn is_recheck_cheap(&self, replica: &Replica) -> bool {
+        let totals = replica.handle.reader().file_totals();
+        self.missing.is_empty() && totals.is_ok_and(|totals| totals.files <= MAX_FILES_PER_CHECK)
     }
 
     /// Fetches the files that a read has found damaged or absent, so that they count as missing at once if that fails.

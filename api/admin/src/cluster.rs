@@ -72,7 +72,7 @@ impl fmt::Debug for ClusterKey {
 }
 
 /// The result of verifying all replicas of a partition.
-#[derive(Debug, Clone, Serialize, Deserialize, ToSchema)]
+#[derive(Debug, Clone, Serialize, ToSchema)]
 #[non_exhaustive]
 pub struct Verification {
     #[serde(flatten)]

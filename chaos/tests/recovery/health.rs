@@ -82,6 +82,18 @@ async fn every_check_covers_missing_and_lost_files_and_full_and_hung_disks() -> 
     assert!(hub.upload(1, "large", LARGE_BYTES).await?.is_success());
     hub.until_whole(1..=3).await?;
 
+    println!("the status notices a block that was deleted by hand, which is then fetched again");
+    let deleted = blocks(&hub.fleet.data(2).join("files")).remove(0);
+    fs::remove_file(&deleted)?;
+    hub.fleet
+        .operator(1)
+        .run(&["cluster", "status", "--wait"])
+        .await?;
+    until("the deleted block", PATIENCE, async || {
+        deleted.exists().then_some(()).ok_or("it is missing")
+    })
+    .await?;
+
     println!("a block is rebuilt if each chunk is intact somewhere, and its file is named if not");
     damage(&hub, [1_000, 140_000, 280_000])?;
     let read = owner

@@ -2,8 +2,10 @@
 
 use std::fs;
 use std::path::PathBuf;
+use std::process::Command;
 
 use roost_chaos::harness::until;
+use rustix::process::Signal;
 
 use crate::files::{blocks, until_blocks};
 use crate::hub::{Hub, PATIENCE};
@@ -15,6 +17,17 @@ async fn files_survive_a_missing_data_mount_a_foreign_cluster_and_a_restore() ->
     let before = hub.contents(1).await?;
     let backup = hub.file("hub.backup");
     hub.fleet.operator(1).run(&["backup", &backup]).await?;
+    let snapshot = hub.file("snapshot");
+    hub.fleet.signal(1, Signal::STOP)?;
+    assert!(
+        Command::new("cp")
+            .arg("-r")
+            .arg(hub.fleet.data(1))
+            .arg(&snapshot)
+            .status()?
+            .success()
+    );
+    hub.fleet.signal(1, Signal::CONT)?;
     assert!(
         hub.upload(1, "newer-than-the-backup", 10)
             .await?
@@ -26,6 +39,22 @@ async fn files_survive_a_missing_data_mount_a_foreign_cluster_and_a_restore() ->
     let on_disk = format!("FILES__DIR={}", disk.display());
     fs::rename(data.join("files"), &disk)?;
     let stored = blocks(&disk);
+
+    println!("the data folder is rolled back to a snapshot of the running node");
+    hub.fleet.erase(1)?;
+    fs::rename(snapshot, &data)?;
+    hub.set(1, &[&on_disk])?;
+    hub.start(1..=1).await?;
+    let has_warned = async || {
+        hub.fleet
+            .log(1)
+            .contains("keeping uploads")
+            .then_some(())
+            .ok_or("not logged")
+    };
+    until("the warning about the newer file", PATIENCE, has_warned).await?;
+    assert_eq!(blocks(&disk), stored);
+    hub.fleet.kill(1)?;
 
     println!("the data folder is missing, or swapped with the folder of files");
     let unmounted = hub.file("unmounted");
@@ -69,14 +98,6 @@ async fn files_survive_a_missing_data_mount_a_foreign_cluster_and_a_restore() ->
         .await?;
     hub.start(1..=1).await?;
     hub.shows(1, &before).await?;
-    let has_warned = async || {
-        hub.fleet
-            .log(1)
-            .contains("keeping uploads")
-            .then_some(())
-            .ok_or("not logged")
-    };
-    until("the warning about the newer file", PATIENCE, has_warned).await?;
     assert_eq!(blocks(&disk), stored);
     let delete = hub
         .fleet

@@ -5,18 +5,22 @@ use std::io::{self, ErrorKind, Write as _};
 use std::path::{Path, PathBuf};
 use std::pin::pin;
 use std::sync::Arc;
-use std::time::Duration;
+use std::time::{Duration, SystemTime};
 
 use futures::future::BoxFuture;
 use tokio::time::{sleep, timeout};
 
 use crate::blocking;
+use crate::clock::{Clock as _, SystemClock};
+use crate::config::StorageConfig;
 use crate::replica::raft::log_store::LogStore;
 use crate::replica::storage::{LOG, STATE};
 use crate::shared::{Cluster, Shared};
 use crate::store::{MonitoredStore, Store};
 
 const PROBE_FILE: &str = "roost.probe";
+/// Precedes the machine's time in that file.
+const PROBE_VERSION: &str = "1 ";
 const MAX_PROBE_INTERVAL: Duration = Duration::from_secs(2);
 /// A stall is counted in steps, so that the time for which the process was paused does not count.
 const STALL_STEP: Duration = Duration::from_millis(250);
@@ -52,6 +56,15 @@ impl Cluster {
     /// Includes a store in this node's health. The store must not hold a strong reference to the cluster.
     pub fn monitor_store(&self, store: Box<dyn Store>) {
         monitor(self.shared(), store);
+    }
+}
+
+impl StorageConfig {
+    /// Returns when a node last ran on this data folder, by the machine's clock and at most a few seconds early.
+    pub fn last_used(&self) -> Option<SystemTime> {
+        let text = std::fs::read_to_string(self.dir.join(LOG).join(PROBE_FILE)).ok()?;
+        let millis = text.strip_prefix(PROBE_VERSION)?.trim().parse().ok()?;
+        SystemTime::UNIX_EPOCH.checked_add(Duration::from_millis(millis))
     }
 }
 
@@ -108,7 +121,7 @@ fn write_and_sync(path: &Path) -> io::Result<()> {
         .create(true)
         .truncate(false)
         .open(path)?;
-    file.write_all(b"\n")?;
+    file.write_all(format!("{PROBE_VERSION}{:020}\n", SystemClock.now().as_millis()).as_bytes())?;
     file.sync_data()
 }
 

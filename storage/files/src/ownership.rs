@@ -12,6 +12,7 @@ use std::collections::BTreeSet;
 use std::fs::{self, File};
 use std::io::{self, Write as _};
 use std::path::PathBuf;
+use std::time::SystemTime;
 
 use parking_lot::Mutex;
 use roost_model::file::UploadId;
@@ -146,6 +147,23 @@ impl HubFolder {
         Ok(!is_own)
     }
 
+    /// Makes the uploads inherited that were written at or after `time`.
+    ///
+    /// # Errors
+    /// The folder cannot be read or written.
+    pub fn inherit_since(&self, time: SystemTime) -> io::Result<()> {
+        for partition in self.disk().partitions()? {
+            let mut uploads = self.disk().uploads(partition)?;
+            uploads.retain(|(_, written)| *written >= time);
+            if !uploads.is_empty() {
+                let mut inherited = self.inherited(partition, &[])?;
+                inherited.extend(uploads.into_iter().map(|(upload, _)| upload));
+                self.set_inherited(partition, &inherited)?;
+            }
+        }
+        Ok(())
+    }
+
     /// Removes the record of the owner, so that the next node adopts the folder.
     ///
     /// # Errors
@@ -187,7 +205,7 @@ impl HubFolder {
         self.path.join(list_name(partition))
     }
 
-    /// Deletes everything but inherited uploads. Returns whether the folder is gone.
+    /// Deletes all uploads that are not inherited, and nothing that Roost has not written. Returns whether the folder is gone.
     ///
     /// # Errors
     /// The folder cannot be read or written.
@@ -201,11 +219,16 @@ impl HubFolder {
                 disk.remove_upload(UploadKey::new(partition, *upload))?;
             }
         }
-        let is_empty = self.is_empty()?;
-        if is_empty {
-            disk.remove_all()?;
+        if self.is_empty()? {
+            for partition in disk.partitions()? {
+                disk.remove_partition(partition)?;
+                self.set_inherited(partition, &BTreeSet::new())?;
+            }
+            disk.remove_temporary_files()?;
+            self.release()?;
+            folders::remove_if_empty(&self.path)?;
         }
-        Ok(is_empty)
+        Ok(!self.path.try_exists()?)
     }
 
     /// Returns the recorded owner.

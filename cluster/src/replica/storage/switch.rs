@@ -105,7 +105,9 @@ mod tests {
             fs::create_dir(dir.join(BEFORE)).unwrap();
             for name in [LOG, STATE] {
                 fs::create_dir_all(dir.join(name).join("old")).unwrap();
+                fs::write(dir.join(name).join("CURRENT"), "").unwrap();
                 fs::create_dir_all(dir.join(UNFINISHED).join(name).join("new")).unwrap();
+                fs::write(dir.join(UNFINISHED).join(name).join("CURRENT"), "").unwrap();
             }
             for (from, to) in &steps[..done] {
                 fs::rename(dir.join(from), dir.join(to)).unwrap();

@@ -33,7 +33,7 @@ pub enum InstanceError {
         directory.display()
     )]
     OtherUser { directory: PathBuf, owner: u32 },
-    #[error("cannot use the data folder {}: {source}", directory.display())]
+    #[error("cannot use the folder {}: {source}", directory.display())]
     Unusable {
         directory: PathBuf,
         source: io::Error,

@@ -11,11 +11,11 @@ mod admin;
 mod certificates;
 mod deleted_hubs;
 mod files;
+mod folders;
 mod full_disk;
 mod hub;
 mod listeners;
 mod metrics;
-mod missing_data;
 mod probes;
 mod restore;
 
@@ -55,7 +55,7 @@ async fn run_until_stopped(config: NodeConfig) -> anyhow::Result<()> {
         .without_hang_up();
     // All keys will be in the node's files, and the folder may have been made by somebody else.
     rustix::process::umask(Mode::RWXG | Mode::RWXO);
-    missing_data::check(&config)?;
+    folders::check(&config)?;
     // The locks last until the process exits: it holds its ports and databases for a moment after this has returned.
     let instance = ManuallyDrop::new(Instance::claim(&config.storage.dir).await?);
     let _files_instance = ManuallyDrop::new(claim_files(&config).await?);
@@ -70,20 +70,23 @@ async fn run_until_stopped(config: NodeConfig) -> anyhow::Result<()> {
     let state = State::new(recorder);
     probes::serve(&config.https, &state, files.probes(), &shutdown)?;
 
+    let last_used = config.storage.last_used();
     let cluster = start_cluster(&config).await?;
     state.started(cluster.clone());
     hub::warn_of_ignored_settings(&cluster, config.hub_configuration());
     let mut failed = cluster.failed();
-    let listeners = match Listeners::start(&config, &cluster, files, &shutdown) {
-        Ok(listeners) => listeners,
-        Err(error) => {
-            cluster.shutdown().await;
-            if !cluster.has_taken_part() {
-                instance.leave_no_trace();
+    let checked = folders::protect_files(&config, &cluster, last_used);
+    let listeners =
+        match checked.and_then(|()| Listeners::start(&config, &cluster, files, &shutdown)) {
+            Ok(listeners) => listeners,
+            Err(error) => {
+                cluster.shutdown().await;
+                if !cluster.has_taken_part() {
+                    instance.leave_no_trace();
+                }
+                return Err(error);
             }
-            return Err(error);
-        }
-    };
+        };
     let mut ended = tokio::spawn(listeners.ended());
 
     let outcome = tokio::select! {

@@ -62,3 +62,11 @@ pub(super) fn total_length(folder: &Path) -> io::Result<u64> {
     }
     Ok(total)
 }
+
+/// Removes a folder, unless it has content.
+pub(crate) fn remove_if_empty(folder: &Path) -> io::Result<()> {
+    match fs::remove_dir(folder) {
+        Err(error) if error.kind() == io::ErrorKind::DirectoryNotEmpty => Ok(()),
+        removed => optional(removed).map(drop),
+    }
+}

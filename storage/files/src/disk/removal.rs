@@ -78,12 +78,15 @@ impl Disk {
             let shard = self.shard(key);
             let mut shard = shard.lock();
             *shard = Shard::default();
-            folders::remove(&self.shard_folder(key))?;
+            let folder = self.shard_folder(key);
+            for name in folders::names(&folder)? {
+                if name.parse::<UploadId>().is_ok() {
+                    folders::remove(&folder.join(name))?;
+                }
+            }
+            folders::remove_if_empty(&folder)?;
         }
-        match fs::remove_dir(self.partition_folder(partition)) {
-            Err(error) if error.kind() == io::ErrorKind::DirectoryNotEmpty => Ok(()),
-            removed => folders::optional(removed).map(drop),
-        }
+        folders::remove_if_empty(&self.partition_folder(partition))
     }
 
     pub(crate) fn remove_all(&self) -> io::Result<()> {
@@ -94,7 +97,17 @@ impl Disk {
     }
 
     pub(crate) fn remove_temporary_files(&self) -> io::Result<()> {
-        folders::remove(&self.temporary_folder())
+        let folder = self.temporary_folder();
+        let is_number = |text: &str| text.parse::<u64>().is_ok();
+        for name in folders::names(&folder)? {
+            if name
+                .split_once('-')
+                .is_some_and(|(process, count)| is_number(process) && is_number(count))
+            {
+                folders::optional(fs::remove_file(folder.join(name)))?;
+            }
+        }
+        folders::remove_if_empty(&folder)
     }
 
     fn remove_except(&self, key: UploadKey, kept: &BTreeSet<String>) -> io::Result<()> {

@@ -54,4 +54,13 @@ async fn an_owner_deletes_only_what_it_has_written_or_its_rows_have_named() {
     assert!(folder().erase().is_err(), "a damaged list frees nothing");
     std::fs::remove_file(folder().inherited_list(PARTITION)).unwrap();
     assert!(folder().erase().unwrap());
+
+    put(5).await;
+    let foreign =
+        ["photo.jpg", "tmp/photo.jpg", "3/05/photo.jpg"].map(|name| network.folder(1).join(name));
+    foreign
+        .iter()
+        .for_each(|path| std::fs::write(path, "").unwrap());
+    assert!(!folder().erase().unwrap());
+    assert!(network.files(1, ".block").is_empty() && foreign.iter().all(|path| path.exists()));
 }

@@ -32,5 +32,5 @@ async fn a_new_cluster_has_no_upgrade_to_finish() {
     assert!(told.starts_with("the upgrade is finished: "), "{told}");
     let help = command(&["cluster", "upgrade", "--help"]).output().await;
     let help = String::from_utf8(help.unwrap().stdout).unwrap();
-    assert!(help.contains("go back"), "{help}");
+    assert!(help.contains("roll back"), "{help}");
 }

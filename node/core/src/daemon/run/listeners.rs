@@ -33,7 +33,6 @@ impl Listeners {
         files: FileLimit,
         shutdown: &CancellationToken,
     ) -> anyhow::Result<Self> {
-        config.file_storage().check_owners(cluster)?;
         let tls = config.tls.load()?;
         let certificates = Certificates::new(cluster.clone(), tls.clone());
         tokio::spawn(certificates.clone().follow(shutdown.child_token()));
