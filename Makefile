@@ -18,7 +18,7 @@ CARGO := scripts/dev-cargo.sh
 SETUP := scripts/setup.sh
 PREFLIGHT := scripts/preflight.py
 TEST := python3 -B scripts/test_runner
-CLUSTER = $(if $(NODES),--nodes $(NODES)) $(if $(ADDRESS),--first-address $(ADDRESS)) --data $(DATA)
+CLUSTER = $(if $(NODES),--nodes $(NODES)) $(if $(ADDRESS),--first-address $(ADDRESS)) --data "$(patsubst ~/%,$(HOME)/%,$(DATA))"
 
 .DEFAULT_GOAL := help
 .PHONY: help setup build dev check unit it test test-unprivileged test-clients test-endpoints chaos package test-install fuzz bench fmt lint clean-data
@@ -47,10 +47,12 @@ check: ## format, house rules, clippy and unit tests
 
 unit: ## unit tests whose names contain T=FILTER
 	@$(SETUP) build
+	@$(PREFLIGHT) test
 	@$(CARGO) test --lib --bins --no-fail-fast -- $(T)
 
 it: ## integration tests whose names contain T=FILTER (SUITE=it)
 	@$(SETUP) build nodes tests servers
+	@$(PREFLIGHT) test
 	@scripts/it.sh $(SUITE) $(T)
 
 test: setup ## everything: format, lints, unit and integration tests with real processes and SDKs (SKIP="NAME…")

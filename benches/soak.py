@@ -136,7 +136,7 @@ def report(hub: DevHub, minute: int, errors: int) -> None:
     print_row(str(minute), *(f"{size / 2**20:.1f}" for size in sizes), *map(str, counts))
 
 
-def soak(hub: DevHub, minutes: int) -> None:
+def soak(hub: DevHub, minutes: int, interval: float) -> None:
     hub.roost("hub", "set", "retention.age=1m")
     devices = [f"soak-{number}" for number in range(DEVICES)]
     for device in devices:
@@ -156,7 +156,7 @@ def soak(hub: DevHub, minutes: int) -> None:
                 for _ in range(ROUNDS_PER_CONNECTION):
                     rounds += 1
                     session.run_round(rounds)
-                    time.sleep(1 - time.monotonic() % 1)
+                    time.sleep(interval - time.monotonic() % interval)
         except FAILURES as error:
             errors += 1
             print(f"round {rounds}: {error}", file=sys.stderr, flush=True)
@@ -167,6 +167,7 @@ def main() -> None:
     parser = argparse.ArgumentParser(description=__doc__)
     parser.add_argument("binaries", type=Path, help="folder with roost")
     parser.add_argument("--minutes", type=int, default=120, help="the duration; tokens last for a day")
+    parser.add_argument("--speed", type=float, default=1, help="multiplies the load, to fill the buffers sooner")
     parser.add_argument("--address", default=Roost.first_address, help="the node's loopback address")
     arguments = parser.parse_args()
     DATA.mkdir(parents=True, exist_ok=True)
@@ -174,7 +175,7 @@ def main() -> None:
         node = SingleNode(arguments.binaries / "roost", arguments.address, Path(folder))
         try:
             node.start()
-            soak(DevHub(arguments.binaries, node), arguments.minutes)
+            soak(DevHub(arguments.binaries, node), arguments.minutes, 1 / arguments.speed)
         finally:
             node.stop()
 

@@ -13,7 +13,7 @@ set -euo pipefail
 cd "$(dirname "$0")/.."
 
 cache=${ROOST_CACHE:-$HOME/.cache/roost}
-manifest=$(cargo metadata --format-version 1 --locked --ignore-rust-version 2>/dev/null || cargo metadata --format-version 1)
+manifest=$(cargo metadata --format-version 1 ${CI:+--locked})
 crate_dir() {
   python3 -c '
 import json, os, sys

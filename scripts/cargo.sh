@@ -6,7 +6,7 @@ cd "$(dirname "$0")/.."
 
 export ROOST_CACHE=${ROOST_CACHE:-$HOME/.cache/roost}
 export CARGO_TARGET_DIR=${CARGO_TARGET_DIR:-$ROOST_CACHE/target}
-ROCKSDB_LIB_DIR=$(scripts/build-rocksdb.sh)
+[ -n "${ROOST_WITHOUT_ROCKSDB:-}" ] || ROCKSDB_LIB_DIR=$(scripts/build-rocksdb.sh)
 export ROCKSDB_LIB_DIR
 export ROCKSDB_STATIC=1
 export RUSTC_WORKSPACE_WRAPPER=${RUSTC_WORKSPACE_WRAPPER:-$PWD/scripts/rustc.sh}

@@ -5,16 +5,11 @@ set -euo pipefail
 PATH=$PATH:/usr/sbin:/sbin
 
 policy=/usr/sbin/policy-rc.d
-# Outlives a killed run, so that the next one can finish its cleanup.
-before=/var/lib/misc/roost-packages-before
-
-installed() {
-  dpkg-query --show --showformat '${db:Status-Status} ${binary:Package}\n' |
-    awk '$1 != "not-installed" && $1 != "config-files" { print $2 }' | sort
-}
+# The packages being installed. The file outlives a killed run, so that the next one can finish its cleanup.
+added=/var/lib/misc/roost-added-packages
 
 clean_up() {
-  installed | comm -13 "$before" - | xargs -r dpkg-query --listfiles | while read -r file; do
+  { xargs -r dpkg-query --listfiles <"$added" 2>/dev/null || true; } | while read -r file; do
     case $file in
       # Shared by the whole system, and started on demand.
       */dbus*) ;;
@@ -27,17 +22,24 @@ clean_up() {
     esac
   done
   [ ! -d /run/systemd/system ] || systemctl daemon-reload
-  rm -f "$policy" "$before"
+  rm -f "$policy" "$added"
   [ ! -e "$policy.before-roost" ] || mv "$policy.before-roost" "$policy"
 }
 
-if [ ! -f "$before" ]; then
-  [ ! -e "$policy" ] || mv "$policy" "$policy.before-roost"
-  installed >"$before"
-fi
+[ ! -f "$added" ] || clean_up
+[ $# -gt 0 ] || exit 0
+install=(apt-get install -y -q --no-install-recommends --no-upgrade "$@")
+apt-get update -q
+# In the simulation, an upgraded package has its old version in brackets after its name.
+packages=$("${install[@]}" --simulate | awk '$1 == "Inst" && $3 !~ /^\[/ { print $2 }')
+
+# apt inherits the ignored signals, so that dpkg cannot enable a service after the cleanup.
+trap '' HUP TERM
+trap 'exit 130' INT
+[ ! -e "$policy" ] || mv "$policy" "$policy.before-roost"
+echo "$packages" >"$added"
 trap clean_up EXIT
 # Status 101 forbids a package's scripts to start a service.
 printf '#!/bin/sh\nexit 101\n' >"$policy"
 chmod 755 "$policy"
-apt-get update -q
-DEBIAN_FRONTEND=noninteractive apt-get install -y -q --no-install-recommends --no-upgrade "$@"
+DEBIAN_FRONTEND=noninteractive "${install[@]}"

@@ -3,18 +3,22 @@
 
 import argparse
 import errno
+import importlib.util
 import ipaddress
 import os
+import re
 import shutil
 import socket
 import subprocess
 import sys
+import tempfile
 from collections.abc import Iterator
 from pathlib import Path
 
 # For each kind of build: its folder in the target directory, and the GiB that it needs there.
 SPACE = {"dev": ("debug", 7), "test": ("debug", 20), "release": ("release", 5)}
 MIN_FREE_GIB = 1
+MAX_NODES = 64
 # MQTT, AMQP, HTTPS, the cluster and metrics.
 NODE_PORTS = (8883, 5671, 443, 7600, 9600)
 
@@ -26,13 +30,22 @@ def compiler_problems() -> Iterator[str]:
         yield f"c++ cannot compile C++20, which RocksDB needs; install g++ 11 or newer\n{result.stderr}".strip()
 
 
+def test_tool_problems() -> Iterator[str]:
+    if importlib.util.find_spec("tomllib") is None:
+        yield f"the tests need Python 3.11 or newer, and this is {sys.version.split()[0]}"
+    for command in ("fmt", "clippy"):
+        if subprocess.run(["cargo", command, "--version"], capture_output=True).returncode != 0:
+            yield f"`cargo {command}` is missing; run `rustup component add rustfmt clippy`"
+
+
 def disk_problems(build: str) -> Iterator[str]:
     profile, needed = SPACE[build]
     folder = Path(os.environ["CARGO_TARGET_DIR"], profile)
     try:
         folder.mkdir(parents=True, exist_ok=True)
+        tempfile.TemporaryFile(dir=folder).close()
     except OSError as error:
-        yield f"cannot create {folder}: {error.strerror}; set ROOST_CACHE to a writable folder"
+        yield f"cannot write to {folder}: {error.strerror}; set ROOST_CACHE to a writable folder"
         return
     free = shutil.disk_usage(folder).free / 2**30
     if free < needed:
@@ -63,17 +76,36 @@ def port_problems(first: ipaddress.IPv4Address, nodes: int) -> Iterator[str]:
         )
 
 
+def cluster_problems(data: Path, nodes: str, address: str) -> Iterator[str]:
+    if data.exists() and not data.is_dir():
+        yield f"DATA is {data}, which is not a folder"
+        return
+    # An existing cluster remembers its nodes and addresses.
+    file = data / "dev.toml"
+    saved = dict(re.findall(r'^(\w+) = "?([\d.]+)', file.read_text(), re.MULTILINE)) if file.is_file() else {}
+    nodes = nodes or saved.get("nodes", "3")
+    address = address or saved.get("first_address", "127.0.0.1")
+    if not nodes.isdecimal() or not 1 <= int(nodes) <= MAX_NODES:
+        yield f"NODES is {nodes}, and must be a number from 1 to {MAX_NODES}"
+        return
+    try:
+        yield from port_problems(ipaddress.IPv4Address(address), int(nodes))
+    except ValueError:
+        yield f"ADDRESS is {address}, and must be an IPv4 address such as 127.0.1.1"
+
+
 def main() -> None:
     parser = argparse.ArgumentParser(description=__doc__)
     parser.add_argument("build", choices=SPACE)
     parser.add_argument("--data", type=Path, help="the folder of the development cluster that will be started")
-    parser.add_argument("--nodes", type=int, default=3)
-    parser.add_argument("--first-address", type=ipaddress.IPv4Address, default="127.0.0.1")
+    parser.add_argument("--nodes", default="")
+    parser.add_argument("--first-address", default="")
     arguments = parser.parse_args()
     problems = [*compiler_problems(), *disk_problems(arguments.build)]
-    # An existing cluster remembers its addresses, and `roost dev` checks those.
-    if arguments.data and not (arguments.data / "dev.toml").exists():
-        problems += port_problems(arguments.first_address, arguments.nodes)
+    if arguments.build == "test":
+        problems += test_tool_problems()
+    if arguments.data:
+        problems += cluster_problems(arguments.data, arguments.nodes, arguments.first_address)
     if problems:
         sys.exit("\n".join(f"error: {problem}" for problem in problems))
 

@@ -122,10 +122,15 @@ for argument; do
   esac
   [ $((${#missing[@]} + ${#commands[@]})) -eq "$count" ] || unprepared+=("$argument")
 done
-[ "${#unprepared[@]}" -gt 0 ] || exit 0
+interrupted=/var/lib/misc/roost-added-packages
+[ "${#unprepared[@]}" -gt 0 ] || [ -f "$interrupted" ] || exit 0
 
 echo "This machine needs changes that require root:"
 [ "${#commands[@]}" -eq 0 ] || echo "  allow all users to bind ports from 443 upward, until the next boot"
+if [ -f "$interrupted" ]; then
+  echo "  disable the services of an interrupted installation"
+  commands+=(scripts/install-packages.sh)
+fi
 if [ "${#missing[@]}" -gt 0 ]; then
   echo "  install these packages, without starting or enabling their services: ${missing[*]}"
   commands+=("scripts/install-packages.sh ${missing[*]}")

@@ -1,6 +1,7 @@
 """Runs all checks and tests, cheapest first. A failure is printed at once and does not stop the other steps."""
 
 import argparse
+import fcntl
 import os
 import shutil
 import signal
@@ -8,7 +9,7 @@ import sys
 import time
 
 import programs
-from job import LOGS, ROOT, Job, run_all
+from job import LOCK, LOGS, ROOT, Job, run_all
 from report import summarize
 
 CARGO = "scripts/dev-cargo.sh"
@@ -28,7 +29,9 @@ class Run:
 
     def check_sources(self) -> None:
         formatting = Job("format", ["cargo", "fmt", "--all", "--", "--check"])
-        self.phase("format and house rules", [formatting, Job("house", [CARGO, "test", "--test", "house"])], 2)
+        # The house rules do not link RocksDB, so they need not wait for its build.
+        house = Job("house", [CARGO, "test", "--test", "house"], environment={"ROOST_WITHOUT_ROCKSDB": "1"})
+        self.phase("format and house rules", [formatting, house], 2)
 
     def check_scripts(self) -> None:
         sdks = {
@@ -44,11 +47,13 @@ class Run:
         clippy = Job("clippy", ["scripts/clippy.sh"])
         options = ["--dev", "--tests", "--keep-going", "--message-format=json-render-diagnostics"]
         build = Job("build", ["scripts/build.sh", *options])
-        self.phase("clippy and build", [clippy, build], 1)
+        self.phase("clippy and build", [Job("RocksDB", ["scripts/build-rocksdb.sh"]), clippy, build], 1)
 
         if self.scope == "all":
             self.excluded |= programs.unavailable()
         jobs = [job for job in programs.from_build(build, self.environment, [*self.excluded]) if job.name != "house"]
+        if build.passed and not jobs:
+            sys.exit(f"error: {build.log} names no test programs")
         if self.scope == "quick":
             jobs = [job for job in jobs if job.name.startswith("unit ")]
         else:
@@ -65,6 +70,13 @@ def main() -> None:
     parser.add_argument("--skip", nargs="*", default=[], metavar="NAME", help="a step, or a part of test names")
     arguments = parser.parse_args()
     signal.signal(signal.SIGTERM, signal.default_int_handler)
+    LOCK.parent.mkdir(parents=True, exist_ok=True)
+    lock = os.open(LOCK, os.O_CREAT | os.O_WRONLY, 0o666)
+    try:
+        fcntl.flock(lock, fcntl.LOCK_EX | fcntl.LOCK_NB)
+    except BlockingIOError:
+        print("waiting for another test run that uses this cache", flush=True)
+        fcntl.flock(lock, fcntl.LOCK_EX)
     shutil.rmtree(LOGS, ignore_errors=True)
     LOGS.mkdir(parents=True)
     print(f"each step writes its output to {LOGS}")

@@ -14,6 +14,8 @@ from pathlib import Path
 ROOT = Path(__file__).resolve().parents[2]
 CACHE = Path(os.environ.get("ROOST_CACHE", Path.home() / ".cache/roost"))
 LOGS = CACHE / "test-logs"
+# Tests use fixed folders and addresses, so only one run at a time may use a cache.
+LOCK = CACHE / "test.lock"
 
 
 @dataclass
@@ -34,7 +36,7 @@ class Job:
 
     @property
     def output(self) -> str:
-        return self.log.read_text(errors="replace")
+        return self.log.read_text(errors="replace") if self.process else ""
 
     @property
     def passed(self) -> bool:

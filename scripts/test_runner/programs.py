@@ -15,6 +15,8 @@ START_ORDER = ["it", "recovery", "seeded_bugs", "mixed", "nemesis", "moves", "up
 SELF_CONTAINED = ["sim", "seeded_bugs", "surface"]
 # These create network namespaces or mount file systems.
 NEED_ROOT = ["moves", "nemesis"]
+# The names that `--skip` takes for steps, and therefore not for parts of test names.
+STEPS = ["format", "scripts", "dashboard", "clippy", "build", "doc", "fuzz"]
 RELEASED = Path(os.environ.get("ROOST_RELEASED", ROOT / "../shared/released")).resolve()
 
 
@@ -49,7 +51,7 @@ def from_build(build: Job, environment: dict[str, str], skipped: list[str]) -> l
         if name == "upgrade":
             command += ["--include-ignored", "--skip=older_release"]
         jobs.append(Job(name, command, folder, environment, PROGRAM_TIMEOUT))
-    filters = set(skipped) - {job.name for job in jobs}
+    filters = set(skipped) - {job.name for job in jobs} - set(STEPS)
     for job in jobs:
         job.command += [f"--skip={name}" for name in filters]
     rank = {name: index for index, name in enumerate(START_ORDER)}
