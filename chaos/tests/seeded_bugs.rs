@@ -57,7 +57,7 @@ fn assert_found(bug: SeededBug, first_seed: u64, promise: &str) {
 #[test]
 fn an_acknowledgement_before_the_fsync_is_found() {
     let promise = "replicas do not come to the same position";
-    assert_found(SeededBug::AckBeforeFsync, 1, promise);
+    assert_found(SeededBug::AckBeforeFsync, 16, promise);
 }
 
 #[test]

@@ -13,8 +13,8 @@ from job import LOCK, LOGS, ROOT, Job, run_all
 from report import summarize
 
 CARGO = "scripts/dev-cargo.sh"
-# Test programs wait for timers and disks much of the time, so more of them run than there are cores.
-PROGRAMS_AT_ONCE = min(len(os.sched_getaffinity(0)) + 1, 6)
+# More programs than cores save no time: the scenarios' load runs for as long as they do.
+PROGRAMS_AT_ONCE = min(len(os.sched_getaffinity(0)), 6)
 
 
 class Run:

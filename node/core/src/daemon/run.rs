@@ -74,28 +74,24 @@ async fn run_until_stopped(config: NodeConfig) -> anyhow::Result<()> {
     let cluster = start_cluster(&config).await?;
     state.started(cluster.clone());
     hub::warn_of_ignored_settings(&cluster, config.hub_configuration());
-    let mut failed = cluster.failed();
-    let checked = folders::protect_files(&config, &cluster, last_used);
-    let listeners =
-        match checked.and_then(|()| Listeners::start(&config, &cluster, files, &shutdown)) {
-            Ok(listeners) => listeners,
-            Err(error) => {
-                cluster.shutdown().await;
-                if !cluster.has_taken_part() {
-                    instance.leave_no_trace();
-                }
-                return Err(error);
+    let started = folders::protect_files(&config, &cluster, last_used)
+        .and_then(|()| Listeners::start(&config, &cluster, files, &shutdown));
+    let listeners = match started {
+        Ok(listeners) => listeners,
+        Err(error) => {
+            cluster.shutdown().await;
+            if !cluster.has_taken_part() {
+                instance.leave_no_trace();
             }
-        };
+            return Err(error);
+        }
+    };
     let mut ended = tokio::spawn(listeners.ended());
 
     let outcome = tokio::select! {
         () = signals.stop() => Ok(()),
         () = state.log_readiness() => Ok(()),
-        reason = failed.wait_for(Option::is_some) => {
-            let reason = reason.ok().and_then(|reason| reason.clone());
-            Err(anyhow::anyhow!(reason.unwrap_or_else(|| "the cluster layer has stopped".to_owned())))
-        }
+        error = failure(&cluster) => Err(error),
         ended = &mut ended => match ended {
             Ok(Ok(())) => Err(anyhow::anyhow!("the listeners have stopped")),
             Ok(Err(error)) => Err(error),
@@ -129,6 +125,17 @@ async fn run_until_stopped(config: NodeConfig) -> anyhow::Result<()> {
     }
     tracing::info!("stopped");
     outcome
+}
+
+/// Waits until the cluster layer fails, and returns the reason.
+async fn failure(cluster: &Cluster) -> anyhow::Error {
+    let mut failed = cluster.failed();
+    let reason = failed
+        .wait_for(Option::is_some)
+        .await
+        .ok()
+        .and_then(|reason| reason.clone());
+    anyhow::anyhow!(reason.unwrap_or_else(|| "the cluster layer has stopped".to_owned()))
 }
 
 /// Locks a separate files folder. Two nodes sharing one would count as two replicas and delete each other's data.

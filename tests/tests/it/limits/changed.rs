@@ -6,7 +6,7 @@ use roost_model::{ErrorCode, Limits};
 use serde_json::{Value, json};
 
 use super::taken;
-use crate::fixture::{ACCEPTED, OwnHub, Publish, SOON, TestDevice, owner, refused};
+use crate::fixture::{ACCEPTED, OwnHub, Publish, SOON, TestDevice, refused};
 
 const HUB: &str = "/admin/hub";
 
@@ -154,7 +154,10 @@ async fn a_hub_answers_to_its_new_name_and_to_the_old_one_while_that_is_an_alias
 
 #[tokio::test]
 async fn invalid_settings_are_refused_at_every_node_and_change_nothing() {
-    let read = async |node: usize| {
+    // Other tests change the shared hub's policies and consumer groups, and with them its ETag.
+    let hub = OwnHub::start("invalid-settings", 3, &[]).await;
+    let owner = |index: u64| hub.owner_at(index + 1);
+    let read = async |node: u64| {
         let answer = owner(node)
             .authorized(Method::GET, HUB)
             .send()
