@@ -13,9 +13,10 @@ const MIN_ACKED: u64 = 10_000;
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn nodes_come_and_go_while_devices_keep_sending() {
     let plan = Plan {
-        devices: 18,
+        // Enough for every partition to have one, so that all logs grow and are purged.
+        devices: 36,
         window: 16,
-        rate: 25,
+        rate: 15,
         partitions: 4,
         folder: Path::new(env!("CARGO_TARGET_TMPDIR")).join("membership"),
         first_address: Ipv4Addr::new(127, 0, 21, 1),

@@ -10,7 +10,7 @@ from job import ROOT, Job
 
 PROGRAM_TIMEOUT = 45 * 60
 # Longest first, so that no long program is left running alone at the end. All others follow.
-START_ORDER = ["it", "mixed", "seeded_bugs", "nemesis", "recovery", "upgrade", "membership", "sim", "moves"]
+START_ORDER = ["it", "nemesis", "mixed", "neighbours", "unit chaos lib", "recovery", "upgrade", "seeded_bugs"]
 # Integration tests that bind no port and need no server.
 SELF_CONTAINED = ["sim", "seeded_bugs", "surface"]
 # These create network namespaces or mount file systems.

@@ -62,12 +62,15 @@ impl Release {
         })
     }
 
-    /// Whether it is release 0.1, which has one hub and no routes.
-    pub(crate) async fn is_first(&self) -> anyhow::Result<bool> {
+    /// Returns whether it is this minor release, such as `0.1`.
+    pub(crate) async fn is(&self, release: &str) -> anyhow::Result<bool> {
         let version = tokio::process::Command::new(&self.binary)
             .arg("--version")
             .output();
-        Ok(version.await?.stdout.starts_with(b"roost 0.1."))
+        Ok(version
+            .await?
+            .stdout
+            .starts_with(format!("roost {release}.").as_bytes()))
     }
 
     /// The one that `ROOST_OLD_BINARY` names; none when it is not set.

@@ -78,13 +78,18 @@ impl Story {
             logs: Logs::Short,
         };
         let mut fleet = tokio::task::spawn_blocking(move || Fleet::prepare(fleet)).await??;
-        let has_routes = !plan.earlier.is_first().await?;
+        let has_routes = !plan.earlier.is("0.1").await?;
+        let mut launcher = vec!["env".to_owned(), "ROOST_ROUTING__FOLDER=routed".to_owned()];
+        // The second hub's NATS server is on loopback. Only endpoints that 0.2 has stored may reach that by default.
+        if !plan.earlier.is("0.2").await? {
+            launcher.push("ROOST_ROUTING__DENIED_NETWORKS=[\"169.254.0.0/16\"]".to_owned());
+        }
         for node in 1..=NODES {
             if has_routes {
                 let place = Place {
                     address: Ipv4Addr::from(u32::from(plan.first_address) + node as u32 - 1),
                     data: fleet.data(node),
-                    launcher: vec!["env".into(), "ROOST_ROUTING__FOLDER=routed".into()],
+                    launcher: launcher.clone(),
                 };
                 fleet.place(node, place);
             }

@@ -154,7 +154,7 @@ async fn a_hub_answers_to_its_new_name_and_to_the_old_one_while_that_is_an_alias
 
 #[tokio::test]
 async fn invalid_settings_are_refused_at_every_node_and_change_nothing() {
-    // Other tests change the shared hub's policies and consumer groups, and with them its ETag.
+    // The shared hub does not have the default limits.
     let hub = OwnHub::start("invalid-settings", 3, &[]).await;
     let owner = |index: u64| hub.owner_at(index + 1);
     let read = async |node: u64| {
