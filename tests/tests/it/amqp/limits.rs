@@ -165,7 +165,7 @@ async fn a_client_that_reads_no_responses_gets_back_pressure() {
     let witness = Witness::at(1, "deaf").await;
     let mut peer = RawAmqp::open(node(1));
     peer.attach_cbs().unwrap();
-    ask_without_listening(&mut peer);
+    ask_without_listening(&mut peer).unwrap();
     witness.ends_unharmed().await;
 }
 

@@ -60,17 +60,20 @@ async fn the_hub_is_unavailable_until_a_majority_returns() {
     attached.await.unwrap();
 }
 
-/// A device whose partition is led by node 1.
-async fn device_at_home(hub: &OwnHub, attempt: u32) -> TestDevice {
-    let status = hub.owner().cluster().await.unwrap();
-    for number in 0..64 {
-        let device = hub.device(&format!("busy-{attempt}-{number}")).await;
+/// Waits until the device's partition has a leader, and returns it.
+async fn leader_of(hub: &OwnHub, device: &TestDevice) -> u64 {
+    let leader = until("a leader", RECOVERY, async || {
+        let status = hub
+            .owner()
+            .cluster()
+            .await
+            .map_err(|error| error.to_string())?;
         let partition = status.partitions.iter().find(|p| p.id == device.partition);
-        if partition.is_some_and(|partition| partition.leader == Some(1)) {
-            return device;
-        }
-    }
-    panic!("node 1 leads nothing: {status:?}");
+        partition
+            .and_then(|partition| partition.leader)
+            .ok_or_else(|| format!("{status:?}"))
+    });
+    leader.await.unwrap()
 }
 
 /// Sends messages to a device concurrently until one is refused with 503005, and returns that response.
@@ -99,19 +102,19 @@ async fn too_many_in_flight_messages_for_a_device_are_refused_as_busy() {
         ("CLUSTER__RAFT__ELECTION_MAX", "8s"),
     ];
     let hub = OwnHub::start("busy", 3, &settings).await;
-    let owner = hub.owner();
+    let device = hub.device("busy").await;
     for attempt in 1.. {
-        let device = device_at_home(&hub, attempt).await;
+        let leader = leader_of(&hub, &device).await;
+        let followers = || (1..=3).filter(|node| *node != leader);
+        let owner = hub.owner_at(leader);
         // Open the connections for the burst in advance.
         let path = format!("/devices/{}", device.id);
         let looks = (0..BURST).map(|_| owner.authorized(Method::GET, &path).send());
         join_all(looks).await;
         // Without a majority, entries cannot commit and the messages stay in flight.
-        hub.pause(2);
-        hub.pause(3);
+        followers().for_each(|node| hub.pause(node));
         let busy = burst(&owner, &device).await;
-        hub.resume(2);
-        hub.resume(3);
+        followers().for_each(|node| hub.resume(node));
         until_it_serves(&hub, &path).await;
         if let Some(busy) = busy {
             assert_refusal("a burst", busy, ErrorCode::ServerBusy).await;

@@ -1,6 +1,6 @@
 //! Slow clients and tokens per connection, under low limits.
 
-use std::io::{Read, Write};
+use std::io::{ErrorKind, Read, Write};
 use std::net::TcpStream;
 use std::sync::Arc;
 use std::time::Duration;
@@ -89,7 +89,11 @@ async fn slow_clients_time_out() {
     println!("nor is one kept whose client does not even read that");
     let mut deaf = Peer::open(node.amqp_address(), hub.trust().config(), PATIENCE).unwrap();
     deaf.attach_cbs().unwrap();
-    ask_without_listening(&mut deaf);
+    if let Err(closed) = ask_without_listening(&mut deaf) {
+        // The timeout can expire before the socket buffers are full.
+        let kinds = [ErrorKind::BrokenPipe, ErrorKind::ConnectionReset];
+        assert!(kinds.contains(&closed.kind()), "{closed}");
+    }
     let open = "roost_amqp_connections{transport=\"amqp\"}";
     let given_up = until("that it is given up", SOON, async || {
         match hub.metric(open).await {
