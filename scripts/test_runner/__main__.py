@@ -9,12 +9,13 @@ import sys
 import time
 
 import programs
-from job import LOCK, LOGS, ROOT, Job, run_all
+from job import LOCK, LOGS, ROOT, TEST_DATA, Job, run_all
 from report import summarize
 
 CARGO = "scripts/dev-cargo.sh"
-# More programs than cores save no time: the scenarios' load runs for as long as they do.
-PROGRAMS_AT_ONCE = min(len(os.sched_getaffinity(0)), 6)
+CORES = len(os.sched_getaffinity(0))
+# A cluster under load occupies two cores. More at once save no time, because their load runs for as long as they do.
+CLUSTERS_AT_ONCE = max(1, min(CORES // 2, 4))
 
 
 class Run:
@@ -24,14 +25,15 @@ class Run:
         self.finished: list[Job] = []
         self.environment = {"ROOST_BINARY": str(ROOT / "roost")}
 
-    def phase(self, title: str, jobs: list[Job], at_once: int) -> None:
-        self.finished += run_all(title, [job for job in jobs if job.name not in self.excluded], at_once)
+    def phase(self, title: str, *queues: list[Job], at_once: int = 1) -> None:
+        selected = [[job for job in queue if job.name not in self.excluded] for queue in queues]
+        self.finished += run_all(title, selected, at_once)
 
     def check_sources(self) -> None:
         formatting = Job("format", ["cargo", "fmt", "--all", "--", "--check"])
         # The house rules do not link RocksDB, so they need not wait for its build.
         house = Job("house", [CARGO, "test", "--test", "house"], environment={"ROOST_WITHOUT_ROCKSDB": "1"})
-        self.phase("format and house rules", [formatting, house], 2)
+        self.phase("format and house rules", [formatting], [house])
 
     def check_scripts(self) -> None:
         sdks = {
@@ -40,14 +42,14 @@ class Run:
         }
         lints = [Job("scripts", ["scripts/lint-scripts.sh"]), Job("dashboard", ["scripts/dashboard.sh", "--check"])]
         # One at a time, because they install into the same folders.
-        self.phase("Python and JavaScript", [*sdks.values(), *lints], 1)
+        self.phase("Python and JavaScript", [*sdks.values(), *lints])
         self.environment |= {name: job.output.splitlines()[-1] for name, job in sdks.items() if job.passed}
 
     def build_and_test(self) -> None:
         clippy = Job("clippy", ["scripts/clippy.sh"])
         options = ["--dev", "--tests", "--keep-going", "--message-format=json-render-diagnostics"]
         build = Job("build", ["scripts/build.sh", *options])
-        self.phase("clippy and build", [Job("RocksDB", ["scripts/build-rocksdb.sh"]), clippy, build], 1)
+        self.phase("clippy and build", [Job("RocksDB", ["scripts/build-rocksdb.sh"]), clippy, build])
 
         if self.scope == "all":
             self.excluded |= programs.unavailable()
@@ -61,7 +63,9 @@ class Run:
                 reason = "starts a hub" if build.passed else "the build failed"
                 self.excluded |= {job.name: reason for job in jobs if not programs.is_self_contained(job)}
             jobs += [Job("doc", [CARGO, "test", "--doc", "--no-fail-fast"]), Job("fuzz", ["scripts/fuzz.sh"])]
-        self.phase("tests", jobs, PROGRAMS_AT_ONCE)
+        with_hub = [job for job in jobs if not programs.is_self_contained(job) and job.name not in self.excluded]
+        others = [job for job in jobs if programs.is_self_contained(job)]
+        self.phase("tests", with_hub, others, at_once=CLUSTERS_AT_ONCE if with_hub else CORES)
 
 
 def main() -> None:
@@ -88,7 +92,10 @@ def main() -> None:
         run.check_scripts()
     run.build_and_test()
     summarize(run.finished, run.excluded, time.monotonic() - started)
-    sys.exit(0 if all(job.passed for job in run.finished) else 1)
+    if not all(job.passed for job in run.finished):
+        sys.exit(1)
+    if arguments.scope == "all":
+        shutil.rmtree(TEST_DATA, ignore_errors=True)
 
 
 try:

@@ -14,6 +14,8 @@ from pathlib import Path
 ROOT = Path(__file__).resolve().parents[2]
 CACHE = Path(os.environ.get("ROOST_CACHE", Path.home() / ".cache/roost"))
 LOGS = CACHE / "test-logs"
+# The folders of the tests' nodes, which are kept only after a failure.
+TEST_DATA = Path(os.environ.get("CARGO_TARGET_DIR", CACHE / "target")) / "tmp"
 # Tests use fixed folders and addresses, so only one run at a time may use a cache.
 LOCK = CACHE / "test.lock"
 
@@ -79,14 +81,18 @@ class Job:
         return "\n".join(line for line in self.output.splitlines() if not noise.match(line))
 
 
-def run_all(title: str, jobs: list[Job], at_once: int) -> list[Job]:
-    """Starts the jobs in order and returns them when all have finished. An interrupt stops them."""
+def run_all(title: str, queues: list[list[Job]], at_once: int) -> list[Job]:
+    """Runs the queues side by side, `at_once` jobs of each, and returns the finished jobs. An interrupt stops them."""
     print(f"\n== {title}", flush=True)
-    with ThreadPoolExecutor(at_once) as pool:
-        try:
-            list(pool.map(Job.run, jobs))
-        finally:
+    jobs = [job for queue in queues for job in queue]
+    pools = [ThreadPoolExecutor(at_once) for _ in queues]
+    try:
+        futures = [pool.submit(job.run) for pool, queue in zip(pools, queues, strict=True) for job in queue]
+        for future in futures:
+            future.result()
+    finally:
+        for pool in pools:
             pool.shutdown(wait=False, cancel_futures=True)
-            for job in jobs:
-                job.stop()
+        for job in jobs:
+            job.stop()
     return jobs

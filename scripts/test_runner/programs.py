@@ -9,10 +9,10 @@ from pathlib import Path
 from job import ROOT, Job
 
 PROGRAM_TIMEOUT = 45 * 60
-# Longest first, so that no long program is left running alone at the end. All others follow.
-START_ORDER = ["it", "nemesis", "mixed", "neighbours", "unit chaos lib", "recovery", "upgrade", "seeded_bugs"]
-# Integration tests that bind no port and need no server.
-SELF_CONTAINED = ["sim", "seeded_bugs", "surface"]
+# These start last: they need the most CPU time, and by then the self-contained programs have finished.
+START_LAST = ["neighbours", "mixed", "it", "nemesis"]
+# Programs other than unit tests that bind no port and need no server.
+SELF_CONTAINED = ["sim", "seeded_bugs", "surface", "doc", "fuzz"]
 # These create network namespaces or mount file systems.
 NEED_ROOT = ["moves", "nemesis"]
 # The names that `--skip` takes for steps, and therefore not for parts of test names.
@@ -54,5 +54,5 @@ def from_build(build: Job, environment: dict[str, str], skipped: list[str]) -> l
     filters = set(skipped) - {job.name for job in jobs} - set(STEPS)
     for job in jobs:
         job.command += [f"--skip={name}" for name in filters]
-    rank = {name: index for index, name in enumerate(START_ORDER)}
-    return sorted(jobs, key=lambda job: (rank.get(job.name, len(rank)), job.name))
+    rank = {name: index for index, name in enumerate(START_LAST)}
+    return sorted(jobs, key=lambda job: (rank.get(job.name, -1), job.name))
