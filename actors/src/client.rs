@@ -63,7 +63,7 @@ pub use device_stream::{
     GuestStream, HostedStream, JoinedStream, PipeEnd, PipeReceiver, PipeSender, StreamCall,
     StreamCut, StreamPipe, StreamTicket,
 };
-pub use events::{EventPage, StoredEvent};
+pub use events::{EventFollower, EventPage, StoredEvent};
 pub use export::{ExportedIdentity, Exporter};
 pub use files::{
     FileBody, FileError, FileReplicaStatus, FileStatus, OpenUpload, ReceivedFileNotification,

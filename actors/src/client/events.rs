@@ -1,5 +1,6 @@
 //! The event stream.
 
+mod follower;
 mod replicas;
 
 use std::time::Duration;
@@ -14,6 +15,7 @@ use crate::wire::events::{
     Checkpoint, EventRange, PartitionInfo, ReadCheckpoint, ReadFrom, ReadPartitionInfo,
     WriteCheckpoint,
 };
+pub use follower::EventFollower;
 use replicas::read_any_replica;
 
 /// Events read from one partition, in order.
@@ -35,6 +37,15 @@ pub struct StoredEvent {
     pub enqueued_at: Timestamp,
     /// The event and its sender.
     pub record: Record,
+}
+
+impl EventPage {
+    /// Returns the offset of the first event, or that of the next page if this one is empty.
+    pub fn start(&self) -> SequenceNumber {
+        self.events
+            .first()
+            .map_or(self.next, |event| event.sequence)
+    }
 }
 
 impl HubClient {

@@ -1,7 +1,7 @@
 //! Parses a reader's position in a partition, and reads pages of events.
 
 use std::fmt::Write as _;
-use std::time::{Duration, Instant};
+use std::time::Duration;
 
 use percent_encoding::{AsciiSet, NON_ALPHANUMERIC, utf8_percent_encode};
 use roost_actors::client::{EventPage, HubClient, HubError, ReadFrom, StoredEvent};
@@ -15,8 +15,6 @@ use crate::query::Query;
 const DEFAULT_MAX: u64 = 100;
 const MAX_EVENTS: u64 = 1000;
 const MAX_WAIT_SECONDS: u64 = 60;
-/// The delay before reading again after an early, empty response.
-const RETRY_DELAY: Duration = Duration::from_millis(50);
 /// The characters that are escaped in a query: all but the unreserved ones.
 const UNRESERVED: &AsciiSet = &NON_ALPHANUMERIC
     .remove(b'-')
@@ -109,38 +107,22 @@ pub(crate) async fn resolve(
     })
 }
 
-/// How current a page must be.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(crate) enum Extent {
-    /// Includes every event that was acknowledged before the request.
-    Acknowledged,
-    /// Includes what one replica has now, which is enough to continue a stream.
-    Here,
-}
-
-/// Reads a page; waits up to `wait` for the first event when there is none.
-///
-/// A replica may respond early without events, for example when it stops. The read is then retried after a delay.
+/// Reads a page behind a read barrier; waits up to `wait` for the first event when there is none.
 pub(crate) async fn read(
     hub: &HubClient,
     partition: PartitionId,
     from: ReadFrom,
     max: usize,
     wait: Duration,
-    extent: Extent,
 ) -> Result<EventPage, HubError> {
-    let deadline = Instant::now() + wait;
-    let mut page = match extent {
-        Extent::Acknowledged => hub.read_events(partition, from, max, wait).await?,
-        Extent::Here => hub.follow_events(partition, from, max, wait).await?,
-    };
-    while page.events.is_empty() && deadline > Instant::now() + RETRY_DELAY {
-        tokio::time::sleep(RETRY_DELAY).await;
-        let left = deadline.saturating_duration_since(Instant::now());
-        let from = ReadFrom::Sequence(page.next);
-        page = hub.follow_events(partition, from, max, left).await?;
+    let page = hub
+        .read_events(partition, from, max, Duration::ZERO)
+        .await?;
+    if !page.events.is_empty() || wait.is_zero() {
+        return Ok(page);
     }
-    Ok(page)
+    let mut follower = hub.follower(partition, ReadFrom::Sequence(page.next), max);
+    follower.next_page(wait).await
 }
 
 /// Returns the stored size of the events in bytes.

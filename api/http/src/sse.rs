@@ -10,7 +10,9 @@ use std::time::Duration;
 
 use actix_web::web::Bytes;
 use futures::{Stream, stream};
-use roost_actors::client::{EventPage, HubClient, HubError, ReadFrom, ReaderProgress};
+use roost_actors::client::{
+    EventFollower, EventPage, HubClient, HubError, ReadFrom, ReaderProgress,
+};
 use roost_model::PartitionId;
 use tokio_util::sync::CancellationToken;
 
@@ -21,17 +23,15 @@ use crate::{metrics, offload, reading};
 
 /// The idle time after which a comment is sent: proxies drop silent connections.
 const KEEP_ALIVE: Duration = Duration::from_secs(15);
-/// The delay between attempts while the partition has no leader.
+/// The delay after which a client should reconnect.
 const RETRY_DELAY: Duration = Duration::from_secs(1);
 
 /// Follows one partition until shutdown.
 pub(crate) struct EventSource {
-    hub: HubClient,
+    follower: EventFollower,
     /// The reader, whose stream ends with its token.
     caller: Caller,
     partition: PartitionId,
-    from: ReadFrom,
-    max: usize,
     shutdown: CancellationToken,
     state: State,
     /// Reports the reader's position for its consumer group's lag.
@@ -59,11 +59,9 @@ impl EventSource {
         let state = State::Starting;
         EventSource {
             progress: hub.track_reader(group, partition, from),
-            hub,
+            follower: hub.follower(partition, from, max),
             caller,
             partition,
-            from,
-            max,
             shutdown,
             state,
             _open: metrics::stream_opened(),
@@ -97,14 +95,10 @@ impl EventSource {
     }
 
     async fn read(&mut self) -> String {
-        let hub = &self.hub;
-        let partition = self.partition;
-        let from = self.from;
-        let max = self.max;
-        let read = reading::read(hub, partition, from, max, KEEP_ALIVE, reading::Extent::Here);
+        let read = self.follower.next_page(KEEP_ALIVE);
         match self.caller.within_token(read).await {
             Ok(Ok(page)) => self.page(page).await,
-            Ok(Err(error)) => self.failed(error).await,
+            Ok(Err(error)) => self.failed(error),
             Err(_) if self.caller.wants_plain_end => {
                 self.state = State::Ended;
                 comment("the token has run out")
@@ -115,7 +109,6 @@ impl EventSource {
     }
 
     async fn page(&mut self, page: EventPage) -> String {
-        self.from = ReadFrom::Sequence(page.next);
         self.progress.advance(page.next);
         if page.events.is_empty() {
             return comment("keep-alive");
@@ -138,9 +131,8 @@ impl EventSource {
         }
     }
 
-    async fn failed(&mut self, error: HubError) -> String {
+    fn failed(&mut self, error: HubError) -> String {
         if error.is_transient() {
-            tokio::time::sleep(RETRY_DELAY).await;
             return comment("the partition does not answer at the moment");
         }
         self.end(&ApiError::from(error))

@@ -227,10 +227,7 @@ impl Partition {
                     .hub
                     .read_events(self.id, from, 1, Duration::ZERO)
                     .await?;
-                page.events
-                    .first()
-                    .map_or(page.next, |first| first.sequence)
-                    .get()
+                page.start().get()
             }
             Start::Cursor(cursor) => self.position_in(cursor, end)?,
         };
@@ -270,14 +267,9 @@ impl Source for Partition {
 
     async fn read(&self, from: u64, wait: Duration) -> Result<Chunk<Event>, MonitorError> {
         let position = ReadFrom::Sequence(SequenceNumber(from));
-        let page = self
-            .hub
-            .follow_events(self.id, position, CHUNK_ENTRIES, wait)
-            .await?;
-        let first = page
-            .events
-            .first()
-            .map_or(page.next, |event| event.sequence);
+        let mut follower = self.hub.follower(self.id, position, CHUNK_ENTRIES);
+        let page = follower.next_page(wait).await?;
+        let first = page.start();
         let entries = page.events.into_iter().map(|stored| {
             Arc::new(Entry {
                 position: stored.sequence.get(),

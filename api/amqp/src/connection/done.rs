@@ -5,7 +5,7 @@ use std::pin::Pin;
 use std::sync::Arc;
 
 use bytes::Bytes;
-use roost_actors::client::{EventPage, HubError};
+use roost_actors::client::{EventFollower, EventPage, HubError};
 use roost_edge::{CloseReason, Delivery, Refusal, Session};
 use roost_model::{Channels, ConnectionEpoch, Identity, PartitionId, Timestamp};
 use roost_provisioning::{Applicant, Reply};
@@ -98,6 +98,7 @@ pub(crate) enum Done {
     /// Events were read.
     Page {
         link: LinkId,
+        follower: Box<EventFollower>,
         result: Result<EventPage, HubError>,
     },
     /// A reader's lease was granted or refused.
@@ -193,7 +194,11 @@ impl Connection {
                 to,
                 answer,
             } => self.reply(service, to, answer),
-            Done::Page { link, result } => self.page(link, result),
+            Done::Page {
+                link,
+                follower,
+                result,
+            } => self.page(link, follower, result),
             Done::LeaseAcquired {
                 attaching,
                 grant,

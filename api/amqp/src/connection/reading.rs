@@ -8,7 +8,7 @@
 
 use std::time::Duration;
 
-use roost_actors::client::{EventPage, HubError, ReadFrom};
+use roost_actors::client::{EventFollower, EventPage, HubError};
 use roost_edge::Refusal;
 use roost_model::ErrorCode;
 
@@ -27,8 +27,6 @@ use crate::{entity, metrics};
 
 /// How long a read waits for events to come.
 const POLL_TIMEOUT: Duration = Duration::from_secs(20);
-/// Delay between attempts while no replica responds.
-const RETRY_INTERVAL: Duration = Duration::from_millis(250);
 
 impl Connection {
     pub(super) fn attach_reader(
@@ -61,8 +59,9 @@ impl Connection {
                 let from = hub.resolve_start(partition, from).await?;
                 let lease = hub.acquire_lease(partition, &group, level, &name).await?;
                 let progress = hub.track_reader(&group, partition, from);
+                let follower = hub.follower(partition, from, PAGE);
                 Ok(Reader::new(
-                    partition, group, from, wants_info, lease, progress,
+                    partition, group, follower, wants_info, lease, progress,
                 ))
             };
             Done::LeaseAcquired {
@@ -151,12 +150,12 @@ impl Connection {
             reader.buffer.pop_front();
             reader.progress.advance(next);
         }
-        if !reader.reading && self.engine.available(id) > 0 {
+        if self.engine.available(id) > 0 {
             self.read(id);
         }
     }
 
-    /// Reads the next page.
+    /// Reads the next page, unless a read is in flight.
     fn read(&mut self, id: LinkId) {
         let Some(link) = self.links.get_mut(&id) else {
             return;
@@ -164,39 +163,39 @@ impl Connection {
         let Kind::Events(reader) = &mut link.kind else {
             return;
         };
-        reader.reading = true;
-        let hub = self.edge.client().clone();
-        let partition = reader.partition;
-        let from = reader.from;
+        let Some(mut follower) = reader.follower.take() else {
+            return;
+        };
         self.start_work(async move {
-            let result = hub.follow_events(partition, from, PAGE, POLL_TIMEOUT).await;
-            if result.as_ref().is_err_and(HubError::is_transient) {
-                tokio::time::sleep(RETRY_INTERVAL).await;
+            let result = follower.next_page(POLL_TIMEOUT).await;
+            Done::Page {
+                link: id,
+                follower,
+                result,
             }
-            Done::Page { link: id, result }
         });
     }
 
-    pub(super) fn page(&mut self, id: LinkId, result: Result<EventPage, HubError>) {
+    pub(super) fn page(
+        &mut self,
+        id: LinkId,
+        follower: Box<EventFollower>,
+        result: Result<EventPage, HubError>,
+    ) {
         let Some(link) = self.links.get_mut(&id) else {
             return;
         };
         let Kind::Events(reader) = &mut link.kind else {
             return;
         };
-        reader.reading = false;
+        reader.follower = Some(follower);
         match result {
             Ok(page) => {
-                reader.from = ReadFrom::Sequence(page.next);
                 if reader.wants_info {
                     reader.info = Some(page.info);
                 }
                 if reader.buffer.is_empty() {
-                    reader.progress.advance(
-                        page.events
-                            .first()
-                            .map_or(page.next, |first| first.sequence),
-                    );
+                    reader.progress.advance(page.start());
                 }
                 reader.buffer.extend(page.events);
                 self.pump(id);

@@ -2,7 +2,7 @@
 
 use std::collections::VecDeque;
 
-use roost_actors::client::{PartitionInfo, ReadFrom, StoredEvent};
+use roost_actors::client::{EventFollower, PartitionInfo, StoredEvent};
 use roost_actors::{ReaderLease, ReaderProgress};
 use roost_model::PartitionId;
 
@@ -14,12 +14,10 @@ pub(crate) struct Reader {
     pub(crate) partition: PartitionId,
     /// The consumer group.
     pub(crate) group: String,
-    /// Where the next read begins.
-    pub(crate) from: ReadFrom,
+    /// `None` while a read is in flight.
+    pub(crate) follower: Option<Box<EventFollower>>,
     /// Events that were read and not sent.
     pub(crate) buffer: VecDeque<StoredEvent>,
-    /// Whether a read is in flight.
-    pub(crate) reading: bool,
     /// Whether the client requested the partition's last enqueued position with each event.
     pub(crate) wants_info: bool,
     pub(crate) info: Option<PartitionInfo>,
@@ -32,7 +30,7 @@ impl Reader {
     pub(crate) fn new(
         partition: PartitionId,
         group: String,
-        from: ReadFrom,
+        follower: EventFollower,
         wants_info: bool,
         lease: ReaderLease,
         progress: ReaderProgress,
@@ -40,9 +38,8 @@ impl Reader {
         Reader {
             partition,
             group,
-            from,
+            follower: Some(Box::new(follower)),
             buffer: VecDeque::new(),
-            reading: false,
             wants_info,
             info: None,
             lease,

@@ -12,7 +12,7 @@ use crate::dto::{EventDocument, EventPageDocument};
 use crate::error::ApiError;
 #[cfg(test)]
 use crate::reading::Start;
-use crate::reading::{self, Extent, Reading};
+use crate::reading::{self, Reading};
 use crate::respond::Answer;
 use crate::{group, headers, respond, sse};
 
@@ -57,7 +57,7 @@ async fn page(call: &Call, partition: PartitionId, reading: &Reading) -> Answer 
     let from = reading::resolve(call.hub(), partition, reading).await?;
     let max = reading.max;
     let wait = reading.wait;
-    let read = reading::read(call.hub(), partition, from, max, wait, Extent::Acknowledged);
+    let read = reading::read(call.hub(), partition, from, max, wait);
     let caller = call.caller();
     let page = tokio::select! {
         page = caller.within_token(read) => page??,
