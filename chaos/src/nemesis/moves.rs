@@ -61,7 +61,7 @@ pub enum Step {
     KillBoth,
     /// Only the address daemon is killed.
     KillKeeper,
-    /// The holder gets SIGSTOP.
+    /// The holder gets SIGSTOP; then a holder's disk hangs.
     Pause,
     /// The holder's cable is pulled.
     Cable,
@@ -104,6 +104,11 @@ pub async fn run(plan: &Plan) -> anyhow::Result<Option<Report>> {
             Step::Abort => relocation::abort(&site).await?,
             Step::Move => report.add(relocation::undisturbed(&mut site, &clients, plan).await?),
             Step::MoveWithKills => relocation::with_kills(&mut site, plan).await?,
+            Step::Pause => {
+                report.add(failover::run(&mut site, &clients, Step::Pause).await?);
+                site.until_well().await?;
+                failover::hung_disk(&mut site).await?;
+            }
             Step::Ipv6 => failover::ipv6(&mut site, &clients, &mut report).await?,
             step => report.add(failover::run(&mut site, &clients, *step).await?),
         }

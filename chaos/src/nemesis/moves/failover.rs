@@ -75,6 +75,34 @@ pub(super) async fn ipv6(
     until_unserved(&prober).await
 }
 
+/// Freezes the holder's disk until another node serves the address.
+pub(super) async fn hung_disk(site: &mut Site) -> anyhow::Result<()> {
+    let ip = site.address();
+    let victim = site.holder(ip).await?;
+    site.via = victim % NODES + 1;
+    let disks = match site.ground.disks() {
+        Ok(disks) => disks,
+        Err(why) => {
+            println!("NOT RUN  a holder's disk hangs: {why}");
+            return Ok(());
+        }
+    };
+    let _frozen = disks.freeze(victim)?;
+    let begin = Instant::now();
+    let successor = until("another holder", PATIENCE, async || {
+        let holder = site.holder(ip).await?;
+        ensure!(holder != victim, "node {victim} still holds {ip}");
+        Ok(holder)
+    })
+    .await?;
+    Prober::start(ip).await?.until_served().await?;
+    println!(
+        "the disk of node {victim} hung; node {successor} served {ip} after {:.1?}",
+        begin.elapsed()
+    );
+    Ok(())
+}
+
 async fn until_unserved(prober: &Prober) -> anyhow::Result<()> {
     until("an address that is gone", PATIENCE, || {
         ready(prober.is_unserved().then_some(()).ok_or("it serves"))

@@ -9,7 +9,7 @@ use anyhow::Context;
 use roost_cluster::AddressStatus;
 use tokio::process::{Child, Command};
 
-use super::Plan;
+use super::{Plan, Step};
 use crate::harness::{Fleet, FleetPlan, Logs, Operator, Patience, Place, roost_binary, until};
 use crate::nemesis::ground::{Ground, Network};
 
@@ -22,6 +22,8 @@ pub(super) const SPARE: u64 = 8;
 pub(super) const ADDRESS: u64 = 9;
 pub(super) const PARTITIONS: u16 = 4;
 pub(super) const PATIENCE: Patience = Patience::seconds(180);
+/// The size of a node's disk, apart from the events.
+const SPARE_DISK_BYTES: u64 = 4 << 30;
 
 #[derive(Debug)]
 pub(super) struct Site {
@@ -29,7 +31,7 @@ pub(super) struct Site {
     pub(super) fleet: Fleet,
     keepers: BTreeMap<u64, Child>,
     pub(super) network: Network,
-    _ground: Ground,
+    pub(super) ground: Ground,
     /// The nodes on which the hub lives.
     pub(super) home: [u64; 3],
     /// The node that commands are given to.
@@ -59,18 +61,21 @@ impl Site {
                 Logs::Usual
             },
         })?;
+        if plan.steps.contains(&Step::Pause) {
+            ground.lay_disks(NODES, SPARE_DISK_BYTES + 3 * plan.event_bytes)?;
+        }
         let mut site = Site {
             fleet,
             keepers: BTreeMap::new(),
             network,
-            _ground: ground,
+            ground,
             home: [1, 2, 3],
             via: 1,
         };
         for id in 1..=NODES {
             let place = Place {
                 address: site.network.address(id),
-                data: site.fleet.data(id),
+                data: site.ground.place(id, id).data,
                 launcher: site.launcher(id),
             };
             site.fleet.place(id, place);
