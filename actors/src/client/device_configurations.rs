@@ -267,6 +267,34 @@ impl HubClient {
         Ok(ConfigurationExplanation { matches, paths })
     }
 
+    /// Returns the configurations that a twin lists: its own and, for a module, its device's deployments that set it.
+    ///
+    /// # Errors
+    /// 404001 or 404010 for an unknown identity, unless the hub has no configurations.
+    pub async fn twin_configurations(
+        &self,
+        identity: &Identity,
+    ) -> Result<Vec<AppliedConfiguration>, HubError> {
+        let meta = self.context.meta.borrow().clone();
+        if stored_configurations(&meta, self.context.hub.id())
+            .next()
+            .is_none()
+        {
+            return Ok(Vec::new());
+        }
+        let home = self.home(identity)?;
+        let (mut all, _) = self
+            .ask(home, ReadAppliedConfigurations(identity.clone()))
+            .await?;
+        if let Some(module) = &identity.module {
+            let device = Identity::device(identity.device.clone());
+            let (mut deployed, _) = self.ask(home, ReadAppliedConfigurations(device)).await?;
+            deployed.retain(|one| one.is_deployed_to(module.as_str()));
+            all.extend(deployed);
+        }
+        Ok(all)
+    }
+
     /// Merges `draft` with the stored configuration, if any, and validates the result.
     fn complete_configuration(
         &self,

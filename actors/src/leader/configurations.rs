@@ -1,14 +1,15 @@
 //! Reconciles a partition's twins with the hub's configurations.
 //!
 //! Every change of configurations or leader triggers a scan of all twins. Twins that change in between arrive through
-//! the change feed and take priority. A twin is not written if its matching configurations are unchanged.
+//! the change feed and take priority. A twin is not written if its matching configurations are unchanged;
+//! then only their statuses follow its values.
 
 use std::sync::Arc;
 use std::time::Duration;
 
 use roost_model::document::{AppliedConfiguration, ConfigurationStatus, Deployment, Layering};
 use roost_model::twin::{Object, TwinUpdate};
-use roost_model::{ETag, Generation, Identity, Limits, Patch};
+use roost_model::{ETag, Generation, Identity, Level, Limits, Patch};
 use roost_partition::{
     DeployModules, JobCommand, Reader, ReconcileTwins, ReconciledTwin, RegistryLimits, TwinRow,
 };
@@ -33,11 +34,15 @@ const BATCH_BYTES: usize = 256 << 10;
 #[derive(Debug, PartialEq)]
 struct Inputs {
     etags: Vec<ETag>,
+    /// Whether all nodes understand the paths of deployments, and overwritten configurations.
+    tracks_values: bool,
     limits: Limits,
 }
 
 struct Reconciler {
     layering: Layering,
+    /// See [`Inputs::tracks_values`].
+    tracks_values: bool,
     limits: Limits,
     /// Limits on the modules that deployments create.
     registry: RegistryLimits,
@@ -95,6 +100,7 @@ async fn reconcile(leadership: &Leadership) -> Result<bool, Refused> {
             remaining_quota(leadership).await
         },
         layering,
+        tracks_values: inputs.tracks_values,
         limits: inputs.limits.clone(),
     });
     let mut cursor = Some(Vec::new());
@@ -110,7 +116,7 @@ async fn reconcile(leadership: &Leadership) -> Result<bool, Refused> {
             cursor = Some(Vec::new());
         }
         // Take two pages, because the feed also reports the twins that the last page updated.
-        let changed = feed.take(2 * PAGE_TWINS);
+        let changed = reconciler.with_devices(feed.take(2 * PAGE_TWINS));
         let begun = Instant::now();
         if changed.is_empty() && cursor.is_none() {
             sleep(IDLE_INTERVAL).await;
@@ -135,11 +141,24 @@ fn read_inputs(leadership: &Leadership, meta: &roost_cluster::MetaState) -> Inpu
     let stored = stored_configurations(meta, leadership.context.hub.id());
     Inputs {
         etags: stored.map(|(_, stored)| stored.etag).collect(),
+        tracks_values: meta.level >= Level::HEALTH,
         limits: leadership.context.limits(),
     }
 }
 
 impl Reconciler {
+    /// Adds the devices of changed modules, because the statuses of deployments depend on the modules' twins.
+    fn with_devices(&self, mut changed: Vec<Identity>) -> Vec<Identity> {
+        if self.tracks_values && !self.layering.deployments.is_empty() {
+            let modules = changed.iter().filter(|one| one.is_module());
+            let devices = Vec::from_iter(modules.map(|one| Identity::device(one.device.clone())));
+            changed.extend(devices);
+            changed.sort_unstable();
+            changed.dedup();
+        }
+        changed
+    }
+
     /// Returns the updates for the `changed` twins and for one page after the cursor, along with the next cursor.
     fn find_updates(
         &self,
@@ -152,7 +171,7 @@ impl Reconciler {
         let Some(after) = after else {
             return Ok((updates, None));
         };
-        // `changed` is sorted by the feed.
+        // `changed` is sorted.
         let look = |row: &TwinRow<'_>| {
             changed
                 .binary_search(row.identity())
@@ -171,7 +190,7 @@ impl Reconciler {
         let (change, mut after) = self.configure(row, configured);
         let (deployment, statuses) = self.deploy(reader, row, deployed)?;
         after.extend(statuses);
-        if change.is_none() && after == before {
+        if change.is_none() && deployment.is_none() && after == before {
             return None;
         }
         Some(Update {
@@ -189,13 +208,16 @@ impl Reconciler {
     fn configure(
         &self,
         row: &TwinRow<'_>,
-        before: Vec<AppliedConfiguration>,
+        mut before: Vec<AppliedConfiguration>,
     ) -> (Option<Patch>, Vec<AppliedConfiguration>) {
         let layers = self.layering.layers.iter();
         let matches = Vec::from_iter(
             layers.filter(|layer| layer.condition.as_ref().is_some_and(|one| row.matches(one))),
         );
         if Layering::is_settled(&matches, &before) {
+            if self.tracks_values {
+                Layering::refresh(&matches, &mut before, row.twin().desired);
+            }
             return (None, before);
         }
         let (change, after) = self
@@ -222,19 +244,45 @@ impl Reconciler {
     ) -> Option<(Option<DeployModules>, Vec<AppliedConfiguration>)> {
         let matches = deployments::matching(&self.layering, row);
         let mut after = Deployment::statuses(&matches);
-        let applied = after.iter().filter(|one| applies(one));
-        if !after.iter().any(applies) || applied.eq(before.iter().filter(|one| applies(one))) {
-            return Some((None, after));
+        let withdrawn = self.layering.withdrawn_deployments(&matches, &before);
+        let device = (row.identity(), row.generation());
+        if withdrawn.is_empty() && deployments::is_settled(&before, &after) {
+            if !self.tracks_values || matches.is_empty() {
+                return Some((None, after));
+            }
+            Deployment::record_paths(&matches, &before, &mut after);
+            let repair = deployments::refresh(
+                reader,
+                device,
+                &matches,
+                &mut after,
+                &self.limits,
+                self.registry,
+            );
+            return Some((repair.map_err(damaged).ok()?, after));
         }
         let content = Deployment::combine(&matches);
-        let device = (row.identity(), row.generation());
-        let planned = deployments::plan(reader, device, &content, &self.limits, self.registry);
+        let planned = deployments::plan(
+            reader,
+            device,
+            &content,
+            &withdrawn,
+            &self.limits,
+            self.registry,
+        );
         let planned = planned.map_err(damaged).ok()?;
         for one in after
             .iter_mut()
             .filter(|one| planned.is_err() && applies(one))
         {
             one.status = ConfigurationStatus::Refused;
+        }
+        if self.tracks_values {
+            Deployment::record_paths(&matches, &before, &mut after);
+        }
+        if planned.is_err() {
+            // Their values are still in the twins, and go with the next change that fits.
+            after.extend(withdrawn);
         }
         Some((planned.ok(), after))
     }

@@ -1,10 +1,13 @@
 //! Applies deployments, or a single `modulesContent`, to the twins of an Edge device's modules.
 
+use std::collections::{BTreeMap, BTreeSet};
+
 use roost_model::document::{
     AppliedConfiguration, ConfigurationStatus, Deployment, InvalidDocument, Layering,
     ModulesContent,
 };
-use roost_model::{ErrorCode, Generation, Identity, Limits};
+use roost_model::twin::Object;
+use roost_model::{ErrorCode, Generation, Identity, Limits, TwinRef};
 use roost_partition::{DeployModules, JobCommand, PartitionError, Reader, RegistryLimits, TwinRow};
 
 use super::identity_quota::remaining_quota;
@@ -24,24 +27,86 @@ pub(super) fn matching<'a>(layering: &'a Layering, row: &TwinRow<'_>) -> Vec<&'a
 
 /// Returns whether a deployment was applied, or was refused only for exceeding a limit.
 pub(super) fn applies(status: &AppliedConfiguration) -> bool {
-    status.status != ConfigurationStatus::Targeted
+    status.status == ConfigurationStatus::Refused || status.was_applied()
 }
 
-/// Builds the command that applies `content` to a device's modules. The inner error means that it does not fit.
+/// Returns whether no deployment applies, or exactly those that were applied before.
+pub(super) fn is_settled(before: &[AppliedConfiguration], after: &[AppliedConfiguration]) -> bool {
+    let applying = |all: &[AppliedConfiguration]| {
+        Vec::from_iter(
+            all.iter()
+                .filter(|one| applies(one))
+                .map(|one| (one.instance, one.was_applied())),
+        )
+    };
+    !after.iter().any(applies) || applying(before) == applying(after)
+}
+
+/// Updates the statuses of settled deployments from the modules' twins. Returns the command that sets the twins of
+/// modules that were created again, if there are any.
+///
+/// A missing module is not created: the runtime deletes a module before it creates it again, and would get a conflict.
+pub(super) fn refresh(
+    reader: &Reader,
+    (device, generation): (&Identity, Generation),
+    matches: &[&Deployment],
+    statuses: &mut [AppliedConfiguration],
+    limits: &Limits,
+    registry: RegistryLimits,
+) -> Result<Option<DeployModules>, PartitionError> {
+    let content = Deployment::combine(matches);
+    let mut desired = BTreeMap::new();
+    let mut modules = Vec::new();
+    for module in content.modules() {
+        let identity = Identity::module(device.device.clone(), module.clone());
+        // The twin is read first, because that of a deleted module looks new.
+        let stored = reader.twin(&identity)?;
+        if reader.identity(&identity)?.is_none() {
+            continue;
+        }
+        let twin = stored.view();
+        desired.insert(module.clone(), Object::from(twin.desired));
+        if twin.desired_version == TwinRef::NEW.desired_version
+            && let Ok(patch) = content.patch(module, &twin, limits)
+            && !patch.is_empty()
+        {
+            modules.push((module.clone(), patch));
+        }
+    }
+    Deployment::refresh(matches, statuses, &desired);
+    Ok((!modules.is_empty()).then(|| DeployModules {
+        device: device.device.clone(),
+        generation,
+        modules,
+        limits: (registry, limits.into()),
+    }))
+}
+
+/// Builds the command that applies `content` to a device's modules, and removes the values of the `withdrawn`
+/// deployments. The inner error means that it does not fit.
 pub(super) fn plan(
     reader: &Reader,
     (device, generation): (&Identity, Generation),
     content: &ModulesContent,
+    withdrawn: &[AppliedConfiguration],
     limits: &Limits,
     registry: RegistryLimits,
 ) -> Result<Result<DeployModules, InvalidDocument>, PartitionError> {
     let mut modules = Vec::new();
-    let mut count = reader.modules(&device.device)?.len();
-    let before = count;
-    for module in content.modules() {
+    let records = reader.modules(&device.device)?;
+    let existing = BTreeSet::from_iter(
+        records
+            .iter()
+            .filter_map(|one| one.identity.module.as_ref()),
+    );
+    let named = BTreeSet::from_iter(content.modules());
+    let before = existing.len();
+    let count = existing.union(&named).count();
+    for &module in existing.union(&named) {
         let identity = Identity::module(device.device.clone(), module.clone());
-        count += usize::from(reader.identity(&identity)?.is_none());
-        match content.patch(module, &reader.twin(&identity)?.view(), limits) {
+        match content.patch_withdrawing(module, withdrawn, &reader.twin(&identity)?.view(), limits)
+        {
+            Ok(patch) if patch.is_empty() && !named.contains(module) => {}
             Ok(patch) => modules.push((module.clone(), patch)),
             Err(unfit) => return Ok(Err(unfit)),
         }
@@ -71,7 +136,7 @@ impl ServeAtLeader for ApplyContent {
         let context = &leadership.context;
         let reader = leadership.reader();
         let device = Identity::device(self.device);
-        let content = ModulesContent::parse(&self.content).map_err(invalid)?;
+        let mut content = ModulesContent::parse(&self.content).map_err(invalid)?;
         leadership.barrier().await?;
         let all = layering(&context.meta.borrow().clone(), context.hub.id()).unwrap_or_default();
         let found = reader.map_twins(std::slice::from_ref(&device), |_, row| {
@@ -79,11 +144,11 @@ impl ServeAtLeader for ApplyContent {
                 (
                     row.generation(),
                     row.is_edge_device(),
-                    Deployment::statuses(&matching(&all, row)),
+                    Deployment::combine(&matching(&all, row)),
                 )
             })
         });
-        let (generation, is_edge, statuses) = found
+        let (generation, is_edge, deployed) = found
             .map_err(damaged)?
             .pop()
             .flatten()
@@ -93,18 +158,17 @@ impl ServeAtLeader for ApplyContent {
                 "{device} is not an Edge device"
             ))));
         }
-        if let Some(base) = statuses.into_iter().rfind(applies) {
-            let reason = format!(
-                "the deployment {} sets the modules of {device}: change its target first",
-                base.id
-            );
-            return Err(Refused::rejected(ErrorCode::GenericConflict, reason));
+        if deployed.modules().next().is_some() {
+            content.check(&context.limits()).map_err(invalid)?;
+            tracing::info!(%device, "setting the modules of a device whose deployments take precedence");
+            content.override_with(deployed);
         }
         let registry = remaining_quota(leadership).await;
         let planned = plan(
             reader,
             (&device, generation),
             &content,
+            &[],
             &context.limits(),
             registry,
         );

@@ -15,7 +15,7 @@ use crate::twin::{Entry, ObjectRef, TwinRef, ValueRef};
 
 const METADATA: &str = "$metadata";
 /// The key and value that mark an object as a component.
-const COMPONENT: (&str, &str) = ("__t", "c");
+pub(crate) const COMPONENT: (&str, &str) = ("__t", "c");
 
 /// Returns the document of `GET /digitaltwins/{id}`. `model` is empty for a device that has named none.
 pub fn view(device: &DeviceId, model: &str, twin: &TwinRef<'_>) -> Value {

@@ -41,6 +41,9 @@ pub(crate) struct TwinDocumentSchema {
     capabilities: (),
     device_scope: Option<String>,
     parent_scopes: Option<Vec<String>>,
+    /// The `status` of each matching configuration, by id. Absent if none matches, and in the response to a write.
+    #[schema(value_type = Option<serde_json::Value>)]
+    configurations: Option<()>,
 }
 
 /// Both sections hold `$metadata` and `$version` beside the properties.

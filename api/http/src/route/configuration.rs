@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 
 use actix_web::http::StatusCode;
-use roost_model::document::{ContentKind, DeviceConfiguration};
+use roost_model::document::{ContentKind, DeviceConfiguration, ModulesContent};
 use roost_model::query::{Query, Source};
 use roost_model::{Identity, Precondition};
 use serde::Deserialize;
@@ -91,9 +91,14 @@ pub(crate) async fn put(mut call: Call) -> Answer {
     let draft = request.into_draft(id)?;
     if call.query.flag("dryRun")? {
         Record::set_details(&call.request, "dry run");
-        return respond::document(&preview_document(
-            &hub.preview_device_configuration(id, &draft).await?,
-        ));
+        let mut preview = preview_document(&hub.preview_device_configuration(id, &draft).await?);
+        if let Some((ContentKind::Modules, content)) = &draft.content {
+            preview["warnings"] = ModulesContent::parse(content)
+                .unwrap_or_default()
+                .warnings()
+                .into();
+        }
+        return respond::document(&preview);
     }
     let view = hub
         .put_device_configuration(id, &draft, precondition(&call))
@@ -122,6 +127,8 @@ pub(crate) async fn delete(call: Call) -> Answer {
 }
 
 /// Sets the modules of one IoT Edge device: creates those that are missing, and writes their desired properties.
+///
+/// Deployments that apply to the device take precedence.
 #[cfg_attr(test, utoipa::path(post, path = "/devices/{id}/applyConfigurationContent", tag = "service",
     operation_id = "applyConfigurationContent",
     params(("id" = String, Path, description = "Device id, case-sensitive")),
@@ -129,7 +136,7 @@ pub(crate) async fn delete(call: Call) -> Answer {
     responses(
         (status = 204), (status = 400, body = ErrorBody), (status = 401, body = ErrorBody),
         (status = 404, body = ErrorBody),
-        (status = 409, description = "A deployment targets the device", body = ErrorBody),
+        (status = 409, description = "The cluster's upgrade is not finished", body = ErrorBody),
         (status = 413, body = ErrorBody), (status = 503, body = ErrorBody))))]
 pub(crate) async fn apply(mut call: Call) -> Answer {
     let device = call.device_id()?;
@@ -185,10 +192,10 @@ pub(crate) async fn explain_module(call: Call) -> Answer {
 
 async fn explain(call: &Call, identity: Identity) -> Answer {
     let found = call.hub().explain_configurations(&identity).await?;
-    let matches = found
-        .matches
-        .iter()
-        .map(|one| json!({"id": one.id, "status": one.status, "isDeployment": one.is_deployment}));
+    let matches = found.matches.iter().map(|one| {
+        json!({"id": one.id, "status": one.status, "isDeployment": one.is_deployment,
+            "isOverwritten": one.is_overwritten()})
+    });
     respond::document(&json!({"configurations": Vec::from_iter(matches), "paths": found.paths}))
 }
 

@@ -2,6 +2,7 @@
 
 use actix_web::web::Bytes;
 use roost_actors::client::TwinView;
+use roost_model::document::AppliedConfiguration;
 use roost_model::{Identity, Precondition};
 
 use crate::call::Call;
@@ -121,7 +122,13 @@ pub(crate) async fn put_module(call: Call) -> Answer {
 }
 
 async fn get(call: &Call, identity: &Identity) -> Answer {
-    twin_response(call.hub().twin(identity).await?).await
+    let hub = call.hub();
+    let (view, configurations) = futures::future::join(
+        hub.twin(identity),
+        Box::pin(hub.twin_configurations(identity)),
+    )
+    .await;
+    twin_response(view?, configurations?).await
 }
 
 async fn change(mut call: Call, identity: Identity, replace: bool) -> Answer {
@@ -129,12 +136,16 @@ async fn change(mut call: Call, identity: Identity, replace: bool) -> Answer {
     let limits = call.edge().limits();
     let change = move |request: TwinRequest| request.into_change(replace, precondition, &limits);
     let change = call.json_as(change).await?;
-    twin_response(call.hub().update_twin(&identity, change).await?).await
+    twin_response(call.hub().update_twin(&identity, change).await?, Vec::new()).await
 }
 
-async fn twin_response(view: TwinView) -> Answer {
+async fn twin_response(view: TwinView, configurations: Vec<AppliedConfiguration>) -> Answer {
     let etag = view.etag().to_string();
     let size = view.twin.bytes().map_or(0, Bytes::len);
-    let text = move || serde_json::to_vec(&view.document()).map_err(ApiError::internal);
+    let statuses = AppliedConfiguration::twin_field(configurations);
+    let text = move || {
+        serde_json::to_vec(&view.document().with_configurations(statuses))
+            .map_err(ApiError::internal)
+    };
     respond::with_tag(respond::json(offload::run(size, text).await?), &etag)
 }

@@ -1,10 +1,10 @@
 //! Turns a JSON Patch of a digital twin into a merge patch of its desired properties.
 
-use serde_json::{Map, Value, json};
+use serde_json::{Map, Value};
 use thiserror::Error;
 
 use super::{COMPONENT, METADATA, component_in, to_json};
-use crate::twin::{self, Object, TwinRef};
+use crate::twin::{Object, TwinRef};
 
 const MAX_NAME_CHARS: usize = 64;
 
@@ -45,34 +45,12 @@ pub fn desired_patch(twin: &TwinRef<'_>, operations: &Value) -> Result<Object, I
                 .split('/')
                 .skip(1),
         );
-        restate(&mut patch, &wanted, &path);
+        patch.restate(&wanted, &path);
         if let [component, _] = path[..] {
-            restate(&mut patch, &wanted, &[component, COMPONENT.0]);
+            patch.restate(&wanted, &[component, COMPONENT.0]);
         }
     }
     Ok(patch)
-}
-
-/// Copies everything at `path` from `wanted` into `patch`, even if unchanged. The device receives only the patch,
-/// acknowledges whole values, and recognizes components by their marker.
-fn restate(patch: &mut Object, wanted: &Object, path: &[&str]) {
-    let rest = path.get(1..).unwrap_or_default();
-    for (name, value) in wanted
-        .0
-        .iter()
-        .filter(|(name, _)| path.first().is_none_or(|first| first == name))
-    {
-        let slot = patch
-            .0
-            .entry(name.clone())
-            .or_insert(twin::Value::Object(Object::default()));
-        match (slot, value) {
-            (twin::Value::Object(patch), twin::Value::Object(wanted)) => {
-                restate(patch, wanted, rest)
-            }
-            (slot, value) => *slot = value.clone(),
-        }
-    }
 }
 
 fn apply(twin: &TwinRef<'_>, desired: &mut Value, operation: &Value) -> Result<(), String> {
@@ -94,12 +72,13 @@ fn apply(twin: &TwinRef<'_>, desired: &mut Value, operation: &Value) -> Result<(
             if desired[component][COMPONENT.0] != COMPONENT.1 {
                 let is_property =
                     !desired[component].is_null() || twin.reported.get(component).is_some();
-                if is_property && component_in(twin.reported, component).is_none() {
+                let can_merge = desired[component].is_null() || desired[component].is_object();
+                if !can_merge || is_property && component_in(twin.reported, component).is_none() {
                     return Err(format!(
                         "path {path:.140} is inside the property {component}: replace the whole property"
                     ));
                 }
-                desired[component] = json!({COMPONENT.0: COMPONENT.1});
+                desired[component][COMPONENT.0] = COMPONENT.1.into();
             }
             set(&mut desired[component], name, value.cloned())
         }

@@ -83,3 +83,18 @@ fn other_operations_paths_and_names_are_refused() {
         assert!(error.contains(cause), "{error}");
     }
 }
+
+#[test]
+fn a_component_without_its_marker_keeps_its_other_desired_values() {
+    let with_desired = |value: Value| {
+        let desired = serde_json::from_value(json!({"th": value})).unwrap();
+        merged(&Twin::default(), desired, json!({"th": {"__t": "c"}}))
+    };
+    let add = json!([{"op": "add", "path": "/th/target", "value": 22}]);
+    assert!(desired_patch(&with_desired(json!(5)).view(), &add).is_err());
+    let after = patched(&with_desired(json!({"target": 21, "mode": "eco"})), add);
+    assert_eq!(
+        to_json(after.view().desired),
+        json!({"th": {"__t": "c", "target": 22, "mode": "eco"}})
+    );
+}

@@ -45,6 +45,26 @@ impl Object {
         }
         patch
     }
+
+    /// Copies everything at `path` from `wanted` into this merge patch, even if unchanged. A device receives only the
+    /// patch, and acts on whole values.
+    pub(crate) fn restate(&mut self, wanted: &Object, path: &[&str]) {
+        let rest = path.get(1..).unwrap_or_default();
+        let entries = match path.first() {
+            Some(name) => Vec::from_iter(wanted.0.get_key_value(*name)),
+            None => Vec::from_iter(&wanted.0),
+        };
+        for (name, value) in entries {
+            let slot = self
+                .0
+                .entry(name.clone())
+                .or_insert(Value::Object(Object::default()));
+            match (slot, value) {
+                (Value::Object(patch), Value::Object(wanted)) => patch.restate(wanted, rest),
+                (slot, value) => *slot = value.clone(),
+            }
+        }
+    }
 }
 
 impl<K: Into<String>, const N: usize> From<[(K, Value); N]> for Object {

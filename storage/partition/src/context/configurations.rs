@@ -49,6 +49,25 @@ impl Context<'_> {
         self.invalidate_matching(identity, |one| !one.is_deployment)
     }
 
+    /// Returns whether `after` marks as overwritten a configuration that an import has invalidated since the leader read
+    /// it. Storing that would keep the configuration from being applied again.
+    pub(crate) fn would_lose_invalidation(
+        &self,
+        identity: &Identity,
+        after: &[AppliedConfiguration],
+    ) -> Result<bool, PartitionError> {
+        if !after.iter().any(AppliedConfiguration::is_overwritten) {
+            return Ok(false);
+        }
+        let tail = Kind::Applied.tail(&identity_key(identity));
+        let before: Vec<AppliedConfiguration> = self.job_row(&tail)?.unwrap_or_default();
+        Ok(before.iter().filter(|old| !old.was_applied()).any(|old| {
+            after
+                .iter()
+                .any(|new| new.instance == old.instance && new.is_overwritten())
+        }))
+    }
+
     fn invalidate_matching(
         &mut self,
         identity: &Identity,

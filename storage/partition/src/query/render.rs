@@ -18,14 +18,15 @@ pub(super) fn twin(row: &Row<'_>) -> Result<Option<Vec<u8>>, PartitionError> {
     let Some(facts) = row.facts() else {
         return Ok(None);
     };
-    json(&TwinDocument {
+    let document = TwinDocument {
         twin: row.twin,
         record: &facts.record,
         status: facts.status,
         connected: facts.connected,
         cloud_to_device_messages: row.waiting_messages(),
-    })
-    .map(Some)
+    };
+    let statuses = row.json_at(&[]).cloned().unwrap_or_default();
+    json(&document.with_configurations(statuses)).map(Some)
 }
 
 /// Returns an object of the columns whose values are defined. Stops at the column that makes it too large.

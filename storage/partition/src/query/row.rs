@@ -4,12 +4,11 @@ use std::borrow::Cow;
 use std::cell::OnceCell;
 
 use roost_model::document::AppliedConfiguration;
-use roost_model::identity::EDGE_AGENT;
 use roost_model::job::TargetRecord;
 use roost_model::query::{Elements, Lookup, Number, RootField, SortValue, Value};
 use roost_model::twin::Metadata;
 use roost_model::{Authentication, TwinRef, TwinSection};
-use serde_json::{Value as Json, json};
+use serde_json::Value as Json;
 
 use super::RowSource;
 use super::candidates::Candidate;
@@ -112,18 +111,14 @@ impl<'a> Row<'a> {
     /// Returns the value at a path in a job's record, or in a twin's `configurations`.
     pub(super) fn json_at(&self, names: &[String]) -> Option<&Json> {
         let all = self.json.get_or_init(|| {
-            // Queries look for the status of a deployment in the twin of the Edge agent.
-            let device = self
-                .key
-                .strip_suffix(EDGE_AGENT.as_bytes())
-                .and_then(|rest| rest.strip_suffix(&[0]));
-            let of_device = device
-                .into_iter()
-                .flat_map(|key| self.configurations_of(key));
-            let statuses = of_device
-                .filter(|one| one.is_deployment)
-                .chain(self.configurations());
-            Json::from_iter(statuses.map(|one| (one.id, json!({ "status": one.status }))))
+            let mut statuses = Vec::new();
+            // Deployments are recorded with the device.
+            if let Some(module) = self.module {
+                statuses = self.configurations_of(self.device.as_bytes());
+                statuses.retain(|one| one.is_deployed_to(module));
+            }
+            statuses.extend(self.configurations());
+            AppliedConfiguration::twin_field(statuses)
         });
         names.iter().try_fold(all, |outer, name| outer.get(name))
     }

@@ -4,7 +4,7 @@ use std::cell::{Cell, RefCell};
 use std::ops::ControlFlow;
 
 use roost_model::document::AppliedConfiguration;
-use roost_model::query::{Program, Source};
+use roost_model::query::{Lookup, Program, Source, Value};
 use roost_model::{Generation, Identity, Status, TwinRef, identity_key};
 
 use super::candidates::{self, Candidate};
@@ -53,6 +53,18 @@ impl TwinRow<'_> {
     pub fn matches(&self, condition: &Program) -> bool {
         self.row.is_module() == (condition.source == Source::Modules)
             && condition.keeps(&|slot| self.row.value(condition.lookup(*slot)))
+    }
+
+    /// Evaluates the condition with the paths that `is_visible` rejects treated as undefined.
+    pub fn matches_visible(
+        &self,
+        condition: &Program,
+        is_visible: impl Fn(&Lookup) -> bool,
+    ) -> bool {
+        condition.keeps(&|slot| match condition.lookup(*slot) {
+            lookup if is_visible(lookup) => self.row.value(lookup),
+            _ => Value::Undefined,
+        })
     }
 
     /// Returns the configurations that matched when it was last reconciled.

@@ -157,11 +157,8 @@ async fn layers_apply_to_the_highest_priority_base_and_are_removed_with_their_mo
         "--content",
         &manifest("deployment.json"),
     ];
-    let refusal = roost(&hub, &set).await.unwrap_err();
-    assert!(
-        refusal.contains("base") && refusal.contains("GenericConflict"),
-        "{refusal}"
-    );
+    roost(&hub, &set).await.unwrap();
+    wait_for(&hub, AGENT, IMAGE, "filter:2.0").await;
 
     roost(&hub, &["configuration", "delete", "newer"])
         .await
@@ -181,6 +178,42 @@ async fn layers_apply_to_the_highest_priority_base_and_are_removed_with_their_mo
         agent["properties"]["desired"],
         last["properties"]["desired"]
     );
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_deployment_follows_its_modules_and_is_deleted_with_its_settings() {
+    let hub = hub_with_gateway("edge-statuses").await;
+    let layer = json!({"modulesContent": {"filter": {"properties.desired.debug": true}}});
+    create(&hub, "base", "10", &manifest("deployment.json")).await;
+    create(&hub, "debug", "20", &layer.to_string()).await;
+    let status = "/configurations/debug/status";
+    wait_for(&hub, FILTER, status, "Applied").await;
+
+    println!("a module that is created again gets its values again");
+    let module = "/devices/gateway/modules/filter";
+    let deleted = hub.request(Method::DELETE, module).send().await.unwrap();
+    assert_eq!(deleted.status(), 204);
+    wait_for(&hub, "/twins/gateway", status, "Targeted").await;
+    hub.call(Method::PUT, module, Some(&json!({}))).await;
+    wait_for(&hub, FILTER, "/properties/desired/debug", true).await;
+    wait_for(&hub, FILTER, status, "Applied").await;
+    let query = json!({"query": "SELECT * FROM devices.modules WHERE moduleId = 'filter'"});
+    let rows = hub.call(Method::POST, "/devices/query", Some(&query)).await;
+    assert_eq!(
+        rows[0]["configurations"],
+        json!({"debug": {"status": "Applied"}})
+    );
+
+    println!("a manual write stays, and shows in the status");
+    let patch = json!({"properties": {"desired": {"debug": false, "own": 1}}});
+    hub.call(Method::PATCH, FILTER, Some(&patch)).await;
+    let twin = wait_for(&hub, FILTER, status, "Targeted").await;
+    assert_eq!(twin["properties"]["desired"]["debug"], false);
+
+    let delete = ["configuration", "delete", "debug", "--remove-settings"];
+    roost(&hub, &delete).await.unwrap();
+    let twin = wait_for(&hub, FILTER, "/properties/desired/debug", Value::Null).await;
+    assert_eq!(twin["properties"]["desired"]["own"], 1);
 }
 
 #[tokio::test(flavor = "multi_thread")]

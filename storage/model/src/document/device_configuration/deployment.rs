@@ -7,14 +7,28 @@ use std::collections::BTreeMap;
 use serde_json::value::RawValue;
 
 use super::applied::{AppliedConfiguration, ConfigurationStatus};
-use super::paths::{set, without_nulls};
+use super::paths::{get, merge_patch, set, split, with_values};
 use super::{Paths, invalid, read_paths};
 use crate::document::InvalidDocument;
-use crate::edge_scope::EDGE_AGENT;
+use crate::edge_scope::{EDGE_AGENT, EDGE_HUB};
 use crate::id::ModuleId;
 use crate::limits::Limits;
 use crate::query::Program;
-use crate::twin::{Object, Patch, TwinRef, TwinUpdate};
+use crate::twin::{Object, Patch, TwinRef, TwinUpdate, Value};
+
+/// The desired properties without which the runtime rejects a manifest.
+const REQUIRED: [(&str, &[&str]); 2] = [
+    (
+        EDGE_AGENT,
+        &[
+            "schemaVersion",
+            "runtime",
+            "systemModules.edgeAgent",
+            "systemModules.edgeHub",
+        ],
+    ),
+    (EDGE_HUB, &["schemaVersion", "routes"]),
+];
 
 /// `modulesContent`: for each module, whether it replaces all desired properties, and the values that it sets.
 #[derive(Debug, Clone, Default)]
@@ -75,24 +89,96 @@ impl ModulesContent {
         twin: &TwinRef<'_>,
         limits: &Limits,
     ) -> Result<Patch, InvalidDocument> {
+        self.patch_withdrawing(module, &[], twin, limits)
+    }
+
+    /// Like [`ModulesContent::patch`], but first removes the values that the `withdrawn` deployments set.
+    ///
+    /// # Errors
+    /// Same as [`ModulesContent::patch`].
+    pub fn patch_withdrawing(
+        &self,
+        module: &ModuleId,
+        withdrawn: &[AppliedConfiguration],
+        twin: &TwinRef<'_>,
+        limits: &Limits,
+    ) -> Result<Patch, InvalidDocument> {
         let current = Object::from(twin.desired);
-        let mut wanted = current.clone();
-        if let Some((is_whole, paths)) = self.0.get(module) {
-            wanted.0.retain(|_, _| !is_whole);
-            for (path, value) in paths {
-                set(&mut wanted, path, Some(value.clone()));
+        let mut kept = match self.0.get(module) {
+            Some((true, _)) => Object::default(),
+            _ => current.clone(),
+        };
+        for (id, path) in withdrawn.iter().flat_map(|one| one.module_paths()) {
+            if id == module.as_str() {
+                set(&mut kept, &split(path), None);
             }
         }
-        let patch = Patch::new(current.difference(without_nulls(wanted)), limits);
+        let patch = Patch::new(
+            merge_patch(&current, kept, self.values(module).iter()),
+            limits,
+        );
         let patch = patch.map_err(|error| of_module(module.as_str(), error))?;
         let fits = TwinUpdate::check_merge(twin, None, Some(&patch), limits.into());
         fits.map(|()| patch)
             .map_err(|error| of_module(module.as_str(), error))
     }
 
+    /// Applies `winner` on top of this content, for the modules that this content names.
+    pub fn override_with(&mut self, mut winner: Self) {
+        winner.0.retain(|module, _| self.0.contains_key(module));
+        self.add_layer(&winner);
+    }
+
+    /// Describes likely mistakes: a layer written as a base, and placeholders left from a template.
+    pub fn warnings(&self) -> Vec<String> {
+        let mut warnings = Vec::new();
+        for (module, (is_whole, values)) in &self.0 {
+            let id = module.as_str();
+            let desired = self.desired(module);
+            let required = REQUIRED.iter().filter(|(name, _)| *is_whole && *name == id);
+            let required = required.flat_map(|(_, paths)| paths.iter().copied());
+            let missing =
+                Vec::from_iter(required.filter(|path| get(&desired, &split(path)).is_none()));
+            if !missing.is_empty() {
+                let section = if id == EDGE_AGENT {
+                    "modules"
+                } else {
+                    "routes"
+                };
+                warnings.push(format!(
+                    "the content replaces all desired properties of {id}, but lacks {}, which IoT Edge requires; \
+                     a layer must use keys such as properties.desired.{section}.NAME",
+                    missing.join(", ")
+                ));
+            }
+            for (path, value) in values {
+                if let Some(found) = placeholder(value) {
+                    warnings.push(format!(
+                        "properties.desired.{} of {id} has the placeholder {found:.100}, which the hub does not \
+                         replace; use the manifest that is generated from the template",
+                        path.join(".")
+                    ));
+                }
+            }
+        }
+        warnings
+    }
+
+    fn values(&self, module: &ModuleId) -> &[(Vec<String>, Value)] {
+        match self.0.get(module) {
+            Some((_, values)) => values,
+            None => &[],
+        }
+    }
+
+    /// Returns the desired properties that this content gives to a new module.
+    fn desired(&self, module: &ModuleId) -> Object {
+        with_values(Object::default(), self.values(module).iter())
+    }
+
     /// Returns whether this sets all of the agent's desired properties. The wire format has no other marker that
     /// distinguishes a base deployment from a layer.
-    fn is_base(&self) -> bool {
+    pub(super) fn is_base(&self) -> bool {
         let mut modules = self.0.iter();
         modules.any(|(module, (is_whole, _))| *is_whole && module.as_str() == EDGE_AGENT)
     }
@@ -131,6 +217,51 @@ impl Deployment {
         statuses.collect()
     }
 
+    /// Fills in the paths of `statuses`, which correspond to `matches`. A deployment that does not apply keeps its paths
+    /// from `before`, because its values may still be in the twins.
+    pub fn record_paths(
+        matches: &[&Self],
+        before: &[AppliedConfiguration],
+        statuses: &mut [AppliedConfiguration],
+    ) {
+        for (one, status) in matches.iter().zip(statuses) {
+            if status.was_applied() {
+                let paths = one.content.0.iter().flat_map(|(module, (_, values))| {
+                    values
+                        .iter()
+                        .map(move |(path, _)| format!("{module}/{}", path.join(".")))
+                });
+                status.paths = paths.collect();
+            } else if let Some(old) = before.iter().find(|old| old.instance == one.instance) {
+                status.paths = old.written_paths().to_vec();
+            }
+        }
+    }
+
+    /// Updates `statuses`, which correspond to `matches`, so that a deployment is `Applied` only while its modules exist
+    /// and have its values. `desired` has the desired properties of the modules that exist.
+    pub fn refresh(
+        matches: &[&Self],
+        statuses: &mut [AppliedConfiguration],
+        desired: &BTreeMap<ModuleId, Object>,
+    ) {
+        let combined = Self::combine(matches);
+        for (one, status) in matches.iter().zip(statuses) {
+            if !status.was_applied() {
+                continue;
+            }
+            let is_current = one.content.0.iter().all(|(module, (_, values))| {
+                let expected = combined.desired(module);
+                desired.get(module).is_some_and(|current| {
+                    values
+                        .iter()
+                        .all(|(path, _)| get(current, path) == get(&expected, path))
+                })
+            });
+            status.set_current(is_current);
+        }
+    }
+
     /// Merges the content of the deployments that apply. The result is empty without a base.
     pub fn combine(matches: &[&Self]) -> ModulesContent {
         let mut content = ModulesContent::default();
@@ -140,6 +271,28 @@ impl Deployment {
             }
         }
         content
+    }
+}
+
+/// Returns the first `${…}` in a value, or the first string that is an environment variable such as `$PASSWORD`.
+fn placeholder(value: &Value) -> Option<&str> {
+    match value {
+        Value::Text(text) => {
+            let is_variable = text.strip_prefix('$').is_some_and(|name| {
+                name.starts_with(|first: char| first.is_ascii_uppercase())
+                    && name
+                        .bytes()
+                        .all(|byte| byte.is_ascii_alphanumeric() || byte == b'_')
+            });
+            if is_variable {
+                return Some(text.as_str());
+            }
+            let rest = text.get(text.find("${")?..)?;
+            rest.get(..=rest.find('}')?)
+        }
+        Value::Array(items) => items.iter().find_map(placeholder),
+        Value::Object(object) => object.0.values().find_map(placeholder),
+        _ => None,
     }
 }
 
@@ -162,6 +315,18 @@ mod tests {
             condition: None,
             content: ModulesContent::parse(&content).unwrap(),
         }
+    }
+
+    #[test]
+    fn an_incomplete_base_and_a_template_cause_warnings() {
+        let warnings = |agent: Value| deployment(1, agent).content.warnings().concat();
+        let base = warnings(json!({"properties.desired": {"modules": {}}}));
+        assert!(base.contains("systemModules.edgeHub"), "{base}");
+        let layer =
+            |image: &str| warnings(json!({"properties.desired.modules.a": {"image": image}}));
+        assert!(layer("${MODULES.a}").contains("placeholder ${MODULES.a},"));
+        assert!(layer("$IMAGE").contains("placeholder $IMAGE,"));
+        assert_eq!(layer("$upstream:443/a:1.0"), "");
     }
 
     #[test]

@@ -4,7 +4,7 @@ use std::cmp::Reverse;
 
 use super::applied::{AppliedConfiguration, ConfigurationStatus};
 use super::deployment::{Deployment, ModulesContent};
-use super::paths::{set, without_nulls};
+use super::paths::{get, merge_patch, set, split, with_values, without_nulls};
 use super::{ContentKind, DeviceConfiguration};
 use crate::query::Program;
 use crate::twin::{Object, ObjectRef, Value};
@@ -104,17 +104,11 @@ impl Layering {
         for path in applied
             .iter()
             .filter(is_withdrawn)
-            .flat_map(|one| &one.paths)
+            .flat_map(AppliedConfiguration::written_paths)
         {
-            set(
-                &mut wanted,
-                &Vec::from_iter(path.split('.').map(str::to_owned)),
-                None,
-            );
+            set(&mut wanted, &split(path), None);
         }
-        for (path, value) in matches.iter().rev().flat_map(|layer| &layer.paths) {
-            set(&mut wanted, path, Some(value.clone()));
-        }
+        let values = matches.iter().rev().flat_map(|layer| &layer.paths);
         let statuses = matches.iter().enumerate().map(|(rank, layer)| {
             let won = layer
                 .paths
@@ -133,10 +127,49 @@ impl Layering {
                 is_deployment: false,
             }
         });
-        (
-            current.difference(without_nulls(wanted)),
-            statuses.collect(),
-        )
+        (merge_patch(&current, wanted, values), statuses.collect())
+    }
+
+    /// Updates settled statuses, so that a configuration is `Applied` only while the twin has its values.
+    pub fn refresh(
+        matches: &[&Layer],
+        applied: &mut [AppliedConfiguration],
+        desired: ObjectRef<'_>,
+    ) {
+        if applied.is_empty() {
+            return;
+        }
+        let current = Object::from(desired);
+        let values = matches.iter().rev().flat_map(|layer| &layer.paths);
+        let expected = with_values(Object::default(), values);
+        for one in applied.iter_mut().filter(|one| one.was_applied()) {
+            let is_current = one.written_paths().iter().all(|path| {
+                let path = split(path);
+                get(&current, &path) == get(&expected, &path)
+            });
+            one.set_current(is_current);
+        }
+    }
+
+    /// Returns the deployments of `before` whose values must leave the modules: those deleted with their settings and,
+    /// if a base still applies, layers that no longer match.
+    pub fn withdrawn_deployments(
+        &self,
+        matches: &[&Deployment],
+        before: &[AppliedConfiguration],
+    ) -> Vec<AppliedConfiguration> {
+        let has_base = matches.iter().any(|one| one.content.is_base());
+        let is_layer = |instance: u64| {
+            self.deployments
+                .iter()
+                .any(|one| one.instance == instance && !one.content.is_base())
+        };
+        let withdrawn = before.iter().filter(|old| {
+            !old.written_paths().is_empty()
+                && matches.iter().all(|one| one.instance != old.instance)
+                && (self.removals.contains(&old.instance) || has_base && is_layer(old.instance))
+        });
+        withdrawn.cloned().collect()
     }
 
     /// Returns the statuses to record when the change from `before` to `after` does not fit in the twin.
@@ -159,7 +192,9 @@ impl Layering {
                     Some(same) if *same == one => one,
                     other => AppliedConfiguration {
                         status: ConfigurationStatus::Refused,
-                        paths: other.map(|other| other.paths.clone()).unwrap_or_default(),
+                        paths: other
+                            .map(|other| other.written_paths().to_vec())
+                            .unwrap_or_default(),
                         ..one
                     },
                 },

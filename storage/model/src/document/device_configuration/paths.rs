@@ -1,6 +1,52 @@
-//! Sets values at paths of an object.
+//! Reads and sets values at paths of an object.
 
+use crate::digital_twin::COMPONENT;
 use crate::twin::{Object, Value};
+
+/// Splits a dot-separated path into its names.
+pub(super) fn split(path: &str) -> Vec<String> {
+    path.split('.').map(str::to_owned).collect()
+}
+
+/// Returns the value at `path`.
+pub(super) fn get<'a>(object: &'a Object, path: &[String]) -> Option<&'a Value> {
+    let (name, rest) = path.split_first()?;
+    match object.0.get(name)? {
+        value if rest.is_empty() => Some(value),
+        Value::Object(inner) => get(inner, rest),
+        _ => None,
+    }
+}
+
+/// Returns `object` with the values set at their paths, in order.
+pub(super) fn with_values<'a>(
+    mut object: Object,
+    values: impl Iterator<Item = &'a (Vec<String>, Value)>,
+) -> Object {
+    for (path, value) in values {
+        set(&mut object, path, Some(value.clone()));
+    }
+    without_nulls(object)
+}
+
+/// Returns the merge patch that turns `current` into `kept` with `values` set. It has the whole value of each of their
+/// paths that changes, and the marker of each Plug and Play component that changes.
+pub(super) fn merge_patch<'a>(
+    current: &Object,
+    kept: Object,
+    values: impl Iterator<Item = &'a (Vec<String>, Value)> + Clone,
+) -> Object {
+    let wanted = with_values(kept, values.clone());
+    let changes = current.difference(wanted.clone());
+    let mut patch = changes.clone();
+    for (path, _) in values.filter(|(path, _)| get(&changes, path).is_some()) {
+        patch.restate(&wanted, &Vec::from_iter(path.iter().map(String::as_str)));
+    }
+    for name in changes.0.keys() {
+        patch.restate(&wanted, &[name.as_str(), COMPONENT.0]);
+    }
+    patch
+}
 
 /// Sets or removes the value at `path`. A removal also prunes ancestors that become empty.
 pub(super) fn set(object: &mut Object, path: &[String], value: Option<Value>) {

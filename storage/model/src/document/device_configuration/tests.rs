@@ -217,3 +217,49 @@ fn an_invalidated_configuration_is_unsettled_and_can_still_be_withdrawn() {
     ));
     assert_eq!(device.meet(&layering, &[]), json!({}));
 }
+
+#[test]
+fn a_changed_path_is_sent_whole_and_a_component_with_its_marker() {
+    let content = |version: u32| {
+        json!({
+            "properties.desired.firmware": {"version": version, "uri": "u"},
+            "properties.desired.th.target": version,
+            "properties.desired.same": 1,
+        })
+    };
+    let all = vec![
+        ("low".to_owned(), configuration(1, 1, content(1))),
+        ("high".to_owned(), configuration(2, 2, content(2))),
+    ];
+    let layering = Layering::new(all, Vec::new());
+    let mut device = Device::default();
+    device.write(serde_json::from_str(r#"{"th": {"__t": "c", "mode": "eco"}}"#).unwrap());
+    device.meet(&layering, &["low"]);
+    let matches = Vec::from_iter(&layering.layers);
+    let (patch, _) = layering.reconcile(&matches, &device.applied, device.twin.view().desired);
+    let expected = json!({"firmware": {"version": 2, "uri": "u"}, "th": {"__t": "c", "target": 2}});
+    assert_eq!(patch, serde_json::from_value::<Object>(expected).unwrap());
+}
+
+#[test]
+fn a_configuration_is_applied_only_while_the_twin_has_its_values() {
+    use ConfigurationStatus::{Applied, Targeted};
+    let base = configuration(1, 1, json!({"properties.desired.b": 2}));
+    let layering = Layering::new(vec![("base".to_owned(), base)], Vec::new());
+    let matches = Vec::from_iter(&layering.layers);
+    let mut device = Device::default();
+    device.meet(&layering, &["base"]);
+    for (write, status) in [
+        (json!({"own": 1}), Applied),
+        (json!({"b": null}), Targeted),
+        (json!({"b": 2}), Applied),
+        (json!({"b": 3}), Targeted),
+    ] {
+        device.write(serde_json::from_value(write).unwrap());
+        Layering::refresh(&matches, &mut device.applied, device.twin.view().desired);
+        assert_eq!(device.applied[0].status, status);
+        assert!(Layering::is_settled(&matches, &device.applied));
+    }
+    device.applied[0].invalidate();
+    assert!(!Layering::is_settled(&matches, &device.applied));
+}

@@ -22,6 +22,31 @@ pub struct TwinDocument<'a> {
     pub cloud_to_device_messages: u32,
 }
 
+#[derive(serde::Serialize)]
+struct WithConfigurations<'a> {
+    #[serde(flatten)]
+    twin: TwinDocument<'a>,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    configurations: Option<serde_json::Value>,
+}
+
+impl<'a> TwinDocument<'a> {
+    /// Adds the field `configurations`, unless it is empty. `Refused` becomes `Targeted`, because the C# SDK cannot read
+    /// a twin with a status that IoT Hub does not have.
+    pub fn with_configurations(self, mut statuses: serde_json::Value) -> impl Serialize + 'a {
+        for (_, one) in statuses.as_object_mut().into_iter().flatten() {
+            if one["status"] == "Refused" {
+                one["status"] = "Targeted".into();
+            }
+        }
+        let has_any = statuses.as_object().is_some_and(|all| !all.is_empty());
+        WithConfigurations {
+            twin: self,
+            configurations: has_any.then_some(statuses),
+        }
+    }
+}
+
 impl Serialize for TwinDocument<'_> {
     fn serialize<S: Serializer>(&self, serializer: S) -> Result<S::Ok, S::Error> {
         let record = self.record;

@@ -11,7 +11,7 @@ use crate::error::PartitionError;
 use crate::op::update_twin::UpdateTwin;
 use crate::table::job::Kind;
 
-/// Never refused. Skips twins that were recreated or grew too large in the meantime; the leader retries them.
+/// Never refused. Skips twins that were recreated, imported or grew too large in the meantime; the leader retries them.
 #[derive(Debug, Clone, PartialEq, Eq, Encode, Decode)]
 pub struct ReconcileTwins {
     /// The hub settings revision used. A leader with an older one waits, so that twins never regress.
@@ -50,6 +50,9 @@ impl ReconcileTwins {
             else {
                 continue;
             };
+            if context.would_lose_invalidation(&identity, applied)? {
+                continue;
+            }
             match deployment.map(|deployment| deployment.apply(context)) {
                 Some(Ok(changes)) => desired.extend(changes),
                 Some(Err(Stop::Rejected(_))) => continue,
