@@ -13,8 +13,9 @@ use crate::node::Context;
 use crate::wire::error::HubError;
 use crate::wire::gateway::{GatewayView, ReadGateway};
 
-/// Source: "Connect Azure IoT Edge devices to create a hierarchy": at most five layers.
-const MAX_GATEWAYS: usize = 5;
+/// The maximum number of gateways above a device, both when its parent is set and when it connects. IoT Edge itself
+/// supports five.
+pub(crate) const MAX_GATEWAYS: usize = 8;
 const READ_TIMEOUT: Duration = Duration::from_secs(5);
 
 /// Reads and caches Edge devices. Every method fails with 503001 if a device's partition has no leader.

@@ -1,6 +1,6 @@
 //! Credentials of updated identities, and of new hubs.
 
-use roost_actors::client::HubClient;
+use actix_web::http::header::USER_AGENT;
 use roost_model::limits::GENERATED_KEY_BYTES;
 use roost_model::{
     Authentication, ConnectionString, HubName, Identity, SharedAccessPolicy, SymmetricKey,
@@ -8,32 +8,54 @@ use roost_model::{
 };
 use rustls::crypto::ring::default_provider;
 
+use crate::call::Call;
 use crate::dto::{AuthenticationRequest, Wanted};
 use crate::error::ApiError;
 
+/// Returns whether the request comes from the IoT extension of the Azure CLI.
+pub(crate) fn is_azure_cli(call: &Call) -> bool {
+    let agent = call
+        .headers()
+        .get(USER_AGENT)
+        .and_then(|value| value.to_str().ok());
+    agent.is_some_and(|agent| agent.contains("IoTPlatformCliExtension/"))
+}
+
 /// Returns the new credentials of an existing identity, or `None` to keep the current ones.
 ///
-/// Errors: ArgumentNull for a switch to shared access signatures without keys, because generated keys would silently
-/// lock the device out. Keys are generated only for an identity that had no credentials.
+/// The Azure CLI asks for new keys with two empty strings. Node's SDK sends the same body when its caller omits
+/// `authentication`, so only the user agent distinguishes them.
+///
+/// Errors: ArgumentNull if an SDK's defaults would switch an identity from certificates to keys, and so lock it out.
 pub(crate) async fn for_update(
-    hub: &HubClient,
+    call: &Call,
     identity: &Identity,
     request: Option<AuthenticationRequest>,
 ) -> Result<Option<Authentication>, ApiError> {
-    match request.map(AuthenticationRequest::wanted).transpose()? {
-        None => Ok(None),
-        Some(Wanted::Exactly(authentication)) => Ok(Some(authentication)),
-        Some(Wanted::SasWithAnyKeys) => match hub.identity(identity).await?.record.authentication {
-            Authentication::Sas(_) => Ok(None),
-            Authentication::None => Ok(Some(Authentication::Sas(SymmetricKeys {
-                primary: new_key()?,
-                secondary: new_key()?,
-            }))),
-            _ => Err(ApiError::missing(
-                "a change to sas needs primaryKey and secondaryKey",
-            )),
-        },
+    let Some(request) = request else {
+        return Ok(None);
+    };
+    let regenerates = request.has_empty_keys() && is_azure_cli(call);
+    let has_chosen_type = request.has_chosen_type();
+    if let Wanted::Exactly(authentication) = request.wanted()? {
+        return Ok(Some(authentication));
     }
+    if !regenerates {
+        match call.hub().identity(identity).await?.record.authentication {
+            Authentication::Sas(_) => return Ok(None),
+            Authentication::None => {}
+            _ if has_chosen_type => {}
+            _ => {
+                return Err(ApiError::missing(
+                    r#"a change to sas needs primaryKey and secondaryKey, or {"type":"sas"} alone to generate them"#,
+                ));
+            }
+        }
+    }
+    Ok(Some(Authentication::Sas(SymmetricKeys {
+        primary: new_key()?,
+        secondary: new_key()?,
+    })))
 }
 
 fn new_key() -> Result<SymmetricKey, ApiError> {

@@ -40,6 +40,11 @@ impl EdgeScope {
         }
     }
 
+    /// Returns whether a `deviceScope` is a label of the user's own, and not meant as the scope of an Edge device.
+    pub fn is_free_text(text: &str) -> bool {
+        !text.to_ascii_lowercase().contains(PREFIX) && !text.contains(char::is_control)
+    }
+
     /// Parses a scope, which may have been issued by another hub.
     pub fn parse(text: &str) -> Result<Self, InvalidScope> {
         let (device, number) = text

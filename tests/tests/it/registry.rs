@@ -7,6 +7,7 @@ mod own_modules;
 mod queries;
 mod scopes;
 mod transfer;
+mod updates;
 
 use reqwest::{Method, RequestBuilder};
 use serde_json::Value;

@@ -5,12 +5,10 @@
 
 use roost_model::{EdgeScope, ErrorCode, Identity, IdentityRecord};
 
+use crate::ask::gateway::MAX_GATEWAYS;
 use crate::client::HubClient;
 use crate::wire::error::HubError;
 use crate::wire::registry::{BulkOperation, IdentityDraft};
-
-/// The maximum depth of nested Edge devices. IoT Edge allows five; the margin is harmless.
-const MAX_LEVELS: usize = 8;
 
 impl HubClient {
     pub(super) async fn check_parent_of(&self, operation: &BulkOperation) -> Result<(), HubError> {
@@ -21,12 +19,15 @@ impl HubClient {
     }
 
     /// Refuses a parent that is not an Edge device of this hub or would form a cycle. An unchanged parent is accepted
-    /// even if it has been deleted.
+    /// even if it has been deleted. Free text in the scope of a leaf names no parent.
     pub(super) async fn check_parent(&self, draft: &IdentityDraft) -> Result<(), HubError> {
         let named = if draft.iot_edge {
             draft.parent_scopes.first()
         } else {
-            draft.device_scope.as_ref()
+            draft
+                .device_scope
+                .as_ref()
+                .filter(|scope| !EdgeScope::is_free_text(scope))
         };
         let Some(parent) = named else {
             return Ok(());
@@ -42,7 +43,7 @@ impl HubClient {
 
     async fn check_ancestors(&self, child: &Identity, parent: &str) -> Result<(), HubError> {
         let mut scope = parent.to_owned();
-        for _ in 0..MAX_LEVELS {
+        for _ in 0..MAX_GATEWAYS {
             let record = self.edge_device(&scope).await?;
             if record.identity == *child {
                 return Err(invalid("a device cannot be its own ancestor"));
@@ -52,11 +53,13 @@ impl HubClient {
                 None => return Ok(()),
             }
         }
-        Err(invalid("edge devices are nested too deeply"))
+        Err(invalid(&format!(
+            "a device must have at most {MAX_GATEWAYS} gateways above it"
+        )))
     }
 
     async fn edge_device(&self, scope: &str) -> Result<IdentityRecord, HubError> {
-        let unknown = || invalid("there is no edge device with this scope");
+        let unknown = || invalid(&format!("there is no edge device with the scope {scope:?}"));
         let parsed = EdgeScope::parse(scope).map_err(|_| unknown())?;
         let record = match self.identity(&Identity::device(parsed.device)).await {
             Ok(view) => view.record,

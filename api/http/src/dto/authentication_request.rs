@@ -60,6 +60,21 @@ impl AuthenticationRequest {
         }
     }
 
+    /// Returns whether both keys are empty strings, as opposed to null or absent.
+    pub(crate) fn has_empty_keys(&self) -> bool {
+        self.symmetric_key.as_ref().is_some_and(|keys| {
+            keys.primary_key.as_deref() == Some("") && keys.secondary_key.as_deref() == Some("")
+        })
+    }
+
+    /// Returns whether the caller chose the type. SDKs fill in `sas` for a caller who did not, but then also send empty
+    /// keys or `x509Thumbprint`.
+    pub(crate) fn has_chosen_type(&self) -> bool {
+        self.kind.as_ref().is_some_and(|kind| !kind.is_empty())
+            && self.x509_thumbprint.is_none()
+            && !self.has_empty_keys()
+    }
+
     /// Errors: ArgumentNull when one of a pair of keys or every thumbprint is missing, ArgumentInvalid for an invalid
     /// key, thumbprint or type.
     pub(crate) fn wanted(self) -> Result<Wanted, ApiError> {

@@ -5,7 +5,7 @@ use roost_model::limits::{
     MAX_MANAGED_BY_CHARS, MAX_PARENT_SCOPES, MAX_SCOPE_CHARS, MAX_STATUS_REASON_CHARS,
 };
 use roost_model::text::tidy;
-use roost_model::{DeviceId, ErrorCode, Status};
+use roost_model::{DeviceId, EdgeScope, ErrorCode, Status};
 use serde::Deserialize;
 
 use super::{AuthenticationRequest, Capabilities};
@@ -24,10 +24,10 @@ pub(crate) struct DeviceRequest {
     pub(super) status_reason: Option<String>,
     pub(crate) authentication: Option<AuthenticationRequest>,
     pub(super) capabilities: Option<Capabilities>,
-    /// An Edge device's own scope, or for a leaf device the scope of its parent.
+    /// An Edge device's own scope, or for a leaf device the scope of its parent or free text.
     pub(super) device_scope: Option<String>,
     /// The scope of an Edge device's parent, at most one; ignored for a leaf device.
-    pub(super) parent_scopes: Option<Vec<String>>,
+    pub(crate) parent_scopes: Option<Vec<String>>,
 }
 
 /// The validated fields of a [`DeviceRequest`], except its credentials.
@@ -52,12 +52,23 @@ impl DeviceRequest {
             status_reason.as_deref(),
             MAX_STATUS_REASON_CHARS,
         )?;
-        let device_scope = self.device_scope.filter(|scope| !scope.is_empty());
+        let mut device_scope = self.device_scope.filter(|scope| !scope.is_empty());
         at_most("deviceScope", device_scope.as_deref(), MAX_SCOPE_CHARS)?;
+        let has_capabilities = self.capabilities.is_some();
         let iot_edge = self.capabilities.unwrap_or_default().iot_edge;
         let mut parent_scopes = self.parent_scopes.unwrap_or_default();
+        // A document in which only `iotEdge` was changed still has the `deviceScope` of the other kind of device.
+        let scope = device_scope
+            .as_deref()
+            .and_then(|text| EdgeScope::parse(text).ok());
         if !iot_edge {
+            if has_capabilities && scope.is_some_and(|scope| scope.device == *id) {
+                device_scope = parent_scopes.first().cloned();
+                at_most("parentScopes", device_scope.as_deref(), MAX_SCOPE_CHARS)?;
+            }
             parent_scopes.clear();
+        } else if device_scope.as_ref() == parent_scopes.first() {
+            device_scope = None;
         }
         if parent_scopes.len() > MAX_PARENT_SCOPES {
             let text = format!("parentScopes has more than {MAX_PARENT_SCOPES} entry");

@@ -88,8 +88,13 @@ pub(crate) async fn put(mut call: Call) -> Answer {
     let precondition = if_match(call.headers());
     let mut request: DeviceRequest = call.json().await?;
     let authentication = request.authentication.take();
-    let fields = request.check(&id)?;
     let identity = Identity::device(id);
+    // The Azure CLI omits `parentScopes` from every update that is not about the parent.
+    if precondition.is_some() && request.parent_scopes.is_none() && credentials::is_azure_cli(&call)
+    {
+        request.parent_scopes = Some(call.hub().identity(&identity).await?.record.parent_scopes);
+    }
+    let fields = request.check(&identity.device)?;
     let view = match precondition {
         None => create(&call, identity, fields, authentication).await?,
         Some(precondition) => update(&call, identity, fields, authentication, precondition).await?,
@@ -139,7 +144,7 @@ async fn update(
     precondition: Precondition,
 ) -> Result<IdentityView, ApiError> {
     let hub = call.hub();
-    let authentication = credentials::for_update(hub, &identity, authentication).await?;
+    let authentication = credentials::for_update(call, &identity, authentication).await?;
     Ok(hub
         .update_identity(draft(identity, fields, authentication), precondition)
         .await?)

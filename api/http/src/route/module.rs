@@ -101,7 +101,7 @@ pub(super) async fn store(
             Ok(hub.create_identity(draft).await?)
         }
         Some(precondition) => {
-            let authentication = credentials::for_update(hub, &identity, authentication).await?;
+            let authentication = credentials::for_update(call, &identity, authentication).await?;
             let draft = draft(identity, authentication, managed_by);
             Ok(hub.update_identity(draft, precondition).await?)
         }

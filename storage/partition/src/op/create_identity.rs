@@ -118,7 +118,7 @@ fn check_module(
     if context.identity(&draft.identity)?.is_some() {
         return Err(Rejection::ModuleAlreadyExists.into());
     }
-    if context.modules(&draft.identity.device)?.len() >= limits.modules_per_device as usize {
+    if context.has_modules(&draft.identity.device, limits.modules_per_device)? {
         return Err(Rejection::TooManyModules.into());
     }
     Ok(())
@@ -138,7 +138,7 @@ fn record(
     let scopes = if edge {
         Scopes::of_edge(device, generation, None, given, parents)?
     } else {
-        Scopes::of_leaf(device, given)?
+        Scopes::of_leaf(device, given, context.level)?
     };
     context.row = row;
     Ok(IdentityRecord {

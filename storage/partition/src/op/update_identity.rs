@@ -1,7 +1,7 @@
 //! Replaces the writable fields of an identity.
 
 use roost_model::{
-    Authentication, DetachReason, Grant, Identity, IdentityRecord, Precondition, Status,
+    Authentication, DetachReason, Grant, Identity, IdentityRecord, Level, Precondition, Status,
     identity_key,
 };
 
@@ -62,7 +62,7 @@ impl UpdateIdentity {
         if before.identity.is_module() {
             context.check_not_moving(&before)?;
         }
-        let scopes = self.scopes(&before)?;
+        let scopes = self.scopes(&before, context.level)?;
         let mut record = IdentityRecord {
             etag: context.row.next_etag(),
             status: self.status,
@@ -102,6 +102,9 @@ impl UpdateIdentity {
             None if before.iot_edge => ended.extend(edge::remove_modules(&record, context)?),
             None => {}
         }
+        if disables {
+            context.flush_pending_wills(&record.identity.device)?;
+        }
         if disables || is_moved {
             for module in context.modules(&record.identity.device)? {
                 if disables || is_behind_parent(&module.identity, context) {
@@ -117,7 +120,7 @@ impl UpdateIdentity {
     }
 
     /// Returns the updated scopes. An Edge device keeps its own.
-    fn scopes(&self, before: &IdentityRecord) -> Result<Scopes, Rejection> {
+    fn scopes(&self, before: &IdentityRecord, level: Level) -> Result<Scopes, Rejection> {
         let given = self.device_scope.clone();
         if self.identity.is_module() {
             let plain = self.status == Status::Enabled
@@ -125,14 +128,14 @@ impl UpdateIdentity {
                 && given.is_none()
                 && self.parent_scopes.is_empty();
             return if plain {
-                Scopes::of_leaf(&self.identity.device, None)
+                Scopes::of_leaf(&self.identity.device, None, level)
             } else {
                 Err(Rejection::NotForModules)
             };
         }
         let device = &self.identity.device;
         if self.edge.is_none() {
-            return Scopes::of_leaf(device, given);
+            return Scopes::of_leaf(device, given, level);
         }
         let kept = before.device_scope.as_deref().filter(|_| before.iot_edge);
         let parents = self.parent_scopes.clone();

@@ -58,7 +58,7 @@ async fn a_parent_must_be_an_edge_device_of_the_hub() {
         "ms-azure-iot-edge://scopes-parent-1",
         "ms-azure-iot-edge://scopes-nobody-1",
         "ms-azure-iot-edge://scopes-plain-1",
-        "scopes-parent",
+        "ms-azure-iot-edge://scopes-parent",
     ] {
         let body = json!({ "deviceScope": wrong });
         let request = ask(2, Method::PUT, "/devices/scopes-leaf", &body).header("If-Match", "*");
@@ -97,4 +97,10 @@ async fn edge_devices_nest_without_cycles() {
     two["parentScopes"] = json!([upper["deviceScope"], lower["deviceScope"]]);
     let (status, told) = put(0, "scopes-two", two, false).await;
     assert_eq!((status, &told["errorCode"]), (400, &json!(400_028)));
+}
+
+#[tokio::test]
+async fn the_scope_of_a_leaf_may_be_free_text() {
+    let (status, made) = put(0, "scopes-text", json!({"deviceScope": "hall-4"}), false).await;
+    assert_eq!((status, &made["parentScopes"]), (200, &json!(["hall-4"])));
 }

@@ -1,7 +1,8 @@
 //! The identities in a gateway's scope. They have their keys: a gateway authenticates its children while it is offline.
 
 use percent_encoding::{NON_ALPHANUMERIC, utf8_percent_encode};
-use roost_model::{DeviceId, Identity, Status};
+use roost_actors::client::IdentityView;
+use roost_model::{Authentication, DeviceId, Identity, Status};
 use serde::{Deserialize, Serialize};
 
 use super::{check_below, module_id, target_of};
@@ -117,6 +118,18 @@ fn device_id(field: &str, text: &str) -> Result<DeviceId, ApiError> {
     DeviceId::parse(text).map_err(|error| ApiError::invalid(format!("{field}: {error}")))
 }
 
+/// Repeats an identity's only thumbprint. `$edgeHub` discards the whole scope if one of the two is null.
+fn for_runtime(mut view: IdentityView) -> IdentityView {
+    if let Authentication::SelfSigned(known) = &mut view.record.authentication {
+        if known.primary.is_none() {
+            known.primary.clone_from(&known.secondary);
+        } else if known.secondary.is_none() {
+            known.secondary.clone_from(&known.primary);
+        }
+    }
+    view
+}
+
 /// Reads a page of a gateway's children. The first page also has the gateway and its modules. A disabled gateway is
 /// reported without children rather than refused, which would abort the caller's refresh of all its scopes.
 async fn page(call: &Call, gateway: &DeviceId, after: Option<DeviceId>) -> Result<Scope, ApiError> {
@@ -125,12 +138,14 @@ async fn page(call: &Call, gateway: &DeviceId, after: Option<DeviceId>) -> Resul
     let own = Identity::device(gateway.clone());
     let device = hub.identity(&own).await?;
     if after.is_none() {
-        scope.devices.push(DeviceDocument::from(&device));
+        scope
+            .devices
+            .push(DeviceDocument::from(&for_runtime(device.clone())));
         scope.modules = hub
             .modules(&own)
             .await?
-            .iter()
-            .map(ModuleDocument::from)
+            .into_iter()
+            .map(|view| ModuleDocument::from(&for_runtime(view)))
             .collect();
     }
     if device.record.status != Status::Enabled {
@@ -139,9 +154,11 @@ async fn page(call: &Call, gateway: &DeviceId, after: Option<DeviceId>) -> Resul
     let children = hub.children(gateway, after.as_ref(), PAGE_SIZE).await?;
     let last = children.get(PAGE_SIZE - 1);
     scope.continuation_link = last.map(|last| last.record.identity.device.to_string());
-    scope
-        .devices
-        .extend(children.iter().map(DeviceDocument::from));
+    scope.devices.extend(
+        children
+            .into_iter()
+            .map(|view| DeviceDocument::from(&for_runtime(view))),
+    );
     Ok(scope)
 }
 
@@ -153,11 +170,11 @@ async fn identity(call: &Call, gateway: &DeviceId, device: &str, module: Option<
         .hub()
         .identity(&Identity::device(device.clone()))
         .await?;
-    scope.devices.push(DeviceDocument::from(&view));
+    scope.devices.push(DeviceDocument::from(&for_runtime(view)));
     if let Some(module) = module.filter(|module| !module.is_empty()) {
         let module = Identity::module(device, module_id("targetModuleId", module)?);
         let view = call.hub().identity(&module).await?;
-        scope.modules.push(ModuleDocument::from(&view));
+        scope.modules.push(ModuleDocument::from(&for_runtime(view)));
     }
     respond::document(&scope)
 }
