@@ -1,6 +1,6 @@
 //! `roost configuration …`
 
-use std::collections::BTreeMap;
+mod content;
 
 use anyhow::ensure;
 use clap::{Args, Subcommand};
@@ -8,11 +8,11 @@ use reqwest::Method;
 use roost::output::{Paint, Table, pretty_json, say, tell, value_text};
 use roost_model::DeviceId;
 use serde::Serialize;
-use serde_json::value::RawValue;
 use serde_json::{Value, json};
 
+use self::content::{Content, MODULES_CONTENT};
 use super::identity::IdentityArgs;
-use super::input;
+use super::input::{self, RawObject};
 use super::job::print_preview;
 use crate::service::{ServiceClient, TargetArgs};
 
@@ -25,8 +25,6 @@ Examples:
   roost configuration delete north --remove-settings
   roost configuration create plant --where \"tags.site = 'plant'\" --content deployment.json
   roost configuration set-modules gateway-1 --content deployment.json";
-
-const MODULES_CONTENT: &str = "modulesContent";
 
 /// Keep desired properties or IoT Edge modules on every device that meets a condition, including future ones
 #[derive(Debug, Args)]
@@ -43,8 +41,8 @@ enum ConfigurationCommand {
     Create {
         #[command(flatten)]
         fields: Fields,
-        /// JSON or a file: desired properties, paths such as {"properties.desired.a": 1}, IoT Hub's `content`, or an
-        /// IoT Edge deployment manifest
+        /// JSON or a file: desired properties, paths such as {"properties.desired.a": 1}, IoT Hub's `content`, an
+        /// IoT Edge deployment manifest, or a whole configuration, whose fields the other options override
         #[arg(long, value_name = "JSON")]
         content: String,
         /// Only count the devices
@@ -65,7 +63,7 @@ enum ConfigurationCommand {
         #[arg(long)]
         remove_settings: bool,
     },
-    /// Set the modules of one IoT Edge device that no deployment targets
+    /// Set the modules of one IoT Edge device; its deployments take precedence
     SetModules {
         /// The IoT Edge device
         #[arg(value_name = "DEVICE", value_parser = input::device_id)]
@@ -119,8 +117,6 @@ struct Common {
     #[command(flatten)]
     target: TargetArgs,
 }
-
-type RawObject = BTreeMap<String, Box<RawValue>>;
 
 #[derive(Serialize)]
 struct NewConfiguration {
@@ -199,15 +195,32 @@ impl Fields {
             .trim_start()
             .to_ascii_lowercase();
         let is_for_modules = condition.starts_with("from") && condition.contains("devices.modules");
+        let content = Content::read(content, is_for_modules)?;
+        let mut fields = self.applied_to(Value::Object(content.settings.clone()));
+        fields["id"] = id.as_str().into();
+        for name in ["id", "targetCondition", "priority"] {
+            if let Some(given) = content.settings.get(name)
+                && *given != fields[name]
+            {
+                input::warn(&format!(
+                    "{name} is {} from the command line, not {given} from --content",
+                    fields[name]
+                ));
+            }
+        }
         let body = NewConfiguration {
-            content: read_content(&input::json("--content", content)?, is_for_modules)?,
-            fields: self.applied_to(json!({})),
+            content: content.kinds,
+            fields,
         };
-        let created = common
+        let mut created = common
             .connect()?
             .create_or_preview(&["configurations", id], &body, is_dry_run)
             .await?;
         if is_dry_run {
+            if !common.json {
+                // `Content::read` has printed them.
+                created["warnings"] = Value::Null;
+            }
             print_preview(&created, common.json)
         } else {
             self.named.report("created", &created)
@@ -235,6 +248,15 @@ impl Fields {
                 document[field] = value;
             }
         }
+        for (option, pairs) in [("--label", &self.label), ("--metric", &self.metric)] {
+            for (at, (name, _)) in pairs.iter().enumerate() {
+                if pairs[..at].iter().any(|(earlier, _)| earlier == name) {
+                    input::warn(&format!(
+                        "{option} {name} is repeated; the last value is used"
+                    ));
+                }
+            }
+        }
         for (name, value) in &self.label {
             document["labels"][name] = value.as_str().into();
         }
@@ -245,56 +267,35 @@ impl Fields {
     }
 }
 
-/// IoT Hub's `content`, from any of the forms that `--content` takes.
-fn read_content(given: &RawValue, is_for_modules: bool) -> anyhow::Result<RawObject> {
-    let object = serde_json::from_str::<RawObject>(given.get());
-    let object = object.map_err(|_| anyhow::anyhow!("--content must be a JSON object"))?;
-    let is_content = |object: &RawObject| {
-        ["deviceContent", "moduleContent", MODULES_CONTENT]
-            .iter()
-            .any(|kind| object.contains_key(*kind))
-    };
-    let inner = object
-        .get("content")
-        .and_then(|inner| serde_json::from_str(inner.get()).ok());
-    if let Some(content) = [inner.as_ref(), Some(&object)]
-        .into_iter()
-        .flatten()
-        .find(|one| is_content(one))
-    {
-        return Ok(content.clone());
-    }
-    if object.contains_key("$edgeAgent") {
-        return Ok(BTreeMap::from([(
-            MODULES_CONTENT.to_owned(),
-            given.to_owned(),
-        )]));
-    }
-    let paths = if object
-        .keys()
-        .any(|key| key.starts_with("properties.desired"))
-    {
-        given.to_owned()
-    } else {
-        RawValue::from_string(format!(r#"{{"properties.desired":{}}}"#, given.get()))?
-    };
-    let kind = if is_for_modules {
-        "moduleContent"
-    } else {
-        "deviceContent"
-    };
-    Ok(BTreeMap::from([(kind.to_owned(), paths)]))
-}
-
 async fn set_modules(device: &DeviceId, content: &str, common: &Common) -> anyhow::Result<()> {
-    let content = read_content(&input::json("--content", content)?, false)?;
+    let content = Content::read(content, false)?;
     ensure!(
-        content.contains_key(MODULES_CONTENT),
+        content.kinds.contains_key(MODULES_CONTENT),
         "--content has no {MODULES_CONTENT}: it must be an IoT Edge deployment manifest"
     );
     let path = ["devices", device.as_str(), "applyConfigurationContent"];
     let client = common.connect()?;
-    client.send_json(Method::POST, &path, &content).await?;
+    for name in content.settings.keys() {
+        input::warn(&format!(
+            "{name} of --content is ignored: set-modules reads only {MODULES_CONTENT}"
+        ));
+    }
+    let found = common
+        .get(&["twins", device.as_str(), "configurations"])
+        .await?;
+    client
+        .send_json(Method::POST, &path, &content.kinds)
+        .await?;
+    for one in found["configurations"].as_array().into_iter().flatten() {
+        if one["isDeployment"] == true
+            && (one["status"] != "Targeted" || one["isOverwritten"] == true)
+        {
+            input::warn(&format!(
+                "the deployment {} targets {device}, and its values take precedence over --content",
+                value_text(&one["id"])
+            ));
+        }
+    }
     let paint = Paint::stdout();
     if common.json {
         say!("{}", pretty_json(&json!({"deviceId": device.as_str()}))?)
@@ -367,6 +368,9 @@ async fn explain(identity: &IdentityArgs, common: &Common) -> anyhow::Result<()>
         match (one["status"].as_str(), one["isDeployment"] == true) {
             (Some("Refused"), _) => say!("the twin has no room for {id}"),
             (Some("Applied"), true) => say!("the deployment {id} is applied"),
+            (_, true) if one["isOverwritten"] == true => say!(
+                "the deployment {id} is not applied: one of its modules was deleted, or has other values"
+            ),
             (_, true) => say!(
                 "the deployment {id} is not applied: it is neither the highest base nor a layer above it"
             ),

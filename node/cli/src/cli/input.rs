@@ -1,12 +1,29 @@
 //! JSON and ids as they come from command lines, files and pipes.
 
+use std::collections::BTreeMap;
 use std::path::Path;
 
 use anyhow::{Context as _, bail, ensure};
 use roost::files;
+use roost::output::{Paint, one_line};
 use roost_model::text::{document, is_blank, tidy};
+use roost_model::twin::Object;
 use roost_model::{DeviceId, InvalidId, ModuleId, SymmetricKey};
 use serde_json::value::RawValue;
+
+/// The path of the desired properties in a twin.
+pub(super) const DESIRED: &str = "properties.desired";
+const TAGS: &str = "tags";
+
+/// A JSON object whose values are kept verbatim.
+pub(super) type RawObject = BTreeMap<String, Box<RawValue>>;
+
+/// The values of `--tags` and `--desired`: each a JSON object or `null`.
+#[derive(Debug)]
+pub(super) struct TwinSections {
+    pub(super) tags: Option<Box<RawValue>>,
+    pub(super) desired: Option<Box<RawValue>>,
+}
 
 /// Reads JSON from an option or from the file that it names; `-` is standard input. The text is kept verbatim, so long
 /// numbers lose no digits.
@@ -28,6 +45,125 @@ pub(super) fn json(what: &str, given: &str) -> anyhow::Result<Box<RawValue>> {
     let text = files::read(file)?;
     document(&text)
         .with_context(|| format!("{what} is not JSON, in {}", files::shown(file, "input")))
+}
+
+/// Returns the fields of a JSON object, or `None` for another value.
+pub(super) fn fields(json: &RawValue) -> Option<RawObject> {
+    serde_json::from_str(json.get()).ok()
+}
+
+/// Prints a warning about input that is accepted, but may not do what was meant.
+pub(super) fn warn(text: &str) {
+    eprintln!("{}: {}", Paint::stderr().bad("warning"), one_line(text));
+}
+
+/// Reads `--tags` and `--desired`. Each takes its section, or a twin with that section.
+///
+/// # Errors
+/// A value is neither an object nor `null`, or [`twin_section`] refuses it.
+pub(super) fn twin_sections(
+    tags: Option<&str>,
+    desired: Option<&str>,
+) -> anyhow::Result<TwinSections> {
+    let is_shared = tags == desired;
+    ensure!(
+        !is_shared || tags != Some("-"),
+        "only one of --tags and --desired can be read from standard input"
+    );
+    let read = |option: &str, path: &str, given: &str| -> anyhow::Result<Box<RawValue>> {
+        let value = twin_section(option, path, &json(option, given)?, is_shared)?;
+        ensure!(
+            is_object(&value) || value.get() == "null",
+            "{option} must be a JSON object, or null to remove all of it"
+        );
+        Ok(value)
+    };
+    Ok(TwinSections {
+        tags: tags.map(|given| read("--tags", TAGS, given)).transpose()?,
+        desired: desired
+            .map(|given| read("--desired", DESIRED, given))
+            .transpose()?,
+    })
+}
+
+/// Returns the section at `path` if `given` is a twin, that is, has an object at `properties.desired`. Returns any other
+/// value as it is. `is_shared` means that another option reads the twin's other section.
+///
+/// # Errors
+/// The twin lacks the section, or has something else that would be lost.
+pub(super) fn twin_section(
+    option: &str,
+    path: &str,
+    given: &RawValue,
+    is_shared: bool,
+) -> anyhow::Result<Box<RawValue>> {
+    let mut twin = fields(given).unwrap_or_default();
+    let properties = twin
+        .get("properties")
+        .and_then(|json| fields(json))
+        .unwrap_or_default();
+    if !properties
+        .get("desired")
+        .is_some_and(|json| is_object(json))
+    {
+        let is_section = |name: &str| [TAGS, "desired", "reported"].contains(&name);
+        if twin
+            .iter()
+            .all(|(name, json)| is_section(name) && is_object(json))
+        {
+            for name in twin.keys() {
+                warn(&format!(
+                    "{option} sets {path}.{name}; if {name} means the twin's section, give only its content"
+                ));
+            }
+        }
+        return Ok(given.to_owned());
+    }
+    // Unlike `fields`, this refuses duplicate keys.
+    serde_json::from_str::<Object>(given.get()).with_context(|| format!("invalid {option}"))?;
+    twin.remove("properties");
+    for (name, json) in properties {
+        let earlier = twin.insert(format!("properties.{name}"), json);
+        ensure!(earlier.is_none(), "{option} has properties.{name} twice");
+    }
+    let section = twin
+        .remove(path)
+        .with_context(|| format!("{option} is a twin without {path}"))?;
+    let is_from_hub = twin.contains_key("deviceId");
+    let mut ignored = Vec::new();
+    for (name, json) in &twin {
+        let name = name.as_str();
+        if [TAGS, DESIRED].contains(&name) {
+            let is_empty = fields(json).is_some_and(|all| all.keys().all(|key| is_hub_key(key)));
+            ensure!(
+                is_shared || is_empty,
+                "{option} sets only {path}, but its twin also has {name}: remove that, or use a command with \
+                 --tags and --desired and give the twin to both"
+            );
+        } else {
+            ensure!(
+                is_from_hub || name == "etag",
+                "{option} is a twin with the field {name}: it must have only {path}"
+            );
+            ignored.push(name);
+        }
+    }
+    if !ignored.is_empty() {
+        warn(&format!(
+            "{option} sets only {path}, and ignores {}",
+            ignored.join(", ")
+        ));
+    }
+    Ok(section)
+}
+
+/// Returns whether the hub itself writes this key of a twin's section.
+pub(super) fn is_hub_key(key: &str) -> bool {
+    ["$metadata", "$version"].contains(&key)
+}
+
+fn is_object(json: &RawValue) -> bool {
+    json.get().starts_with('{')
 }
 
 /// Returns the key that an option holds, or that is in the file that it names; see [`files::secret`].
@@ -96,6 +232,42 @@ mod tests {
         ] {
             let refused = format!("{:#}", json("--desired", given).unwrap_err());
             assert!(refused.contains(told), "{refused}");
+        }
+    }
+
+    #[test]
+    fn sections_are_objects_or_null() {
+        for text in [r#"{"a":1}"#, "null", r#"{"properties":{"desired":null}}"#] {
+            assert_eq!(
+                twin_sections(Some(text), None).unwrap().tags.unwrap().get(),
+                text
+            );
+        }
+        for text in ["1", "[]", "\"x\"", "{", ""] {
+            let refused = twin_sections(Some(text), None).unwrap_err().to_string();
+            assert!(refused.starts_with("--tags"), "{refused}");
+        }
+    }
+
+    #[test]
+    fn a_twin_is_unwrapped_unless_part_of_it_would_be_lost() {
+        let patch = r#"{"properties": {"desired": {"x":1.0}}}"#;
+        let read = twin_sections(None, Some(patch)).unwrap();
+        assert_eq!(read.desired.unwrap().get(), r#"{"x":1.0}"#);
+        let both = r#"{"tags":{"a":1},"properties":{"desired":{"x":1}}}"#;
+        let read = twin_sections(Some(both), Some(both)).unwrap();
+        assert_eq!(read.tags.unwrap().get(), r#"{"a":1}"#);
+        for (tags, desired, cause) in [
+            (Some(patch), None, "without tags"),
+            (None, Some(both), "also has tags"),
+            (
+                None,
+                Some(r#"{"properties":{"desired":{}},"y":2}"#),
+                "the field y",
+            ),
+        ] {
+            let refused = twin_sections(tags, desired).unwrap_err().to_string();
+            assert!(refused.contains(cause), "{refused}");
         }
     }
 

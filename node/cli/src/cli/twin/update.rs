@@ -1,6 +1,5 @@
 //! `roost twin update`
 
-use anyhow::bail;
 use clap::Args;
 use reqwest::Method;
 use roost::output::{pretty_json, say};
@@ -78,15 +77,8 @@ impl UpdateArgs {
     }
 
     fn body(&self) -> anyhow::Result<Body> {
-        if self.tags.as_deref() == Some("-") && self.desired.as_deref() == Some("-") {
-            bail!("only one of --tags and --desired can be read from standard input");
-        }
-        let read = |option, given: &Option<String>| {
-            let given = given.as_deref();
-            given.map(|given| section(option, given)).transpose()
-        };
-        let tags = read("--tags", &self.tags)?;
-        let desired = read("--desired", &self.desired)?;
+        let input::TwinSections { tags, desired } =
+            input::twin_sections(self.tags.as_deref(), self.desired.as_deref())?;
         let properties = desired.map(|desired| Properties { desired });
         Ok(Body { tags, properties })
     }
@@ -104,28 +96,4 @@ struct Body {
 #[derive(Debug, Serialize)]
 struct Properties {
     desired: Box<RawValue>,
-}
-
-fn section(option: &str, given: &str) -> anyhow::Result<Box<RawValue>> {
-    let json = input::json(option, given)?;
-    if !(json.get().starts_with('{') || json.get() == "null") {
-        bail!("{option} must be a JSON object, or null to remove all of it");
-    }
-    Ok(json)
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn sections_are_objects_or_null() {
-        for text in [r#"{"a":1}"#, "null"] {
-            assert_eq!(section("--tags", text).unwrap().get(), text);
-        }
-        for text in ["1", "[]", "\"x\"", "{", ""] {
-            let refused = section("--tags", text).unwrap_err().to_string();
-            assert!(refused.starts_with("--tags"), "{refused}");
-        }
-    }
 }
