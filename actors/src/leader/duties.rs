@@ -3,8 +3,8 @@
 use futures::future::BoxFuture;
 
 use super::{
-    Leadership, configurations, events, files, gateway, jobs, partition, query, queue, readers,
-    revocation, routing,
+    Leadership, configurations, events, files, gateway, jobs, login, partition, query, queue,
+    readers, revocation, routing,
 };
 
 /// Creates a duty's future. Called before the term's first request is served, so that it can subscribe to events
@@ -28,6 +28,7 @@ const DUTIES: &[Duty] = &[
     |leader| Box::pin(jobs::coordinator::coordinate_jobs(leader)),
     |leader| Box::pin(jobs::runner::run_shares(leader)),
     |leader| Box::pin(configurations::reconcile_configurations(leader)),
+    |leader| Box::pin(login::wills::publish_wills(leader)),
 ];
 
 /// The duties of one term, not yet running.

@@ -1,5 +1,7 @@
 //! Logins of plain MQTT devices at their leader.
 
+pub(super) mod wills;
+
 use roost_model::document::MqttSettings;
 use roost_model::plain::TOPIC_PROPERTY;
 use roost_model::{

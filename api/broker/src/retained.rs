@@ -17,6 +17,8 @@ use crate::metrics;
 const TOMBSTONE_GRACE: Duration = Duration::from_secs(60);
 /// Topics whose rows are removed together.
 const REMOVAL_BATCH: usize = 256;
+/// The size at which a batch is removed early, because its rows are held in memory.
+const REMOVAL_BYTES: usize = 4 << 20;
 
 /// The retained message of a topic.
 #[derive(Debug, Clone)]
@@ -190,8 +192,8 @@ pub(crate) async fn sweep(edge: &Edge) -> Result<(), Refusal> {
     let client = edge.client();
     let started_at = edge.now();
     let mut merge = Merge::new(client, String::new(), None);
-    let mut losers = Vec::new();
-    let mut winners = Vec::new();
+    let mut losers: Vec<Row> = Vec::new();
+    let mut winners: Vec<Row> = Vec::new();
     loop {
         let mut rows = merge.next_topic(client).await?;
         let Some((partition, winner)) = rows.pop() else {
@@ -203,7 +205,9 @@ pub(crate) async fn sweep(edge: &Edge) -> Result<(), Refusal> {
         {
             winners.push((partition, winner));
         }
-        if losers.len() + winners.len() >= REMOVAL_BATCH {
+        let batch = losers.iter().chain(&winners);
+        let bytes: usize = batch.map(|(_, row)| row.record.raw().len()).sum();
+        if losers.len() + winners.len() >= REMOVAL_BATCH || bytes >= REMOVAL_BYTES {
             remove_in_order(client, &mut losers, &mut winners).await?;
         }
     }

@@ -6,7 +6,9 @@ mod publish;
 use bincode::{Decode, Encode};
 
 pub use self::password::{InvalidPasswordHash, PasswordHash};
-pub use self::publish::{Publish, TOPIC_PROPERTY, will_is_delayed, will_to_publish};
+pub use self::publish::{
+    Publish, TOPIC_PROPERTY, will_delay, will_is_delayed, will_to_publish, will_to_publish_at,
+};
 use crate::event::Record;
 use crate::id::DeviceId;
 use crate::key::KeyFingerprint;

@@ -11,6 +11,7 @@ mod jobs;
 pub(crate) mod queue;
 mod retained;
 mod twins;
+mod wills;
 
 use std::sync::Arc;
 

@@ -19,16 +19,19 @@ use bytes::Bytes;
 use roost_engine::{Batch, GroupId, StateStore};
 use roost_model::job::{Job, JobShare, ShareMode, TransferJob, TransferStatus};
 use roost_model::plain::is_plain;
-use roost_model::{BatchHeader, DetachReason, ETag, PartitionId, SequenceNumber, Timestamp, Twin};
+use roost_model::{
+    BatchHeader, DetachReason, ETag, Level, PartitionId, SequenceNumber, Timestamp, Twin,
+};
 
 use crate::error::PartitionError;
 use crate::position::Position;
 use crate::table::lane::{self, StoredLane};
 use crate::table::mark::{self, Mark};
 use crate::table::partition_row::{self, PartitionRow};
+use crate::table::pending_will::{self, PendingWill};
 use crate::table::rows::Rows;
 use crate::table::{
-    self, EVENT, IDENTITY, INDEX, PARTITION, SESSION, TWIN, event, job, membership,
+    self, EVENT, IDENTITY, INDEX, PARTITION, SESSION, TWIN, entry, event, job, membership,
 };
 
 /// When all floors were zero: 2025-01-01.
@@ -154,6 +157,46 @@ pub fn begin_stream_at(
 /// Returns the bytes of a twin after a [`fork`] at that time.
 pub fn fork_twin(twin: &Twin, at: Timestamp) -> Vec<u8> {
     twin.with_versions_raised(|version| raise_twin_version(version, at))
+}
+
+/// Saves the wills of a closed group's plain MQTT sessions, for its next leader to publish once their delay from `at` has
+/// passed. Call it before [`fork`], which ends the sessions. Does nothing below [`Level::HEALTH`].
+///
+/// # Errors
+/// Fails on a database error or corrupt rows.
+pub fn schedule_wills(
+    store: &StateStore,
+    group: GroupId,
+    at: Timestamp,
+    level: Level,
+) -> Result<(), PartitionError> {
+    if level < Level::HEALTH {
+        return Ok(());
+    }
+    let rows = Rows::current(store, group)?;
+    for session in rows.scan_from(SESSION, &[]) {
+        let (tail, state) = session?;
+        let state = table::session::decode(&state)?;
+        if state.will.is_none() {
+            continue;
+        }
+        let Some(record) = rows.get(IDENTITY, &tail)? else {
+            continue;
+        };
+        let identity = table::identity::decode(&record)?.identity;
+        let Some(will) = PendingWill::of(&identity, &state, at, at) else {
+            continue;
+        };
+        let mut batch = Batch::default();
+        for (key, row) in [
+            (pending_will::key(&identity), entry::encode_own(&will)),
+            (will.due_key(), entry::encode_own(&identity)),
+        ] {
+            batch.put(PARTITION, &rows.prefix.key(&entry::tail(&key)), &row);
+        }
+        store.write(batch)?;
+    }
+    Ok(())
 }
 
 /// Ends all sessions. Returns the number of plain MQTT client modules deleted with them.

@@ -42,6 +42,7 @@ pub(crate) mod lane;
 pub(crate) mod mark;
 pub(crate) mod membership;
 pub(crate) mod partition_row;
+pub(crate) mod pending_will;
 pub(crate) mod pointer;
 pub(crate) mod prefix;
 pub(crate) mod queue;

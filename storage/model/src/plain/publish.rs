@@ -3,6 +3,8 @@
 //! Readers and routes see topic, QoS and the other fields as application properties. Any device may send properties of
 //! those names, so subscribers trust them only in an event with [`SystemProperty::MqttDelivery`], set only by the hub.
 
+use std::time::Duration;
+
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
 use bytes::Bytes;
@@ -17,6 +19,8 @@ const RETAIN: &str = "mqtt-retain";
 const RESPONSE_TOPIC: &str = "mqtt-response-topic";
 const CORRELATION_DATA: &str = "mqtt-correlation-data";
 const WILL_DELAYED: &str = "mqtt-will-delayed";
+/// A will's expiry interval in seconds. No user property has this name, because MQTT strings cannot contain NUL.
+const WILL_LIFETIME: &str = "\0lifetime";
 const RESERVED: [&str; 6] = [
     TOPIC_PROPERTY,
     QOS,
@@ -100,6 +104,35 @@ impl Publish {
         event
     }
 
+    /// Returns the event of a will that its partition publishes `delay` after the connection is lost, and that expires
+    /// `lifetime` later (MQTT 5, 3.1.3.2.4). Requires [`Level::HEALTH`](crate::Level::HEALTH).
+    pub fn into_timed_will(mut self, delay: Duration, lifetime: Option<Duration>) -> Event {
+        self.expires_at = None;
+        let mut event = self.into_event();
+        let delay = (!delay.is_zero()).then_some(delay);
+        for (name, interval) in [(WILL_DELAYED, delay), (WILL_LIFETIME, lifetime)] {
+            if let Some(interval) = interval {
+                let seconds = interval.as_secs().to_string();
+                event.properties.push((name.to_owned(), Some(seconds)));
+            }
+        }
+        event
+    }
+
+    /// Returns the total length of the topic, payload and properties, which is less than that of the client's packet.
+    pub fn size(&self) -> usize {
+        let properties = self.user_properties.iter();
+        let properties: usize = properties
+            .map(|(name, value)| name.len() + value.len())
+            .sum();
+        self.topic.len()
+            + self.payload.len()
+            + self.content_type.as_ref().map_or(0, String::len)
+            + self.response_topic.as_ref().map_or(0, String::len)
+            + self.correlation_data.as_ref().map_or(0, Bytes::len)
+            + properties
+    }
+
     /// Returns the publish in a record; `None` for any other event, or a corrupt one.
     pub fn of(record: &Record) -> Option<Self> {
         record.first_system_property(SystemProperty::MqttDelivery)?;
@@ -126,7 +159,7 @@ impl Publish {
                 CORRELATION_DATA => {
                     publish.correlation_data = Some(STANDARD.decode(value).ok()?.into())
                 }
-                RETAIN | WILL_DELAYED => {}
+                RETAIN | WILL_DELAYED | WILL_LIFETIME => {}
                 _ => publish.user_properties.push((name, value)),
             }
         }
@@ -149,6 +182,27 @@ pub fn will_to_publish(will: &Event) -> Event {
     let mut event = will.clone();
     event.properties.retain(|(name, _)| name != WILL_DELAYED);
     event
+}
+
+/// Returns the delay given to [`Publish::into_timed_will`]; zero for any other will.
+pub fn will_delay(will: &Event) -> Duration {
+    interval(will, WILL_DELAYED).unwrap_or_default()
+}
+
+/// Like [`will_to_publish`], and starts the will's expiry interval at `now`.
+pub fn will_to_publish_at(will: &Event, now: Timestamp) -> Event {
+    let mut event = will_to_publish(will);
+    if let Some(lifetime) = interval(will, WILL_LIFETIME) {
+        event.properties.retain(|(name, _)| name != WILL_LIFETIME);
+        let expires_at = now.saturating_add(lifetime).to_iso();
+        event.set_system_property(SystemProperty::AbsoluteExpiryTime, expires_at);
+    }
+    event
+}
+
+fn interval(will: &Event, property: &str) -> Option<Duration> {
+    let (_, seconds) = will.properties.iter().find(|(name, _)| name == property)?;
+    seconds.as_ref()?.parse().ok().map(Duration::from_secs)
 }
 
 #[cfg(test)]

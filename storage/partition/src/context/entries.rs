@@ -125,16 +125,17 @@ impl Context<'_> {
             return Ok(());
         }
         self.reparent(device, &record.parent_scopes, &[])?;
-        self.delete_retained_of(device)?;
         self.delete_entry(&MoveLock::key(device));
+        self.delete_entry(&Key::of_intermediates(device));
         // A device keeps a login, with or without a profile, once it has had one.
         if self
             .entry::<Login>(&entry::key_of_device(Keyspace::Login, device))?
             .is_some()
         {
+            self.flush_pending_wills(device)?;
             self.put_login(device, None)?;
             self.delete_entries(&Key::of_device(Keyspace::KeptSession, device, &[]))?;
         }
-        Ok(())
+        self.delete_retained_of(device)
     }
 }

@@ -1,6 +1,5 @@
 //! Identities and their sessions.
 
-use roost_model::plain::is_plain;
 use roost_model::{
     AuthScope, Authentication, DetachReason, DeviceId, Grant, Identity, IdentityRecord, Status,
     identity_key,
@@ -63,6 +62,19 @@ impl Context<'_> {
             .collect()
     }
 
+    /// Returns whether a device has at least `count` modules. It may have thousands, one for each plain MQTT client.
+    pub(crate) fn has_modules(
+        &self,
+        device: &DeviceId,
+        count: u32,
+    ) -> Result<bool, PartitionError> {
+        if self.row.modules < u64::from(count) {
+            return Ok(false);
+        }
+        let (from, to) = table::identity::module_range(device);
+        Ok(self.tx.collect(IDENTITY, &from, &to)?.len() >= count as usize)
+    }
+
     /// Ends the identity's session, if any, and updates `record`, which the caller must store.
     pub(crate) fn end_session(
         &mut self,
@@ -77,9 +89,7 @@ impl Context<'_> {
         self.tx.delete_unread(SESSION, &key);
         state.record_end(record, self.at, reason);
         self.announce_connection(&record.identity, state.generation, state.epoch, false)?;
-        if is_plain(state.protocol) && reason != DetachReason::Clean {
-            self.publish_will(&record.identity, &state)?;
-        }
+        self.trigger_will(&record.identity, &state, reason)?;
         Ok(Some(state.ended(record.identity.clone())))
     }
 

@@ -1,17 +1,16 @@
-//! Retained messages and wills of the plain MQTT dialect.
+//! Retained messages of the plain MQTT dialect.
 
 use bytes::BytesMut;
 use roost_model::document::MqttSettings;
 use roost_model::kv::{Key, Keyspace};
-use roost_model::plain::{Publish, Retained, RetainedLimits, will_to_publish};
+use roost_model::plain::{Publish, Retained, RetainedLimits};
 use roost_model::{
-    ConnectionEpoch, DeviceId, Event, Identity, MessageSource, Origin, Record, SequenceNumber,
+    ConnectionEpoch, DeviceId, Identity, Level, MessageSource, Origin, Record, SequenceNumber,
     encode_record,
 };
 
 use super::Context;
 use crate::error::PartitionError;
-use crate::session::SessionState;
 use crate::table::entry::{self, RefusedRecords};
 
 const NOTHING: RetainedLimits = RetainedLimits {
@@ -33,7 +32,10 @@ impl Context<'_> {
             return Ok(false);
         };
         let key = Key::new(Keyspace::Retained, topic.as_str());
-        let before: Option<Retained> = self.entry(&key)?;
+        let before = match self.entry::<Retained>(&key)? {
+            Some(row) if self.is_orphaned(&row)? => None,
+            before => before,
+        };
         let own = before.as_ref().filter(|before| before.device == device);
         let used = self.retained_usage(&device)?;
         let size = record.raw().len() as u64;
@@ -79,6 +81,10 @@ impl Context<'_> {
     }
 
     pub(crate) fn delete_retained(&mut self, row: &Retained) -> Result<(), PartitionError> {
+        self.delete_entry(&Key::new(Keyspace::Retained, row.topic.as_str()));
+        if self.is_orphaned(row)? {
+            return Ok(());
+        }
         let used = self.retained_usage(&row.device)?;
         let usage = RetainedLimits {
             topics: used.topics.saturating_sub(1),
@@ -93,16 +99,30 @@ impl Context<'_> {
             &row.device,
             row.topic.as_bytes(),
         ));
-        self.delete_entry(&Key::new(Keyspace::Retained, row.topic.as_str()));
         Ok(())
     }
 
+    /// Returns whether a row is the tombstone of a deleted device, which counts against no quota.
+    fn is_orphaned(&self, row: &Retained) -> Result<bool, PartitionError> {
+        if self.level < Level::HEALTH || row.record.epoch() != ConnectionEpoch(0) {
+            return Ok(false);
+        }
+        let key = Key::of_device(Keyspace::RetainedTopic, &row.device, row.topic.as_bytes());
+        Ok(self.entry::<()>(&key)?.is_none())
+    }
+
+    /// Clears the retained messages of a device that is being deleted.
     pub(crate) fn delete_retained_of(&mut self, device: &DeviceId) -> Result<(), PartitionError> {
         if self.retained_usage(device)?.topics > 0 {
             for topic in
                 self.delete_entries(&Key::of_device(Keyspace::RetainedTopic, device, &[]))?
             {
-                self.delete_entry(&Key::new(Keyspace::Retained, topic));
+                let key = Key::new(Keyspace::Retained, topic);
+                if self.level < Level::HEALTH {
+                    self.delete_entry(&key);
+                } else if let Some(row) = self.entry::<Retained>(&key)? {
+                    self.put_entry(&key, &tombstone(row)?);
+                }
             }
         }
         self.delete_entry(&entry::key_of_device(Keyspace::RetainedUsage, device));
@@ -137,46 +157,28 @@ impl Context<'_> {
         let refused = self.entry(&Key::new(Keyspace::RetainedRefusal, record.identity_key()))?;
         Ok(refused.filter(|refused: &RefusedRecords| refused.epoch == record.epoch()))
     }
+}
 
-    /// Publishes a plain MQTT session's will, if any. It is retained only if the limits allow.
-    pub(crate) fn publish_will(
-        &mut self,
-        identity: &Identity,
-        state: &SessionState,
-    ) -> Result<(), PartitionError> {
-        if let Some(will) = &state.will {
-            let (sequence, record) = self.store_will(identity, state, &will_to_publish(&will.0))?;
-            if Publish::is_retained(&record) {
-                self.retain(&record, sequence)?;
-            }
-        }
-        Ok(())
-    }
-
-    /// Stores an event on behalf of an ended session.
-    pub(crate) fn store_will(
-        &mut self,
-        identity: &Identity,
-        state: &SessionState,
-        event: &Event,
-    ) -> Result<(SequenceNumber, Record), PartitionError> {
-        let origin = Origin {
-            identity,
-            generation: state.generation,
-            auth: state.auth,
-            source: MessageSource::Telemetry,
-            // The will is not one of the session's numbered events.
-            epoch: ConnectionEpoch(0),
-            sequence: 0,
-        };
-        let mut record = BytesMut::new();
-        self.store_announcements()?;
-        encode_record(&mut record, &origin, event);
-        Ok((
-            self.store_events(1, &record)?,
-            Record::try_from(record.freeze())?,
-        ))
-    }
+/// Clears a row. It keeps its time, so it hides the same rows of other partitions until the sweep has removed them.
+fn tombstone(row: Retained) -> Result<Retained, PartitionError> {
+    let identity = Identity::device(row.device.clone());
+    let origin = Origin {
+        identity: &identity,
+        generation: row.record.generation(),
+        auth: row.record.auth(),
+        source: MessageSource::Telemetry,
+        epoch: ConnectionEpoch(0),
+        sequence: 0,
+    };
+    let empty = Publish {
+        topic: row.topic.clone(),
+        retain: true,
+        ..Publish::default()
+    };
+    let mut record = BytesMut::new();
+    encode_record(&mut record, &origin, &empty.into_event());
+    let record = Record::try_from(record.freeze())?;
+    Ok(Retained { record, ..row })
 }
 
 fn size_of_row(row: &Retained) -> u64 {

@@ -82,6 +82,9 @@ impl Attach {
         context: &mut Context<'_>,
     ) -> Result<Attached, Stop> {
         let key = identity_key(&self.identity);
+        if is_plain(self.protocol) {
+            context.resolve_pending_will(&self.identity, !self.clean)?;
+        }
         let epoch = context.row.next_epoch();
         let before = context
             .sessions

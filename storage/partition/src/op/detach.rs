@@ -46,7 +46,12 @@ impl Detach {
         let will = match state.will.as_ref().filter(|_| is_due) {
             Some(will) => Some(
                 context
-                    .store_will(&self.identity, &state, &will.telemetry())?
+                    .store_will(
+                        &self.identity,
+                        state.generation,
+                        state.auth,
+                        &will.telemetry(),
+                    )?
                     .0,
             ),
             None => None,

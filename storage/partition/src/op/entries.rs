@@ -27,6 +27,8 @@ pub enum EntryCommand {
     SetRetainedLimits(RetainedLimits),
     /// Adds the next batch of devices to the child index.
     IndexChildren,
+    /// Publishes the next batch of wills whose delay has passed. Since level 7.
+    PublishDueWills,
 }
 
 impl EntryCommand {
@@ -34,7 +36,7 @@ impl EntryCommand {
         match self {
             Self::Commit(transaction) => transaction.size(),
             Self::RemoveRetained(topics) => topics.iter().map(|(topic, _)| topic.len()).sum(),
-            Self::SetRetainedLimits(_) | Self::IndexChildren => 0,
+            Self::SetRetainedLimits(_) | Self::IndexChildren | Self::PublishDueWills => 0,
         }
     }
 
@@ -54,6 +56,7 @@ impl EntryCommand {
                 context.put_entry(&entry::retained_limits_key(), &limits)
             }
             Self::IndexChildren => index_children(context)?,
+            Self::PublishDueWills => context.publish_due_wills()?,
         }
         Ok(ETag::default())
     }

@@ -36,6 +36,9 @@ impl SetLogin {
             record.etag = context.row.next_etag();
             context.put_identity(&record);
             context.put_login(&self.device, Some(&self.login))?;
+            if before.as_ref().is_some_and(|old| self.narrows(old)) {
+                context.flush_pending_wills(&self.device)?;
+            }
             let profile = before.and_then(|before| before.profile);
             for holder in [vec![record], context.modules(&self.device)?].concat() {
                 if self.revokes(&holder.identity, profile.as_deref(), context) {
@@ -49,6 +52,15 @@ impl SetLogin {
             ended,
             desired: None,
         })
+    }
+
+    /// Returns whether the new login lacks the profile or a password of the old one.
+    fn narrows(&self, old: &Login) -> bool {
+        let mut passwords = old
+            .passwords()
+            .map(|hash| Some(hash.fingerprint()))
+            .chain([None]);
+        passwords.any(|password| !self.login.admits(old.profile.as_deref(), password))
     }
 
     fn revokes(&self, identity: &Identity, profile: Option<&str>, context: &Context<'_>) -> bool {

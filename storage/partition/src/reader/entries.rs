@@ -4,7 +4,7 @@ use bincode::Decode;
 use roost_model::history::{Connection, ConnectionEnd};
 use roost_model::kv::{Entry, Key, Keyspace};
 use roost_model::plain::{Login, RetainedLimits};
-use roost_model::{DetachReason, DeviceId, Identity};
+use roost_model::{DetachReason, DeviceId, Identity, Timestamp};
 
 use super::Reader;
 use crate::error::PartitionError;
@@ -68,6 +68,15 @@ impl Reader {
     /// Returns the retained-message limits, or `None` if the defaults apply.
     pub fn retained_limits(&self) -> Result<Option<RetainedLimits>, PartitionError> {
         self.own_entry(&entry::retained_limits_key())
+    }
+
+    /// Returns whether the delay of a pending will has passed.
+    pub fn has_due_will(&self, now: Timestamp) -> Result<bool, PartitionError> {
+        let (from, to) = entry::due_wills(now);
+        self.read(|rows, _| {
+            let first = rows.scan(PARTITION, &from, &to).next().transpose()?;
+            Ok(first.is_some())
+        })
     }
 
     /// Returns whether [`Keyspace::Child`] has all devices.

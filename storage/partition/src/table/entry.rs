@@ -9,7 +9,7 @@
 //!
 //! | keyspace | key | value |
 //! |---|---|---|
-//! | `Partition` | a name | [`RetainedLimits`], [`ChildIndex`] |
+//! | `Partition` | a name | [`RetainedLimits`], [`ChildIndex`], [wills](pending_will) |
 //! | `History` | identity key | connections, the oldest first |
 //! | `Child` | scope, 0, device | nothing |
 //! | `Login` | device | [`Login`] |
@@ -23,8 +23,9 @@ use bincode::{Decode, Encode};
 use roost_model::history::Connection;
 use roost_model::kv::{Entry, Key, Keyspace};
 use roost_model::plain::{Login, Retained, RetainedLimits};
-use roost_model::{ConnectionEpoch, DeviceId, ETag, Identity, codec, identity_key};
+use roost_model::{ConnectionEpoch, DeviceId, ETag, Identity, Timestamp, codec, identity_key};
 
+use super::pending_will::{self, PendingWill};
 use crate::error::PartitionError;
 
 pub(crate) const TAG: u8 = 7;
@@ -85,6 +86,12 @@ pub(crate) fn end_of_prefix(prefix: &Key) -> Vec<u8> {
     end
 }
 
+/// Returns the range of tails of the index entries whose wills are due at `now`.
+pub(crate) fn due_wills(now: Timestamp) -> (Vec<u8>, Vec<u8>) {
+    let from = tail(&pending_will::due_prefix(Timestamp::NEVER));
+    (from, end_of_prefix(&pending_will::due_prefix(now)))
+}
+
 pub(crate) fn encode(etag: ETag, value: &[u8]) -> Vec<u8> {
     codec::encode(VERSION, &(etag, value))
 }
@@ -115,6 +122,12 @@ pub(crate) fn check(tail: &[u8], row: &[u8]) -> Result<(), PartitionError> {
     match keyspace {
         Keyspace::Partition if key_bytes(tail) == CHILD_INDEX => {
             decode_own::<ChildIndex>(row).map(drop)
+        }
+        Keyspace::Partition if key_bytes(tail).starts_with(pending_will::PREFIX) => {
+            decode_own::<PendingWill>(row).map(drop)
+        }
+        Keyspace::Partition if key_bytes(tail).starts_with(pending_will::DUE_PREFIX) => {
+            decode_own::<Identity>(row).map(drop)
         }
         Keyspace::Partition | Keyspace::RetainedUsage => {
             decode_own::<RetainedLimits>(row).map(drop)

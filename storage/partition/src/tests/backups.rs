@@ -7,13 +7,13 @@ use roost_model::{SequenceNumber, Timestamp};
 use super::history::{entries, live};
 use super::support::{PARTITION, Replica, id};
 use crate::table::{CHECKPOINT, FEEDBACK, QUEUE, QUEUE_EXPIRY};
-use crate::{BackupCounts, BackupRow, PartitionBackup, TrimEvents, fork};
+use crate::{BackupCounts, BackupRow, PartitionBackup, TrimEvents, fork, schedule_wills};
 
 /// A group of a hub whose events are in a shard, unlike those of the source.
 const TARGET: GroupId = GroupId(7 << 16 | 2);
 
 /// Backs up `source` and restores it into a new replica, calling `meanwhile` before each batch of events.
-fn restored(
+pub(super) fn restored(
     source: &mut Replica,
     mut meanwhile: impl FnMut(&mut Replica, SequenceNumber),
 ) -> Replica {
@@ -36,9 +36,11 @@ fn restored(
         write(backup.read_events(page).unwrap());
     }
     backup.finish_restore(&target.store, TARGET).unwrap();
+    schedule_wills(&target.store, TARGET, source.now, source.level).unwrap();
     fork(&target.store, TARGET, PARTITION, Bytes::new(), source.now).unwrap();
     target.switch_to(TARGET);
     target.now = source.now;
+    target.level = source.level;
     target.assert_sound();
     let mut counts = BackupCounts::default();
     backup.count(&mut counts);

@@ -1,10 +1,13 @@
+mod wills;
+
 use bytes::{Bytes, BytesMut};
 use roost_engine::Batch;
 use roost_model::history::{ConnectionEnd, KEPT_CONNECTIONS};
 use roost_model::kv::{Key, Keyspace, Transaction};
 use roost_model::plain::{self, Login, PasswordHash, Publish, RetainedLimits};
 use roost_model::{
-    ConnectionEpoch, Generation, Grant, MessageSource, NodeId, Origin, Precondition, encode_record,
+    ConnectionEpoch, Generation, Grant, Level, MessageSource, NodeId, Origin, Precondition,
+    encode_record,
 };
 
 use super::support::{GROUP, Replica, SAS, attach, create, edge, id, update};
@@ -72,6 +75,14 @@ fn keys(replica: &Replica, prefix: &Key) -> Vec<String> {
             String::from_utf8_lossy(&entry.key.bytes[prefix.bytes.len()..]).into_owned()
         }),
     )
+}
+
+fn retained_row(replica: &Replica, topic: &str) -> plain::Retained {
+    let key = Key::new(Keyspace::Retained, topic);
+    let entry = replica.reader().entry(&key).unwrap().unwrap();
+    roost_model::codec::decode(plain::VERSION, &entry.value)
+        .unwrap()
+        .1
 }
 
 fn topics(replica: &Replica) -> Vec<String> {
@@ -217,6 +228,43 @@ fn a_client_is_a_module_while_it_is_connected_and_a_device_takes_all_its_entries
         );
     }
     replica.assert_sound();
+}
+
+#[test]
+fn a_deleted_device_leaves_tombstones_that_count_against_no_quota() {
+    let mut replica = Replica::new();
+    replica.level = Level::HEALTH;
+    replica.create("dev");
+    let epoch = connect(&mut replica, "dev", |_| {});
+    replica.append(&[
+        record("dev", epoch, 1, retained("a", "OPEN")),
+        record("dev", epoch, 2, retained("b", "OPEN")),
+    ]);
+    let before = retained_row(&replica, "a");
+    replica.run(DeleteIdentity {
+        identity: id("dev"),
+        precondition: Precondition::None,
+    });
+    let after = retained_row(&replica, "a");
+    assert_eq!(Publish::of(&after.record), Some(retained("a", "")));
+    assert_eq!(after.enqueued_at, before.enqueued_at);
+
+    // A new device of that name uses up its quota with `b`, and gains none when `a` is swept.
+    replica.run(EntryCommand::SetRetainedLimits(RetainedLimits {
+        topics: 1,
+        bytes: 1000,
+    }));
+    replica.create("dev");
+    let epoch = connect(&mut replica, "dev", |_| {});
+    let appended = replica.append(&[record("dev", epoch, 1, retained("b", "x"))]);
+    assert_eq!(appended.exceptions, []);
+    replica.run(EntryCommand::RemoveRetained(vec![(
+        after.topic,
+        after.sequence,
+    )]));
+    let appended = replica.append(&[record("dev", epoch, 2, retained("c", "x"))]);
+    assert_eq!(appended.exceptions, [(0, AppendRejection::RetainedLimit)]);
+    assert_eq!(topics(&replica), ["b"]);
 }
 
 #[test]

@@ -11,8 +11,9 @@ use roost_model::query::{Program, Query, Slot};
 use roost_model::twin::{SectionChange, TwinLimits};
 use roost_model::{
     AuthKind, AuthMethod, AuthScope, Authentication, ConnectionEpoch, Event, Generation, Grant,
-    Identity, IdentityRecord, Incarnation, Limits, MessageSource, NodeId, Origin, PartitionId,
-    Patch, Precondition, Status, SymmetricKey, SymmetricKeys, Timestamp, encode_record,
+    Identity, IdentityRecord, Incarnation, Level, Limits, MessageSource, NodeId, Origin,
+    PartitionId, Patch, Precondition, Status, SymmetricKey, SymmetricKeys, Timestamp,
+    encode_record,
 };
 use tempfile::TempDir;
 
@@ -35,6 +36,8 @@ pub(super) struct Replica {
     pub(super) now: Timestamp,
     /// The settings for the hub's own events.
     pub(super) hub: Option<HubEvents>,
+    /// The level at which commands are proposed.
+    pub(super) level: Level,
     /// Last, so that the database is closed before its directory goes.
     pub(super) dir: TempDir,
 }
@@ -75,6 +78,7 @@ impl Replica {
             log: Vec::new(),
             now: Timestamp(1_000_000),
             hub: None,
+            level: Level::FIRST,
         }
     }
 
@@ -124,7 +128,7 @@ impl Replica {
             commands,
             hub: self.hub.clone(),
         };
-        self.apply(Payload::Command(envelope.encode()))
+        self.apply(Payload::Command(envelope.encode_at(self.level)))
     }
 
     pub(super) fn run(&mut self, command: impl Into<Command>) -> Outcome {

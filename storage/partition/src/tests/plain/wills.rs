@@ -1,0 +1,139 @@
+use std::time::Duration;
+
+use roost_model::plain::{Login, Publish};
+use roost_model::{Level, Precondition, Timestamp};
+
+use super::{connect, record, retained, retained_row};
+use crate::tests::backups::restored;
+use crate::tests::support::{Replica, id};
+use crate::{DeleteIdentity, DetachReason, EntryCommand, SetLogin};
+
+const DELAY: Duration = Duration::from_secs(120);
+const LIFETIME: Duration = Duration::from_secs(5);
+
+fn replica() -> Replica {
+    let mut replica = Replica::new();
+    replica.level = Level::HEALTH;
+    replica.create("dev");
+    set_profile(&mut replica, "first");
+    replica
+}
+
+fn set_profile(replica: &mut Replica, profile: &str) {
+    let login = Login {
+        profile: Some(profile.into()),
+        primary: None,
+        secondary: None,
+    };
+    replica.run(SetLogin {
+        device: id("dev").device,
+        precondition: Precondition::None,
+        login,
+    });
+}
+
+/// Connects with the will `Offline`, and retains `Online`.
+fn go_online(replica: &mut Replica, name: &str, delay: Duration) {
+    let will = retained("lwt", "Offline").into_timed_will(delay, Some(LIFETIME));
+    let epoch = connect(replica, name, |it| it.will = Some(will.into()));
+    replica.append(&[record(name, epoch, 1, retained("lwt", "Online"))]);
+}
+
+fn advance(replica: &mut Replica, time: Duration) {
+    replica.now = replica.now.saturating_add(time);
+    replica.run(EntryCommand::PublishDueWills);
+}
+
+#[test]
+fn a_will_waits_for_its_delay_and_expires_from_its_publication() {
+    let mut replica = replica();
+    go_online(&mut replica, "dev/a", DELAY);
+    replica.detach("dev/a", DetachReason::NodeLost);
+    advance(&mut replica, DELAY / 2);
+    assert_eq!(replica.bodies(), ["Online"]);
+    assert!(!replica.reader().has_due_will(replica.now).unwrap());
+    assert!(replica.reader().has_due_will(Timestamp::MAX).unwrap());
+
+    advance(&mut replica, DELAY / 2);
+    let expected = Publish {
+        expires_at: Some(replica.now.saturating_add(LIFETIME)),
+        ..retained("lwt", "Offline")
+    };
+    assert_eq!(
+        Publish::of(&retained_row(&replica, "lwt").record),
+        Some(expected)
+    );
+    assert!(!replica.reader().has_due_will(Timestamp::MAX).unwrap());
+    replica.assert_sound();
+}
+
+#[test]
+fn a_resumed_session_cancels_its_pending_will_and_a_clean_start_publishes_it() {
+    for (clean, expected) in [(false, &["Online"][..]), (true, &["Online", "Offline"])] {
+        let mut replica = replica();
+        go_online(&mut replica, "dev", DELAY);
+        replica.detach("dev", DetachReason::Lost);
+        connect(&mut replica, "dev", |it| it.clean = clean);
+        assert_eq!(replica.bodies(), expected);
+        advance(&mut replica, DELAY);
+        assert_eq!(replica.bodies(), expected);
+    }
+}
+
+#[test]
+fn a_late_will_does_not_replace_what_its_device_has_retained_since() {
+    for reason in [DetachReason::NodeLost, DetachReason::Lost] {
+        let mut replica = replica();
+        go_online(&mut replica, "dev/old", Duration::ZERO);
+        go_online(&mut replica, "dev/new", Duration::ZERO);
+        replica.detach("dev/old", reason);
+        assert_eq!(replica.bodies(), ["Online", "Online"]);
+        replica.detach("dev/new", reason);
+        assert_eq!(replica.bodies(), ["Online", "Online", "Offline"]);
+    }
+}
+
+#[test]
+fn a_will_replaces_what_another_client_retained_while_it_was_connected() {
+    let mut replica = replica();
+    go_online(&mut replica, "dev/a", Duration::ZERO);
+    let epoch = connect(&mut replica, "dev/b", |_| {});
+    replica.append(&[record("dev/b", epoch, 1, retained("lwt", "Busy"))]);
+    replica.detach("dev/a", DetachReason::Lost);
+    assert_eq!(replica.bodies(), ["Online", "Busy", "Offline"]);
+}
+
+#[test]
+fn no_pending_will_outlives_its_profile_or_its_device() {
+    let mut replica = replica();
+    go_online(&mut replica, "dev/a", DELAY);
+    replica.detach("dev/a", DetachReason::Lost);
+    set_profile(&mut replica, "second");
+    assert_eq!(replica.bodies(), ["Online", "Offline"]);
+
+    go_online(&mut replica, "dev/a", DELAY);
+    replica.detach("dev/a", DetachReason::Lost);
+    replica.run(DeleteIdentity {
+        identity: id("dev"),
+        precondition: Precondition::None,
+    });
+    assert!(!replica.reader().has_due_will(Timestamp::MAX).unwrap());
+    assert_eq!(
+        Publish::of(&retained_row(&replica, "lwt").record),
+        Some(retained("lwt", ""))
+    );
+}
+
+#[test]
+fn a_restore_publishes_the_wills_of_open_and_of_lost_connections() {
+    for is_lost in [false, true] {
+        let mut source = replica();
+        go_online(&mut source, "dev/a", DELAY);
+        if is_lost {
+            source.detach("dev/a", DetachReason::Lost);
+        }
+        let mut target = restored(&mut source, |_, _| {});
+        advance(&mut target, DELAY);
+        assert_eq!(target.bodies(), ["Online", "Offline"]);
+    }
+}
