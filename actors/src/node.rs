@@ -36,7 +36,7 @@ use std::sync::atomic::{AtomicU16, AtomicUsize, Ordering};
 use bytes::Bytes;
 use dashmap::DashMap;
 use roost_cluster::{Cluster, Hub, MetaState, PartitionHandle, Role};
-use roost_model::document::{Document, DocumentKey};
+use roost_model::document::{Ceilings, Document, DocumentKey, SettingsSection};
 use roost_model::routing::HubRouting;
 use roost_model::{
     ConnectionEpoch, ErrorCode, Identity, Level, Limits, NodeId, PartitionId, partition_of,
@@ -262,6 +262,24 @@ impl Context {
         stored
             .and_then(|stored| stored.read().ok())
             .unwrap_or_default()
+    }
+
+    /// Returns a section of the hub's settings. Ceilings are applied here too, because an upgrade can raise a default.
+    pub(crate) fn section<S: SettingsSection>(&self) -> Result<S, HubError> {
+        let section = self.uncapped_section::<S>()?;
+        let capped = self.stored::<Ceilings>().lower(section);
+        capped.map_err(|error| HubError::new(ErrorCode::ServerError, error.to_string()))
+    }
+
+    /// Like [`Context::section`], without the ceilings.
+    pub(crate) fn uncapped_section<S: SettingsSection>(&self) -> Result<S, HubError> {
+        let limits = self.limits();
+        let meta = self.meta.borrow();
+        let stored = meta.document(self.hub.id(), &DocumentKey::of::<S>(""));
+        S::resolve(stored, meta.level, &limits).map_err(|error| {
+            let reason = format!("the {} cannot be read: {error}", S::KIND.name());
+            HubError::new(ErrorCode::ServerError, reason)
+        })
     }
 
     /// Returns whether all nodes support [`Level::DOCUMENTS`].

@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 
 use bincode::Decode;
 use futures::future::{join_all, try_join_all};
-use roost_model::document::MqttSettings;
+use roost_model::document::{MqttLimits, MqttSettings};
 use roost_model::kv::{Entry, Key, Keyspace};
 use roost_model::plain::{self, Login, PasswordHash, Retained};
 use roost_model::{
@@ -22,7 +22,12 @@ const PAGE_ENTRIES: usize = 1000;
 impl HubClient {
     /// The section `mqtt` of the hub's settings.
     pub fn mqtt_settings(&self) -> MqttSettings {
-        self.context.stored()
+        self.context.section().unwrap_or_default()
+    }
+
+    /// The limits in that section on messages, filters and connections.
+    pub fn mqtt_limits(&self) -> MqttLimits {
+        self.context.section().unwrap_or_default()
     }
 
     /// # Errors

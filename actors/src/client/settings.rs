@@ -4,7 +4,8 @@ use std::marker::PhantomData;
 
 use futures::future::BoxFuture;
 use roost_model::document::{
-    FileStoreSettings, JobSettings, MqttSettings, SettingsSection, ThrottleSettings, TunnelSettings,
+    AccessSettings, FileStoreSettings, JobSettings, MqttLimits, MqttSettings, SettingsSection,
+    ThrottleSettings, TunnelSettings,
 };
 use roost_model::{ETag, ErrorCode, InvalidConfiguration, Precondition};
 use serde::Serialize;
@@ -20,7 +21,9 @@ const SECTIONS: &[&dyn Section] = &[
     &SectionOf::<JobSettings>(PhantomData),
     &SectionOf::<FileStoreSettings>(PhantomData),
     &SectionOf::<MqttSettings>(PhantomData),
+    &SectionOf::<MqttLimits>(PhantomData),
     &SectionOf::<ThrottleSettings>(PhantomData),
+    &SectionOf::<AccessSettings>(PhantomData),
 ];
 
 /// A type-erased [`SettingsSection`].
@@ -51,12 +54,16 @@ impl<S: SettingsSection> Section for SectionOf<S> {
     }
 
     fn read(&self, hub: &HubClient) -> Result<(Value, Option<ETag>), HubError> {
-        let (section, version) = hub.document::<S>("")?.unzip();
-        Ok((to_json(&section.unwrap_or_default())?, version))
+        let version = hub.document::<S>("")?.map(|(_, version)| version);
+        Ok((to_json(&hub.section::<S>()?)?, version))
     }
 
     fn lowering(&self, hub: &HubClient) -> Result<Map<String, Value>, HubError> {
-        let excess = hub.ceilings()?.excess_of(&hub.section::<S>()?).into_iter();
+        if hub.context.meta.borrow().level < S::KIND.level() {
+            return Ok(Map::new());
+        }
+        let section = hub.context.uncapped_section::<S>()?;
+        let excess = hub.ceilings()?.excess_of(&section).into_iter();
         Ok(excess
             .map(|(key, most)| (key[S::NAME.len() + 1..].to_owned(), most))
             .collect())
@@ -76,7 +83,7 @@ impl<S: SettingsSection> Section for SectionOf<S> {
                 format!("must be at most {most}, the ceiling that the cluster's operator has set");
             return Err(invalid(InvalidConfiguration::Setting { key, problem }));
         }
-        if is_changed && hub.context.meta.borrow().level < S::KIND.level() {
+        if is_changed && hub.context.meta.borrow().level < after.required_level() {
             let reason = format!(
                 "{}.* cannot be set before the cluster's upgrade is finished",
                 S::NAME
@@ -92,8 +99,8 @@ impl<S: SettingsSection> Section for SectionOf<S> {
         changes: &'a Value,
     ) -> BoxFuture<'a, Result<(), HubError>> {
         // Keep the document even if it equals the defaults, so that the settings' version never decreases.
-        let change = |before: Option<S>| {
-            let after = before.unwrap_or_default().changed(changes);
+        let change = move |_: Option<S>| -> Result<Option<S>, HubError> {
+            let after = hub.section::<S>()?.changed(changes);
             after.map(Some).map_err(invalid)
         };
         Box::pin(async move {
@@ -109,8 +116,7 @@ impl HubClient {
     /// # Errors
     /// 500001 when the stored document cannot be read.
     pub fn section<S: SettingsSection>(&self) -> Result<S, HubError> {
-        let stored = self.document("")?;
-        Ok(stored.map(|(section, _)| section).unwrap_or_default())
+        self.context.section()
     }
 
     /// Lowers the values in all sections that exceed the hub's ceilings.
@@ -133,7 +139,9 @@ impl HubClient {
         let mut settings = to_json(&configuration)?;
         for section in SECTIONS {
             let (values, changed) = section.read(self)?;
-            settings[section.name()] = values;
+            for (name, value) in values.as_object().into_iter().flatten() {
+                settings[section.name()][name] = value.clone();
+            }
             version = changed.filter(|at| at.0 > version.0).unwrap_or(version);
         }
         Ok((settings, version))
@@ -155,19 +163,43 @@ impl HubClient {
             Precondition::Matches(_) => Precondition::Matches(read),
             other => other,
         };
-        let mut changed_sections = Vec::new();
-        for section in SECTIONS {
-            if let Some(changes) = changes.remove(section.name())
-                && section.check(self, &changes)?
-            {
-                changed_sections.push((section, changes));
+        let mut checked = Vec::new();
+        for (index, section) in SECTIONS.iter().enumerate() {
+            if let Some(changes) = self.split_off_section(index, &mut changes)? {
+                checked.push((section, section.check(self, &changes)?, changes));
             }
         }
         self.configure(&changes, precondition).await?;
-        for (section, changes) in &changed_sections {
-            section.write(self, changes).await?;
+        for (section, is_changed, changes) in &checked {
+            // A default that is derived from `limits` may have changed just now.
+            if *is_changed || section.check(self, changes).unwrap_or(false) {
+                section.write(self, changes).await?;
+            }
         }
         self.settings()
+    }
+
+    /// Removes and returns the changes for `SECTIONS[index]`. Of the documents that share a name, the last one gets the
+    /// unknown settings, and refuses them.
+    fn split_off_section(
+        &self,
+        index: usize,
+        changes: &mut Map<String, Value>,
+    ) -> Result<Option<Value>, HubError> {
+        let name = SECTIONS[index].name();
+        if SECTIONS[index + 1..]
+            .iter()
+            .all(|later| later.name() != name)
+        {
+            return Ok(changes.remove(name));
+        }
+        let Some(Value::Object(members)) = changes.get_mut(name) else {
+            return Ok(None);
+        };
+        let (values, _) = SECTIONS[index].read(self)?;
+        let names = values.as_object().into_iter().flat_map(Map::keys);
+        let own = names.filter_map(|name| members.remove_entry(name.as_str()));
+        Ok(Some(Value::Object(own.collect())))
     }
 }
 

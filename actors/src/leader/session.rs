@@ -2,12 +2,14 @@
 //!
 //! The log orders these requests, so they bypass device actors. A reconnect storm would start one actor per device.
 
+use roost_model::document::MqttLimits;
 use roost_model::{Channels, ErrorCode, Generation, Grant, Identity, IdentityRecord};
 use roost_partition::{
-    Attach, Connect, Detach, EndedSession, Rejection, Renew, Renewed, Subscribe, Subscribed,
+    Attach, Connect, Detach, EndedSession, RegistryLimits, Rejection, Renew, Renewed, Subscribe,
+    Subscribed,
 };
 
-use super::admission::{admit, enabled_record, recheck_grant};
+use super::admission::{admit_session, admit_to_endpoint, enabled_record, recheck_grant};
 use super::agent::register_agent;
 use super::gateway::verify_child;
 use super::identity_quota::remaining_quota;
@@ -56,6 +58,8 @@ impl ServeAtLeader for ConnectSession {
             let (granted, generation) = match self.propose(leadership, &record, &proof).await? {
                 Ok(granted) => granted,
                 Err(Rejection::IdentityChanged) => continue,
+                Err(Rejection::TooManyModules) => return Err(too_many_connections(leadership)),
+                Err(Rejection::TooManyIdentities) => return Err(too_many_identities()),
                 Err(rejection) => return Err(rejection.into()),
             };
             leadership.cast(PartitionMessage::Granted(EndedSession {
@@ -96,7 +100,7 @@ impl ConnectSession {
         } = &self.attach;
         match &self.claim {
             Claim::Credential { auth_chain } => {
-                let (record, proof) = admit(leadership, identity, credential).await?;
+                let (record, proof) = admit_session(leadership, &self.attach).await?;
                 if let Grant::Gateway(grant) = &proof.grant {
                     check_chain(auth_chain.as_deref(), identity, &grant.scopes)?;
                 }
@@ -144,7 +148,10 @@ impl ConnectSession {
         let limits = if record.identity == request.identity {
             Default::default()
         } else {
-            remaining_quota(leadership).await
+            RegistryLimits {
+                modules_per_device: max_connections(leadership),
+                ..remaining_quota(leadership).await
+            }
         };
         leadership
             .try_propose(Connect {
@@ -250,7 +257,7 @@ async fn prove_credential(
 ) -> Answer<ProveCredential> {
     let identity = request.identity;
     for _ in 0..MAX_ATTEMPTS {
-        let (record, proof) = admit(leadership, &identity, &request.credential).await?;
+        let (record, proof) = admit_to_endpoint(leadership, &identity, &request.credential).await?;
         let proved = Proved {
             auth: proof.method,
             expires_at: proof.expires_at,
@@ -288,6 +295,24 @@ async fn prove_credential(
         }
     }
     Err(keeps_changing())
+}
+
+/// Returns the number of plain MQTT clients that may share one device.
+fn max_connections(leadership: &Leadership) -> u32 {
+    let limits: MqttLimits = leadership.context.section().unwrap_or_default();
+    limits.max_connections_per_device
+}
+
+fn too_many_connections(leadership: &Leadership) -> Refused {
+    let limit = max_connections(leadership);
+    let reason = format!("a device may have {limit} connections (mqtt.max_connections_per_device)");
+    Refused::rejected(ErrorCode::TooManyModulesOnDevice, reason)
+}
+
+fn too_many_identities() -> Refused {
+    let reason =
+        "each client id counts as an identity, and the hub has reached limits.max_identities";
+    Refused::rejected(Rejection::TooManyIdentities.code(), reason)
 }
 
 fn session_over() -> Refused {

@@ -8,6 +8,7 @@ use std::task::{Context, Poll};
 
 use roost_actors::{CloseReason, Credential, Delivery, DeviceClient, EdgeSession, TroubleKind};
 use roost_model::feed::{Category, Operation, Severity};
+use roost_model::plain::Publish;
 use roost_model::{
     Channels, ConnectionEpoch, Event, Identity, Limits, LockToken, Settlement, Timestamp,
 };
@@ -25,7 +26,8 @@ pub struct Session {
     protocol: Protocol,
     /// The alias by which the device called the hub; none if it used the hub's name.
     alias: Option<Box<str>>,
-    is_plain: bool,
+    /// The message size limit of a plain MQTT session, which its client is told once; `None` for other sessions.
+    plain_limit: Option<u32>,
     connected_at: Timestamp,
     detached: AtomicBool,
     /// Held while subscriptions change.
@@ -38,6 +40,23 @@ pub struct Session {
 /// Resolves when the event is durable on a majority of the partition's replicas.
 #[derive(Debug)]
 pub struct Receipt(roost_actors::Receipt);
+
+/// Checks a plain MQTT message or will, not counting the properties that the hub has added. Returns the event's size.
+pub(crate) fn check_plain_size(event: &Event, limit: u32) -> Result<usize, Refusal> {
+    let size = event.size();
+    if size <= limit as usize {
+        return Ok(size);
+    }
+    let sent = Publish::of_event(event.clone()).map_or(size, |publish| publish.size());
+    if sent <= limit as usize {
+        return Ok(size);
+    }
+    let refusal = Refusal::too_large(sent, limit as usize);
+    Err(Refusal::new(
+        refusal.code(),
+        format!("{refusal} (mqtt.max_message_bytes)"),
+    ))
+}
 
 // === impl Session ===
 
@@ -55,7 +74,7 @@ impl Session {
         let detached = AtomicBool::new(false);
         Session {
             connected_at: scope.devices.now(),
-            is_plain,
+            plain_limit: is_plain.then(|| scope.client.mqtt_limits().max_message_bytes),
             slot,
             scope,
             protocol,
@@ -121,7 +140,19 @@ impl Session {
         Ok(Receipt(receipt))
     }
 
+    /// Returns the size in bytes of the largest message that the session may send.
+    pub fn max_message_bytes(&self) -> usize {
+        match self.plain_limit {
+            Some(limit) => limit as usize,
+            None => self.limits().max_message_bytes,
+        }
+    }
+
     fn check_size(&self, event: &Event) -> Result<usize, Refusal> {
+        if let Some(limit) = self.plain_limit {
+            // The broker records the refusal, with the topic.
+            return check_plain_size(event, limit);
+        }
         match (event.size(), self.limits().max_message_bytes) {
             (size, limit) if size > limit => Err(self.too_large(size, limit)),
             (size, _) => Ok(size),
@@ -138,7 +169,7 @@ impl Session {
     /// device.
     pub fn note_refusal(&self, kind: TroubleKind, refusal: &Refusal) {
         let mut identity = self.slot.identity.clone();
-        identity.module.take_if(|_| self.is_plain);
+        identity.module.take_if(|_| self.plain_limit.is_some());
         self.scope.devices.note_refusal(
             &identity,
             kind,

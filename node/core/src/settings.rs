@@ -3,7 +3,8 @@
 use std::collections::BTreeMap;
 
 use roost_model::document::{
-    FileStoreSettings, JobSettings, MqttSettings, SettingsSection, ThrottleSettings, TunnelSettings,
+    AccessSettings, FileStoreSettings, JobSettings, MqttLimits, MqttSettings, SettingsSection,
+    ThrottleSettings, TunnelSettings,
 };
 use roost_model::{HubConfiguration, HubName};
 use serde_json::{Value, json};
@@ -32,13 +33,16 @@ pub fn defaults(name: HubName) -> Settings {
 
 /// Returns the defaults of the sections that only `roost hub set` changes.
 pub fn section_defaults() -> Settings {
-    each(&json!({
+    let mut defaults = each(&json!({
         TunnelSettings::NAME: TunnelSettings::default(),
         JobSettings::NAME: JobSettings::default(),
         FileStoreSettings::NAME: FileStoreSettings::default(),
         ThrottleSettings::NAME: ThrottleSettings::default(),
         MqttSettings::NAME: MqttSettings::default(),
-    }))
+        AccessSettings::NAME: AccessSettings::default(),
+    }));
+    defaults.extend(each(&json!({MqttLimits::NAME: MqttLimits::default()})));
+    defaults
 }
 
 /// Returns the settings whose value in `file` is neither the default nor the hub's.

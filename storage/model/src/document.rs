@@ -6,11 +6,13 @@
 //! A new kind is a type that implements [`Document`], and a line in the table at the end of this file. The type of
 //! an *opaque* kind lives in a crate above this one, which validates it whenever it reads it.
 
+mod access;
 mod ceilings;
 mod device_configuration;
 mod files;
 mod jobs;
 mod mqtt;
+mod mqtt_limits;
 mod restore_grace;
 mod section;
 mod throttle;
@@ -21,6 +23,7 @@ use std::sync::Arc;
 use bincode::{Decode, Encode};
 use thiserror::Error;
 
+pub use self::access::AccessSettings;
 pub use self::ceilings::Ceilings;
 pub use self::device_configuration::{
     AppliedConfiguration, ConfigurationCounts, ConfigurationRemovals, ConfigurationStatus,
@@ -29,6 +32,7 @@ pub use self::device_configuration::{
 pub use self::files::FileStoreSettings;
 pub use self::jobs::JobSettings;
 pub use self::mqtt::MqttSettings;
+pub use self::mqtt_limits::MqttLimits;
 pub use self::restore_grace::RestoreGrace;
 pub use self::section::SettingsSection;
 pub use self::throttle::{ThrottleMode, ThrottleSettings};
@@ -165,4 +169,6 @@ kinds! {
     EnrollmentGroup "the enrollment group" as opaque, since Level::DOCUMENTS;
     ThrottleSettings "settings of throttling", since Level::DOCUMENTS;
     RestoreGrace "grace period", since Level::HEALTH;
+    AccessSettings "settings of access", since Level::HEALTH;
+    MqttLimits "limits of plain MQTT", since Level::HEALTH;
 }

@@ -13,7 +13,7 @@ use crate::refusal::Refusal;
 use crate::request::{
     Authenticated, ConnectOptions, ConnectRequest, PlainOptions, Protocol, Secret,
 };
-use crate::session::Session;
+use crate::session::{Session, check_plain_size};
 
 /// A connection that is waiting for its session to open.
 struct Newcomer {
@@ -112,15 +112,15 @@ impl Edge {
     /// Attaches a plain MQTT device.
     ///
     /// # Errors
-    /// As [`Edge::connect`]. With a client id, also 413003 at the device's module limit, and 409301 if a registered
-    /// module has that id.
+    /// As [`Edge::connect`]. With a client id, also 413003 at `mqtt.max_connections_per_device`, and 409301 if a
+    /// registered module has that id.
     pub async fn connect_plain(
         &self,
         login: Authenticated,
         options: PlainOptions,
     ) -> Result<Session, Refusal> {
         if let Some(will) = &options.will {
-            self.check_size(will.size(), self.limits().max_message_bytes)?;
+            check_plain_size(will, self.client().mqtt_limits().max_message_bytes)?;
         }
         let (protocol, code) = if options.websocket {
             (Protocol::MqttWebSocket, plain::WEBSOCKET_PROTOCOL)

@@ -15,6 +15,7 @@ use std::sync::Arc;
 
 use roost_actors::Credential;
 use roost_cluster::MetaState;
+use roost_model::document::{DocumentKey, MqttLimits, SettingsSection as _};
 use roost_model::{HubName, SasToken, UnitId};
 
 use super::Edge;
@@ -93,11 +94,14 @@ impl Edge {
     /// Bytes of the largest payload that any hub allows: the bound for connections whose hub is not known yet.
     pub fn largest_payload(&self) -> usize {
         let meta = self.node.directory.meta();
-        let limits = meta
-            .units
-            .values()
-            .map(|unit| &unit.settings.configuration.limits);
-        let largest = limits.map(|limits| limits.max_payload_bytes()).max();
+        let key = DocumentKey::of::<MqttLimits>("");
+        let payloads = meta.units.iter().map(|(id, unit)| {
+            let limits = &unit.settings.configuration.limits;
+            let plain = MqttLimits::resolve(meta.document(*id, &key), meta.level, limits);
+            let plain = plain.unwrap_or_default().max_message_bytes as usize;
+            limits.max_payload_bytes().max(plain)
+        });
+        let largest = payloads.max();
         largest.unwrap_or_else(|| self.limits().max_payload_bytes())
     }
 

@@ -2,7 +2,8 @@
 
 use roost_model::Limits;
 use roost_model::document::{
-    FileStoreSettings, JobSettings, MqttSettings, ThrottleSettings, TunnelSettings,
+    AccessSettings, FileStoreSettings, JobSettings, MqttLimits, MqttSettings, ThrottleSettings,
+    TunnelSettings,
 };
 use serde::Serialize;
 use serde_json::Value;
@@ -36,8 +37,19 @@ pub(crate) struct HubSchema {
     files: (),
     #[schema(schema_with = section::<ThrottleSettings>, required = false)]
     throttle: (),
-    #[schema(schema_with = section::<MqttSettings>, required = false)]
+    #[schema(schema_with = section::<MqttSection>, required = false)]
     mqtt: (),
+    #[schema(schema_with = section::<AccessSettings>, required = false)]
+    access: (),
+}
+
+/// The two documents of the section `mqtt`.
+#[derive(Default, Serialize)]
+struct MqttSection {
+    #[serde(flatten)]
+    settings: MqttSettings,
+    #[serde(flatten)]
+    limits: MqttLimits,
 }
 
 /// How long events stay readable. Whichever limit is reached first applies.

@@ -244,7 +244,7 @@ impl Back {
             return;
         };
         let worker = Rc::clone(&self.worker);
-        let io = IoBoxed::from(io.add_filter(LengthGuard::default()));
+        let io = IoBoxed::from(io.add_filter(LengthGuard::new(&dialect)));
         match dialect {
             Dialect::Azure => self.serve_azure(client.peer, client.certificates, io).await,
             Dialect::Plain(version) => Box::pin(plain::serve(worker, client, version, io)).await,

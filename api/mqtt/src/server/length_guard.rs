@@ -8,17 +8,23 @@ use std::io::{self, ErrorKind};
 
 use ntex::io::{FilterBuf, FilterLayer};
 
+use crate::dialect::Dialect;
 use crate::error::PacketTooLong;
 
 /// Maximum size in bytes of packets other than CONNECT and PUBLISH. Specific to Roost; it fits the longest legal
 /// filter.
 const MAX_CONTROL_PACKET: u32 = 128 << 10;
+/// The same for the plain dialect, whose clients send thousands of filters in one packet.
+const MAX_PLAIN_CONTROL_PACKET: u32 = 1 << 20;
 const CONNECT: u8 = 1;
 const PUBLISH: u8 = 3;
 
 /// A pass-through filter that tracks the fixed headers (MQTT 3.1.1, 2.2) of incoming packets.
-#[derive(Debug, Default)]
-pub(super) struct LengthGuard(Cell<Next>);
+#[derive(Debug)]
+pub(super) struct LengthGuard {
+    next: Cell<Next>,
+    limit: u32,
+}
 
 /// The meaning of the next byte.
 #[derive(Debug, Clone, Copy, Default)]
@@ -36,10 +42,21 @@ enum Next {
 }
 
 impl LengthGuard {
+    pub(super) fn new(dialect: &Dialect) -> Self {
+        let limit = match dialect {
+            Dialect::Plain(_) => MAX_PLAIN_CONTROL_PACKET,
+            Dialect::Azure | Dialect::Provisioning => MAX_CONTROL_PACKET,
+        };
+        Self {
+            next: Cell::default(),
+            limit,
+        }
+    }
+
     fn scan(&self, mut bytes: &[u8]) -> io::Result<()> {
         while let [byte, rest @ ..] = bytes {
             let next;
-            (next, bytes) = match self.0.get() {
+            (next, bytes) = match self.next.get() {
                 Next::Kind => (
                     Next::Length {
                         kind: byte >> 4,
@@ -54,10 +71,10 @@ impl LengthGuard {
                     shift,
                 } => {
                     let so_far = so_far | u32::from(byte & 0x7f) << shift;
-                    if so_far > MAX_CONTROL_PACKET && ![CONNECT, PUBLISH].contains(&kind) {
+                    if so_far > self.limit && ![CONNECT, PUBLISH].contains(&kind) {
                         let reason = PacketTooLong {
                             kind,
-                            limit: MAX_CONTROL_PACKET,
+                            limit: self.limit,
                         };
                         return Err(io::Error::new(ErrorKind::InvalidData, reason));
                     }
@@ -85,7 +102,7 @@ impl LengthGuard {
                     ),
                 },
             };
-            self.0.set(next);
+            self.next.set(next);
         }
         Ok(())
     }
@@ -130,7 +147,7 @@ mod tests {
         ]
         .concat();
         for size in [1, 2, 3, 4096, legal.len()] {
-            let guard = LengthGuard::default();
+            let guard = LengthGuard::new(&Dialect::Azure);
             let scan = |bytes: &[u8]| bytes.chunks(size).try_for_each(|piece| guard.scan(piece));
             scan(&legal).unwrap();
             let ending = Ending::of_socket(scan(&too_long).err()).to_string();

@@ -34,6 +34,14 @@ const COUNTS: [&str; 8] = [
     "tunnels.max_open",
     "tunnels.max_per_device",
 ];
+/// Settings that are bounded by the ceiling of another setting.
+const SHARED: [(&str, &str); 2] = [
+    ("mqtt.max_message_bytes", "limits.max_message_bytes"),
+    (
+        "mqtt.max_connections_per_device",
+        "limits.max_modules_per_device",
+    ),
+];
 const DEFAULT_TTL: &str = "limits.devicebound_ttl_seconds";
 const LONGEST_TTL: &str = "limits.max_devicebound_ttl_seconds";
 
@@ -68,6 +76,12 @@ impl Ceilings {
         for (setting, value) in changes {
             let is_rate = rates.contains_key(setting);
             let name = setting.as_str();
+            if let Some(other) = shared_ceiling(name) {
+                return Err(invalid(
+                    setting,
+                    format!("shares the ceiling of {other}: set that"),
+                ));
+            }
             if !known.contains_key(setting)
                 && !is_rate
                 && !SIZES.contains(&name)
@@ -101,7 +115,9 @@ impl Ceilings {
 
     /// Returns the ceiling of a setting, such as `throttle.max_connections`.
     pub fn get(&self, setting: &str) -> Option<u64> {
-        self.0.get(setting).copied()
+        self.0
+            .get(shared_ceiling(setting).unwrap_or(setting))
+            .copied()
     }
 
     /// Clamps a section's settings to the ceilings. Unlimited throttle settings are unchanged, because throttling
@@ -122,7 +138,15 @@ impl Ceilings {
 
     /// Returns the settings of a section that are above their ceilings, with those ceilings.
     pub fn excess_of<S: SettingsSection>(&self, section: &S) -> Vec<(String, Value)> {
-        if !self.0.keys().any(|setting| setting.starts_with(S::NAME)) {
+        let shared = SHARED
+            .iter()
+            .filter(|(_, other)| self.0.contains_key(*other));
+        let mut capped = self
+            .0
+            .keys()
+            .map(String::as_str)
+            .chain(shared.map(|(setting, _)| *setting));
+        if !capped.any(|setting| setting.starts_with(S::NAME)) {
             return Vec::new();
         }
         let above = section_values(section)
@@ -175,6 +199,12 @@ impl Ceilings {
         }
         changes
     }
+}
+
+fn shared_ceiling(setting: &str) -> Option<&'static str> {
+    SHARED
+        .into_iter()
+        .find_map(|(name, other)| (name == setting).then_some(other))
 }
 
 /// Returns every setting that can have a ceiling, with its value.
@@ -237,6 +267,7 @@ mod tests {
 
     use super::*;
     use crate::codec;
+    use crate::document::MqttLimits;
 
     fn ceilings(changes: &Value) -> Result<Ceilings, String> {
         let changed = Ceilings::default().changed(changes.as_object().unwrap());
@@ -293,6 +324,13 @@ mod tests {
             let refusal = ceilings(&changes).unwrap_err();
             assert!(refusal.contains(cause), "{refusal}");
         }
+    }
+
+    #[test]
+    fn the_ceiling_of_messages_also_bounds_plain_messages() {
+        let limit = ceilings(&json!({"limits.max_message_bytes": 300_000})).unwrap();
+        let lowered = limit.lower(MqttLimits::default()).unwrap();
+        assert_eq!(lowered.max_message_bytes, 300_000);
     }
 
     #[test]

@@ -3,12 +3,23 @@
 use bincode::{Decode, Encode};
 use serde::{Deserialize, Serialize};
 
-use super::{Document, DocumentKind, InvalidDocument, SettingsSection};
+use super::section::check_ranges;
+use super::{Document, DocumentKind, InvalidDocument, SettingsSection, StoredDocument};
 use crate::byte_size::ByteSize;
+use crate::codec::{self, CodecError};
 use crate::configuration::InvalidConfiguration;
+use crate::level::Level;
+use crate::limits::Limits;
 use crate::plain::RetainedLimits;
 
-/// The section `mqtt` of the hub's settings.
+/// The default of `max_subscriptions` in version 1.
+const V1_SUBSCRIPTIONS: u32 = 256;
+/// The default of `max_stream_sessions` in version 1.
+const V1_STREAM_SESSIONS: u32 = 100;
+/// The maximum of both in version 1.
+const V1_MAXIMUM: u32 = 10_000;
+
+/// The section `mqtt` of the hub's settings, apart from its [`MqttLimits`](super::MqttLimits).
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, Encode, Decode)]
 #[serde(default, deny_unknown_fields)]
 pub struct MqttSettings {
@@ -34,10 +45,10 @@ impl Default for MqttSettings {
             plaintext: false,
             max_profiles: 100,
             max_topic_bytes: 1024,
-            max_subscriptions: 256,
+            max_subscriptions: 10_000,
             max_retained_topics: 10_000,
             max_retained_bytes: ByteSize::new(16 << 20),
-            max_stream_sessions: 100,
+            max_stream_sessions: 10_000,
             max_session_expiry_seconds: 7 * 24 * 60 * 60,
             max_children: 1000,
         }
@@ -55,7 +66,12 @@ impl MqttSettings {
 
 impl Document for MqttSettings {
     const KIND: DocumentKind = DocumentKind::MqttSettings;
-    const VERSION: u8 = 1;
+    /// Both versions have the same layout, and differ in their defaults.
+    const VERSION: u8 = 2;
+
+    fn version_at(level: Level) -> u8 {
+        if level < Level::HEALTH { 1 } else { 2 }
+    }
 
     fn validate(&self) -> Result<(), InvalidDocument> {
         self.check()
@@ -70,21 +86,79 @@ impl SettingsSection for MqttSettings {
         let ranges = [
             ("max_profiles", self.max_profiles, 0..=1000),
             ("max_topic_bytes", self.max_topic_bytes, 1..=65_535),
-            ("max_subscriptions", self.max_subscriptions, 0..=10_000),
+            ("max_subscriptions", self.max_subscriptions, 0..=100_000),
             // Bounded because deleting a device removes all its retained topics in one log entry.
             ("max_retained_topics", self.max_retained_topics, 0..=100_000),
-            ("max_stream_sessions", self.max_stream_sessions, 0..=10_000),
+            ("max_stream_sessions", self.max_stream_sessions, 0..=100_000),
             ("max_children", self.max_children, 0..=100_000),
         ];
-        match ranges
-            .iter()
-            .find(|(_, value, range)| !range.contains(value))
-        {
-            Some((name, value, range)) => Err(InvalidConfiguration::Setting {
-                key: format!("{}.{name}", Self::NAME),
-                problem: format!("must be {} to {}, not {value}", range.start(), range.end()),
-            }),
-            None => Ok(()),
+        check_ranges(Self::NAME, &ranges)
+    }
+
+    /// A document stores every field, so a value of version 1 that equals that version's default counts as not set.
+    fn resolve(
+        stored: Option<&StoredDocument>,
+        level: Level,
+        _limits: &Limits,
+    ) -> Result<Self, CodecError> {
+        let mut settings = match stored {
+            Some(stored) if codec::version(&stored.bytes) != Some(1) => return stored.read(),
+            Some(stored) => stored.read::<Self>()?,
+            None => Self {
+                max_subscriptions: V1_SUBSCRIPTIONS,
+                max_stream_sessions: V1_STREAM_SESSIONS,
+                ..Self::default()
+            },
+        };
+        if level < Level::HEALTH {
+            return Ok(settings);
+        }
+        if settings.max_subscriptions == V1_SUBSCRIPTIONS {
+            settings.max_subscriptions = Self::default().max_subscriptions;
+        }
+        if settings.max_stream_sessions == V1_STREAM_SESSIONS {
+            settings.max_stream_sessions = Self::default().max_stream_sessions;
+        }
+        Ok(settings)
+    }
+
+    fn required_level(&self) -> Level {
+        if self.max_subscriptions.max(self.max_stream_sessions) > V1_MAXIMUM {
+            Level::HEALTH
+        } else {
+            Self::KIND.level()
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::etag::ETag;
+
+    #[test]
+    fn an_upgrade_raises_only_the_limits_that_were_never_changed() {
+        let settings = MqttSettings {
+            max_subscriptions: 256,
+            max_stream_sessions: 7,
+            ..MqttSettings::default()
+        };
+        for (written_at, level, expected) in [
+            (None, Level::DOCUMENTS, (256, 100)),
+            (None, Level::HEALTH, (10_000, 10_000)),
+            (Some(Level::DOCUMENTS), Level::DOCUMENTS, (256, 7)),
+            (Some(Level::DOCUMENTS), Level::HEALTH, (10_000, 7)),
+            (Some(Level::HEALTH), Level::HEALTH, (256, 7)),
+        ] {
+            let stored = written_at.map(|level| StoredDocument {
+                etag: ETag::default(),
+                bytes: codec::encode(MqttSettings::version_at(level), &settings).into(),
+            });
+            let found = MqttSettings::resolve(stored.as_ref(), level, &Limits::default()).unwrap();
+            assert_eq!(
+                (found.max_subscriptions, found.max_stream_sessions),
+                expected
+            );
         }
     }
 }

@@ -73,6 +73,8 @@ impl Copy {
     }
 }
 
+const RAISED: [&str; 2] = ["mqtt/max_subscriptions", "mqtt/max_stream_sessions"];
+
 /// Appends missing or changed values to `lost`. Additions are ignored.
 fn compare(place: &str, then: &Value, now: &Value, lost: &mut Vec<String>) {
     match (then, now) {
@@ -88,6 +90,9 @@ fn compare(place: &str, then: &Value, now: &Value, lost: &mut Vec<String>) {
             }
         }
         (then, now) if then == now => {}
+        // Defaults that the hub never changed may rise.
+        (then, now)
+            if RAISED.iter().any(|name| place.ends_with(name)) && now.as_u64() > then.as_u64() => {}
         (then, now) => lost.push(format!("{place} was {then} and is {now}")),
     }
 }

@@ -111,11 +111,11 @@ def qos_2_is_stored_once_on_a_connection(hub):
 
 
 def a_message_that_is_too_large_is_dropped_or_ends_the_connection(hub):
-    name, large = hub.device("large", "device"), bytes(300_000)
+    name, large = hub.device("large", "device"), bytes(2_200_000)
     Raw(hub, name, 5).publish("large/a", 0, large).expect(DISCONNECT, 0x95, "large/a")
-    assert Raw(hub, name, 3).publish("large/b", 0, large * 10).is_open()
+    assert Raw(hub, name, 3).publish("large/b", 0, large).is_open()
     equal(Raw(hub, name, 3).publish("large/c", 1, large).read(), None)
-    hub.trouble(name, "large/c", "300000 bytes")
+    hub.trouble(name, "large/c", "2200000 bytes")
 
 
 def a_filter_is_refused_with_its_code(hub):
@@ -123,7 +123,6 @@ def a_filter_is_refused_with_its_code(hub):
     Raw(hub, name, 3).subscribe("other/#").expect(SUBACK, 0x80)
     new = Raw(hub, name, 5).subscribe("other/#").expect(SUBACK, 0x87, "other/#")
     new.subscribe("$share/g/filters/#").expect(SUBACK, 0x9E, "stream")
-    new.subscribe(*[f"filters/{number}" for number in range(257)]).expect(SUBACK, 0x97, "max_subscriptions")
 
 
 def a_malformed_packet_ends_the_connection(hub):
@@ -167,12 +166,15 @@ def the_service_api_names_what_is_wrong(hub):
 def limits_are_refused_with_quota_exceeded(hub):
     name, app = hub.device("limited", "device"), hub.device("limited-app", "backend")
     hub.run("hub", "set", "mqtt.max_retained_topics=1", "mqtt.max_stream_sessions=0")
+    hub.run("hub", "set", "mqtt.max_subscriptions=1")
     raw = Raw(hub, name, 5).publish("limited/a", 1, retain=True).expect(PUBACK, 0)
     raw.publish("limited/b", 1, retain=True).expect(PUBACK, 0x97, "limited/b")
     raw.publish("limited/" + "x" * 1024, 1).expect(PUBACK, 0x97, "max_topic_bytes")
     raw.publish("limited/a", 1, retain=True).expect(PUBACK, 0)
+    raw.subscribe("limited/x", "limited/y").expect(SUBACK, 0x97, "max_subscriptions")
+    hub.run("hub", "set", "mqtt.max_subscriptions=default")
     hub.client(app, client_id="kept", expiry=60, connack=0x97)
-    hub.run("hub", "set", "mqtt.max_retained_topics=10000", "mqtt.max_stream_sessions=100")
+    hub.run("hub", "set", "mqtt.max_retained_topics=10000", "mqtt.max_stream_sessions=default")
 
 
 def plaintext_needs_the_hubs_consent(hub):

@@ -7,6 +7,10 @@ use crate::codec::performative::Flow;
 use crate::codec::{SenderSettleMode, SequenceNo};
 use crate::limits;
 
+/// The `max-message-size` that the Event Hubs SDK for Python announces but does not enforce. Applications cannot change
+/// it, so honouring it would stop their readers for good at the first larger event.
+const UNENFORCED_MESSAGE_SIZE: u64 = 1 << 20;
+
 /// Credit that the client has given, and deliveries that wait for its window.
 #[derive(Debug)]
 pub(in crate::engine) struct Sending {
@@ -48,7 +52,8 @@ impl Sending {
             credit: 0,
             drain: Drain::No,
             settle_mode,
-            max_message_size: max_message_size.filter(|size| *size > 0),
+            max_message_size: max_message_size
+                .filter(|size| ![0, UNENFORCED_MESSAGE_SIZE].contains(size)),
             waiting: VecDeque::new(),
             unsettled: 0,
             max_unsettled,
