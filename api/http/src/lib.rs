@@ -20,6 +20,7 @@ mod credentials;
 mod dashboard;
 mod dispatch;
 mod dto;
+mod enrollment_file;
 mod error;
 mod export;
 mod feed;
@@ -54,6 +55,7 @@ pub use admin::{Admin, AdminError, RestoreOptions, RestoredHub, status_document}
 pub use audit::set_audit_log_full;
 pub use config::HttpConfig;
 pub use dashboard::{DashboardConfig, serve_dashboard};
+pub use enrollment_file::read_enrollment;
 pub use export::{export_lines, export_lines_with_logins};
 pub use openapi::openapi;
 pub use probes::{Probes, serve_probes, serve_probes_within};

@@ -121,6 +121,46 @@ pub(crate) fn extra_members(type_name: &str) -> &'static ExtraMembers {
             passed_over: &["consumerGroup", "offset", "partition", "updatedTimeUtc"],
             ..NOTHING
         },
+        _ => provisioning_members(type_name),
+    }
+}
+
+fn provisioning_members(type_name: &str) -> &'static ExtraMembers {
+    match type_name {
+        "Enrollment" => &ExtraMembers {
+            further_in: &[
+                ("id", "registrationId"),
+                ("status", "provisioningStatus"),
+                ("iotEdge", "capabilities.iotEdge"),
+                ("tags", "initialTwin.tags"),
+                ("properties", "initialTwin.properties"),
+                ("desired", "initialTwin.properties.desired"),
+                ("symmetricKey", "attestation.symmetricKey"),
+                ("primaryKey", "attestation.symmetricKey.primaryKey"),
+                ("secondaryKey", "attestation.symmetricKey.secondaryKey"),
+                ("webhookUrl", "customAllocationDefinition.webhookUrl"),
+            ],
+            ..NOTHING
+        },
+        "InitialTwin" => &ExtraMembers {
+            further_in: &[("desired", "properties.desired")],
+            ..NOTHING
+        },
+        "CertificateInfo" => &ExtraMembers {
+            passed_over: &["version"],
+            ..NOTHING
+        },
+        "ProvisioningChange" => &ExtraMembers {
+            passed_over: &[
+                "enrollmentGroups",
+                "enrollments",
+                "hostName",
+                "linkedHubs",
+                "registrations",
+                "shadowedBy",
+            ],
+            ..NOTHING
+        },
         _ => &NOTHING,
     }
 }

@@ -27,7 +27,8 @@ Examples:
   roost enrollment create line-2 --group --ca factory     all devices with a certificate of this CA
   roost enrollment disable line-1                         blocks registrations; devices stay connected
   roost enrollment export enrollments.jsonl
-  roost enrollment import enrollments.jsonl";
+  roost enrollment import enrollments.jsonl
+  roost enrollment import factory.csv";
 
 /// Manage which devices may register themselves, individually or in groups
 #[derive(Debug, Args)]
@@ -64,7 +65,7 @@ enum EnrollmentCommand {
     Delete(Named),
     /// Create or replace enrollments and groups from a file
     Import {
-        /// JSON documents as the service API has them, one per line or in a list; `-` is standard input
+        /// JSON documents of the service API, or CSV with a header such as registrationId,primaryKey,secondaryKey; `-` is standard input
         #[arg(value_name = "FILE")]
         file: PathBuf,
         #[command(flatten)]

@@ -1,16 +1,16 @@
-//! Imports and exports enrollments and enrollment groups, one JSON document per line.
+//! Imports and exports enrollments and enrollment groups.
 
+use std::collections::BTreeMap;
 use std::io::{self, BufWriter, Write};
 use std::path::Path;
 use std::time::Duration;
 
-use anyhow::{Context as _, bail};
+use anyhow::bail;
 use reqwest::Method;
 use roost::files::{self, FileError, PartFile, Target};
 use roost::output::{JsonLines, one_line};
 use roost_admin::provisioning::{BulkEnrollmentOperation, BulkEnrollmentResult, Enrollment};
 use roost_model::ErrorCode;
-use roost_model::exact::check_integers;
 
 use super::source::{Item, Piece, Source};
 use crate::service::{ServiceClient, enrollments_path};
@@ -88,9 +88,10 @@ pub(crate) async fn import_enrollments(
     client: &ServiceClient,
     file: &Path,
 ) -> anyhow::Result<(u64, u64)> {
-    let mut source = Source::open(file, 1)?;
+    let mut source = Source::open_enrollments(file)?;
     let mut batch = Batch::default();
     let mut counts = Counts::default();
+    let mut lines_by_id = BTreeMap::new();
     let end = loop {
         let items = match source.next().await {
             Piece::Items(items) => items,
@@ -105,6 +106,12 @@ pub(crate) async fn import_enrollments(
                 }
             };
             let is_group = enrollment.enrollment_group_id.is_some();
+            // The hub notices a repeated id only within one batch.
+            let id = id_of(&enrollment).unwrap_or_default();
+            let line = item.line;
+            if let Some(earlier) = lines_by_id.insert((is_group, id.to_ascii_lowercase()), line) {
+                eprintln!("warning: lines {earlier} and {line} both have the id {id:?}");
+            }
             if is_group != batch.is_group
                 || batch.items.len() == BATCH_ITEMS
                 || batch.bytes + bytes > BATCH_BYTES
@@ -135,10 +142,7 @@ pub(crate) async fn import_enrollments(
 /// An enrollment, and its size.
 fn read(item: &Item) -> anyhow::Result<(Enrollment, usize)> {
     let text = item.document.as_ref().map_err(Clone::clone)?;
-    check_integers(text.as_bytes())?;
-    let mut enrollment: Enrollment = serde_json::from_str(text)?;
-    id_of(&enrollment).context("registrationId or enrollmentGroupId is missing")?;
-    enrollment.registration_state = None;
+    let enrollment = roost_http::read_enrollment(text).map_err(anyhow::Error::msg)?;
     Ok((enrollment, text.len()))
 }
 

@@ -1,4 +1,4 @@
-//! Reads devices out of a file, a pipe or standard input, on a thread of its own.
+//! Reads devices or enrollments out of a file, a pipe or standard input, on a thread of its own.
 
 use std::io::Read;
 use std::path::Path;
@@ -56,12 +56,26 @@ impl Source {
         Ok(Self::new(files::open(path)?, first_line))
     }
 
+    /// Like [`Source::open`], for a whole file of enrollments.
+    pub(super) fn open_enrollments(path: &Path) -> Result<Self, FileError> {
+        check(path)?;
+        Ok(Self::start(
+            files::open(path)?,
+            Documents::of_enrollments(),
+            1,
+        ))
+    }
+
     /// Starts reading an open input.
     pub(super) fn new(input: Box<dyn Read + Send>, first_line: u64) -> Self {
+        Self::start(input, Documents::default(), first_line)
+    }
+
+    fn start(input: Box<dyn Read + Send>, documents: Documents, first_line: u64) -> Self {
         let (send, pieces) = mpsc::channel(PIECES);
         let read = Arc::<AtomicU64>::default();
         let reader = Reader {
-            documents: Documents::default(),
+            documents,
             first_line,
             send,
             read: Arc::clone(&read),
@@ -167,7 +181,7 @@ impl Reader {
         while let Some(found) = self
             .documents
             .next_found()
-            .map_err(|error| error.to_string())?
+            .map_err(|error| self.documents.explain(&error))?
         {
             let item = match found {
                 Found::Document(document) => Item {

@@ -20,7 +20,7 @@ use super::json::{InvalidDocument, NotJson, undoubled};
 use super::paste::is_blank;
 use cursor::Cursor;
 use state::State;
-use table::Table;
+use table::{Subject, Table};
 use value::{Broken, on_one_line, value};
 
 /// The size limit of one document, in bytes.
@@ -66,6 +66,7 @@ pub enum Unreadable {
 /// Extracts documents from streamed text.
 #[derive(Debug, Default)]
 pub struct Documents {
+    subject: Subject,
     cursor: Cursor,
     ended: bool,
     /// The number of unread bytes needed before parsing is tried again.
@@ -100,6 +101,36 @@ enum Form {
 // === impl Documents ===
 
 impl Documents {
+    /// Creates a parser whose tables have the columns of enrollments. The default parser reads devices.
+    pub fn of_enrollments() -> Self {
+        Self {
+            subject: Subject::Enrollments,
+            ..Self::default()
+        }
+    }
+
+    /// Formats an error with the examples and column names that fit this parser's documents.
+    pub fn explain(&self, error: &Unreadable) -> String {
+        match (self.subject, error) {
+            (Subject::Enrollments, Unreadable::Neither { line }) => format!(
+                "line {line} is neither a JSON document, such as {{\"registrationId\":\"pump-7\"}}, nor the header of a table, such as registrationId,primaryKey,secondaryKey"
+            ),
+            (Subject::Enrollments, Unreadable::Column { name }) => {
+                let known: Vec<&str> = self
+                    .subject
+                    .columns()
+                    .iter()
+                    .map(|(known, _)| *known)
+                    .collect();
+                format!(
+                    "the table has an unknown column {name:?}: expected {}; other fields need JSON",
+                    known.join(", ")
+                )
+            }
+            _ => error.to_string(),
+        }
+    }
+
     /// Appends output from a [`Decoder`](super::Decoder).
     pub fn push(&mut self, text: &str) {
         self.cursor.push(text);
@@ -199,7 +230,7 @@ impl Documents {
                     if !self.begun {
                         match State::begins(self.cursor.rest()) {
                             None if !self.ended => return Ok(None),
-                            Some(true) => {
+                            Some(true) if self.subject == Subject::Devices => {
                                 (self.begun, self.spread) = (true, true);
                                 self.form = Form::State(State::default());
                                 self.cursor.advance(1);
@@ -330,7 +361,7 @@ impl Documents {
             self.cursor.advance(bytes);
             return self.next_loose();
         }
-        let table = Table::new(header)?;
+        let table = Table::new(header, self.subject)?;
         let table = table.ok_or(Unreadable::Neither {
             line: self.cursor.line(),
         })?;

@@ -1,4 +1,4 @@
-//! Device tables: a header line, then one device per row.
+//! Tables: a header line, then one device or enrollment per row.
 
 use serde_json::{Map, Value};
 
@@ -9,8 +9,10 @@ use super::Unreadable;
 /// The column names, for error messages.
 pub(super) const COLUMNS: &str = "id, moduleId, importMode, status, statusReason, eTag, managedBy, primaryKey, secondaryKey, primaryThumbprint and secondaryThumbprint";
 
-/// Maps column names to paths in a document.
-const PLACES: [(&str, &[&str]); 12] = [
+/// A column's name, and the path of its field in a document.
+type Column = (&'static str, &'static [&'static str]);
+
+const DEVICE_COLUMNS: &[Column] = &[
     ("id", &["id"]),
     ("deviceId", &["id"]),
     ("moduleId", &["moduleId"]),
@@ -37,6 +39,81 @@ const PLACES: [(&str, &[&str]); 12] = [
     ),
 ];
 
+const ENROLLMENT_COLUMNS: &[Column] = &[
+    ("registrationId", &["registrationId"]),
+    ("id", &["registrationId"]),
+    ("enrollmentGroupId", &["enrollmentGroupId"]),
+    ("deviceId", &["deviceId"]),
+    ("provisioningStatus", &["provisioningStatus"]),
+    ("status", &["provisioningStatus"]),
+    ("iotEdge", &["capabilities", "iotEdge"]),
+    ("iotHubHostName", &["iotHubHostName"]),
+    ("primaryKey", &["attestation", "symmetricKey", "primaryKey"]),
+    (
+        "secondaryKey",
+        &["attestation", "symmetricKey", "secondaryKey"],
+    ),
+    (
+        "primaryThumbprint",
+        &[
+            "attestation",
+            "x509",
+            "clientCertificates",
+            "primary",
+            "info",
+            "sha256Thumbprint",
+        ],
+    ),
+    (
+        "secondaryThumbprint",
+        &[
+            "attestation",
+            "x509",
+            "clientCertificates",
+            "secondary",
+            "info",
+            "sha256Thumbprint",
+        ],
+    ),
+    (
+        "primaryCertificate",
+        &[
+            "attestation",
+            "x509",
+            "clientCertificates",
+            "primary",
+            "certificate",
+        ],
+    ),
+    (
+        "secondaryCertificate",
+        &[
+            "attestation",
+            "x509",
+            "clientCertificates",
+            "secondary",
+            "certificate",
+        ],
+    ),
+];
+
+/// What the documents of a text describe.
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
+pub(super) enum Subject {
+    #[default]
+    Devices,
+    Enrollments,
+}
+
+impl Subject {
+    pub(super) fn columns(self) -> &'static [Column] {
+        match self {
+            Subject::Devices => DEVICE_COLUMNS,
+            Subject::Enrollments => ENROLLMENT_COLUMNS,
+        }
+    }
+}
+
 /// A table's layout, as its header gives it.
 #[derive(Debug)]
 pub(super) struct Table {
@@ -51,7 +128,7 @@ impl Table {
     /// Parses a header. Returns `None` if there is no id column.
     ///
     /// Fails on an unknown or repeated column.
-    pub(super) fn new(header: &str) -> Result<Option<Self>, Unreadable> {
+    pub(super) fn new(header: &str, subject: Subject) -> Result<Option<Self>, Unreadable> {
         let count = |delimiter: &char| header.trim().matches(*delimiter).count();
         let delimiter = [',', ';', '\t']
             .into_iter()
@@ -60,11 +137,16 @@ impl Table {
         let Some((_, names)) = cells(header, delimiter, true) else {
             return Ok(None);
         };
-        let place = |name: &String| PLACES.iter().find(|(known, _)| same(known, name));
+        let place = |name: &String| {
+            subject
+                .columns()
+                .iter()
+                .find(|(known, _)| same(known, name))
+        };
         if !names
             .iter()
             .filter_map(place)
-            .any(|(_, place)| *place == ["id"])
+            .any(|(_, place)| *matches!(*place, ["id" | "registrationId" | "enrollmentGroupId"]))
         {
             return Ok(None);
         }
@@ -119,6 +201,7 @@ fn same(known: &str, name: &str) -> bool {
 fn put(document: &mut Map<String, Value>, place: &[&str], cell: String) {
     match place {
         [] => {}
+        ["iotEdge"] => drop(document.insert("iotEdge".to_owned(), boolean(cell))),
         [name] => drop(document.insert((*name).to_owned(), cell.into())),
         [name, below @ ..] => {
             let section = document.entry(*name).or_insert_with(|| Map::new().into());
@@ -126,6 +209,15 @@ fn put(document: &mut Map<String, Value>, place: &[&str], cell: String) {
                 put(section, below, cell);
             }
         }
+    }
+}
+
+/// Reads a cell as a boolean. Any other text stays a string, which the document's reader refuses.
+fn boolean(cell: String) -> Value {
+    match cell.to_ascii_lowercase().as_str() {
+        "true" | "yes" | "1" => Value::Bool(true),
+        "false" | "no" | "0" => Value::Bool(false),
+        _ => Value::String(cell),
     }
 }
 

@@ -1,0 +1,150 @@
+//! Reads the documents of an enrollment file, with the field checks of a registry import.
+
+use roost_admin::provisioning::{Attestation, Enrollment, X509Attestation};
+use serde_json::Value;
+
+use crate::json::UnknownFields;
+
+const WHAT: &str = "the enrollment";
+
+/// Parses one enrollment or group of a file. Field names may have any letter case.
+///
+/// # Errors
+/// Returns a message that names the field, if it is malformed or repeated, or if the service API would ignore its value.
+pub fn read_enrollment(text: &str) -> Result<Enrollment, String> {
+    let read = |unknown: UnknownFields, text: &str| {
+        unknown
+            .read::<Enrollment>(WHAT, text)
+            .map_err(|error| error.text().to_owned())
+    };
+    let mut enrollment = read(UnknownFields::Ignore, text)?;
+    enrollment.registration_state = None;
+    if let Some(attestation) = &enrollment.attestation {
+        check_attestation(attestation)?;
+    }
+    // Azure's tools print read-only state, and empty fields of features that are not in use. Neither is a loss.
+    let mut content: Value = serde_json::from_str(text).map_err(|error| error.to_string())?;
+    if let Some(fields) = content.as_object_mut() {
+        fields.retain(|name, _| !name.eq_ignore_ascii_case("registrationState"));
+    }
+    remove_empty_fields(&mut content);
+    read(UnknownFields::Refuse, &content.to_string())?;
+    enrollment.registration_id.take_if(|id| id.is_empty());
+    enrollment.enrollment_group_id.take_if(|id| id.is_empty());
+    match (&enrollment.registration_id, &enrollment.enrollment_group_id) {
+        (None, None) => Err("registrationId or enrollmentGroupId is missing".to_owned()),
+        (Some(device), Some(group)) => Err(format!(
+            "registrationId is {device:?} and enrollmentGroupId is {group:?}: give only one, since a group does not list its devices"
+        )),
+        _ => Ok(enrollment),
+    }
+}
+
+/// Refuses credentials that the attestation's type does not use.
+fn check_attestation(attestation: &Attestation) -> Result<(), String> {
+    let has_keys = attestation.symmetric_key.as_ref().is_some_and(|keys| {
+        [&keys.primary_key, &keys.secondary_key]
+            .into_iter()
+            .flatten()
+            .any(|key| !key.is_empty())
+    });
+    let has_certificates = attestation
+        .x509
+        .as_ref()
+        .is_some_and(|x509| *x509 != X509Attestation::default());
+    let kind = attestation.kind.as_deref().unwrap_or_default();
+    let problem = if kind.eq_ignore_ascii_case("tpm") {
+        "invalid attestation.type: tpm is not supported: expected symmetricKey or x509"
+    } else if has_keys && has_certificates {
+        "attestation has both symmetricKey and x509: give only one"
+    } else if has_certificates && kind.eq_ignore_ascii_case("symmetricKey") {
+        "attestation.type is symmetricKey; it must be x509 for the certificates in attestation.x509"
+    } else {
+        return Ok(());
+    };
+    Err(problem.to_owned())
+}
+
+fn remove_empty_fields(value: &mut Value) {
+    let Some(fields) = value.as_object_mut() else {
+        return;
+    };
+    fields.values_mut().for_each(remove_empty_fields);
+    fields.retain(|_, value| match value {
+        Value::Null => false,
+        Value::String(text) => !text.is_empty(),
+        Value::Array(items) => !items.is_empty(),
+        Value::Object(fields) => !fields.is_empty(),
+        Value::Bool(_) | Value::Number(_) => true,
+    });
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn read(fields: &str) -> Result<Enrollment, String> {
+        read_enrollment(&format!(r#"{{"registrationId":"a",{fields}}}"#))
+    }
+
+    #[test]
+    fn fields_are_read_in_any_letter_case() {
+        let enrollment = read(r#""ProvisioningStatus":"disabled","deviceID":"b""#).unwrap();
+        assert_eq!(enrollment.provisioning_status.as_deref(), Some("disabled"));
+        assert_eq!(enrollment.device_id.as_deref(), Some("b"));
+    }
+
+    #[test]
+    fn empty_and_read_only_fields_are_accepted() {
+        for fields in [
+            r#""attestation":{"type":"symmetricKey","tpm":null,"x509":null}"#,
+            r#""trustBundleId":null,"additionalProperties":{},"etag":"x""#,
+            r#""registrationState":{"status":"assigned","x509":{"enrollmentGroupId":"g"}}"#,
+            r#""attestation":{"x509":{"clientCertificates":{"primary":{"info":{"version":3}}}}}"#,
+        ] {
+            read(fields).unwrap();
+        }
+        let twin = read(r#""initialTwin":{"tags":{"note":""}}"#)
+            .unwrap()
+            .initial_twin;
+        assert_eq!(twin.unwrap().tags.unwrap()["note"], "");
+    }
+
+    #[test]
+    fn a_value_that_would_be_dropped_is_refused_by_name() {
+        for (fields, expected) in [
+            (r#""status":"disabled""#, "`provisioningStatus`"),
+            (r#""iotEdge":true"#, "`capabilities.iotEdge`"),
+            (
+                r#""initialTwin":{"desired":{"a":1}}"#,
+                "`initialTwin.desired`",
+            ),
+            (
+                r#""initialTwin":{"properties":{"reported":{"a":1}}}"#,
+                "properties.reported",
+            ),
+            (
+                r#""attestation":{"primaryKey":"a"}"#,
+                "`attestation.primaryKey`",
+            ),
+            (r#""attestation":{"type":"tpm"}"#, "tpm is not supported"),
+            (
+                r#""attestation":{"symmetricKey":{"primaryKey":"a"},"x509":{"caReferences":{}}}"#,
+                "both",
+            ),
+            (
+                r#""attestation":{"type":"symmetricKey","x509":{"caReferences":{}}}"#,
+                "must be x509",
+            ),
+            (
+                r#""capabilities":{"iotEdge":"maybe"}"#,
+                "`capabilities.iotEdge`",
+            ),
+            (r#""registrationID":"b""#, "more than once"),
+            (r#""enrollmentGroupId":"g""#, "give only one"),
+        ] {
+            let message = read(fields).unwrap_err();
+            assert!(message.contains(expected), "{fields}: {message}");
+        }
+    }
+}
