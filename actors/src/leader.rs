@@ -20,6 +20,7 @@ mod events;
 mod files;
 mod gateway;
 mod identity_quota;
+mod intermediates;
 mod jobs;
 mod login;
 mod method;

@@ -18,4 +18,7 @@ pub use enrollment::{
 pub use registration::{
     RegistrationOperation, RegistrationPage, RegistrationRequest, RegistrationState,
 };
-pub use settings::{LinkedHub, NewLink, ProvisioningStatus, ProvisioningUpdate};
+pub use settings::{
+    GroupAuthentication, LinkedHub, NewLink, ProvisioningChange, ProvisioningReport,
+    ProvisioningStatus, ProvisioningUpdate,
+};

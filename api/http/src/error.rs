@@ -25,6 +25,7 @@ pub(crate) use self::blob::{BLOB_VERSION, BlobCode};
 pub(crate) use self::body::ErrorBody;
 pub(crate) use self::code::Code;
 pub(crate) use self::file::FileFailure;
+use self::provisioning::EnrollmentErrorBody;
 pub(crate) use self::provisioning::ProvisioningErrorBody;
 pub(crate) use self::tracking::Tracking;
 
@@ -47,7 +48,15 @@ pub(crate) struct ApiError {
     allowed_methods: Option<Box<str>>,
     /// In seconds.
     retry_after: Option<u32>,
-    is_for_provisioning: bool,
+    form: BodyForm,
+}
+
+/// The fields of an error's JSON body.
+#[derive(Debug, Clone, Copy)]
+enum BodyForm {
+    Hub,
+    Provisioning,
+    Both,
 }
 
 impl ApiError {
@@ -64,7 +73,7 @@ impl ApiError {
             tracking: Tracking::new(),
             allowed_methods: None,
             retry_after: None,
-            is_for_provisioning: false,
+            form: BodyForm::Hub,
         }
     }
 
@@ -202,10 +211,10 @@ impl ResponseError for ApiError {
         if let Some(allowed) = &self.allowed_methods {
             response.insert_header((header::ALLOW, &**allowed));
         }
-        if self.is_for_provisioning {
-            response.json(ProvisioningErrorBody::of(self))
-        } else {
-            response.body(self.body().to_json())
+        match self.form {
+            BodyForm::Hub => response.body(self.body().to_json()),
+            BodyForm::Provisioning => response.json(ProvisioningErrorBody::of(self)),
+            BodyForm::Both => response.json(EnrollmentErrorBody::of(self)),
         }
     }
 }

@@ -4,6 +4,7 @@ mod change;
 mod enrollments;
 mod registrations;
 mod settings;
+mod typed;
 
 use std::sync::atomic::{AtomicBool, Ordering};
 

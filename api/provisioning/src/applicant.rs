@@ -231,6 +231,7 @@ impl Claim {
             scope: &self.scope,
             id: &self.id,
             now: self.edge.now(),
+            clock_skew: self.edge.token_clock_skew(),
         };
         let last_group = row.as_ref().and_then(|row| row.value.group.as_ref());
         let attested = attester.attest(&self.credential, individual, last_group)?;

@@ -4,19 +4,22 @@
 //! keys, and a certificate belongs to the group whose CA is nearest to it in its chain.
 
 use std::sync::Arc;
+use std::time::Duration;
 
 use bincode::{Decode, Encode};
 use roost_edge::Credential;
 use roost_model::x509::thumbprints;
 use roost_model::{
-    Authentication, CertificateAuthority, CertificateChain, CertificateFacts, DeviceId,
-    KeyFingerprint, SasToken, SymmetricKey, SymmetricKeys, Thumbprints, Timestamp, TrustStore,
+    Authentication, CertificateAuthority, CertificateChain, CertificateError, CertificateFacts,
+    DeviceId, KeyFingerprint, SasToken, SymmetricKey, SymmetricKeys, Thumbprints, Timestamp,
+    TrustStore,
 };
 
 use crate::catalog::Catalog;
 use crate::enrollment::{Attestation, Certificate, Enrollment};
 use crate::error::Error;
 use crate::id::{Id, shortened};
+use crate::settings::GroupOptions;
 
 /// A device whose credential fits an enrollment.
 #[derive(Debug)]
@@ -55,6 +58,8 @@ pub(crate) struct Attester<'a> {
     pub(crate) scope: &'a str,
     pub(crate) id: &'a Id,
     pub(crate) now: Timestamp,
+    /// How long a token is still accepted after its expiry.
+    pub(crate) clock_skew: Duration,
 }
 
 impl Attester<'_> {
@@ -146,11 +151,11 @@ impl Attester<'_> {
                 shortened(name)
             ));
         }
-        if token.is_expired(self.now) {
+        if token.is_expired(self.now.saturating_sub(self.clock_skew)) {
             let at = token.expires_at();
             let now = self.now;
             return Err(format!(
-                "the token expired at {at}; the hub's time is {now}"
+                "the token expired at {at}; the hub's time is {now}. The setting access.token_clock_skew_seconds allows for slow clocks"
             ));
         }
         Ok(token)
@@ -174,18 +179,18 @@ impl Attester<'_> {
         }
         let (enrollment, enrolled) = match individual {
             Some(enrollment) => {
-                let Attestation::ClientCertificates(list) = &enrollment.attestation else {
+                let Some(list) = enrollment.attestation.client_thumbprints() else {
                     return Err(
                         "the enrollment needs a token, and a certificate was given".to_owned()
                     );
                 };
-                if !list.iter().any(|one| one.der == chain.leaf()) {
+                let presented = sha256(chain.leaf());
+                if !list.contains(&presented) {
                     return Err(format!(
-                        "the certificate {} is not one of the enrollment's",
-                        sha256(chain.leaf())
+                        "the certificate {presented} is not one of the enrollment's"
                     ));
                 }
-                let mut all = list.iter().map(|one| sha256(&one.der));
+                let mut all = list.into_iter();
                 let enrolled = Thumbprints {
                     primary: all.next(),
                     secondary: all.next(),
@@ -241,11 +246,12 @@ type Found = (Arc<Enrollment>, Proof, String);
 
 impl Proof {
     /// Returns the authentication of the identity. A device of a group relies on the CA where the hub trusts its chain,
-    /// so that revocation lists reach it.
+    /// so that revocation lists reach it, unless `options` asks for thumbprints.
     pub(crate) fn authentication(
         &self,
         device: &DeviceId,
         trust: &TrustStore,
+        options: GroupOptions,
         now: Timestamp,
     ) -> Authentication {
         match self {
@@ -254,15 +260,15 @@ impl Proof {
                 enrolled: Some(enrolled),
                 ..
             } => Authentication::SelfSigned(enrolled.clone()),
-            Proof::Certificate { chain, .. }
-                if trust.verify(chain, device.as_str(), now).is_ok() =>
-            {
-                Authentication::CertificateAuthority
-            }
-            Proof::Certificate { chain, .. } => Authentication::SelfSigned(Thumbprints {
-                primary: Some(sha256(chain.leaf())),
-                secondary: None,
-            }),
+            Proof::Certificate { chain, .. } => match trust.verify(chain, device.as_str(), now) {
+                Ok(_) if !options.uses_thumbprints => Authentication::CertificateAuthority,
+                // A thumbprint would admit a certificate that the target hub has revoked.
+                Err(CertificateError::Revoked(_)) => Authentication::CertificateAuthority,
+                _ => Authentication::SelfSigned(Thumbprints {
+                    primary: Some(sha256(chain.leaf())),
+                    secondary: None,
+                }),
+            },
         }
     }
 

@@ -10,17 +10,18 @@ use roost_model::{ErrorCode, TrustStore, UnitId};
 
 use crate::enrollment::{Attestation, Certificate, Enrollment};
 use crate::error::Error;
-use crate::settings::Settings;
+use crate::settings::{GroupOptions, Settings};
 
 #[derive(Debug)]
 pub(crate) struct Catalog {
     /// The revision of the hub's settings from which it was made.
     revision: u64,
     settings: Option<Settings>,
+    pub(crate) group_options: GroupOptions,
     /// By their ids in lower case.
     pub(crate) groups: BTreeMap<String, Arc<Enrollment>>,
     pub(crate) trust: TrustStore,
-    authorities: BTreeMap<String, Certificate>,
+    pub(crate) authorities: BTreeMap<String, Certificate>,
 }
 
 /// The newest catalog of each hub.
@@ -51,6 +52,10 @@ impl Catalog {
             groups.insert(key.to_owned(), Arc::new(stored.read::<Enrollment>()?));
         }
         let settings = meta.document(id, &DocumentKey::of::<Settings>(""));
+        let options = meta.document(id, &DocumentKey::of::<GroupOptions>(GroupOptions::ID));
+        let options = options
+            .map(|stored| stored.read::<GroupOptions>())
+            .transpose()?;
         let authorities = hub.authorities.iter().map(|(name, authority)| {
             let der = authority.certificate.clone();
             let facts = authority.facts.clone();
@@ -59,6 +64,7 @@ impl Catalog {
         let catalog = Arc::new(Catalog {
             revision: hub.revision,
             settings: settings.map(|stored| stored.read()).transpose()?,
+            group_options: options.unwrap_or_default(),
             groups,
             trust: TrustStore::new(hub.authorities.values()),
             authorities: authorities.collect(),

@@ -1,16 +1,17 @@
 //! Individual enrollments and enrollment groups, as they are stored.
 
+mod certificate;
 mod parse;
 mod show;
 
 use bincode::{Decode, Encode};
 use roost_model::document::{Document, DocumentKind, InvalidDocument};
 use roost_model::twin::{Object, SectionChange, TwinLimits};
-use roost_model::{
-    CertificateFacts, DeviceId, ETag, Limits, Patch, SymmetricKeys, Timestamp, TwinUpdate,
-};
+use roost_model::{DeviceId, ETag, Limits, Patch, SymmetricKeys, Timestamp, TwinUpdate};
 use serde_json::{Map, Value};
 
+pub(crate) use self::certificate::Certificate;
+use self::certificate::KnownCertificate;
 pub(crate) use self::parse::Parser;
 pub(crate) use self::show::Detail;
 use crate::error::Error;
@@ -58,12 +59,8 @@ pub(crate) enum Attestation {
     SigningCertificates(Vec<Certificate>),
     /// Names of the hub's CAs.
     Authorities(Vec<String>),
-}
-
-#[derive(Debug, Clone, PartialEq, Eq, Encode, Decode)]
-pub(crate) struct Certificate {
-    pub(crate) der: Vec<u8>,
-    pub(crate) facts: CertificateFacts,
+    /// Client certificates of which at least one is known only by its `info`. Written only from level 7.
+    ClientThumbprints(Vec<KnownCertificate>),
 }
 
 #[derive(Debug, Clone, Default, PartialEq, Eq, Encode, Decode)]
@@ -122,6 +119,32 @@ impl Enrollment {
     /// Returns the id, if this is a group.
     pub(crate) fn group(&self) -> Option<Id> {
         (self.kind == EnrollmentKind::Group).then(|| self.id.clone())
+    }
+}
+
+impl Attestation {
+    /// Returns the SHA-256 thumbprints of a device's own certificates, or `None` for any other attestation.
+    pub(crate) fn client_thumbprints(&self) -> Option<Vec<String>> {
+        matches!(
+            self,
+            Self::ClientCertificates(_) | Self::ClientThumbprints(_)
+        )
+        .then(|| {
+            self.certificates()
+                .into_iter()
+                .map(|one| one.sha256)
+                .collect()
+        })
+    }
+
+    fn certificates(&self) -> Vec<KnownCertificate> {
+        match self {
+            Self::ClientCertificates(list) | Self::SigningCertificates(list) => {
+                list.iter().map(KnownCertificate::from).collect()
+            }
+            Self::ClientThumbprints(list) => list.clone(),
+            Self::Keys(_) | Self::Authorities(_) => Vec::new(),
+        }
     }
 }
 

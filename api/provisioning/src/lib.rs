@@ -28,6 +28,7 @@ mod catalog;
 mod enrollment;
 mod error;
 mod id;
+mod level;
 mod metrics;
 mod operation;
 mod random;

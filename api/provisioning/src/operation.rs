@@ -10,6 +10,7 @@
 //! only if the row is unchanged (compare-and-swap). A stale node is harmless too. It changes an identity only with the
 //! entity tag that it read before it confirmed the row, and creates identities disabled.
 
+mod credential;
 mod identity;
 mod resume;
 mod steps;

@@ -26,6 +26,26 @@ pub(crate) struct Settings {
     pub(crate) links: Vec<Link>,
 }
 
+/// The options for X.509 groups. They have their own document, so that [`Settings`] keeps its layout.
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Encode, Decode)]
+pub(crate) struct GroupOptions {
+    /// Whether identities get their certificate's thumbprint even if the hub trusts their CA.
+    pub(crate) uses_thumbprints: bool,
+}
+
+impl GroupOptions {
+    pub(crate) const ID: &str = "groups";
+}
+
+impl Document for GroupOptions {
+    const KIND: DocumentKind = DocumentKind::ProvisioningSettings;
+    const VERSION: u8 = 1;
+
+    fn validate(&self) -> Result<(), InvalidDocument> {
+        Ok(())
+    }
+}
+
 /// The right to create identities in another hub of the cluster.
 #[derive(Debug, Clone, PartialEq, Eq, Encode, Decode)]
 pub(crate) struct Link {

@@ -46,6 +46,9 @@ pub enum Keyspace {
     Audit,
     /// The [locks](MoveLock) of devices that move to another hub. Deleted with their device.
     MoveLock,
+    /// The intermediate certificates with which each device last registered. Deleted with their device. Written only
+    /// from level 7.
+    Intermediates,
 }
 
 /// The name of an entry within its partition. Entries are ordered by keyspace and bytes.
@@ -116,6 +119,11 @@ impl Key {
             keyspace,
             [device.as_str().as_bytes(), &[0], suffix].concat(),
         )
+    }
+
+    /// Returns the key of a device's [intermediates](crate::CertificateChain::encode_intermediates).
+    pub fn of_intermediates(device: &DeviceId) -> Self {
+        Self::new(Keyspace::Intermediates, device.as_str())
     }
 
     /// Returns the key of a child below a scope. Without a child it is the prefix of all of them.

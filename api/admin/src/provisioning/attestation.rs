@@ -52,7 +52,8 @@ pub struct CertificatePair {
     pub secondary: Option<EnrolledCertificate>,
 }
 
-/// A certificate of an enrollment. With `info` alone, a request keeps the certificate of that thumbprint.
+/// A certificate of an enrollment. With `info` alone, a request keeps the certificate of that thumbprint. An individual
+/// enrollment needs only `info.sha256Thumbprint`, and so does a group whose certificate is a CA of the hub.
 #[derive(Debug, Clone, Default, PartialEq, Serialize, Deserialize, ToSchema)]
 #[serde(rename_all = "camelCase")]
 pub struct EnrolledCertificate {
@@ -63,7 +64,7 @@ pub struct EnrolledCertificate {
     pub info: Option<CertificateInfo>,
 }
 
-/// The fields of a certificate.
+/// The fields of a certificate. Responses also have `version`, the X.509 version as a number.
 #[derive(Debug, Clone, Default, PartialEq, Serialize, Deserialize, ToSchema)]
 #[serde(rename_all = "camelCase")]
 pub struct CertificateInfo {

@@ -43,6 +43,64 @@ pub struct ProvisioningUpdate {
     pub overwrite: Option<bool>,
 }
 
+/// How the identities of devices in X.509 enrollment groups authenticate.
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
+#[serde(rename_all = "camelCase")]
+#[non_exhaustive]
+pub enum GroupAuthentication {
+    /// By the CA, whose revocation list then applies to connections.
+    #[default]
+    CertificateAuthority,
+    /// By the thumbprint of the certificate that last registered, as in Azure.
+    SelfSigned,
+}
+
+/// A hub's provisioning service, with all its settings.
+#[derive(Debug, Clone, PartialEq, Serialize, Deserialize, ToSchema)]
+#[serde(rename_all = "camelCase")]
+#[non_exhaustive]
+pub struct ProvisioningReport {
+    #[serde(flatten)]
+    pub status: ProvisioningStatus,
+    #[serde(default)]
+    pub group_authentication: GroupAuthentication,
+}
+
+impl ProvisioningReport {
+    pub fn new(status: ProvisioningStatus, group_authentication: GroupAuthentication) -> Self {
+        Self {
+            status,
+            group_authentication,
+        }
+    }
+}
+
+/// A change of any provisioning settings. Absent fields stay as they are.
+#[derive(Debug, Clone, PartialEq, Serialize, Deserialize, ToSchema)]
+#[serde(rename_all = "camelCase")]
+#[schema(as = ProvisioningUpdate)]
+#[non_exhaustive]
+pub struct ProvisioningChange {
+    /// A digit, then letters and digits.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub id_scope: Option<String>,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub overwrite: Option<bool>,
+    /// Applies to each device at its next registration.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub group_authentication: Option<GroupAuthentication>,
+}
+
+impl From<ProvisioningUpdate> for ProvisioningChange {
+    fn from(update: ProvisioningUpdate) -> Self {
+        Self {
+            id_scope: update.id_scope,
+            overwrite: update.overwrite,
+            group_authentication: None,
+        }
+    }
+}
+
 /// The credential for a link to another hub.
 #[derive(Clone, Default, PartialEq, Serialize, Deserialize, ToSchema)]
 #[serde(rename_all = "camelCase")]

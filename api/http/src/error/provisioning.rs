@@ -2,7 +2,7 @@
 
 use serde::Serialize;
 
-use super::ApiError;
+use super::{ApiError, BodyForm};
 
 /// The body of a refusal by the provisioning service.
 #[derive(Debug, Serialize)]
@@ -30,10 +30,38 @@ impl ProvisioningErrorBody {
     }
 }
 
+/// The body of a refusal by the provisioning service API: the hub's fields, then those of the provisioning service.
+#[derive(Debug, Serialize)]
+#[serde(rename_all = "PascalCase")]
+pub(super) struct EnrollmentErrorBody {
+    message: String,
+    exception_message: String,
+    /// Comes last, so that its `message` wins in parsers that ignore case.
+    #[serde(flatten)]
+    provisioning: ProvisioningErrorBody,
+}
+
+impl EnrollmentErrorBody {
+    pub(super) fn of(error: &ApiError) -> Self {
+        let hub = error.body();
+        EnrollmentErrorBody {
+            message: hub.message,
+            exception_message: hub.exception_message,
+            provisioning: ProvisioningErrorBody::of(error),
+        }
+    }
+}
+
 impl ApiError {
+    /// Returns the same refusal with the fields of both the hub and the provisioning service.
+    pub(crate) fn for_enrollment_client(mut self) -> ApiError {
+        self.form = BodyForm::Both;
+        self
+    }
+
     /// Returns the same refusal with the body of the provisioning service.
     pub(crate) fn for_provisioning_client(mut self) -> ApiError {
-        self.is_for_provisioning = true;
+        self.form = BodyForm::Provisioning;
         self
     }
 }

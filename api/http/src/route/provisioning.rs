@@ -25,36 +25,36 @@ const MAX_PAGE: u32 = 1000;
 
 routes! {
     POST   "/enrollments/query"                        RegistryRead   => enrollment::query
-        ["includeKeys"] {throttle(Query)},
+        ["includeKeys"] {provisioning_errors, throttle(Query)},
     POST   "/enrollments"                              RegistryWrite  => enrollment::bulk
-        {throttle(Registry), audit("change enrollments")},
+        {provisioning_errors, throttle(Registry), audit("change enrollments")},
     GET    "/enrollments/{id}"                         RegistryRead   => enrollment::get
-        {throttle(Registry)},
+        {provisioning_errors, throttle(Registry)},
     PUT    "/enrollments/{id}"                         RegistryWrite  => enrollment::put
-        {throttle(Registry), audit("put enrollment")},
+        {provisioning_errors, throttle(Registry), audit("put enrollment")},
     DELETE "/enrollments/{id}"                         RegistryWrite  => enrollment::delete
-        {throttle(Registry), audit("delete enrollment")},
+        {provisioning_errors, throttle(Registry), audit("delete enrollment")},
     POST   "/enrollments/{id}/attestationmechanism"    RegistryWrite  => enrollment::attestation
-        {throttle(Registry), audit("read enrollment keys")},
+        {provisioning_errors, throttle(Registry), audit("read enrollment keys")},
     POST   "/enrollmentGroups/query"                   RegistryRead   => enrollment_group::query
-        ["includeKeys"] {throttle(Query)},
+        ["includeKeys"] {provisioning_errors, throttle(Query)},
     POST   "/enrollmentGroups"                         RegistryWrite  => enrollment_group::bulk
-        {throttle(Registry), audit("change enrollment groups")},
+        {provisioning_errors, throttle(Registry), audit("change enrollment groups")},
     GET    "/enrollmentGroups/{id}"                    RegistryRead   => enrollment_group::get
-        {throttle(Registry)},
+        {provisioning_errors, throttle(Registry)},
     PUT    "/enrollmentGroups/{id}"                    RegistryWrite  => enrollment_group::put
-        {throttle(Registry), audit("put enrollment group")},
+        {provisioning_errors, throttle(Registry), audit("put enrollment group")},
     DELETE "/enrollmentGroups/{id}"                    RegistryWrite  => enrollment_group::delete
-        {throttle(Registry), audit("delete enrollment group")},
+        {provisioning_errors, throttle(Registry), audit("delete enrollment group")},
     POST   "/enrollmentGroups/{id}/attestationmechanism"
                                                        RegistryWrite  => enrollment_group::attestation
-        {throttle(Registry), audit("read enrollment group keys")},
+        {provisioning_errors, throttle(Registry), audit("read enrollment group keys")},
     GET    "/registrations/{id}"                       RegistryRead   => registration::get
-        {throttle(Registry)},
+        {provisioning_errors, throttle(Registry)},
     DELETE "/registrations/{id}"                       RegistryWrite  => registration::delete
-        {throttle(Registry), audit("delete registration")},
+        {provisioning_errors, throttle(Registry), audit("delete registration")},
     POST   "/registrations/{id}/query"                 RegistryRead   => registration::query
-        {throttle(Query)},
+        {provisioning_errors, throttle(Query)},
     GET    "/admin/provisioning"                       RegistryRead   => settings::get
         {own},
     PATCH  "/admin/provisioning"                       Owner          => settings::patch
@@ -65,13 +65,10 @@ routes! {
         {own, audit("unlink hub")},
     GET    "/admin/provisioning/registrations"         RegistryRead   => registration::list
         ["group" "after" "max"] {own, throttle(Query)},
-    PUT    "/{scope}/registrations/{id}/register"      Registration   => register::put
-        {provisioning_errors},
+    PUT    "/{scope}/registrations/{id}/register"      Registration   => register::put,
     GET    "/{scope}/registrations/{id}/operations/{operation}"
-                                                       Registration   => register::poll
-        {provisioning_errors},
-    POST   "/{scope}/registrations/{id}"               Registration   => register::last_state
-        {provisioning_errors},
+                                                       Registration   => register::poll,
+    POST   "/{scope}/registrations/{id}"               Registration   => register::last_state,
 }
 
 impl From<Error> for ApiError {

@@ -69,7 +69,7 @@ impl Options {
         self
     }
 
-    /// Errors have the body of the provisioning service.
+    /// Errors also have the fields of the provisioning service's errors.
     pub(crate) const fn provisioning_errors(mut self) -> Self {
         self.has_provisioning_errors = true;
         self

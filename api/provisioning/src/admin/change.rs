@@ -73,9 +73,11 @@ impl Administration {
         changes: &'c [Change],
     ) -> Result<Vec<(&'c Change, Outcome)>, Error> {
         let settings = self.settings().await?;
+        let catalog = Catalog::of(&self.edge)?;
         let parser = Parser {
             edge: &self.edge,
             settings: &settings,
+            authorities: &catalog.authorities,
             kind,
             may_set_twin: self.has_twins(),
             may_set_webhook: self.is_owner(),

@@ -6,6 +6,7 @@ use std::ops::Bound;
 use roost_admin::provisioning as api;
 use roost_model::kv::Keyspace;
 use roost_model::{ErrorCode, Permissions, Precondition};
+use serde_json::{Value, json};
 
 use super::change::{Change, Mode};
 use super::{Administration, Page};
@@ -23,11 +24,7 @@ impl Administration {
     ///
     /// # Errors
     /// 404201 if there is none.
-    pub async fn enrollment(
-        &self,
-        kind: EnrollmentKind,
-        id: &str,
-    ) -> Result<api::Enrollment, Error> {
+    pub async fn enrollment_json(&self, kind: EnrollmentKind, id: &str) -> Result<Value, Error> {
         let (enrollment, registration) = self.find(kind, id).await?;
         Ok(self.show(&enrollment, registration.as_ref(), self.detail(false)))
     }
@@ -36,11 +33,7 @@ impl Administration {
     ///
     /// # Errors
     /// 404201 if there is none.
-    pub async fn attestation(
-        &self,
-        kind: EnrollmentKind,
-        id: &str,
-    ) -> Result<api::Attestation, Error> {
+    pub async fn attestation_json(&self, kind: EnrollmentKind, id: &str) -> Result<Value, Error> {
         Ok(self.find(kind, id).await?.0.attestation.show(true))
     }
 
@@ -49,13 +42,13 @@ impl Administration {
     /// # Errors
     /// 400004 with the name of an invalid field, 401002 for a twin or webhook without the permission, 409000 for the
     /// certificate of another group, 412001 when the precondition fails.
-    pub async fn put_enrollment(
+    pub async fn put_enrollment_json(
         &self,
         kind: EnrollmentKind,
         id: &str,
         document: api::Enrollment,
         precondition: Precondition,
-    ) -> Result<api::Enrollment, Error> {
+    ) -> Result<Value, Error> {
         let id = Id::parse(kind.id_field(), id)?;
         if let Some(other) = id_in(kind, &document).filter(|other| !id.matches(other)) {
             let problem = format!(
@@ -169,14 +162,14 @@ impl Administration {
     ///
     /// # Errors
     /// 400004 for a query other than `*`, 401002 for secrets without RegistryWrite.
-    pub async fn enrollments(
+    pub async fn enrollments_json(
         &self,
         kind: EnrollmentKind,
         query: &str,
         continuation: Option<&str>,
         max: usize,
         with_secrets: bool,
-    ) -> Result<Page<api::Enrollment>, Error> {
+    ) -> Result<Page<Value>, Error> {
         check_query(query)?;
         if with_secrets && !self.permissions.contains(Permissions::REGISTRY_WRITE) {
             return Err(Error::not_permitted(
@@ -245,11 +238,12 @@ impl Administration {
         enrollment: &Enrollment,
         registration: Option<&Registration>,
         detail: Detail,
-    ) -> api::Enrollment {
-        api::Enrollment {
-            registration_state: registration.map(|registration| registration.state(&self.edge)),
-            ..enrollment.show(&self.edge, detail)
+    ) -> Value {
+        let mut document = enrollment.show(&self.edge, detail);
+        if let Some(registration) = registration {
+            document["registrationState"] = json!(registration.state(&self.edge));
         }
+        document
     }
 }
 
@@ -290,7 +284,9 @@ fn bulk_error(kind: EnrollmentKind, id: &str, error: &Error) -> api::BulkEnrollm
 /// Accepts the select-all queries that the SDK samples and `az` send.
 fn check_query(query: &str) -> Result<(), Error> {
     let lower = query.to_ascii_lowercase();
-    match lower.split_whitespace().collect::<Vec<_>>().as_slice() {
+    let statement = query_in_dictionary(&lower).unwrap_or(&lower);
+    let statement = statement.trim_end().trim_end_matches(';');
+    match statement.split_whitespace().collect::<Vec<_>>().as_slice() {
         []
         | ["*"]
         | ["select", "*"]
@@ -302,5 +298,31 @@ fn check_query(query: &str) -> Result<(), Error> {
                 shortened(query)
             ),
         )),
+    }
+}
+
+/// Extracts the query from a printed Python dictionary. `az` sends `{'additional_properties': {}, 'query': 'SELECT *'}`.
+fn query_in_dictionary(text: &str) -> Option<&str> {
+    let (_, rest) = text.strip_prefix('{')?.split_once("'query': '")?;
+    rest.split_once('\'').map(|(query, _)| query)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn only_queries_for_all_enrollments_are_accepted() {
+        for (query, is_accepted) in [
+            ("*", true),
+            ("select * FROM enrollmentGroups; ", true),
+            ("{'additional_properties': {}, 'query': 'SELECT *'}", true),
+            ("{'query': '*', 'additional_properties': {}}", true),
+            ("{'query': 'SELECT * WHERE x = 1'}", false),
+            ("{'query': \"SELECT * WHERE x = 'a'\"}", false),
+            ("SELECT * FROM devices", false),
+        ] {
+            assert_eq!(check_query(query).is_ok(), is_accepted, "{query}");
+        }
     }
 }

@@ -1,15 +1,19 @@
 //! The id scope and the links to other hubs.
 
-use roost_admin::provisioning::{LinkedHub, NewLink, ProvisioningStatus, ProvisioningUpdate};
+use roost_admin::provisioning::{
+    GroupAuthentication, LinkedHub, NewLink, ProvisioningChange, ProvisioningReport,
+    ProvisioningStatus, ProvisioningUpdate,
+};
 use roost_model::kv::Keyspace;
-use roost_model::{ConnectionString, ConnectionSubject, ErrorCode};
+use roost_model::{ConnectionString, ConnectionSubject, ErrorCode, Precondition};
 
 use super::Administration;
 use crate::catalog::{Catalog, hub_of_scope};
 use crate::error::Error;
 use crate::id::{check_scope, shortened};
+use crate::level::require_upgrade;
 use crate::random;
-use crate::settings::{HubRef, Link, Settings};
+use crate::settings::{GroupOptions, HubRef, Link, Settings};
 use crate::store::Store;
 
 const MAX_LINKS: usize = 50;
@@ -43,6 +47,51 @@ impl Administration {
         })
     }
 
+    /// Returns the [status](Self::status) with the options for groups.
+    ///
+    /// # Errors
+    /// As [`Administration::status`].
+    pub async fn report(&self) -> Result<ProvisioningReport, Error> {
+        let status = self.status().await?;
+        let authentication = if Catalog::of(&self.edge)?.group_options.uses_thumbprints {
+            GroupAuthentication::SelfSigned
+        } else {
+            GroupAuthentication::CertificateAuthority
+        };
+        Ok(ProvisioningReport::new(status, authentication))
+    }
+
+    /// Changes any settings.
+    ///
+    /// # Errors
+    /// As [`Administration::update`]; 409000 for `selfSigned` before the cluster's upgrade is finished.
+    pub async fn configure(&self, change: ProvisioningChange) -> Result<(), Error> {
+        let current = Catalog::of(&self.edge)?.group_options;
+        let options = change
+            .group_authentication
+            .map(|authentication| GroupOptions {
+                uses_thumbprints: authentication == GroupAuthentication::SelfSigned,
+            });
+        let options = options.filter(|options| *options != current);
+        if options.is_some() {
+            require_upgrade(&self.edge, "groupAuthentication")?;
+        }
+        let update = ProvisioningUpdate {
+            id_scope: change.id_scope,
+            overwrite: change.overwrite,
+        };
+        self.update(update).await?;
+        if options.is_some() {
+            let client = self.edge.client();
+            client
+                .update_document::<GroupOptions>(GroupOptions::ID, Precondition::None, |_| {
+                    Ok(options)
+                })
+                .await?;
+        }
+        Ok(())
+    }
+
     /// Changes the id scope or `overwrite`.
     ///
     /// # Errors
@@ -67,6 +116,11 @@ impl Administration {
 
     fn check_scope_is_free(&self, scope: &str) -> Result<(), Error> {
         check_scope(scope)?;
+        // A restored copy shares its scope with the original, and may write it back.
+        let stored = self.edge.client().document::<Settings>("")?;
+        if stored.is_some_and(|(settings, _)| settings.scope == scope) {
+            return Ok(());
+        }
         let holders = [hub_of_scope(&self.edge, scope), self.edge.named(scope).ok()];
         if holders
             .iter()

@@ -1,23 +1,21 @@
 //! Checks a document of the service API, and makes the enrollment that it describes.
 
-use base64::Engine as _;
-use base64::engine::general_purpose::STANDARD;
+use std::collections::BTreeMap;
+
 use roost_admin::provisioning as api;
 use roost_edge::Edge;
-use roost_model::text::is_blank;
-use roost_model::x509::{certificates_from, thumbprints};
-use roost_model::{CertificateFacts, DeviceId, Identity, SymmetricKey, SymmetricKeys};
+use roost_model::{DeviceId, Identity, SymmetricKey, SymmetricKeys};
 
 use super::{
     AllocationPolicy, Attestation, Certificate, Enrollment, EnrollmentKind, InitialTwin,
-    WebhookDefinition, next_time,
+    KnownCertificate, WebhookDefinition, next_time,
 };
 use crate::error::Error;
 use crate::id::{Id, shortened};
+use crate::level::require_upgrade;
 use crate::random;
 use crate::settings::{HubRef, Settings};
 
-const MAX_CERTIFICATE_BYTES: usize = 16 * 1024;
 const MAX_INFORMATION_BYTES: usize = 8 * 1024;
 const MAX_URL_BYTES: usize = 2048;
 const MAX_API_VERSION_BYTES: usize = 64;
@@ -27,6 +25,8 @@ const MAX_API_VERSION_BYTES: usize = 64;
 pub(crate) struct Parser<'a> {
     pub(crate) edge: &'a Edge,
     pub(crate) settings: &'a Settings,
+    /// The hub's CAs by name.
+    pub(crate) authorities: &'a BTreeMap<String, Certificate>,
     pub(crate) kind: EnrollmentKind,
     pub(crate) may_set_twin: bool,
     pub(crate) may_set_webhook: bool,
@@ -202,34 +202,9 @@ impl Parser<'_> {
         let own = x509.client_certificates;
         let signing = x509.signing_certificates;
         match (self.kind, own, signing, x509.ca_references) {
-            (Individual, Some(pair), None, None) => {
-                const FIELD: &str = "attestation.x509.clientCertificates";
-                let list = certificates(FIELD, pair, stored)?;
-                let mut names = list
-                    .iter()
-                    .map(|one| one.facts.common_name.as_deref().unwrap_or_default());
-                if let Some(name) = names.find(|name| !id.matches(name)) {
-                    let name = shortened(name);
-                    let id = id.as_str();
-                    let problem = format!(
-                        "the common name is {name:?}; it must be the registration id {id:?}"
-                    );
-                    return Err(Error::field(FIELD, problem));
-                }
-                Ok(Attestation::ClientCertificates(list))
-            }
-            (Group, None, Some(pair), None) => {
-                const FIELD: &str = "attestation.x509.signingCertificates";
-                let list = certificates(FIELD, pair, stored)?;
-                if list.iter().any(|one| !one.facts.is_authority) {
-                    return Err(Error::field(
-                        FIELD,
-                        "must be root or intermediate CA certificates",
-                    ));
-                }
-                Ok(Attestation::SigningCertificates(list))
-            }
-            (Group, None, None, Some(references)) => self.authorities(references),
+            (Individual, Some(pair), None, None) => self.client_certificates(id, pair, stored),
+            (Group, None, Some(pair), None) => self.signing_certificates(pair, stored),
+            (Group, None, None, Some(references)) => self.ca_references(references, stored),
             (Individual, ..) => Err(Error::field(
                 "attestation.x509",
                 "an individual enrollment must have clientCertificates, and nothing else",
@@ -241,7 +216,67 @@ impl Parser<'_> {
         }
     }
 
-    fn authorities(&self, references: api::CaReferences) -> Result<Attestation, Error> {
+    fn client_certificates(
+        &self,
+        id: &Id,
+        pair: api::CertificatePair,
+        stored: Option<&Attestation>,
+    ) -> Result<Attestation, Error> {
+        const FIELD: &str = "attestation.x509.clientCertificates";
+        let known = stored.map(Attestation::certificates).unwrap_or_default();
+        let list = KnownCertificate::parse_pair(FIELD, pair, &known)?;
+        let whole: Vec<Certificate> = list.iter().filter_map(|one| one.whole.clone()).collect();
+        for certificate in &whole {
+            let name = certificate.facts.common_name.as_deref().unwrap_or_default();
+            if !id.matches(name) {
+                let name = shortened(name);
+                let id = id.as_str();
+                let problem =
+                    format!("the common name is {name:?}; it must be the registration id {id:?}");
+                return Err(Error::field(FIELD, problem));
+            }
+        }
+        if whole.len() == list.len() {
+            return Ok(Attestation::ClientCertificates(whole));
+        }
+        require_upgrade(self.edge, "a certificate with `info` alone")?;
+        Ok(Attestation::ClientThumbprints(list))
+    }
+
+    fn signing_certificates(
+        &self,
+        pair: api::CertificatePair,
+        stored: Option<&Attestation>,
+    ) -> Result<Attestation, Error> {
+        const FIELD: &str = "attestation.x509.signingCertificates";
+        let mut known = stored.map(Attestation::certificates).unwrap_or_default();
+        known.extend(self.authorities.values().map(KnownCertificate::from));
+        let mut list = Vec::new();
+        for one in KnownCertificate::parse_pair(FIELD, pair, &known)? {
+            let Some(certificate) = one.whole else {
+                let problem = format!(
+                    "{} is neither a CA of the hub nor a certificate of this group: `certificate` is required beside `info`",
+                    one.sha256
+                );
+                return Err(Error::field(FIELD, problem));
+            };
+            if !certificate.facts.is_authority {
+                return Err(Error::field(
+                    FIELD,
+                    "must be root or intermediate CA certificates",
+                ));
+            }
+            list.push(certificate);
+        }
+        Ok(Attestation::SigningCertificates(list))
+    }
+
+    /// Checks the names of CAs. A CA that was deleted may stay, so that the group can still be disabled.
+    fn ca_references(
+        &self,
+        references: api::CaReferences,
+        stored: Option<&Attestation>,
+    ) -> Result<Attestation, Error> {
         const FIELD: &str = "attestation.x509.caReferences";
         let names = [references.primary, references.secondary];
         let names: Vec<String> = names.into_iter().filter_map(given).collect();
@@ -249,6 +284,9 @@ impl Parser<'_> {
             return Err(Error::field(FIELD, "primary is missing"));
         }
         for name in &names {
+            if matches!(stored, Some(Attestation::Authorities(kept)) if kept.contains(name)) {
+                continue;
+            }
             let found = self.edge.client().authority(name);
             found.map_err(|_| {
                 Error::field(
@@ -359,60 +397,4 @@ fn keys(
             stored.map(|keys| &keys.secondary),
         )?,
     }))
-}
-
-fn certificates(
-    field: &str,
-    pair: api::CertificatePair,
-    stored: Option<&Attestation>,
-) -> Result<Vec<Certificate>, Error> {
-    let stored = match stored {
-        Some(Attestation::ClientCertificates(list) | Attestation::SigningCertificates(list)) => {
-            list.as_slice()
-        }
-        _ => &[],
-    };
-    let mut list = Vec::new();
-    for (name, one) in [("primary", pair.primary), ("secondary", pair.secondary)] {
-        let invalid =
-            |problem: String| Error::field(&format!("{field}.{name}.certificate"), problem);
-        let one = one.unwrap_or_default();
-        let thumbprint = one.info.and_then(|info| info.sha256_thumbprint);
-        match (given(one.certificate), thumbprint) {
-            (Some(text), _) => list.push(certificate(&text).map_err(invalid)?),
-            (None, Some(thumbprint)) => {
-                let is_named = |one: &&Certificate| {
-                    let [_, sha256] = thumbprints(&one.der);
-                    sha256.eq_ignore_ascii_case(&thumbprint)
-                };
-                let kept = stored.iter().find(is_named).cloned();
-                list.push(kept.ok_or_else(|| {
-                    invalid(
-                        "it is missing: `info` alone only keeps a stored certificate".to_owned(),
-                    )
-                })?);
-            }
-            (None, None) => {}
-        }
-    }
-    if list.is_empty() {
-        return Err(Error::field(field, "primary.certificate is missing"));
-    }
-    Ok(list)
-}
-
-/// Returns the first certificate of PEM text, of DER in base64, or of PEM in base64.
-fn certificate(text: &str) -> Result<Certificate, String> {
-    let unwrapped = || {
-        let bytes = STANDARD.decode(text.replace(is_blank, "")).ok()?;
-        certificates_from(&bytes).ok()
-    };
-    let found = certificates_from(text.as_bytes());
-    let found = found.or_else(|error| unwrapped().ok_or_else(|| error.to_string()))?;
-    let der = found.into_iter().next().unwrap_or_default();
-    if der.len() > MAX_CERTIFICATE_BYTES {
-        return Err(format!("must have at most {MAX_CERTIFICATE_BYTES} bytes"));
-    }
-    let facts = CertificateFacts::read(&der).map_err(|error| error.to_string())?;
-    Ok(Certificate { der, facts })
 }

@@ -1,14 +1,14 @@
 //! An enrollment as a document of the service API.
 
-use base64::Engine as _;
-use base64::engine::general_purpose::STANDARD;
 use roost_admin::provisioning as api;
 use roost_edge::Edge;
 use roost_model::Patch;
-use roost_model::x509::thumbprints;
-use serde_json::{Map, Value};
+use serde_json::{Map, Value, json};
 
-use super::{Attestation, Certificate, Enrollment, EnrollmentKind, InitialTwin};
+use super::{Attestation, Enrollment, EnrollmentKind, InitialTwin, KnownCertificate};
+
+/// The `apiVersion` of a webhook that was defined without one. The SDKs for C# and Python require the field.
+const DEFAULT_API_VERSION: &str = "2021-10-01";
 
 /// The parts of an enrollment that a reader may see.
 #[derive(Debug, Clone, Copy)]
@@ -21,14 +21,21 @@ pub(crate) struct Detail {
 }
 
 impl Enrollment {
-    pub(crate) fn show(&self, own: &Edge, detail: Detail) -> api::Enrollment {
+    /// Returns the JSON of an [`api::Enrollment`], with the [attestation's](Attestation::show) additions.
+    pub(crate) fn show(&self, own: &Edge, detail: Detail) -> Value {
+        let mut document = json!(self.without_attestation(own, detail));
+        document["attestation"] = self.attestation.show(detail.credentials);
+        document
+    }
+
+    fn without_attestation(&self, own: &Edge, detail: Detail) -> api::Enrollment {
         let id = |kind| (self.kind == kind).then(|| self.id.as_str().to_owned());
         let information = self.device_information.as_deref();
         api::Enrollment {
             registration_id: id(EnrollmentKind::Individual),
             enrollment_group_id: id(EnrollmentKind::Group),
             device_id: self.device_id.as_ref().map(ToString::to_string),
-            attestation: Some(self.attestation.show(detail.credentials)),
+            attestation: None,
             provisioning_status: Some(
                 if self.is_enabled {
                     "enabled"
@@ -51,7 +58,13 @@ impl Enrollment {
                     } else {
                         webhook.masked_url()
                     }),
-                    api_version: webhook.api_version.clone(),
+                    api_version: Some(
+                        webhook
+                            .api_version
+                            .as_deref()
+                            .unwrap_or(DEFAULT_API_VERSION)
+                            .to_owned(),
+                    ),
                 }
             }),
             reprovision_policy: Some(api::ReprovisionPolicy {
@@ -69,8 +82,27 @@ impl Enrollment {
 }
 
 impl Attestation {
-    pub(crate) fn show(&self, with_credentials: bool) -> api::Attestation {
-        let pair = |certificates: &[Certificate]| {
+    /// Returns the JSON of an [`api::Attestation`], with the `info.version` of each certificate. The SDKs require that
+    /// field, and the released type cannot gain it.
+    pub(crate) fn show(&self, with_credentials: bool) -> Value {
+        let certificates = self.certificates();
+        let mut document = json!(self.document(&certificates, with_credentials));
+        let pair = match self {
+            Attestation::SigningCertificates(_) => "signingCertificates",
+            _ => "clientCertificates",
+        };
+        for (name, certificate) in ["primary", "secondary"].into_iter().zip(&certificates) {
+            document["x509"][pair][name]["info"]["version"] = certificate.version().into();
+        }
+        document
+    }
+
+    fn document(
+        &self,
+        certificates: &[KnownCertificate],
+        with_credentials: bool,
+    ) -> api::Attestation {
+        let pair = || {
             let mut shown = certificates.iter().map(|one| one.show(with_credentials));
             Some(api::CertificatePair {
                 primary: shown.next(),
@@ -89,8 +121,10 @@ impl Attestation {
                     x509: None,
                 };
             }
-            Attestation::ClientCertificates(list) => x509.client_certificates = pair(list),
-            Attestation::SigningCertificates(list) => x509.signing_certificates = pair(list),
+            Attestation::ClientCertificates(_) | Attestation::ClientThumbprints(_) => {
+                x509.client_certificates = pair()
+            }
+            Attestation::SigningCertificates(_) => x509.signing_certificates = pair(),
             Attestation::Authorities(names) => {
                 x509.ca_references = Some(api::CaReferences {
                     primary: names.first().cloned(),
@@ -102,24 +136,6 @@ impl Attestation {
             kind: Some("x509".to_owned()),
             symmetric_key: None,
             x509: Some(x509),
-        }
-    }
-}
-
-impl Certificate {
-    fn show(&self, is_whole: bool) -> api::EnrolledCertificate {
-        let [sha1, sha256] = thumbprints(&self.der);
-        api::EnrolledCertificate {
-            certificate: is_whole.then(|| STANDARD.encode(&self.der)),
-            info: Some(api::CertificateInfo {
-                subject_name: Some(self.facts.subject.clone()),
-                sha1_thumbprint: Some(sha1),
-                sha256_thumbprint: Some(sha256),
-                issuer_name: Some(self.facts.issuer.clone()),
-                not_before_utc: Some(self.facts.not_before.to_iso()),
-                not_after_utc: Some(self.facts.not_after.to_iso()),
-                serial_number: Some(self.facts.serial.clone()),
-            }),
         }
     }
 }

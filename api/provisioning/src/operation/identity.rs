@@ -9,6 +9,7 @@ use roost_model::{
     TwinUpdate,
 };
 
+use super::credential::prepare_authentication;
 use crate::assignment::Assignment;
 use crate::catalog::Catalog;
 use crate::error::Error;
@@ -118,8 +119,8 @@ impl Placement<'_> {
         mark: Option<String>,
         was_edge: bool,
     ) -> Result<IdentityRecord, Error> {
-        let Operation { device, proof, .. } = self.operation;
-        let authentication = proof.authentication(device, &Catalog::of(hub)?.trust, hub.now());
+        let device = &self.operation.device;
+        let authentication = prepare_authentication(self.own, hub, self.operation).await?;
         let draft = IdentityDraft {
             status: if mark.is_some() {
                 Status::Disabled
@@ -145,9 +146,7 @@ impl Placement<'_> {
         record: &IdentityRecord,
         twin: Option<TwinUpdate>,
     ) -> Result<(Placed, bool), Error> {
-        let Operation { device, proof, .. } = self.operation;
-        let catalog = Catalog::of(hub)?;
-        let now = hub.now();
+        let device = &self.operation.device;
         let mut placed = Placed {
             generation: record.generation,
             substatus: Substatus::Initial,
@@ -165,9 +164,10 @@ impl Placement<'_> {
         if is_locked(hub, record).await? {
             self.write_lock(hub, record, None).await?;
         }
+        let authentication = prepare_authentication(self.own, hub, self.operation).await?;
         let before = draft_of(record);
         let mut draft = IdentityDraft {
-            authentication: Some(proof.authentication(device, &catalog.trust, now)),
+            authentication: Some(authentication),
             iot_edge: record.iot_edge || self.operation.iot_edge,
             ..before.clone()
         };

@@ -1,11 +1,13 @@
 //! `roost provisioning …`
 
 use anyhow::Context as _;
-use clap::{Args, Subcommand};
+use clap::{Args, Subcommand, ValueEnum};
 use reqwest::Method;
 use roost::files;
 use roost::output::{Paint, Table, one_line, pretty_json, say, tell};
-use roost_admin::provisioning::{NewLink, ProvisioningStatus, ProvisioningUpdate};
+use roost_admin::provisioning::{
+    GroupAuthentication, NewLink, ProvisioningChange, ProvisioningReport, ProvisioningUpdate,
+};
 
 use crate::service::{ServiceClient, TargetArgs};
 
@@ -30,7 +32,7 @@ pub(super) struct ProvisioningArgs {
 enum ProvisioningCommand {
     /// Show the id scope, the linked hubs and the counts
     Show(Common),
-    /// Change the id scope, or whether registrations overwrite identities
+    /// Change the id scope, or how registrations write identities
     #[command(group = clap::ArgGroup::new("change").required(true).multiple(true))]
     Set {
         /// A digit, then letters and digits. Devices with the former scope can no longer register
@@ -39,6 +41,15 @@ enum ProvisioningCommand {
         /// Let a registration replace the credential of a device that was created in another way
         #[arg(long, value_name = "true|false", group = "change", num_args = 0..=1, default_missing_value = "true")]
         overwrite: Option<bool>,
+        /// How devices of X.509 groups authenticate, from their next registration on
+        #[arg(
+            long,
+            value_enum,
+            value_name = "TYPE",
+            group = "change",
+            ignore_case = true
+        )]
+        group_authentication: Option<AuthenticationType>,
         #[command(flatten)]
         common: Common,
     },
@@ -61,6 +72,16 @@ enum ProvisioningCommand {
         #[command(flatten)]
         common: Common,
     },
+}
+
+#[derive(Debug, Clone, Copy, ValueEnum)]
+enum AuthenticationType {
+    /// By their CA, whose revocation list then applies to connections
+    #[value(name = "certificateAuthority", alias = "certificate-authority")]
+    CertificateAuthority,
+    /// By their thumbprint, as in Azure; a revocation list stops only registrations
+    #[value(name = "selfSigned", alias = "self-signed")]
+    SelfSigned,
 }
 
 /// The options of all commands of provisioning.
@@ -104,16 +125,23 @@ impl ProvisioningArgs {
             ProvisioningCommand::Set {
                 id_scope,
                 overwrite,
+                group_authentication,
                 common,
             } => {
                 let id_scope = id_scope.map(|scope| roost_model::text::tidy(&scope).to_owned());
-                let update = ProvisioningUpdate {
+                let mut change = ProvisioningChange::from(ProvisioningUpdate {
                     id_scope,
                     overwrite,
-                };
+                });
+                change.group_authentication = group_authentication.map(|given| match given {
+                    AuthenticationType::CertificateAuthority => {
+                        GroupAuthentication::CertificateAuthority
+                    }
+                    AuthenticationType::SelfSigned => GroupAuthentication::SelfSigned,
+                });
                 let client = common.connect()?;
                 let answer = client
-                    .send_json(Method::PATCH, &["admin", "provisioning"], &update)
+                    .send_json(Method::PATCH, &["admin", "provisioning"], &change)
                     .await?;
                 show(&answer.json().await?, common.json)
             }
@@ -129,7 +157,7 @@ impl ProvisioningArgs {
                 };
                 let client = common.connect()?;
                 let path = ["admin", "provisioning", "links", &name];
-                let status: ProvisioningStatus = client
+                let status: ProvisioningReport = client
                     .send_json(Method::PUT, &path, &link)
                     .await?
                     .json()
@@ -147,17 +175,21 @@ impl ProvisioningArgs {
     }
 }
 
-fn show(status: &ProvisioningStatus, as_json: bool) -> anyhow::Result<()> {
+fn show(report: &ProvisioningReport, as_json: bool) -> anyhow::Result<()> {
     if as_json {
-        say!("{}", pretty_json(status)?);
+        say!("{}", pretty_json(report)?);
         return Ok(());
     }
+    let status = &report.status;
     say!("host               {}", one_line(&status.host_name));
     say!("id scope           {}", one_line(&status.id_scope));
     say!("overwrite          {}", status.overwrite);
     say!("enrollments        {}", status.enrollments);
     say!("enrollment groups  {}", status.enrollment_groups);
     say!("registrations      {}", status.registrations);
+    if report.group_authentication == GroupAuthentication::SelfSigned {
+        say!("X.509 groups       selfSigned");
+    }
     if !status.linked_hubs.is_empty() {
         let mut table = Table::new(["linked hub", "policy", "link"]);
         for link in &status.linked_hubs {

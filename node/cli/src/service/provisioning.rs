@@ -1,7 +1,7 @@
 //! The provisioning service of a hub.
 
 use reqwest::Method;
-use roost_admin::provisioning::{Enrollment, ProvisioningStatus};
+use roost_admin::provisioning::{Enrollment, ProvisioningReport};
 use serde_json::json;
 
 use super::client::REQUEST_TIMEOUT;
@@ -23,7 +23,7 @@ impl ServiceClient {
     ///
     /// # Errors
     /// The hub cannot be reached or refuses.
-    pub(crate) async fn provisioning(&self) -> Result<ProvisioningStatus, ServiceError> {
+    pub(crate) async fn provisioning(&self) -> Result<ProvisioningReport, ServiceError> {
         self.get(&["admin", "provisioning"], &[])
             .await?
             .json()

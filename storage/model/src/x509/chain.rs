@@ -3,7 +3,11 @@
 use rustls_pki_types::CertificateDer;
 use thiserror::Error;
 
+use crate::codec;
 use crate::limits::{MAX_CHAIN_BYTES, MAX_CHAIN_CERTIFICATES};
+
+/// The layout of stored intermediates.
+const INTERMEDIATES_VERSION: u8 = 1;
 
 /// Why certificates cannot be a chain.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Error)]
@@ -54,6 +58,26 @@ impl CertificateChain {
     pub fn intermediates(&self) -> impl Iterator<Item = &[u8]> {
         self.0.iter().skip(1).map(Vec::as_slice)
     }
+
+    /// Encodes the intermediates for storage. Returns `None` if there are none.
+    pub fn encode_intermediates(&self) -> Option<Vec<u8>> {
+        let intermediates: Vec<&[u8]> = self.intermediates().collect();
+        (!intermediates.is_empty()).then(|| codec::encode(INTERMEDIATES_VERSION, &intermediates))
+    }
+
+    /// Returns this chain with the [encoded intermediates](Self::encode_intermediates) that it lacks. They are
+    /// untrusted, like those that the peer sent.
+    ///
+    /// Returns `None` if it lacks none, if they cannot be decoded, or if the result would exceed the limits of a chain.
+    pub fn with_intermediates(&self, encoded: &[u8]) -> Option<Self> {
+        let (_, mut missing) =
+            codec::decode::<Vec<Vec<u8>>>(INTERMEDIATES_VERSION, encoded).ok()?;
+        missing.retain(|certificate| !self.0.contains(certificate));
+        if missing.is_empty() {
+            return None;
+        }
+        Self::from_der(self.0.iter().cloned().chain(missing).collect()).ok()
+    }
 }
 
 impl std::fmt::Debug for CertificateChain {
@@ -78,6 +102,29 @@ bincode::impl_borrow_decode!(CertificateChain);
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn stored_intermediates_complete_a_chain_within_its_limits() {
+        let chain = |ids: &[u8]| {
+            CertificateChain::from_der(ids.iter().map(|id| vec![*id]).collect()).unwrap()
+        };
+        assert_eq!(chain(&[7]).encode_intermediates(), None);
+        let stored = chain(&[7, 8, 9]).encode_intermediates().unwrap();
+        assert_eq!(stored, [1, 2, 1, 8, 1, 9]);
+        assert_eq!(
+            chain(&[6]).with_intermediates(&stored),
+            Some(chain(&[6, 8, 9]))
+        );
+        assert_eq!(
+            chain(&[7, 9]).with_intermediates(&stored),
+            Some(chain(&[7, 9, 8]))
+        );
+        assert_eq!(chain(&[7, 9, 8]).with_intermediates(&stored), None);
+        assert_eq!(
+            chain(&[7; MAX_CHAIN_CERTIFICATES]).with_intermediates(&stored),
+            None
+        );
+    }
     use crate::codec;
 
     #[test]

@@ -63,6 +63,11 @@ pub fn thumbprints(der: &[u8]) -> [String; 2] {
         .map(|algorithm| hexadecimal(digest::digest(algorithm, der).as_ref()))
 }
 
+/// Returns the X.509 version of a DER certificate, counted from 1, or `None` if it is malformed.
+pub fn certificate_version(der: &[u8]) -> Option<u32> {
+    Some(parse(der).ok()?.version().0.saturating_add(1))
+}
+
 pub(super) fn parse(der: &[u8]) -> Result<X509Certificate<'_>, CertificateError> {
     match X509Certificate::from_der(der) {
         Ok(([], certificate)) => Ok(certificate),

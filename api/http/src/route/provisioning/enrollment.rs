@@ -5,6 +5,7 @@ use actix_web::http::StatusCode;
 use roost_admin::provisioning::{Attestation, BulkEnrollmentResult, EnrollmentQuery};
 use roost_admin::provisioning::{BulkEnrollmentOperation, Enrollment};
 use roost_provisioning::EnrollmentKind;
+use serde_json::Value;
 
 use super::{page, paging, precondition, query_text, service};
 use crate::audit::{ChangedItem, Effect, Record};
@@ -45,7 +46,7 @@ pub(crate) async fn bulk(call: Call) -> Answer {
 pub(crate) async fn get(call: Call) -> Answer {
     tagged(
         &service(&call)
-            .enrollment(EnrollmentKind::Individual, call.params.get("id"))
+            .enrollment_json(EnrollmentKind::Individual, call.params.get("id"))
             .await?,
     )
 }
@@ -89,7 +90,7 @@ pub(crate) async fn delete(call: Call) -> Answer {
 pub(crate) async fn attestation(call: Call) -> Answer {
     respond::document(
         &service(&call)
-            .attestation(EnrollmentKind::Individual, call.params.get("id"))
+            .attestation_json(EnrollmentKind::Individual, call.params.get("id"))
             .await?,
     )
 }
@@ -99,7 +100,7 @@ pub(super) async fn serve_query(mut call: Call, kind: EnrollmentKind) -> Answer 
     let query = query_text(&mut call).await?;
     let with_keys = call.query.flag("includeKeys")?;
     let found = service(&call)
-        .enrollments(kind, &query, continuation.as_deref(), size, with_keys)
+        .enrollments_json(kind, &query, continuation.as_deref(), size, with_keys)
         .await?;
     match kind {
         EnrollmentKind::Individual => page("Enrollment", found),
@@ -171,15 +172,15 @@ pub(super) async fn serve_put(mut call: Call, kind: EnrollmentKind) -> Answer {
     let precondition = precondition(&call);
     tagged(
         &service(&call)
-            .put_enrollment(kind, id, document, precondition)
+            .put_enrollment_json(kind, id, document, precondition)
             .await?,
     )
 }
 
-pub(super) fn tagged(enrollment: &Enrollment) -> Answer {
+pub(super) fn tagged(enrollment: &Value) -> Answer {
     respond::tagged(
         StatusCode::OK,
-        enrollment.etag.as_deref().unwrap_or_default(),
+        enrollment["etag"].as_str().unwrap_or_default(),
         enrollment,
     )
 }

@@ -45,7 +45,7 @@ pub(crate) async fn bulk(call: Call) -> Answer {
 pub(crate) async fn get(call: Call) -> Answer {
     tagged(
         &service(&call)
-            .enrollment(EnrollmentKind::Group, call.params.get("id"))
+            .enrollment_json(EnrollmentKind::Group, call.params.get("id"))
             .await?,
     )
 }
@@ -89,7 +89,7 @@ pub(crate) async fn delete(call: Call) -> Answer {
 pub(crate) async fn attestation(call: Call) -> Answer {
     respond::document(
         &service(&call)
-            .attestation(EnrollmentKind::Group, call.params.get("id"))
+            .attestation_json(EnrollmentKind::Group, call.params.get("id"))
             .await?,
     )
 }

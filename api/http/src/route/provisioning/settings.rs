@@ -1,8 +1,8 @@
 //! `/admin/provisioning`: the id scope, and the links to other hubs.
 
 #[cfg(test)]
-use roost_admin::provisioning::ProvisioningStatus;
-use roost_admin::provisioning::{NewLink, ProvisioningUpdate};
+use roost_admin::provisioning::ProvisioningReport;
+use roost_admin::provisioning::{NewLink, ProvisioningChange};
 
 use super::service;
 use crate::call::Call;
@@ -13,21 +13,21 @@ use crate::respond::{self, Answer};
 /// Reads the provisioning settings and counts. The first request generates the id scope. Roost's own.
 #[cfg_attr(test, utoipa::path(get, path = "/admin/provisioning", tag = "registry", operation_id = "getProvisioning",
     responses(
-        (status = 200, body = ProvisioningStatus), (status = 400, body = ErrorBody), (status = 401, body = ErrorBody),
+        (status = 200, body = ProvisioningReport), (status = 400, body = ErrorBody), (status = 401, body = ErrorBody),
         (status = 409, body = ErrorBody), (status = 503, body = ErrorBody))))]
 pub(crate) async fn get(call: Call) -> Answer {
-    respond::document(&service(&call).status().await?)
+    respond::document(&service(&call).report().await?)
 }
 
-/// Changes the id scope, or whether registrations overwrite identities. Roost's own.
+/// Changes the id scope, or how registrations write identities. Roost's own.
 #[cfg_attr(test, utoipa::path(patch, path = "/admin/provisioning", tag = "admin", operation_id = "changeProvisioning",
-    request_body = ProvisioningUpdate,
+    request_body = ProvisioningChange,
     responses(
-        (status = 200, body = ProvisioningStatus), (status = 400, body = ErrorBody), (status = 401, body = ErrorBody),
+        (status = 200, body = ProvisioningReport), (status = 400, body = ErrorBody), (status = 401, body = ErrorBody),
         (status = 409, body = ErrorBody), (status = 503, body = ErrorBody))))]
 pub(crate) async fn patch(mut call: Call) -> Answer {
-    let update: ProvisioningUpdate = call.json().await?;
-    service(&call).update(update).await?;
+    let change: ProvisioningChange = call.json().await?;
+    service(&call).configure(change).await?;
     get(call).await
 }
 
@@ -36,7 +36,7 @@ pub(crate) async fn patch(mut call: Call) -> Answer {
     params(("name" = String, Path, description = "Another hub of the cluster")),
     request_body = NewLink,
     responses(
-        (status = 200, body = ProvisioningStatus), (status = 400, body = ErrorBody), (status = 401, body = ErrorBody),
+        (status = 200, body = ProvisioningReport), (status = 400, body = ErrorBody), (status = 401, body = ErrorBody),
         (status = 409, body = ErrorBody), (status = 503, body = ErrorBody))))]
 pub(crate) async fn link(mut call: Call) -> Answer {
     let request: NewLink = call.json().await?;

@@ -10,6 +10,7 @@ use reqwest::Method;
 use roost::files;
 use roost::output::{one_line, say};
 use roost_admin::provisioning as api;
+use roost_model::CertificateFacts;
 use roost_model::exact::check_integers;
 use roost_model::text::tidy;
 use roost_model::x509::certificates_from;
@@ -93,7 +94,16 @@ impl CreateArgs {
         // Every other command takes the trusted certificate as --ca, and scripts pass it to all alike.
         let is_path = |given: &String| given.contains('/') || Path::new(given).is_file();
         if let Some(at) = self.authority.iter().position(is_path) {
-            self.common.target.ca = Some(self.authority.remove(at).into());
+            let file = self.authority.remove(at);
+            let has_credential = !self.authority.is_empty()
+                || !self.certificate.is_empty()
+                || self.primary_key.is_some();
+            if self.group && !has_credential {
+                eprintln!(
+                    "note: --ca {file} is used to trust the hub, and the group gets keys; for a group with certificates, give --certificate FILE or --ca NAME"
+                );
+            }
+            self.common.target.ca = Some(file.into());
         }
         let id = tidy(&self.id);
         let path = enrollments_path(self.group);
@@ -121,7 +131,7 @@ impl CreateArgs {
         created.attestation = Some(attestation);
         self.common.report("created", id, &created)?;
         if !self.common.json {
-            let status = client.provisioning().await?;
+            let status = client.provisioning().await?.status;
             say!("host      {}", one_line(&status.host_name));
             say!("id scope  {}", one_line(&status.id_scope));
             match key {
@@ -222,6 +232,22 @@ fn read_certificate(file: &Path) -> anyhow::Result<api::EnrolledCertificate> {
     let found = certificates_from(&files::read_bytes(file)?);
     let found =
         found.with_context(|| format!("invalid --certificate {}", files::shown(file, "input")))?;
+    let facts: Vec<_> = found
+        .iter()
+        .filter_map(|der| CertificateFacts::read(der).ok())
+        .collect();
+    for other in facts.iter().skip(1) {
+        let is_issuer = facts
+            .iter()
+            .any(|one| one.issuer == other.subject && one.subject != other.subject);
+        if !is_issuer {
+            eprintln!(
+                "warning: only the first certificate of {} is enrolled, not {:?}; give each in its own --certificate",
+                files::shown(file, "input"),
+                other.subject
+            );
+        }
+    }
     Ok(api::EnrolledCertificate {
         certificate: found.first().map(|der| STANDARD.encode(der)),
         info: None,

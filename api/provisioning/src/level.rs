@@ -1,0 +1,22 @@
+//! The cluster level that the newer rows and documents of provisioning need.
+
+use roost_edge::Edge;
+use roost_model::{ErrorCode, Level};
+
+use crate::error::Error;
+
+/// Returns whether all nodes know stored intermediates, enrollments by thumbprint and the options for groups.
+pub(crate) fn is_upgraded(edge: &Edge) -> bool {
+    edge.unit().cluster().meta().borrow().level >= Level::HEALTH
+}
+
+/// Fails with 409000, naming `feature`, unless the cluster [is upgraded](is_upgraded).
+pub(crate) fn require_upgrade(edge: &Edge, feature: &str) -> Result<(), Error> {
+    if is_upgraded(edge) {
+        return Ok(());
+    }
+    let cause = format!(
+        "{feature} needs a finished upgrade: when all nodes run this release, run `roost cluster upgrade`"
+    );
+    Err(Error::new(ErrorCode::GenericConflict, cause))
+}

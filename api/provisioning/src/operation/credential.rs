@@ -1,0 +1,65 @@
+//! The authentication that an operation gives an identity.
+
+use roost_edge::Edge;
+use roost_model::kv::{Key, Transaction};
+use roost_model::{Authentication, CertificateChain, DeviceId};
+
+use crate::attest::Proof;
+use crate::catalog::Catalog;
+use crate::error::Error;
+use crate::level::is_upgraded;
+use crate::registration::Operation;
+
+/// Returns the authentication of the device in `hub`. `own` is the provisioning hub.
+///
+/// If that is a CA, stores the device's intermediates first, so that the identity never exists without them.
+pub(super) async fn prepare_authentication(
+    own: &Edge,
+    hub: &Edge,
+    operation: &Operation,
+) -> Result<Authentication, Error> {
+    let Operation { device, proof, .. } = operation;
+    let options = Catalog::of(own)?.group_options;
+    let mut authentication =
+        proof.authentication(device, &Catalog::of(hub)?.trust, options, hub.now());
+    if !is_upgraded(hub) {
+        return Ok(authentication);
+    }
+    match (&mut authentication, proof) {
+        // IoT Edge's hub fails on an identity with only one thumbprint.
+        (Authentication::SelfSigned(thumbprints), _) if thumbprints.secondary.is_none() => {
+            thumbprints.secondary.clone_from(&thumbprints.primary);
+        }
+        (Authentication::CertificateAuthority, Proof::Certificate { chain, .. }) => {
+            Box::pin(store_intermediates(hub, device, chain)).await?;
+        }
+        _ => {}
+    }
+    Ok(authentication)
+}
+
+/// Stores the intermediates of `chain` in the device's partition, unless they are there already.
+///
+/// The write is not fenced: intermediates grant nothing, and the next registration replaces stale ones.
+async fn store_intermediates(
+    hub: &Edge,
+    device: &DeviceId,
+    chain: &CertificateChain,
+) -> Result<(), Error> {
+    let Some(value) = chain.encode_intermediates() else {
+        return Ok(());
+    };
+    let client = hub.client();
+    let partition = client.partition_of_name(device.as_str());
+    let key = Key::of_intermediates(device);
+    let mut entries = client.read_entries(partition, vec![key.clone()]).await?;
+    let stored = entries.pop().flatten();
+    if stored.as_ref().is_some_and(|entry| entry.value == value) {
+        return Ok(());
+    }
+    let transaction = Transaction::default()
+        .expect(key.clone(), stored.map(|entry| entry.etag))
+        .put(key, value);
+    client.commit(partition, transaction).await?;
+    Ok(())
+}
