@@ -17,6 +17,7 @@ fn folder(name: &str) -> PathBuf {
 
 /// Writes `{name}-{kind}-{number}.pem` with a certificate, its chain and its key, for each of the kinds `own`
 /// (self-signed), `root`, `line` (below an intermediate of its own), `stranger` (of another CA) and `expired`.
+/// `line-4.crl` revokes the intermediate of the last of `line`.
 fn write_certificates(name: &str, authority: &TestAuthority) -> PathBuf {
     let folder = folder(name);
     let other = TestAuthority::new("Stranger");
@@ -33,6 +34,11 @@ fn write_certificates(name: &str, authority: &TestAuthority) -> PathBuf {
             std::fs::write(folder.join(format!("{id}.pem")), certificate.pem).unwrap();
         }
     }
+    std::fs::write(
+        folder.join("line-4.crl"),
+        authority.revoke_intermediate("Line 4"),
+    )
+    .unwrap();
     folder
 }
 
@@ -64,6 +70,11 @@ async fn python_devices_register_over_each_transport_with_keys_and_certificates(
 #[tokio::test]
 async fn node_devices_register_over_each_transport_with_keys_and_certificates() {
     run_story("provisioning.js", "dps-node").await;
+}
+
+#[tokio::test]
+async fn enrollments_and_devices_from_azure_work_unchanged() {
+    run_story("provisioning_migration.py", "dps-azure").await;
 }
 
 #[tokio::test]

@@ -37,6 +37,17 @@ def certificates(path):
         return re.findall(r"-----BEGIN CERTIFICATE-----.*?-----END CERTIFICATE-----", file.read(), re.S)
 
 
+def without_chain(path):
+    """Returns the path of a copy that has only the leaf and its key."""
+    with open(path) as file:
+        text = file.read()
+    for intermediate in certificates(path)[1:]:
+        text = text.replace(intermediate, "")
+    with open(f"{path}.leaf", "w") as file:
+        file.write(text)
+    return f"{path}.leaf"
+
+
 class Hub:
     """The bearer of a connection string, at the node `via`."""
 

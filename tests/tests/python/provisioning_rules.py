@@ -123,7 +123,7 @@ class Story:
         exported = self.hub.roost("enrollment", "export").splitlines()
         kept = next(json.loads(line) for line in exported if f'"{self.name}-rights"' in line)
         assert kept["initialTwin"]["tags"] == {"a": 1} and kept["attestation"] == with_key(KEY), kept
-        assert kept["customAllocationDefinition"] == webhook, kept
+        assert kept["customAllocationDefinition"] == {**webhook, "apiVersion": "2021-10-01"}, kept
 
     def registering_again(self):
         device = self.enroll("again", deviceId=f"{self.name}-Pump", initialTwin={"properties": {"desired": {"a": 1}}})

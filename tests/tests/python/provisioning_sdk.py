@@ -9,7 +9,7 @@ from concurrent.futures import ThreadPoolExecutor
 from azure.core.exceptions import HttpResponseError, ResourceNotFoundError
 from azure.iot.device import X509, IoTHubDeviceClient, ProvisioningDeviceClient
 from azure.iot.deviceprovisioning import DeviceProvisioningClient
-from provisioning_client import Hub, certificates, sign
+from provisioning_client import Hub, certificates, sign, without_chain
 
 TWIN = {"tags": {"line": 1}, "properties": {"desired": {"interval": 30}}}
 
@@ -36,6 +36,8 @@ def boot(hub, scope, name, websockets, key=None, pem=None):
     if key:
         device = IoTHubDeviceClient.create_from_symmetric_key(key, state.assigned_hub, state.device_id, **options)
     else:
+        if websockets:
+            x509 = X509(cert_file=without_chain(pem), key_file=pem)
         device = IoTHubDeviceClient.create_from_x509_certificate(x509, state.assigned_hub, state.device_id, **options)
     device.connect()
     assert device.get_twin()["desired"]["interval"] == 30
