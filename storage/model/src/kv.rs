@@ -49,6 +49,8 @@ pub enum Keyspace {
     /// The intermediate certificates with which each device last registered. Deleted with their device. Written only
     /// from level 7.
     Intermediates,
+    /// The progress and the unreleased packet identifiers of kept MQTT sessions. Written only from level 7.
+    SessionProgress,
 }
 
 /// The name of an entry within its partition. Entries are ordered by keyspace and bytes.
