@@ -1,11 +1,13 @@
-//! Runs slow password hashes with limited concurrency.
+//! Runs slow password hashes with limited concurrency and memory.
 //!
 //! Devices whose last login failed ("suspects") use a separate queue, so password guessing does not delay others.
 
 use std::collections::HashSet;
+use std::sync::Arc;
 use std::time::Duration;
 
 use parking_lot::Mutex;
+use ring::digest;
 use roost_cluster::blocking;
 use roost_model::plain::{Login, PasswordHash};
 use roost_model::{DeviceId, KeyFingerprint};
@@ -17,6 +19,8 @@ use crate::wire::error::HubError;
 const MAX_WAIT: Duration = Duration::from_secs(5);
 /// The set of suspects is cleared when it reaches this size.
 const MAX_SUSPECTS: usize = 65_536;
+/// The cache of verified passwords is cleared when it reaches this size.
+const MAX_VERIFIED: usize = 16_384;
 /// After hashing for a suspect, sleep this multiple of the hash time.
 const SUSPECT_SLEEP_FACTOR: u32 = 3;
 
@@ -24,8 +28,41 @@ const SUSPECT_SLEEP_FACTOR: u32 = 3;
 pub(crate) struct PasswordHasher {
     regular: Semaphore,
     suspect: Semaphore,
+    /// One permit for each KiB that Argon2id hashes may use at a time.
+    memory: Arc<Semaphore>,
+    verified: Arc<VerifiedPasswords>,
     /// Devices whose password is being verified, or was wrong the last time.
     suspects: Mutex<HashSet<DeviceId>>,
+}
+
+/// Digests of stored hashes with their correct passwords, so that clients that share a login cost one slow hash.
+#[derive(Default)]
+struct VerifiedPasswords(Mutex<HashSet<Vec<u8>>>);
+
+impl VerifiedPasswords {
+    /// Returns the fingerprint of the login's hash that matches `password`, and hashes only on a cache miss.
+    fn verify(&self, login: &Login, password: &[u8]) -> Option<KeyFingerprint> {
+        let key = |hash: &PasswordHash| {
+            let input = [format!("{hash}:").as_bytes(), password].concat();
+            digest::digest(&digest::SHA256, &input).as_ref().to_vec()
+        };
+        let cached = login
+            .passwords()
+            .find(|hash| self.0.lock().contains(&key(hash)));
+        let hash = cached.or_else(|| login.passwords().find(|hash| hash.verify(password)))?;
+        let mut verified = self.0.lock();
+        if verified.len() >= MAX_VERIFIED {
+            verified.clear();
+        }
+        verified.insert(key(hash));
+        Some(hash.fingerprint())
+    }
+}
+
+impl std::fmt::Debug for VerifiedPasswords {
+    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+        f.write_str("VerifiedPasswords(..)")
+    }
 }
 
 impl PasswordHasher {
@@ -33,6 +70,8 @@ impl PasswordHasher {
         PasswordHasher {
             regular: Semaphore::new((processors / 2).max(1)),
             suspect: Semaphore::new(1),
+            memory: Arc::new(Semaphore::new(PasswordHash::MAX_MEMORY_KIB as usize)),
+            verified: Arc::default(),
             suspects: Mutex::default(),
         }
     }
@@ -47,15 +86,18 @@ impl PasswordHasher {
         login: &Login,
         password: Vec<u8>,
     ) -> Result<Option<KeyFingerprint>, HubError> {
-        let is_slow = login.passwords().any(PasswordHash::is_slow);
-        let login = login.clone();
-        let verify = move || {
+        if !login.passwords().any(PasswordHash::is_slow) {
             let found = login.passwords().find(|hash| hash.verify(&password));
-            found.map(PasswordHash::fingerprint)
-        };
-        if !is_slow {
-            return Ok(verify());
+            return Ok(found.map(PasswordHash::fingerprint));
         }
+        let memory_kib = login
+            .passwords()
+            .filter_map(PasswordHash::argon2_memory_kib)
+            .max();
+        let login = login.clone();
+        let verified = Arc::clone(&self.verified);
+        // The cache is read behind the queue. In front of it, guesses could be tested without being throttled.
+        let verify = move || verified.verify(&login, &password);
         let is_suspect = {
             let mut suspects = self.suspects.lock();
             if suspects.len() >= MAX_SUSPECTS {
@@ -63,7 +105,9 @@ impl PasswordHasher {
             }
             !suspects.insert(device.clone())
         };
-        let found = self.run(is_suspect, verify).await?;
+        let found = self
+            .run_with_memory(is_suspect, memory_kib.unwrap_or(0), verify)
+            .await?;
         if found.is_some() {
             self.suspects.lock().remove(device);
         }
@@ -73,6 +117,15 @@ impl PasswordHasher {
     pub(crate) async fn run<T: Send + 'static>(
         &self,
         is_suspect: bool,
+        hash: impl FnOnce() -> T + Send + 'static,
+    ) -> Result<T, HubError> {
+        self.run_with_memory(is_suspect, 0, hash).await
+    }
+
+    async fn run_with_memory<T: Send + 'static>(
+        &self,
+        is_suspect: bool,
+        memory_kib: u32,
         hash: impl FnOnce() -> T + Send + 'static,
     ) -> Result<T, HubError> {
         let busy = || {
@@ -85,14 +138,46 @@ impl PasswordHasher {
         } else {
             &self.regular
         };
-        let _turn = timeout(MAX_WAIT, queue.acquire())
-            .await
-            .map_err(|_| busy())?;
+        let permits = async {
+            let turn = queue.acquire().await;
+            (
+                turn,
+                Arc::clone(&self.memory)
+                    .acquire_many_owned(memory_kib)
+                    .await,
+            )
+        };
+        let (_turn, memory) = timeout(MAX_WAIT, permits).await.map_err(|_| busy())?;
+        let hash = move || {
+            // The thread holds the permit, since it keeps running if the caller is cancelled.
+            let _memory = memory;
+            hash()
+        };
         let begun = Instant::now();
         let hashed = blocking::run(hash).await.map_err(|_| busy())?;
         if is_suspect {
             sleep(SUSPECT_SLEEP_FACTOR * begun.elapsed()).await;
         }
         Ok(hashed)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_cached_password_is_valid_only_with_its_own_hash() {
+        let login = |password: &[u8]| Login {
+            profile: None,
+            primary: Some(PasswordHash::of_generated(password, [7; 12])),
+            secondary: None,
+        };
+        let cache = VerifiedPasswords::default();
+        for _ in 0..2 {
+            assert!(cache.verify(&login(b"old"), b"old").is_some());
+            assert!(cache.verify(&login(b"old"), b"new").is_none());
+            assert!(cache.verify(&login(b"new"), b"old").is_none());
+        }
     }
 }

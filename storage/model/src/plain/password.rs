@@ -1,15 +1,21 @@
 //! Hashes of passwords, in the forms of mosquitto's password files.
 
+mod argon2id;
+
 use std::fmt;
 use std::num::NonZeroU32;
 use std::str::FromStr;
 
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
+use bincode::de::Decoder;
+use bincode::enc::Encoder;
+use bincode::error::{DecodeError, EncodeError};
 use bincode::{Decode, Encode};
 use ring::{digest, pbkdf2};
 use thiserror::Error;
 
+use self::argon2id::{Argon2idHash, MAX_MEMORY_KIB, MAX_WORK_KIB};
 use crate::key::{KeyFingerprint, SymmetricKey};
 
 const HASH_BYTES: usize = 64;
@@ -19,28 +25,44 @@ const GENERATED_ITERATIONS: u32 = 101;
 const CHOSEN_ITERATIONS: u32 = 10_000;
 /// About a fifth of a second for each connection.
 const MAX_ITERATIONS: u32 = 250_000;
+/// An encoded hash begins with its iterations, or with this value if it is Argon2id.
+const ARGON2ID_TAG: u32 = u32::MAX;
 
-/// `$7$ITERATIONS$SALT$HASH`, which is PBKDF2-HMAC-SHA512, or `$6$SALT$HASH`, one round of SHA-512.
-#[derive(Clone, PartialEq, Eq, Encode, Decode)]
-pub struct PasswordHash {
-    /// Zero for the form `$6$`.
-    iterations: u32,
-    salt: Vec<u8>,
-    hash: [u8; HASH_BYTES],
+/// `$7$ITERATIONS$SALT$HASH`, which is PBKDF2-HMAC-SHA512; `$6$SALT$HASH`, one round of SHA-512; or
+/// `$argon2id$v=19$m=…,t=…,p=…$SALT$HASH`.
+#[derive(Clone, PartialEq, Eq)]
+pub struct PasswordHash(Scheme);
+
+#[derive(Clone, PartialEq, Eq)]
+enum Scheme {
+    Sha512 {
+        /// Zero for the form `$6$`.
+        iterations: u32,
+        salt: Vec<u8>,
+        hash: [u8; HASH_BYTES],
+    },
+    Argon2id(Argon2idHash),
 }
 
 /// The error returned when a string is not the hash of a password.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Error)]
 pub enum InvalidPasswordHash {
     #[error(
-        "a password's hash must be $7$ITERATIONS$SALT$HASH or $6$SALT$HASH, as mosquitto_passwd writes it"
+        "a password's hash must be $7$ITERATIONS$SALT$HASH, $6$SALT$HASH or $argon2id$v=19$m=M,t=T,p=P$SALT$HASH, \
+         as mosquitto_passwd writes it"
     )]
     Form,
-    #[error("a password's hash must have 1 to {MAX_ITERATIONS} iterations")]
+    #[error(
+        "a password's hash must have 1 to {MAX_ITERATIONS} iterations; with Argon2id, m must be at most \
+         {MAX_MEMORY_KIB}, and m times t at most {MAX_WORK_KIB}"
+    )]
     Iterations,
 }
 
 impl PasswordHash {
+    /// The most memory that verifying a password takes, in KiB.
+    pub const MAX_MEMORY_KIB: u32 = MAX_MEMORY_KIB;
+
     /// Hashes a randomly generated password.
     pub fn of_generated(password: &[u8], salt: [u8; 12]) -> Self {
         Self::derive(password, &salt, GENERATED_ITERATIONS)
@@ -66,36 +88,96 @@ impl PasswordHash {
             ),
         }
         let salt = salt.to_vec();
-        Self {
+        Self(Scheme::Sha512 {
             iterations,
             salt,
             hash,
-        }
+        })
     }
 
     /// Returns whether `password` matches, comparing the hashes in constant time.
     pub fn verify(&self, password: &[u8]) -> bool {
-        let given = Self::derive(password, &self.salt, self.iterations.min(MAX_ITERATIONS));
-        let pairs = given.hash.iter().zip(&self.hash);
-        std::hint::black_box(pairs.fold(0, |difference, (a, b)| difference | (a ^ b))) == 0
+        let is_equal = |given: &[u8]| {
+            let pairs = given.iter().zip(self.bytes());
+            std::hint::black_box(pairs.fold(0, |difference, (a, b)| difference | (a ^ b))) == 0
+        };
+        match &self.0 {
+            Scheme::Sha512 {
+                iterations, salt, ..
+            } => is_equal(Self::derive(password, salt, MAX_ITERATIONS.min(*iterations)).bytes()),
+            Scheme::Argon2id(stored) => stored.derive(password).as_deref().is_some_and(is_equal),
+        }
     }
 
     /// Returns whether [`PasswordHash::verify`] is slow enough to stall other tasks on its thread.
     pub fn is_slow(&self) -> bool {
-        self.iterations > GENERATED_ITERATIONS
+        match &self.0 {
+            Scheme::Sha512 { iterations, .. } => *iterations > GENERATED_ITERATIONS,
+            Scheme::Argon2id(_) => true,
+        }
+    }
+
+    /// Returns the memory that verifying an Argon2id hash takes, in KiB; `None` for other hashes.
+    pub fn argon2_memory_kib(&self) -> Option<u32> {
+        match &self.0 {
+            Scheme::Sha512 { .. } => None,
+            Scheme::Argon2id(stored) => Some(stored.memory_kib.min(MAX_MEMORY_KIB)),
+        }
     }
 
     /// Names the password in a session without revealing its hash.
     pub fn fingerprint(&self) -> KeyFingerprint {
-        let half: [u8; 32] = std::array::from_fn(|at| self.hash[at]);
-        SymmetricKey::from(half).fingerprint()
+        let prefix: [u8; 32] = std::array::from_fn(|at| self.bytes().get(at).copied().unwrap_or(0));
+        SymmetricKey::from(prefix).fingerprint()
+    }
+
+    fn bytes(&self) -> &[u8] {
+        match &self.0 {
+            Scheme::Sha512 { hash, .. } => hash.as_slice(),
+            Scheme::Argon2id(stored) => stored.hash.as_slice(),
+        }
     }
 }
+
+impl Encode for PasswordHash {
+    fn encode<E: Encoder>(&self, encoder: &mut E) -> Result<(), EncodeError> {
+        match &self.0 {
+            Scheme::Sha512 {
+                iterations,
+                salt,
+                hash,
+            } => (iterations, salt, hash).encode(encoder),
+            Scheme::Argon2id(stored) => (ARGON2ID_TAG, stored).encode(encoder),
+        }
+    }
+}
+
+impl<Context> Decode<Context> for PasswordHash {
+    fn decode<D: Decoder<Context = Context>>(decoder: &mut D) -> Result<Self, DecodeError> {
+        Ok(Self(match u32::decode(decoder)? {
+            ARGON2ID_TAG => Scheme::Argon2id(Decode::decode(decoder)?),
+            iterations => Scheme::Sha512 {
+                iterations,
+                salt: Decode::decode(decoder)?,
+                hash: Decode::decode(decoder)?,
+            },
+        }))
+    }
+}
+
+bincode::impl_borrow_decode!(PasswordHash);
 
 impl FromStr for PasswordHash {
     type Err = InvalidPasswordHash;
 
     fn from_str(text: &str) -> Result<Self, Self::Err> {
+        if let Some(rest) = text.strip_prefix(argon2id::PREFIX) {
+            let hash = Argon2idHash::parse(rest).ok_or(InvalidPasswordHash::Form)?;
+            if !hash.is_within_limits() {
+                return Err(InvalidPasswordHash::Iterations);
+            }
+            return Ok(Self(Scheme::Argon2id(hash)));
+        }
         let (iterations, salt, hash) = match Vec::from_iter(text.splitn(6, '$'))[..] {
             ["", "6", salt, hash] => (0, salt, hash),
             ["", "7", iterations, salt, hash] => {
@@ -114,19 +196,24 @@ impl FromStr for PasswordHash {
             .ok()
             .and_then(|hash| hash.try_into().ok());
         let (salt, hash) = salt.zip(hash).ok_or(InvalidPasswordHash::Form)?;
-        Ok(Self {
+        Ok(Self(Scheme::Sha512 {
             iterations,
             salt,
             hash,
-        })
+        }))
     }
 }
 
 impl fmt::Display for PasswordHash {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let salt = STANDARD.encode(&self.salt);
-        let hash = STANDARD.encode(self.hash);
-        match self.iterations {
+        let (iterations, salt) = match &self.0 {
+            Scheme::Sha512 {
+                iterations, salt, ..
+            } => (*iterations, STANDARD.encode(salt)),
+            Scheme::Argon2id(stored) => return fmt::Display::fmt(stored, f),
+        };
+        let hash = STANDARD.encode(self.bytes());
+        match iterations {
             0 => write!(f, "$6${salt}${hash}"),
             iterations => write!(f, "$7${iterations}${salt}${hash}"),
         }
@@ -142,6 +229,34 @@ impl fmt::Debug for PasswordHash {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::codec;
+
+    /// The password `secret`, hashed by libargon2.
+    const ARGON2ID: &str = "$argon2id$v=19$m=64,t=2,p=2$AAECAwQFBgcICQoLDA0ODw$OAzCbiYJuQKZ20l60Wm1oXyqZByEK1UO4GU3aVPPCfk";
+
+    #[test]
+    fn an_argon2id_hash_is_verified_and_its_cost_is_limited() {
+        let hash: PasswordHash = ARGON2ID.parse().unwrap();
+        assert_eq!(hash.to_string(), ARGON2ID);
+        assert!(hash.is_slow() && hash.verify(b"secret") && !hash.verify(b"Secret"));
+        for cost in ["m=262145,t=1", "m=64,t=4000000000"] {
+            let parsed = ARGON2ID.replace("m=64,t=2", cost).parse::<PasswordHash>();
+            assert_eq!(parsed, Err(InvalidPasswordHash::Iterations));
+        }
+    }
+
+    #[test]
+    fn both_schemes_decode_and_sha512_keeps_its_layout() {
+        let sha512 = PasswordHash::of_generated(b"secret", [7; 12]);
+        let bytes: [u8; HASH_BYTES] = sha512.bytes().try_into().unwrap();
+        let layout = (GENERATED_ITERATIONS, vec![7_u8; 12], bytes);
+        assert_eq!(codec::encode(1, &sha512), codec::encode(1, &layout));
+        for hash in [sha512, ARGON2ID.parse().unwrap()] {
+            let (_, decoded): (_, PasswordHash) =
+                codec::decode(1, &codec::encode(1, &hash)).unwrap();
+            assert_eq!(decoded, hash);
+        }
+    }
 
     #[test]
     fn a_hash_of_either_form_reads_back_and_knows_its_password() {
