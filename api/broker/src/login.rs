@@ -10,7 +10,8 @@ use roost_model::kv::{Key, Keyspace};
 use roost_model::plain::{self, Login, PasswordHash};
 use roost_model::{DeviceId, ErrorCode, Identity, Precondition, codec};
 
-use crate::profile::{Profile, Rights, get_profile};
+use crate::grant::record_for_device;
+use crate::profile::{Profile, Rights, get_profile, require_upgraded};
 
 const MAX_PASSWORD_BYTES: usize = 1024;
 /// Maximum number of attempts when writes to an identity conflict.
@@ -28,12 +29,17 @@ impl LoginChange {
     /// Checks the new profile against the device's id. Returns that profile.
     ///
     /// # Errors
-    /// 400004 for an unknown profile, or an id that is not allowed in its topics.
+    /// 400004 for an unknown profile, or an id that is not allowed in its topics. 409000 for a hash or profile that
+    /// requires the cluster's upgrade to be finished.
     pub fn check(
         &self,
         client: &HubClient,
         device: &DeviceId,
     ) -> Result<Option<Arc<Profile>>, Refusal> {
+        let mut hashes = self.primary.iter().chain(&self.secondary).flatten();
+        if hashes.any(|hash| hash.argon2_memory_kib().is_some()) {
+            require_upgraded(client, "an Argon2id hash")?;
+        }
         let Some(Some(name)) = &self.profile else {
             return Ok(None);
         };
@@ -43,6 +49,9 @@ impl LoginChange {
                 "unknown profile {name:?}: create it first"
             )));
         };
+        if named.profile.field_requiring_upgrade().is_some() {
+            require_upgraded(client, &format!("the profile {name:?}"))?;
+        }
         Rights::new(&named.profile, device).map_err(|refusal| invalid(refusal.to_string()))?;
         Ok(Some(named.profile))
     }
@@ -97,7 +106,10 @@ pub async fn change_login(
     let mut attempts = 1;
     loop {
         let read = client.login(device).await?;
-        let login = apply(read.login);
+        let login = apply(read.login.clone());
+        if read.login.is_some_and(|old| old.profile != login.profile) {
+            record_for_device(client, device).await?;
+        }
         let write = (
             device.clone(),
             login.clone(),

@@ -11,6 +11,7 @@ use serde_json::Value;
 pub use self::parse::InvalidProfile;
 pub use self::rights::Rights;
 pub(crate) use self::rights::{HUB_EVENTS_LEVEL, TELEMETRY_LEVEL};
+pub(crate) use self::store::require_upgraded;
 pub use self::store::{NamedProfile, delete_profile, get_profile, list_profiles, put_profile};
 use crate::template::{CHILD, Template};
 
@@ -21,6 +22,11 @@ pub struct Profile {
     source: Value,
     pub(crate) publish: Vec<Template>,
     pub(crate) subscribe: Vec<Template>,
+    deny_publish: Vec<Template>,
+    deny_subscribe: Vec<Template>,
+    drops_denied: bool,
+    skips_qos0: bool,
+    requires_session: bool,
     pub(crate) many_connections: bool,
     pub(crate) offline: Offline,
     pub(crate) commands: Vec<Template>,
@@ -67,6 +73,43 @@ impl Profile {
     /// Returns whether its devices are gateways, and so have to be Edge devices.
     pub fn has_children(&self) -> bool {
         !self.children.is_empty()
+    }
+
+    /// Returns whether a denied publish of an MQTT 3.1.1 client is acknowledged and dropped, instead of closing its
+    /// connection (`onDenied`).
+    pub(crate) fn drops_denied(&self) -> bool {
+        self.drops_denied
+    }
+
+    /// Returns whether messages with QoS 0 wait for a client that is offline (`queueQos0`).
+    pub(crate) fn queues_qos0(&self) -> bool {
+        !self.skips_qos0
+    }
+
+    /// Returns whether published commands wait for a device that has no kept session (`queueWithoutSession`).
+    pub(crate) fn queues_without_session(&self) -> bool {
+        !self.requires_session
+    }
+
+    /// Returns whether two profiles differ at most in their description, the order of their permissions, and the
+    /// defaults that they spell out.
+    pub(crate) fn has_same_rules(&self, other: &Self) -> bool {
+        self == other || self.normalized() == other.normalized()
+    }
+
+    fn normalized(&self) -> Self {
+        let mut rules = self.clone();
+        rules.source = Value::Null;
+        for templates in [
+            &mut rules.publish,
+            &mut rules.subscribe,
+            &mut rules.deny_publish,
+            &mut rules.deny_subscribe,
+        ] {
+            templates.sort();
+            templates.dedup();
+        }
+        rules
     }
 
     /// Describes what a device's topic is mapped to.

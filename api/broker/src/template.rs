@@ -6,9 +6,13 @@ pub(crate) const DEVICE: &str = "{device}";
 pub(crate) const CHILD: &str = "{child}";
 pub(crate) const METHOD: &str = "{method}";
 pub(crate) const RID: &str = "{rid}";
+/// The user name, as in mosquitto's ACL patterns. It can be part of a level.
+pub(crate) const USER: &str = "%u";
+/// The client id, as in mosquitto's ACL patterns. It can be part of a level.
+pub(crate) const CLIENT: &str = "%c";
 
 /// A topic filter with placeholders.
-#[derive(Debug, Clone, PartialEq, Eq)]
+#[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord)]
 pub(crate) struct Template(Filter);
 
 impl Template {
@@ -45,6 +49,16 @@ impl Template {
 
     pub(crate) fn begins_with(&self, placeholder: &str) -> bool {
         self.0.levels().next() == Some(placeholder)
+    }
+
+    /// Returns the template with `{device}` in each level that is `%u`.
+    pub(crate) fn with_user_as_device(&self) -> Self {
+        let levels = self
+            .0
+            .levels()
+            .map(|level| if level == USER { DEVICE } else { level });
+        let text = levels.collect::<Vec<_>>().join("/");
+        Filter::parse(&text).map_or_else(|_| self.clone(), Self)
     }
 
     /// Replaces the placeholders in `values`, and all others by `+`.
@@ -98,6 +112,11 @@ impl Template {
             .is_none_or(|named| named == device)
             .then_some(captures)
     }
+}
+
+/// Returns whether `text` contains `%u` or `%c`.
+pub(crate) fn is_pattern(text: &str) -> bool {
+    text.contains(USER) || text.contains(CLIENT)
 }
 
 /// The ids that a topic names.

@@ -6,6 +6,7 @@ use ntex::codec::Decoder;
 use ntex::util::BytesMut;
 
 use crate::provisioning::is_provisioning;
+use crate::username::Username;
 
 /// Maximum size of a CONNECT in bytes: the variable header and five length-prefixed strings (MQTT 3.1.1, 3.1). It
 /// bounds the packets of unauthenticated clients.
@@ -16,6 +17,7 @@ const PROTOCOL_NAME: &[u8] = b"\0\x04MQTT";
 /// Mosquitto sets this bit in the protocol level to say that it is a bridge.
 const BRIDGE_BIT: u8 = 0x80;
 const WILL_FLAG: u8 = 0x04;
+const PASSWORD_FLAG: u8 = 0x40;
 const USERNAME_FLAG: u8 = 0x80;
 
 /// The version of MQTT of a plain connection.
@@ -88,20 +90,45 @@ impl DialectCodec {
         if self.is_plaintext {
             return Some(plain);
         }
-        Some(match username(rest, *flags, version)? {
+        let login = login(rest, *flags, version)?;
+        Some(match login.username {
             b"" if self.has_certificate || version == Version::V5 => plain,
             b"" => Dialect::Azure,
             name if !name.contains(&b'/') => plain,
             name if *level == 4 && std::str::from_utf8(name).is_ok_and(is_provisioning) => {
                 Dialect::Provisioning
             }
-            _ => Dialect::Azure,
+            _ if self.is_azure_login(&login) => Dialect::Azure,
+            _ => plain,
         })
+    }
+
+    /// Returns whether a user name with a slash is meant for IoT Hub's dialect, unlike `site/1` with a password. One
+    /// indication suffices, so that a device with a faulty name or token gets that dialect's diagnosis.
+    fn is_azure_login(&self, login: &Login<'_>) -> bool {
+        let name = String::from_utf8_lossy(login.username);
+        let password = String::from_utf8_lossy(login.password);
+        let names_hub = |parsed: Username| {
+            self.has_certificate || parsed.host.contains('.') || parsed.host == "localhost"
+        };
+        password.is_empty()
+            || password.contains("SharedAccess")
+            || password.contains("sig=")
+            || name.contains("api-version=")
+            || Username::parse(&name, &String::from_utf8_lossy(login.client_id))
+                .is_ok_and(names_hub)
     }
 }
 
-/// Returns the user name in what follows the keep-alive of a CONNECT; empty if there is none.
-fn username(mut rest: &[u8], flags: u8, version: Version) -> Option<&[u8]> {
+/// The fields of a CONNECT that identify its client. Absent ones are empty.
+struct Login<'a> {
+    client_id: &'a [u8],
+    username: &'a [u8],
+    password: &'a [u8],
+}
+
+/// Parses what follows the keep-alive of a CONNECT.
+fn login(mut rest: &[u8], flags: u8, version: Version) -> Option<Login<'_>> {
     let skip_properties = |rest: &mut &[u8]| {
         if version == Version::V5 {
             let length = take_length(rest)?;
@@ -110,15 +137,21 @@ fn username(mut rest: &[u8], flags: u8, version: Version) -> Option<&[u8]> {
         Some(())
     };
     skip_properties(&mut rest)?;
-    let _client_id = take_string(&mut rest)?;
+    let client_id = take_string(&mut rest)?;
     if flags & WILL_FLAG != 0 {
         skip_properties(&mut rest)?;
         let _topic_and_payload = (take_string(&mut rest)?, take_string(&mut rest)?);
     }
-    match flags & USERNAME_FLAG {
-        0 => Some(&[]),
-        _ => take_string(&mut rest),
-    }
+    let username: &[u8] = match flags & USERNAME_FLAG {
+        0 => &[],
+        _ => take_string(&mut rest)?,
+    };
+    let password = take_string(&mut rest).filter(|_| flags & PASSWORD_FLAG != 0);
+    Some(Login {
+        client_id,
+        username,
+        password: password.unwrap_or_default(),
+    })
 }
 
 /// Takes a variable byte integer (MQTT 5.0, 1.5.5).
@@ -182,5 +215,27 @@ mod tests {
     fn a_part_of_a_connect_decides_nothing() {
         let bytes = connect(4, "lamp");
         assert!((0..bytes.len()).all(|end| dialect(&bytes[..end]).is_none()));
+    }
+
+    #[test]
+    fn a_user_name_with_a_slash_is_plain_unless_the_login_resembles_iot_hubs() {
+        for (name, password, is_azure) in [
+            ("site/1", "secret", false),
+            ("site/c", "secret", false),
+            ("site/1", "SharedAccessSignature sr=x", true),
+            ("hub.example/c", "secret", true),
+            ("hub/other/?api-version=2021-04-12", "secret", true),
+        ] {
+            let mut packet = connect(4, name);
+            packet.extend([0, password.len() as u8]);
+            packet.extend(password.bytes());
+            packet[1] = packet.len() as u8 - 2;
+            packet[3 + PROTOCOL_NAME.len()] |= PASSWORD_FLAG;
+            assert_eq!(
+                dialect(&packet).unwrap() == Dialect::Azure,
+                is_azure,
+                "{name}"
+            );
+        }
     }
 }

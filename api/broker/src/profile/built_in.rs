@@ -25,6 +25,6 @@ mod tests {
 
     #[test]
     fn all_built_in_profiles_are_valid() {
-        assert_eq!(BUILT_IN.len(), 8);
+        assert_eq!(BUILT_IN.len(), 9);
     }
 }

@@ -6,13 +6,15 @@ use serde_json::Value;
 use thiserror::Error;
 
 use super::{Methods, Offline, Profile, Reported};
-use crate::template::{CHILD, DEVICE, METHOD, RID, Template};
+use crate::template::{CHILD, CLIENT, DEVICE, METHOD, RID, Template, USER, is_pattern};
 
 /// Maximum number of entries per list. Each publish is compared with all of them.
 const MAX_ENTRIES: usize = 100;
 const MAX_TEMPLATE_BYTES: usize = 1024;
+/// Maximum number of `%u` and `%c` per template, which bounds its size once it is filled.
+const MAX_SUBSTITUTIONS: usize = 8;
 
-const FIELDS: [&str; 12] = [
+const FIELDS: [&str; 17] = [
     "description",
     "publish",
     "subscribe",
@@ -25,7 +27,14 @@ const FIELDS: [&str; 12] = [
     "methods",
     "children",
     "createChildren",
+    "denyPublish",
+    "denySubscribe",
+    "onDenied",
+    "queueQos0",
+    "queueWithoutSession",
 ];
+/// The number of leading [`FIELDS`] that nodes of level 6 can parse.
+const LEVEL_6_FIELDS: usize = 12;
 
 /// A validation error in a profile.
 #[derive(Debug, Clone, PartialEq, Eq, Error)]
@@ -81,15 +90,78 @@ impl Profile {
         Ok(profile)
     }
 
+    /// Returns a field of this profile that nodes of level 6 cannot parse.
+    pub(crate) fn field_requiring_upgrade(&self) -> Option<&'static str> {
+        let mut fields = FIELDS.into_iter().skip(LEVEL_6_FIELDS);
+        fields.find(|field| self.source.get(*field).is_some())
+    }
+
+    /// Refuses too many `%u` and `%c` in a permission, and those that would be literal text in a mapping. Parsing
+    /// accepts both, so that stored profiles stay readable.
+    pub(super) fn check_patterns(&self) -> Result<(), InvalidProfile> {
+        for (field, templates) in [
+            ("publish", &self.publish),
+            ("subscribe", &self.subscribe),
+            ("denyPublish", &self.deny_publish),
+            ("denySubscribe", &self.deny_subscribe),
+        ] {
+            for text in templates.iter().map(Template::as_str) {
+                if text.matches(USER).count() + text.matches(CLIENT).count() > MAX_SUBSTITUTIONS {
+                    let problem =
+                        format!("{text:?} must have at most {MAX_SUBSTITUTIONS} of %u and %c");
+                    return Err(invalid(field, problem));
+                }
+            }
+        }
+        let methods = self
+            .methods
+            .iter()
+            .flat_map(|methods| [&methods.request, &methods.response]);
+        let mappings: [(&str, Vec<&Template>); 5] = [
+            ("commands", self.commands.iter().collect()),
+            ("children", self.children.iter().collect()),
+            ("desired", self.desired.iter().collect()),
+            (
+                "reported",
+                self.reported
+                    .iter()
+                    .map(|reported| &reported.topic)
+                    .collect(),
+            ),
+            ("methods", methods.collect()),
+        ];
+        for (field, templates) in mappings {
+            if let Some(text) = templates
+                .into_iter()
+                .map(Template::as_str)
+                .find(|text| is_pattern(text))
+            {
+                let problem = format!(
+                    "{text:?} cannot use %c, or %u in part of a level: use {DEVICE} as a whole level"
+                );
+                return Err(invalid(field, problem));
+            }
+        }
+        Ok(())
+    }
+
     fn set(&mut self, name: &str, value: &Value) -> Result<(), String> {
-        let templates = |allowed| list(value, |entry| template(&read::<String>(entry)?, allowed));
+        let rights = || list(value, |entry| template(&read::<String>(entry)?, &[DEVICE]));
+        let mappings = |allowed| list(value, |entry| mapping(&read::<String>(entry)?, allowed));
         match name {
             "description" => drop(read::<String>(value)?),
-            "publish" => self.publish = templates(&[DEVICE][..])?,
-            "subscribe" => self.subscribe = templates(&[DEVICE][..])?,
-            "commands" => self.commands = templates(&[DEVICE][..])?,
-            "children" => self.children = templates(&[DEVICE, CHILD][..])?,
-            "desired" => self.desired = templates(&[DEVICE, CHILD][..])?,
+            "publish" => self.publish = rights()?,
+            "subscribe" => self.subscribe = rights()?,
+            "denyPublish" => self.deny_publish = rights()?,
+            "denySubscribe" => self.deny_subscribe = rights()?,
+            "onDenied" => {
+                self.drops_denied = choice(value, &[("disconnect", false), ("drop", true)])?
+            }
+            "queueQos0" => self.skips_qos0 = !read::<bool>(value)?,
+            "queueWithoutSession" => self.requires_session = !read::<bool>(value)?,
+            "commands" => self.commands = mappings(&[DEVICE][..])?,
+            "children" => self.children = mappings(&[DEVICE, CHILD][..])?,
+            "desired" => self.desired = mappings(&[DEVICE, CHILD][..])?,
             "reported" => self.reported = list(value, reported)?,
             "methods" => self.methods = list(value, methods)?,
             "upgradeQos" => self.upgrade_qos = read(value)?,
@@ -179,7 +251,8 @@ impl Profile {
             return Err(invalid(field, problem));
         }
         // Leave `{device}` unsubstituted: no literal level can equal it.
-        let filter = |template: &Template| template.filter(&[(DEVICE, DEVICE)]);
+        let filter =
+            |template: &Template| template.with_user_as_device().filter(&[(DEVICE, DEVICE)]);
         let is_covered = filter(template).is_some_and(|mapped| {
             rights
                 .iter()
@@ -230,6 +303,10 @@ fn template(text: &str, allowed: &[&str]) -> Result<Template, String> {
     Template::parse(text, allowed)
 }
 
+fn mapping(text: &str, allowed: &[&str]) -> Result<Template, String> {
+    Ok(template(text, allowed)?.with_user_as_device())
+}
+
 fn require(template: &Template, placeholder: &str) -> Result<(), String> {
     if template.has(placeholder) {
         Ok(())
@@ -265,7 +342,7 @@ fn reported(value: &Value) -> Result<Reported, String> {
         ));
     }
     Ok(Reported {
-        topic: template(&topic, &[DEVICE, CHILD])?,
+        topic: mapping(&topic, &[DEVICE, CHILD])?,
         path: names,
     })
 }
@@ -273,8 +350,8 @@ fn reported(value: &Value) -> Result<Reported, String> {
 fn methods(value: &Value) -> Result<Methods, String> {
     let json: MethodsJson = read(value)?;
     let allowed = [DEVICE, CHILD, METHOD, RID];
-    let request = template(&json.request, &allowed)?;
-    let response = template(&json.response, &allowed)?;
+    let request = mapping(&json.request, &allowed)?;
+    let response = mapping(&json.response, &allowed)?;
     refuse_wildcards(&request)?;
     refuse_wildcards(&response)?;
     require(&request, METHOD)?;
@@ -325,5 +402,45 @@ mod tests {
             let error = Profile::from_json(profile).unwrap_err().to_string();
             assert!(error.contains(expected), "{error}");
         }
+    }
+
+    fn parse(json: Value) -> Profile {
+        Profile::from_json(json).unwrap()
+    }
+
+    #[test]
+    fn the_options_for_mosquittos_behaviour_are_off_by_default_and_require_an_upgrade() {
+        let options = |profile: &Profile| {
+            [
+                profile.drops_denied(),
+                profile.queues_qos0(),
+                profile.queues_without_session(),
+            ]
+        };
+        let default = parse(json!({"createChildren": false}));
+        assert_eq!(options(&default), [false, true, true]);
+        assert_eq!(default.field_requiring_upgrade(), None);
+        let chosen =
+            parse(json!({"onDenied": "drop", "queueQos0": false, "queueWithoutSession": false}));
+        assert_eq!(options(&chosen), [true, false, false]);
+        assert_eq!(chosen.field_requiring_upgrade(), Some("onDenied"));
+    }
+
+    #[test]
+    fn description_order_and_defaults_do_not_change_the_rules() {
+        let profile = parse(json!({"publish": ["a", "b"]}));
+        let reworded = json!({"description": "x", "publish": ["b", "a"], "queueQos0": true});
+        assert!(profile.has_same_rules(&parse(reworded)));
+        assert!(!profile.has_same_rules(&parse(json!({"publish": ["a"]}))));
+    }
+
+    #[test]
+    fn a_mapping_can_name_the_user_but_not_the_client_id() {
+        let reporting =
+            |topic: &str| parse(json!({"publish": topic, "reported": {"topic": topic}}));
+        let by_user = reporting("s/%u");
+        assert_eq!(by_user.check_patterns(), Ok(()));
+        assert_eq!(by_user.mappings(&"d".parse().unwrap(), "s/d").len(), 1);
+        assert!(reporting("s/%c").check_patterns().is_err());
     }
 }

@@ -5,28 +5,57 @@ use roost_model::{DeviceId, ErrorCode};
 
 use super::Profile;
 use crate::filter::{Filter, excerpt};
-use crate::template::{DEVICE, Template};
+use crate::template::{CLIENT, DEVICE, Template, USER, is_pattern};
+use crate::user_name::user_of_device;
 
 /// The first level of the topics on which the hub delivers its own events.
 pub(crate) const HUB_EVENTS_LEVEL: &str = "$roost";
 /// The first level of the topics on which the hub delivers the telemetry of IoT Hub devices.
 pub(crate) const TELEMETRY_LEVEL: &str = "devices";
+/// A longer client id does not fill `%c`, which bounds the size of a connection's filters.
+const MAX_CLIENT_ID_BYTES: usize = 256;
 
 /// A profile's templates, filled with a device's id.
 #[derive(Debug, Clone)]
 pub struct Rights {
     publish: Box<[Filter]>,
     subscribe: Box<[Filter]>,
+    deny_publish: Box<[Filter]>,
+    deny_subscribe: Box<[Filter]>,
+}
+
+/// The values of `{device}`, `%u` and `%c`.
+struct Names<'a> {
+    device: &'a str,
+    user: &'a str,
+    /// `None` stands for any client.
+    client: Option<&'a str>,
 }
 
 impl Rights {
-    /// Returns the rights of a device with this profile.
+    /// Returns the rights of a device with this profile. A level with `%c` is granted for any client id.
     ///
     /// # Errors
     /// 401002 for an id that would act as a wildcard, or would name the hub's own topics.
     pub fn new(profile: &Profile, device: &DeviceId) -> Result<Self, Refusal> {
+        Self::build(profile, device, None)
+    }
+
+    /// Returns the rights of a device's connection with this client id.
+    ///
+    /// # Errors
+    /// As [`Rights::new`].
+    pub fn of_client(
+        profile: &Profile,
+        device: &DeviceId,
+        client_id: &str,
+    ) -> Result<Self, Refusal> {
+        Self::build(profile, device, Some(client_id))
+    }
+
+    fn build(profile: &Profile, device: &DeviceId, client: Option<&str>) -> Result<Self, Refusal> {
         let id = device.as_str();
-        let is_reserved = id.starts_with('$') || id == TELEMETRY_LEVEL;
+        let is_reserved = is_reserved_level(id);
         for template in profile.publish.iter().chain(&profile.subscribe) {
             let problem = if template.has(DEVICE) && id.contains(['+', '#']) {
                 "it must not contain + or #"
@@ -40,15 +69,17 @@ impl Rights {
                 "the id {id:?} cannot stand in {template:?}: {problem}"
             )));
         }
-        let fill = |templates: &[Template]| {
-            let filters = templates
-                .iter()
-                .filter_map(|template| template.filter(&[(DEVICE, id)]));
-            filters.collect()
+        let user = user_of_device(device);
+        let names = Names {
+            device: id,
+            user: &user,
+            client,
         };
         Ok(Self {
-            publish: fill(&profile.publish),
-            subscribe: fill(&profile.subscribe),
+            publish: names.grants(&profile.publish),
+            subscribe: names.grants(&profile.subscribe),
+            deny_publish: names.denials(&profile.deny_publish),
+            deny_subscribe: names.denials(&profile.deny_subscribe),
         })
     }
 
@@ -59,6 +90,8 @@ impl Rights {
     pub fn check_publish(&self, topic: &str) -> Result<(), Refusal> {
         let problem = if is_reserved(topic) {
             "only the hub publishes there"
+        } else if self.deny_publish.iter().any(|rule| rule.matches(topic)) {
+            "a template in the profile's \"denyPublish\" matches it"
         } else if self.publish.iter().any(|right| right.matches(topic)) {
             return Ok(());
         } else {
@@ -73,20 +106,86 @@ impl Rights {
     /// Returns whether the device may receive messages of a topic.
     pub fn may_receive(&self, topic: &str) -> bool {
         self.subscribe.iter().any(|right| right.matches(topic))
+            && !self.deny_subscribe.iter().any(|rule| rule.matches(topic))
     }
 
-    /// Returns the parts of a filter that the device may receive; empty if there are none.
+    /// Returns the parts of a filter that the device may receive; empty if there are none. A part can include denied
+    /// topics, so each message must also pass [`Rights::may_receive`].
     pub fn restrict(&self, filter: &Filter) -> Vec<Filter> {
         self.subscribe
             .iter()
             .filter_map(|right| right.intersect(filter))
+            .filter(|part| !self.deny_subscribe.iter().any(|rule| rule.covers(part)))
             .collect()
     }
 
     /// Returns whether the device may receive all that a filter matches.
     pub(crate) fn covers(&self, filter: &Filter) -> bool {
         self.subscribe.iter().any(|right| right.covers(filter))
+            && self
+                .deny_subscribe
+                .iter()
+                .all(|rule| rule.intersect(filter).is_none())
     }
+}
+
+impl Names<'_> {
+    /// Fills templates that grant access. Omits those in which a name would select the hub's own topics.
+    fn grants(&self, templates: &[Template]) -> Box<[Filter]> {
+        let grant = |template: &Template| {
+            let filter = self.fill(template)?;
+            let begins_with_name = is_pattern(template.as_str().split('/').next()?);
+            let is_forbidden = begins_with_name && is_reserved_level(filter.levels().next()?);
+            (!is_forbidden).then_some(filter)
+        };
+        templates.iter().filter_map(grant).collect()
+    }
+
+    /// Fills templates that deny access. Omits those that depend on an unknown client id.
+    fn denials(&self, templates: &[Template]) -> Box<[Filter]> {
+        templates
+            .iter()
+            .filter(|template| self.client.is_some() || !template.as_str().contains(CLIENT))
+            .filter_map(|template| self.fill(template))
+            .collect()
+    }
+
+    /// Returns `None` if a name that the template uses cannot be part of a topic.
+    fn fill(&self, template: &Template) -> Option<Filter> {
+        let text = template.as_str();
+        let is_unusable =
+            |name: &str| name.len() > MAX_CLIENT_ID_BYTES || name.contains(['+', '#']);
+        if (text.contains(USER) && is_unusable(self.user))
+            || (text.contains(CLIENT) && self.client.is_some_and(is_unusable))
+        {
+            return None;
+        }
+        let levels: Vec<_> = text
+            .split('/')
+            .map(|level| self.fill_level(level))
+            .collect();
+        Filter::parse(&levels.join("/")).ok()
+    }
+
+    fn fill_level(&self, level: &str) -> String {
+        if level == DEVICE {
+            return self.device.to_owned();
+        }
+        if self.client.is_none() && level.contains(CLIENT) {
+            return "+".to_owned();
+        }
+        // Split first, so that `%u` or `%c` inside a name stays literal.
+        let parts = level
+            .split(CLIENT)
+            .map(|part| part.replace(USER, self.user));
+        parts
+            .collect::<Vec<_>>()
+            .join(self.client.unwrap_or_default())
+    }
+}
+
+fn is_reserved_level(first_level: &str) -> bool {
+    first_level.starts_with('$') || first_level == TELEMETRY_LEVEL
 }
 
 fn denied(reason: String) -> Refusal {
@@ -108,6 +207,8 @@ fn is_reserved(topic: &str) -> bool {
 
 #[cfg(test)]
 mod tests {
+    use serde_json::json;
+
     use super::super::built_in::BUILT_IN;
     use super::*;
 
@@ -135,5 +236,39 @@ mod tests {
             assert!(backend.check_publish(topic).is_err(), "{topic}");
         }
         assert!(backend.check_publish("devices/d/state").is_ok());
+    }
+
+    #[test]
+    fn patterns_are_filled_with_the_user_name_and_the_client_id() {
+        let profile = Profile::from_json(json!({"subscribe": ["u/%u", "c/x-%c", "%c/#"]})).unwrap();
+        for (id, client, topic, expected) in [
+            ("a", "b", "u/a", true),
+            ("a", "b", "u/%u", false),
+            ("a", "b", "c/x-b", true),
+            ("a", "b", "c/x-a", false),
+            ("a", "%u", "c/x-a", false),
+            ("Home%20Assistant", "b", "u/Home Assistant", true),
+            ("site%2F1", "b", "u/site/1", true),
+            ("%2B", "b", "u/a", false),
+            ("a", "+", "other/topic", false),
+            ("a", "$roost", "$roost/events/x", false),
+            ("a", "devices/d", "devices/d/messages/events", false),
+        ] {
+            let rights = Rights::of_client(&profile, &id.parse().unwrap(), client).unwrap();
+            assert_eq!(rights.may_receive(topic), expected, "{id} {client} {topic}");
+        }
+    }
+
+    #[test]
+    fn a_denial_overrides_a_grant() {
+        let json =
+            json!({"publish": "#", "subscribe": "#", "denyPublish": "p/#", "denySubscribe": "s/#"});
+        let rights =
+            Rights::new(&Profile::from_json(json).unwrap(), &"d".parse().unwrap()).unwrap();
+        assert!(rights.check_publish("p/1").is_err() && rights.check_publish("s/1").is_ok());
+        assert!(rights.may_receive("p/1") && !rights.may_receive("s/1"));
+        let filter = |text| Filter::parse(text).unwrap();
+        assert!(rights.restrict(&filter("s/+")).is_empty());
+        assert!(rights.covers(&filter("p/1")) && !rights.covers(&filter("+/1")));
     }
 }

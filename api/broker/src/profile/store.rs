@@ -6,14 +6,17 @@ use bincode::{Decode, Encode};
 use roost_actors::HubClient;
 use roost_edge::Refusal;
 use roost_model::document::{Document, DocumentKind, InvalidDocument};
-use roost_model::{ETag, ErrorCode, Precondition};
+use roost_model::{ETag, ErrorCode, Level, Precondition};
 
 use super::Profile;
 use super::built_in::BUILT_IN;
+use crate::grant::record_for_profile;
 
 const MAX_NAME_CHARS: usize = 64;
 /// The command line's word for no profile.
 const RESERVED_NAME: &str = "none";
+/// Built-in profiles whose names were free in an earlier release. A stored profile of such a name takes precedence.
+const REPLACEABLE: [&str; 1] = ["unrestricted"];
 
 /// A profile of a hub.
 #[derive(Debug, Clone)]
@@ -77,6 +80,7 @@ fn invalid(reason: String) -> Refusal {
 pub fn list_profiles(client: &HubClient) -> Result<Vec<NamedProfile>, Refusal> {
     let mut profiles: Vec<_> = BUILT_IN.iter().map(built_in).collect();
     for (name, stored, etag) in client.documents::<StoredProfile>()? {
+        profiles.retain(|profile| profile.name != name);
         profiles.push(stored.named(&name, etag)?);
     }
     profiles.sort_by(|one, another| one.name.cmp(&another.name));
@@ -88,19 +92,17 @@ pub fn list_profiles(client: &HubClient) -> Result<Vec<NamedProfile>, Refusal> {
 /// # Errors
 /// As [`list_profiles`].
 pub fn get_profile(client: &HubClient, name: &str) -> Result<Option<NamedProfile>, Refusal> {
-    if let Some(found) = BUILT_IN.get_key_value(name) {
-        return Ok(Some(built_in(found)));
+    match client.document::<StoredProfile>(name)? {
+        Some((stored, etag)) => stored.named(name, etag).map(Some),
+        None => Ok(BUILT_IN.get_key_value(name).map(built_in)),
     }
-    let stored = client.document::<StoredProfile>(name)?;
-    stored
-        .map(|(stored, etag)| stored.named(name, etag))
-        .transpose()
 }
 
 /// Creates or replaces a profile. All nodes have it when this returns.
 ///
 /// # Errors
-/// 400004 for an invalid or built-in name and past `mqtt.max_profiles`, 412001 when the precondition fails.
+/// 400004 for an invalid or built-in name and past `mqtt.max_profiles`, 412001 when the precondition fails,
+/// 409000 for a field that requires the cluster's upgrade to be finished.
 pub async fn put_profile(
     client: &HubClient,
     name: &str,
@@ -118,13 +120,25 @@ pub async fn put_profile(
             "invalid profile name {name:?}: must be 1 to {MAX_NAME_CHARS} characters of A-Z, a-z, 0-9, `-._`, and not {RESERVED_NAME:?}"
         )));
     }
-    refuse_built_in(name)?;
+    if !REPLACEABLE.contains(&name) {
+        refuse_built_in(name)?;
+    }
+    profile
+        .check_patterns()
+        .map_err(|error| invalid(error.to_string()))?;
+    if let Some(field) = profile.field_requiring_upgrade() {
+        require_upgraded(client, &format!("the profile field {field:?}"))?;
+    }
     let limit = client.mqtt_settings().max_profiles as usize;
     let stored = client.documents::<StoredProfile>()?;
     if stored.len() >= limit && stored.iter().all(|(other, ..)| other != name) {
         return Err(invalid(format!(
             "the hub has {limit} profiles already (mqtt.max_profiles): delete one"
         )));
+    }
+    let replaced = get_profile(client, name)?;
+    if replaced.is_some_and(|old| !old.profile.has_same_rules(profile)) {
+        record_for_profile(client, name).await?;
     }
     let document = StoredProfile(profile.to_json().to_string());
     client
@@ -142,7 +156,9 @@ pub async fn delete_profile(
     name: &str,
     precondition: Precondition,
 ) -> Result<(), Refusal> {
-    refuse_built_in(name)?;
+    if client.document::<StoredProfile>(name)?.is_none() {
+        refuse_built_in(name)?;
+    }
     let devices = client.profile_use(name).await?;
     if devices > 0 {
         return Err(invalid(format!(
@@ -153,6 +169,15 @@ pub async fn delete_profile(
         .update_document::<StoredProfile>(name, precondition, |_| Ok(None))
         .await?;
     Ok(())
+}
+
+/// Fails with 409000 while the cluster may have nodes of level 6, which cannot read `what`.
+pub(crate) fn require_upgraded(client: &HubClient, what: &str) -> Result<(), Refusal> {
+    if client.unit().cluster().meta().borrow().level >= Level::HEALTH {
+        return Ok(());
+    }
+    let reason = format!("{what} needs all nodes upgraded: run `roost cluster upgrade`");
+    Err(Refusal::new(ErrorCode::GenericConflict, reason))
 }
 
 fn refuse_built_in(name: &str) -> Result<(), Refusal> {

@@ -4,6 +4,7 @@ use roost_admin::MqttLogin;
 use roost_broker::{LoginChange, change_login, hash_password};
 use roost_model::plain::PasswordHash;
 use serde::{Deserialize, Deserializer};
+use serde_json::Value;
 
 use crate::audit::Record;
 use crate::call::Call;
@@ -22,10 +23,10 @@ pub(crate) struct LoginUpdate {
     #[serde(default, deserialize_with = "present")]
     #[cfg_attr(test, schema(value_type = Option<String>))]
     profile: Option<Option<String>>,
-    #[serde(default, deserialize_with = "present")]
+    #[serde(default, deserialize_with = "password_change")]
     #[cfg_attr(test, schema(value_type = Option<String>))]
     primary_password: Option<Option<String>>,
-    #[serde(default, deserialize_with = "present")]
+    #[serde(default, deserialize_with = "password_change")]
     #[cfg_attr(test, schema(value_type = Option<String>))]
     secondary_password: Option<Option<String>>,
     /// In place of `primaryPassword`: its hash, as `mosquitto_passwd` writes it.
@@ -37,6 +38,20 @@ pub(crate) struct LoginUpdate {
 /// Distinguishes an explicit `null` from an absent field.
 fn present<'de, D: Deserializer<'de>>(deserializer: D) -> Result<Option<Option<String>>, D::Error> {
     Option::deserialize(deserializer).map(Some)
+}
+
+/// Also accepts the booleans of a response: `true` keeps the password, and `false` removes it.
+fn password_change<'de, D: Deserializer<'de>>(
+    deserializer: D,
+) -> Result<Option<Option<String>>, D::Error> {
+    match Value::deserialize(deserializer)? {
+        Value::Bool(true) => Ok(None),
+        Value::Bool(false) | Value::Null => Ok(Some(None)),
+        Value::String(password) => Ok(Some(Some(password))),
+        _ => Err(serde::de::Error::custom(
+            "a password must be a string, a boolean or null",
+        )),
+    }
 }
 
 /// Reads a device's profile for plain MQTT, and which passwords it has. Roost's own.

@@ -19,7 +19,8 @@ use crate::respond::{self, Answer};
 const BUILT_IN_ETAG: &str = "built-in";
 
 /// A profile. Beside these fields it has those that it was given: `description`, `publish`, `subscribe`,
-/// `connections`, `offline`, `commands`, `upgradeQos`, `reported`, `desired`, `methods`, `children`, `createChildren`.
+/// `connections`, `offline`, `commands`, `upgradeQos`, `reported`, `desired`, `methods`, `children`, `createChildren`,
+/// `denyPublish`, `denySubscribe`, `onDenied`, `queueQos0`, `queueWithoutSession`.
 #[derive(Debug, Serialize)]
 #[cfg_attr(test, derive(utoipa::ToSchema))]
 #[cfg_attr(test, schema(as = MqttProfile))]
@@ -73,7 +74,8 @@ pub(crate) async fn get(call: Call) -> Answer {
     response(StatusCode::OK, existing(&call)?)
 }
 
-/// Creates or replaces a profile of plain MQTT devices. A change closes the connections that use it. Roost's own.
+/// Creates or replaces a profile of plain MQTT devices. A change of its rules closes the connections that use it.
+/// Roost's own.
 #[cfg_attr(test, utoipa::path(put, path = "/admin/profiles/{name}", tag = "admin", operation_id = "putProfile",
     params(
         ("name" = String, Path, description = "1 to 64 letters, digits, `-`, `.` or `_`"),
@@ -89,7 +91,7 @@ pub(crate) async fn put(mut call: Call) -> Answer {
     let precondition = if_match(call.headers()).unwrap_or(Precondition::None);
     let profile = call.json_as(parse).await?;
     let name = call.params.get("name");
-    let status = match get_profile(call.hub(), name)? {
+    let status = match get_profile(call.hub(), name)?.and_then(|named| named.etag) {
         Some(_) => StatusCode::OK,
         None => StatusCode::CREATED,
     };
