@@ -8,7 +8,7 @@ use roost_cluster::{MetaCommand, MetaState};
 use roost_model::routing::{
     EndpointKind, Health, HubRouting, InvalidRouting, RouteSource, Routing,
 };
-use roost_model::{ErrorCode, Precondition};
+use roost_model::{ErrorCode, Level, Precondition};
 
 use super::HubClient;
 use super::documents::check_precondition;
@@ -55,12 +55,18 @@ impl HubClient {
         if writes_own_files(&document) {
             self.context.require_documents("stores files")?;
         }
+        let level = self.context.meta.borrow().level;
+        if level < Level::HEALTH && uses_topic_placeholder(&document) {
+            let reason = "{topic} needs all nodes upgraded: run `roost cluster upgrade`";
+            return Err(HubError::new(ErrorCode::GenericConflict, reason));
+        }
         let unit = self.context.hub.id();
         let version = |meta: &MetaState| meta.routing.get(&unit).map(|routing| routing.etag);
         let prepare = || {
             let stored = self.routing();
             check_precondition(precondition, Some(stored.etag), "the routing")?;
-            let revised = stored.revise(document.clone(), self.context.cluster.clock().now());
+            let revised =
+                stored.revise_at(document.clone(), self.context.cluster.clock().now(), level);
             let revised = revised
                 .and_then(|revised| {
                     self.check_endpoints(&revised.document)
@@ -129,4 +135,12 @@ fn writes_own_files(document: &Routing) -> bool {
     let endpoints = document.endpoints.iter();
     let mut urls = endpoints.flat_map(|(_, endpoint)| endpoint.urls().unwrap_or_default());
     urls.any(|url| url.scheme() == "hub")
+}
+
+/// Whether a topic or subject contains `{topic}`, which nodes of level 6 do not know.
+fn uses_topic_placeholder(document: &Routing) -> bool {
+    let endpoints = document.endpoints.iter();
+    let mut templates =
+        endpoints.flat_map(|(_, endpoint)| endpoint.topic.iter().chain(&endpoint.subject));
+    templates.any(|template| template.contains("{topic}"))
 }

@@ -13,6 +13,7 @@ mod dead_letters;
 mod files;
 mod forward;
 mod lane;
+mod legacy_format;
 mod pages;
 mod peers;
 mod resend;

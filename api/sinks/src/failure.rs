@@ -9,10 +9,23 @@ use tokio::time::{Instant, timeout_at};
 /// Shorter than the route worker's timeout, which would discard the verdicts received so far.
 const ANSWER_TIMEOUT: Duration = Duration::from_secs(30);
 
+/// The messages of rustls for a server without TLS, and their explanations. They are matched as text, because several
+/// client libraries do not keep the error's type.
+const TLS_ERRORS: [(&str, &str); 2] = [
+    (
+        "received corrupt message of type InvalidContentType",
+        "the server does not speak TLS: check the URL's scheme and port",
+    ),
+    (
+        "tls handshake eof",
+        "the server closed the connection during the TLS handshake: check that this port speaks TLS",
+    ),
+];
+
 /// Returns the error with all its causes, each once.
 pub(crate) fn describe(error: &(dyn Error + 'static)) -> String {
     let causes = std::iter::successors(error.source(), |cause| (*cause).source());
-    causes
+    let text = causes
         .map(ToString::to_string)
         .fold(error.to_string(), |text, cause| {
             if text.contains(&cause) {
@@ -20,6 +33,11 @@ pub(crate) fn describe(error: &(dyn Error + 'static)) -> String {
             } else {
                 format!("{text}: {cause}")
             }
+        });
+    TLS_ERRORS
+        .into_iter()
+        .fold(text, |text, (message, explanation)| {
+            text.replace(message, explanation)
         })
 }
 

@@ -4,7 +4,7 @@ use std::borrow::Cow;
 
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
-use roost_model::routing::{RoutedMessage, Subject as _};
+use roost_model::routing::{RoutedMessage, Subject as _, replace_lone_surrogates};
 use roost_model::{HubName, SystemProperty};
 use serde::de::IgnoredAny;
 use serde::{Serialize, Serializer};
@@ -31,7 +31,7 @@ pub(crate) struct Properties<'m>(pub(crate) &'m RoutedMessage);
 
 pub(crate) struct SystemProperties<'m>(pub(crate) &'m RoutedMessage);
 
-/// The body: verbatim if it is declared as JSON and valid, otherwise base64.
+/// The body: verbatim if it is valid JSON and either declared so or from a plain MQTT device, otherwise base64.
 pub(crate) struct Body<'m>(pub(crate) &'m RoutedMessage);
 
 impl<'m> JsonRecord<'m> {
@@ -88,35 +88,9 @@ pub(crate) fn json_text(message: &RoutedMessage) -> Option<Cow<'_, str>> {
         .filter(|text| serde_json::from_str::<IgnoredAny>(text).is_ok())
 }
 
-/// Returns the UTF-16 units that JSON text writes as `\uXXXX`, each with the offset of its backslash.
-pub(crate) fn escaped_units(json: &str) -> impl Iterator<Item = (usize, u16)> {
-    let mut next = 0;
-    json.match_indices('\\').filter_map(move |(at, _)| {
-        if at < next {
-            return None;
-        }
-        next = at + 2;
-        let digits = json.get(at + 1..at + 6)?.strip_prefix('u')?;
-        Some((at, u16::from_str_radix(digits, 16).ok()?))
-    })
-}
-
 /// Returns whether JSON text has half of a surrogate pair, for which many readers refuse a whole file.
 pub(crate) fn has_lone_surrogate(json: &str) -> bool {
-    let mut units = escaped_units(json);
-    while let Some((at, unit)) = units.next() {
-        let is_sound = match unit {
-            0xD800..0xDC00 => {
-                matches!(units.next(), Some((next, 0xDC00..0xE000)) if next == at + 6)
-            }
-            0xDC00..0xE000 => false,
-            _ => true,
-        };
-        if !is_sound {
-            return true;
-        }
-    }
-    false
+    matches!(replace_lone_surrogates(json), Cow::Owned(_))
 }
 
 /// Returns the system properties that the hub vouches for beside the sender's id, as Event Hubs and Event Grid name

@@ -189,7 +189,13 @@ impl Broker {
                 && let Some(message) = messages.get(verdicts.len())
             {
                 let id = verdicts.len() as u16 + 1;
-                let topic = self.settings.topic.fill(message);
+                let topic = match self.settings.topic.try_fill(message) {
+                    Ok(topic) => topic,
+                    Err(reason) => {
+                        verdicts.push(Verdict::Unfit(reason));
+                        continue;
+                    }
+                };
                 let packet = packet::publish(self.version, id, &topic, &self.payload(message));
                 if packet.len() > self.limits.max_packet_bytes {
                     let size = packet.len();

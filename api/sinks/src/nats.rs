@@ -136,12 +136,15 @@ impl JetStream {
                 ));
                 continue;
             }
-            self.connection.publish(
-                &self.subject.fill(message),
-                index,
-                &headers,
-                &message.event.body,
-            );
+            let subject = match self.subject.try_fill(message) {
+                Ok(subject) => subject,
+                Err(reason) => {
+                    verdicts[index] = Verdict::Unfit(reason);
+                    continue;
+                }
+            };
+            self.connection
+                .publish(&subject, index, &headers, &message.event.body);
             open += 1;
         }
         while open > 0 {

@@ -1,10 +1,17 @@
 //! Topics and subjects with placeholders.
 
+use percent_encoding::percent_encode_byte;
 use roost_model::routing::RoutedMessage;
 
 use crate::invalid::{InvalidSetting, invalid};
 
-/// A topic or subject with the placeholders `{deviceId}`, `{moduleId}` and `{source}`.
+const TOPIC: &str = "{topic}";
+/// With its reply subject, a longer subject exceeds the default `max_control_line` of NATS.
+const MAX_FILLED_BYTES: usize = 3900;
+/// mosquitto closes the connection for a deeper topic.
+const MAX_FILLED_LEVELS: usize = 200;
+
+/// A topic or subject with the placeholders `{deviceId}`, `{moduleId}`, `{source}` and `{topic}`.
 #[derive(Debug)]
 pub(crate) struct Template {
     text: String,
@@ -13,7 +20,7 @@ pub(crate) struct Template {
 }
 
 impl Template {
-    const PLACEHOLDERS: [&str; 3] = ["{deviceId}", "{moduleId}", "{source}"];
+    const PLACEHOLDERS: [&str; 4] = ["{deviceId}", "{moduleId}", "{source}", TOPIC];
 
     /// Parses a template. The first character of `special` must be the level separator.
     pub(crate) fn parse(
@@ -57,19 +64,85 @@ impl Template {
             .iter()
             .zip(values)
             .filter(|(one, _)| self.text.contains(**one));
-        used.fold(self.text.clone(), |text, (one, value)| {
-            text.replace(one, &self.escape(value))
-        })
+        let text = used.fold(self.text.clone(), |text, (one, value)| {
+            text.replace(one, &self.escape_id(value))
+        });
+        // Last, because a topic can contain the name of a placeholder.
+        if text.contains(TOPIC) {
+            text.replace(TOPIC, &self.topic(message))
+        } else {
+            text
+        }
     }
 
-    fn escape(&self, id: &str) -> String {
-        id.chars().fold(String::new(), |mut text, character| {
-            if "%${".contains(character) || self.special.contains(character) {
-                text += &format!("%{:02X}", u32::from(character))
-            } else {
-                text.push(character)
-            }
-            text
-        })
+    /// Like [`Template::fill`], but fails with a reason if a device's topic would make the server close the connection.
+    pub(crate) fn try_fill(&self, message: &RoutedMessage) -> Result<String, String> {
+        let filled = self.fill(message);
+        if self.text.contains(TOPIC)
+            && (filled.len() > MAX_FILLED_BYTES
+                || filled.split(self.separator()).count() > MAX_FILLED_LEVELS)
+        {
+            return Err(format!(
+                "its topic at the endpoint must have at most {MAX_FILLED_BYTES} bytes and {MAX_FILLED_LEVELS} levels"
+            ));
+        }
+        Ok(filled)
     }
+
+    fn separator(&self) -> &'static str {
+        &self.special[..1]
+    }
+
+    /// Returns the topic of a plain MQTT publish with the protocol's separator, and otherwise
+    /// `devices/{id}/messages/events`.
+    fn topic(&self, message: &RoutedMessage) -> String {
+        let Some(topic) = message.topic() else {
+            let path = message
+                .sender
+                .resource()
+                .into_iter()
+                .chain(["messages", "events"]);
+            let levels: Vec<_> = path.map(|level| self.escape_id(level)).collect();
+            return levels.join(self.separator());
+        };
+        let levels = topic.split('/').map(|level| match level {
+            // NATS has no empty tokens.
+            "" if self.separator() != "/" => "-".to_owned(),
+            level => self.escape(level, is_forbidden_in_topic),
+        });
+        let topic = levels.collect::<Vec<_>>().join(self.separator());
+        // Servers take commands below `$`.
+        match topic.strip_prefix('$') {
+            Some(rest) => format!("%24{rest}"),
+            None => topic,
+        }
+    }
+
+    fn escape_id(&self, id: &str) -> String {
+        self.escape(id, |character| "%${".contains(character))
+    }
+
+    /// Percent-encodes the protocol's reserved characters, and those for which `is_reserved` holds.
+    fn escape(&self, level: &str, is_reserved: fn(char) -> bool) -> String {
+        let mut text = String::new();
+        for character in level.chars() {
+            if is_reserved(character) || self.special.contains(character) {
+                text.extend(
+                    character
+                        .encode_utf8(&mut [0; 4])
+                        .bytes()
+                        .map(percent_encode_byte),
+                );
+            } else {
+                text.push(character);
+            }
+        }
+        text
+    }
+}
+
+/// Returns `true` for control characters and noncharacters, for which a broker may disconnect (MQTT 5.0, 1.5.4).
+fn is_forbidden_in_topic(character: char) -> bool {
+    let code = u32::from(character);
+    character.is_control() || (0xFDD0..=0xFDEF).contains(&code) || (code & 0xFFFE) == 0xFFFE
 }

@@ -16,6 +16,7 @@ use crate::template::Template;
 
 mod answers;
 mod folders;
+mod plain;
 
 pub(crate) fn message(device: &str, properties: &[(&str, &str)], body: &str) -> RoutedMessage {
     let event = Event {
@@ -29,6 +30,10 @@ pub(crate) fn message(device: &str, properties: &[(&str, &str)], body: &str) -> 
             .collect(),
         body: body.to_owned().into(),
     };
+    routed(device, &event)
+}
+
+fn routed(device: &str, event: &Event) -> RoutedMessage {
     let origin = Origin {
         identity: &Identity::device(DeviceId::parse(device).unwrap()),
         generation: Generation(7),
@@ -38,7 +43,7 @@ pub(crate) fn message(device: &str, properties: &[(&str, &str)], body: &str) -> 
         sequence: 0,
     };
     let mut bytes = BytesMut::new();
-    encode_record(&mut bytes, &origin, &event);
+    encode_record(&mut bytes, &origin, event);
     let record = Record::try_from(bytes.freeze()).unwrap();
     let decoded = Message::decode(
         PartitionId(2),

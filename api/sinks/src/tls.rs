@@ -14,6 +14,7 @@ use tokio::net::TcpStream;
 use tokio_rustls::TlsConnector;
 
 use crate::dial::{Dialer, Server};
+use crate::failure::describe;
 use crate::invalid::{InvalidSetting, invalid};
 use given::GivenCertificates;
 
@@ -101,7 +102,7 @@ impl Tls {
             Ok(stream) => Ok(Box::new(stream)),
             Err(error) => Err(Failure::new(
                 FailureKind::Transient,
-                format!("TLS with {server}: {error}"),
+                format!("TLS with {server}: {}", describe(&error)),
             )),
         }
     }

@@ -20,7 +20,7 @@ mod sample;
 mod secret;
 mod selector;
 
-pub use body::UnreadableBody;
+pub use body::{UnreadableBody, escaped_units, replace_lone_surrogates};
 pub use condition::{Condition, InvalidCondition, Place, Subject, Truth};
 pub use document::{Endpoints, InvalidRouting, Routing};
 pub use endpoint::{ConnectionParts, Encoding, Endpoint, EndpointKind, FileSettings};

@@ -14,6 +14,7 @@ use roost_model::{ETag, SequenceNumber, Timestamp};
 use tokio::time::{Instant, timeout};
 
 use super::backlog;
+use super::legacy_format::LegacyFormat;
 use super::pages::{self, Selection};
 use super::table::Control;
 use super::window::Window;
@@ -48,6 +49,7 @@ pub(super) struct Lane {
     /// Restrictions on the sink's connections. `None` for the first hub.
     confinement: Option<Confinement>,
     has_short_ids: bool,
+    legacy_format: Option<LegacyFormat>,
     selector: Arc<Selector>,
     /// Undefined conditions before this offset are already counted. Pages are read again after each failure.
     counted_to: SequenceNumber,
@@ -91,6 +93,8 @@ impl Lane {
                 ..Confinement::default()
             }),
             has_short_ids: routing.has_short_ids(endpoint),
+            legacy_format: (!routing.has_plain_format(endpoint))
+                .then(|| LegacyFormat::new(destination.kind)),
             control: leadership.state.lanes.control(id),
             leadership,
             id,
@@ -194,6 +198,15 @@ impl Lane {
         page.messages.retain(|message| {
             is_wanted(message.sequence) && !self.settled.contains(&message.sequence)
         });
+        if let Some(format) = &mut self.legacy_format
+            && let Some(warning) = format.apply(&mut page.messages)
+        {
+            tracing::warn!("{warning}");
+            let operation = Operation::new(Category::Routes, "seriesMerged")
+                .with("endpoint", &self.destination.endpoint.name)
+                .because(Severity::Warning, &warning);
+            self.leadership.context.record(operation);
+        }
         Ok(page)
     }
 

@@ -2,8 +2,8 @@
 
 use std::fmt::Write as _;
 
-use roost_model::routing::RoutedMessage;
-use serde_json::Value as Json;
+use roost_model::routing::{RoutedMessage, replace_lone_surrogates};
+use serde_json::{Value as Json, json};
 
 /// A body with long names around many values would grow without bound, since each field repeats its path.
 const MAX_LINE_BYTES: usize = 1 << 20;
@@ -12,6 +12,8 @@ const NANOS_PER_MILLI: u64 = 1_000_000;
 const MAX_EXACT: f64 = (1u64 << 53) as f64;
 /// Names that fields and enrichments may not use. InfluxDB reserves `time`.
 const RESERVED: [&str; 3] = ["deviceId", "moduleId", "time"];
+/// The tag with the topic of a plain MQTT publish.
+const TOPIC_TAG: &str = "topic";
 
 /// The reason a message cannot be converted to a point.
 #[derive(Debug, PartialEq, Eq, thiserror::Error)]
@@ -31,11 +33,20 @@ struct Fields<'m> {
     tags: Vec<&'m str>,
 }
 
-/// Encodes a message as a point, tagged with its sender and enrichments. The nanoseconds of its time come from the
-/// sequence number, so that a duplicate replaces the point and no two events share one.
+/// Encodes a message as a point, tagged with its sender, topic and enrichments. The nanoseconds of its time come from
+/// the sequence number, so that a duplicate replaces the point and no two events share one.
 pub(crate) fn of(measurement: &str, message: &RoutedMessage) -> Result<String, NoPoint> {
-    let text = message.text().ok_or(NoPoint::NotJson)?;
-    let body: Json = serde_json::from_str(&text).map_err(|_| NoPoint::NotJson)?;
+    let text = message.text_lossy().ok_or(NoPoint::NotJson)?;
+    let text = replace_lone_surrogates(&text);
+    let body = match serde_json::from_str::<Json>(&text) {
+        Ok(body) => body,
+        // A state such as `ON`. It cannot go into `value`, since a field has one type.
+        Err(_) if message.is_plain() && !text.is_empty() => {
+            json!({"value_text": message.text().ok_or(NoPoint::NotJson)?})
+        }
+        Err(_) => return Err(NoPoint::NotJson),
+    };
+    let topic = message.topic().filter(|_| message.is_plain());
     let mut line = escape(measurement, ", ");
     let module = message.sender.module.as_ref();
     let sender = [
@@ -48,13 +59,20 @@ pub(crate) fn of(measurement: &str, message: &RoutedMessage) -> Result<String, N
     let keys = || message.enrichments.iter().map(|(key, _)| key.as_str());
     let enrichments = message.enrichments.iter().map(|(key, value)| {
         let mut name = key.clone();
-        while RESERVED.contains(&name.as_str()) || name != *key && keys().any(|other| other == name)
+        while RESERVED.contains(&name.as_str())
+            || topic.is_some() && name == TOPIC_TAG
+            || name != *key && keys().any(|other| other == name)
         {
             name.push('_');
         }
         (name, value.as_str())
     });
-    let tags: Vec<_> = sender.into_iter().chain(enrichments).collect();
+    let topic_tag = topic.map(|topic| (TOPIC_TAG.to_owned(), topic));
+    let tags: Vec<_> = sender
+        .into_iter()
+        .chain(topic_tag)
+        .chain(enrichments)
+        .collect();
     for (key, value) in tags.iter().filter(|(_, value)| !value.is_empty()) {
         let _ = write!(line, ",{}={}", escape(key, ",= "), escape(value, ",= "));
     }

@@ -5,12 +5,12 @@ use std::collections::{BTreeMap, HashSet};
 
 use roost_actors::sink::Destination;
 use roost_model::SequenceNumber;
-use roost_model::routing::RoutedMessage;
+use roost_model::routing::{RoutedMessage, escaped_units};
 use serde::Serialize;
 use tokio_postgres::types::{ToSql, Type};
 use tokio_postgres::{Client, Error};
 
-use crate::forms::{Properties, SystemProperties, escaped_units, has_lone_surrogate, json_text};
+use crate::forms::{Properties, SystemProperties, has_lone_surrogate, json_text};
 
 /// The SQL after `INSERT INTO table`. It has no conflict target, which would require SELECT and that exact index.
 const INSERT: &str = "\

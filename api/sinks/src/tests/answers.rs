@@ -222,3 +222,17 @@ async fn a_part_is_tried_again_and_an_upload_that_is_given_up_is_aborted() {
     let both = tokio::time::timeout(Duration::from_secs(60), async { tokio::join!(store, hub) });
     both.await.unwrap();
 }
+
+#[tokio::test]
+async fn a_server_without_tls_is_named_as_such() {
+    let address = server(b"HTTP/1.1 400 Bad Request\r\n\r\n".to_vec(), b"").await;
+    let sinks = Sinks::new(RoutingConfig::default());
+    for (kind, scheme) in [(EndpointKind::Http, "https"), (EndpointKind::Mqtt, "mqtts")] {
+        let to = destination(
+            kind,
+            json!({"url": format!("{scheme}://{address}"), "topic": "t"}),
+        );
+        let reason = failure_of(&sinks, &to, None).await.reason;
+        assert!(reason.contains("does not speak TLS"), "{reason}");
+    }
+}

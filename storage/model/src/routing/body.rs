@@ -68,7 +68,7 @@ pub(super) fn trim(text: &str) -> &str {
 }
 
 pub(super) fn parse_object(text: &str) -> Result<Json, UnreadableBody> {
-    match serde_json::from_str::<Json>(text) {
+    match serde_json::from_str::<Json>(&replace_lone_surrogates(text)) {
         Ok(json) if json.is_object() => Ok(json),
         Ok(_) => Err(UnreadableBody::NotAnObject),
         Err(error) => Err(UnreadableBody::NotJson {
@@ -78,7 +78,56 @@ pub(super) fn parse_object(text: &str) -> Result<Json, UnreadableBody> {
     }
 }
 
+/// Returns the UTF-16 units that JSON text writes as `\uXXXX`, each with the offset of its backslash.
+pub fn escaped_units(json: &str) -> impl Iterator<Item = (usize, u16)> {
+    let mut next = 0;
+    json.match_indices('\\').filter_map(move |(at, _)| {
+        if at < next {
+            return None;
+        }
+        next = at + 2;
+        let digits = json.get(at + 1..at + 6)?.strip_prefix('u')?;
+        Some((at, u16::from_str_radix(digits, 16).ok()?))
+    })
+}
+
+/// Replaces each escape of half a surrogate pair in JSON text by `\ufffd`. A string that was cut within an emoji has
+/// one. Borrows the text if there is none.
+pub fn replace_lone_surrogates(json: &str) -> Cow<'_, str> {
+    let mut repaired = Cow::Borrowed(json);
+    let mut units = escaped_units(json).peekable();
+    while let Some((at, unit)) = units.next() {
+        let is_lone = match unit {
+            0xD800..0xDC00 => units
+                .next_if(|&(next, low)| next == at + 6 && (0xDC00..0xE000).contains(&low))
+                .is_none(),
+            0xDC00..0xE000 => true,
+            _ => false,
+        };
+        if is_lone {
+            repaired.to_mut().replace_range(at..at + 6, r"\ufffd");
+        }
+    }
+    repaired
+}
+
 impl TextEncoding {
+    /// Like [`Self::decode`], but replaces invalid UTF-8 and UTF-16 sequences by U+FFFD.
+    pub(super) fn decode_lossy(self, bytes: &[u8]) -> Option<Cow<'_, str>> {
+        if let Some(text) = self.decode(bytes) {
+            return Some(text);
+        }
+        let text = match (self, bytes.as_chunks::<2>()) {
+            (Self::Utf8, _) => String::from_utf8_lossy(bytes).into_owned(),
+            (Self::Utf16, (units, [])) => {
+                let units: Vec<u16> = units.iter().copied().map(u16::from_le_bytes).collect();
+                String::from_utf16_lossy(&units)
+            }
+            _ => return None,
+        };
+        Some(trim(&text).to_owned().into())
+    }
+
     /// Decodes and [trims](trim) a body.
     pub(super) fn decode(self, bytes: &[u8]) -> Option<Cow<'_, str>> {
         let wide: String = match (self, bytes.as_chunks(), bytes.as_chunks()) {

@@ -5,10 +5,13 @@ use std::sync::{Arc, OnceLock};
 
 use serde_json::{Value as Json, json};
 
-use super::body::{TextEncoding, UnreadableBody, declared_encoding, parse_object};
+use super::body::{
+    TextEncoding, UnreadableBody, declared_encoding, parse_object, replace_lone_surrogates,
+};
 use super::condition::Subject;
 use crate::event::{AuthMethod, Event, MessageSource, Record, RecordError, SystemProperty};
 use crate::id::{Generation, Identity, PartitionId};
+use crate::plain::TOPIC_PROPERTY;
 use crate::sequence::SequenceNumber;
 use crate::time::Timestamp;
 use crate::twin::{TwinRef, TwinSection};
@@ -24,6 +27,8 @@ pub struct Message {
     pub event: Event,
     generation: Generation,
     auth: AuthMethod,
+    /// Whether it is a plain MQTT publish, whose payload counts as JSON without being declared.
+    is_plain: bool,
     /// Parsed lazily, when a condition first reads `$body`.
     body: OnceLock<Option<Json>>,
 }
@@ -47,13 +52,17 @@ impl Message {
         enqueued_at: Timestamp,
         record: &Record,
     ) -> Result<Self, RecordError> {
+        let event = record.event()?;
         Ok(Self {
             partition,
             sequence,
             enqueued_at,
             source: record.source(),
             sender: record.identity()?,
-            event: record.event()?,
+            is_plain: event
+                .system_property(SystemProperty::MqttDelivery)
+                .is_some(),
+            event,
             generation: record.generation(),
             auth: record.auth(),
             body: OnceLock::new(),
@@ -74,7 +83,31 @@ impl Message {
         from_hub.chain(sent.map(|(property, value)| (routing_name(*property), value.into())))
     }
 
-    /// Returns the decoded body if it is declared as JSON. Does not check that it parses.
+    /// Returns the topic of a plain MQTT publish. Other devices cannot set it.
+    pub fn topic(&self) -> Option<&str> {
+        self.event.system_property(SystemProperty::MqttDelivery)?;
+        self.application_property(TOPIC_PROPERTY)
+    }
+
+    /// Returns whether endpoints format it as a plain MQTT publish: JSON needs no declaration, and the topic is part of
+    /// a time series' key.
+    pub fn is_plain(&self) -> bool {
+        self.is_plain
+    }
+
+    /// Returns a copy that endpoints format like telemetry of IoT Hub's dialect.
+    #[must_use]
+    pub fn without_plain_format(&self) -> Self {
+        Self {
+            sender: self.sender.clone(),
+            event: self.event.clone(),
+            is_plain: false,
+            body: OnceLock::new(),
+            ..*self
+        }
+    }
+
+    /// Returns the decoded body if it is declared as JSON or [plain](Self::is_plain). Does not check that it parses.
     pub fn declared_json(&self) -> Option<Cow<'_, str>> {
         self.declared_encoding()?.decode(&self.event.body)
     }
@@ -84,10 +117,12 @@ impl Message {
         let Some(encoding) = self.declared_encoding() else {
             return Some(UnreadableBody::Undeclared);
         };
-        let text = encoding.decode(&self.event.body);
-        text.ok_or(UnreadableBody::NotText)
-            .and_then(|text| parse_object(&text))
-            .err()
+        let body = &self.event.body;
+        match encoding.decode_lossy(body).map(|text| parse_object(&text)) {
+            Some(Ok(_)) => None,
+            Some(Err(fault)) if encoding.decode(body).is_some() => Some(fault),
+            _ => Some(UnreadableBody::NotText),
+        }
     }
 
     fn declared_encoding(&self) -> Option<TextEncoding> {
@@ -100,12 +135,20 @@ impl Message {
             property(SystemProperty::ContentType),
             property(SystemProperty::ContentEncoding),
         )
+        .or(self.is_plain.then_some(TextEncoding::Utf8))
     }
 
     /// Returns the body as text: in the declared encoding, or else in UTF-8.
     pub fn text(&self) -> Option<Cow<'_, str>> {
         let plain = || TextEncoding::Utf8.decode(&self.event.body);
         self.declared_json().or_else(plain)
+    }
+
+    /// Like [`Message::text`], but replaces characters that were cut in half by U+FFFD.
+    pub fn text_lossy(&self) -> Option<Cow<'_, str>> {
+        let encoding = self.declared_encoding().unwrap_or(TextEncoding::Utf8);
+        self.text()
+            .or_else(|| encoding.decode_lossy(&self.event.body))
     }
 }
 
@@ -158,7 +201,10 @@ impl Subject for Message {
     }
 
     fn json_body(&self) -> Option<&Json> {
-        let parse = || serde_json::from_str(&self.declared_json()?).ok();
+        let parse = || {
+            let text = self.declared_encoding()?.decode_lossy(&self.event.body)?;
+            serde_json::from_str::<Json>(&replace_lone_surrogates(&text)).ok()
+        };
         self.body.get_or_init(parse).as_ref()
     }
 }

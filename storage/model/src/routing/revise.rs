@@ -12,8 +12,15 @@ use super::route::{FALLBACK_NAME, RouteSource};
 use crate::codec;
 use crate::etag::ETag;
 use crate::event::EventSources;
+use crate::level::Level;
 use crate::limits::MAX_ROUTING_BYTES;
 use crate::time::Timestamp;
+
+/// The value of a mark whose key alone matters.
+const MARK: LaneStart = LaneStart {
+    id: LaneId(0),
+    from: Timestamp(0),
+};
 
 /// A validated routing document, with its version and the starting points of its route workers.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Encode, Decode)]
@@ -24,7 +31,8 @@ pub struct HubRouting {
     /// Keyed by lower-case endpoint name. An entry outlives the endpoint's routes, so `startAt` applies only once.
     ///
     /// It also has a [mark](confinement_mark) for each confined endpoint, and [one](short_ids_mark) for the endpoint
-    /// with short ids. Release 0.2 reads and ignores them.
+    /// with short ids. Release 0.2 reads and ignores them. [Another](plain_format_mark) is for each endpoint that was
+    /// created at level 7 or later.
     lanes: BTreeMap<String, LaneStart>,
     last_lane: LaneId,
 }
@@ -36,7 +44,21 @@ impl HubRouting {
     ///
     /// # Errors
     /// Returns the first validation error.
-    pub fn revise(&self, mut document: Routing, now: Timestamp) -> Result<Self, InvalidRouting> {
+    pub fn revise(&self, document: Routing, now: Timestamp) -> Result<Self, InvalidRouting> {
+        self.revise_at(document, now, Level::DOCUMENTS)
+    }
+
+    /// Like [`HubRouting::revise`], for a cluster at `level`, which determines the [format](Self::has_plain_format) of
+    /// new endpoints.
+    ///
+    /// # Errors
+    /// Returns the first validation error.
+    pub fn revise_at(
+        &self,
+        mut document: Routing,
+        now: Timestamp,
+        level: Level,
+    ) -> Result<Self, InvalidRouting> {
         if let Some(fallback) = &mut document.fallback_route {
             FALLBACK_NAME.clone_into(&mut fallback.name);
         }
@@ -51,11 +73,11 @@ impl HubRouting {
         for (kind, endpoint) in document.endpoints.iter() {
             let key = endpoint.name.to_ascii_lowercase();
             if kind == EndpointKind::Nats && self.has_short_ids(&key) {
-                let mark = LaneStart {
-                    id: LaneId(0),
-                    from: Timestamp(0),
-                };
-                lanes.insert(short_ids_mark(&key), mark);
+                lanes.insert(short_ids_mark(&key), MARK);
+            }
+            let is_new = self.stored(kind, endpoint).is_none();
+            if self.has_plain_format(&key) || (is_new && level >= Level::HEALTH) {
+                lanes.insert(plain_format_mark(&key), MARK);
             }
             let is_same_start = |stored: &&Endpoint| {
                 endpoint.start_at.is_none() || stored.start_at == endpoint.start_at
@@ -147,6 +169,12 @@ impl HubRouting {
         first.is_some_and(|(_, first)| first.name.eq_ignore_ascii_case(endpoint))
     }
 
+    /// Returns whether an endpoint writes undeclared JSON of plain MQTT devices as JSON, and tags points with their
+    /// topic. Endpoints created below level 7 do not, so that their readers keep working.
+    pub fn has_plain_format(&self, endpoint: &str) -> bool {
+        self.lanes.contains_key(&plain_format_mark(endpoint))
+    }
+
     /// Returns a hub identifier that survives renames and restores: the earliest known time of its routing. `None` for
     /// a routing stored by release 0.2.
     pub fn identity(&self) -> Option<Timestamp> {
@@ -201,4 +229,9 @@ fn confinement_mark(endpoint: &str) -> String {
 /// Returns the key that marks an endpoint as using short ids. `#` cannot occur in an endpoint name.
 fn short_ids_mark(endpoint: &str) -> String {
     format!("#{}", endpoint.to_ascii_lowercase())
+}
+
+/// Returns the key that marks an endpoint as having the format for plain MQTT. `/` cannot occur in an endpoint name.
+fn plain_format_mark(endpoint: &str) -> String {
+    format!("/{}", endpoint.to_ascii_lowercase())
 }

@@ -5,8 +5,9 @@ use std::collections::BTreeMap;
 
 use serde_json::Value as Json;
 
-use super::body::{UnreadableBody, declared_encoding, parse_object, trim};
+use super::body::{TextEncoding, UnreadableBody, declared_encoding, parse_object, trim};
 use super::condition::Subject;
+use crate::plain::TOPIC_PROPERTY;
 
 /// The message of a request to `$testnew` or `$testall`.
 #[derive(Debug, Clone)]
@@ -17,7 +18,8 @@ pub struct Sample {
 }
 
 impl Sample {
-    /// Creates a sample. `system` uses the property names of conditions, and `body` is already decoded.
+    /// Creates a sample. `system` uses the property names of conditions, and `body` is already decoded. With the
+    /// application property `mqtt-topic` it stands for a plain MQTT publish.
     pub fn new(
         body: &str,
         application: BTreeMap<String, String>,
@@ -25,7 +27,8 @@ impl Sample {
     ) -> Self {
         let content_type = find(&system, "contentType");
         let encoding = find(&system, "contentEncoding");
-        let declared = declared_encoding(content_type, encoding);
+        let of_plain = find(&application, TOPIC_PROPERTY).map(|_| TextEncoding::Utf8);
+        let declared = declared_encoding(content_type, encoding).or(of_plain);
         Self {
             body: declared
                 .ok_or(UnreadableBody::Undeclared)

@@ -21,7 +21,7 @@ pub(super) struct Members {
     /// The container in Azure Storage
     #[arg(long, value_name = "NAME", help_heading = "Where")]
     container_name: Option<String>,
-    /// The Kafka or MQTT topic; for MQTT it may contain {deviceId}, {moduleId} and {source}
+    /// The Kafka or MQTT topic; for MQTT it may contain {deviceId}, {moduleId}, {source} and {topic}
     #[arg(long, help_heading = "Where")]
     topic: Option<String>,
     /// The NATS subject, with the same placeholders as an MQTT topic
@@ -63,7 +63,7 @@ pub(super) struct Members {
     signing_key: Option<String>,
     /// An extra webhook header; may be repeated, and replaces all previous headers
     #[arg(long, value_name = "NAME:SECRET", help_heading = "Signing in")]
-    header: Vec<String>,
+    pub(super) header: Vec<String>,
     /// The CA of its server [default: those of the nodes' machines]
     #[arg(long, value_name = "FILE", help_heading = "Signing in")]
     ca_certificate: Option<PathBuf>,

@@ -99,3 +99,14 @@ fn only_the_first_nats_endpoint_of_release_0_2_keeps_its_short_ids() {
         assert_eq!(short(&stored), expected, "{names:?}");
     }
 }
+
+#[test]
+fn only_endpoints_created_after_the_upgrade_have_the_plain_format() {
+    let mut routing = first(json!({"endpoints": {"http": [hook("old")]}})).unwrap();
+    for _ in 0..2 {
+        let both = json!({"endpoints": {"http": [hook("old"), hook("New")]}});
+        let both = serde_json::from_value(both).unwrap();
+        routing = routing.revise_at(both, NOW, crate::Level::HEALTH).unwrap();
+        assert!(routing.has_plain_format("New") && !routing.has_plain_format("old"));
+    }
+}

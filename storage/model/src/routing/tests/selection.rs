@@ -186,3 +186,19 @@ fn enrichments_replace_properties_of_their_names() {
         ]
     );
 }
+
+#[test]
+fn a_string_cut_within_a_character_does_not_hide_the_other_fields() {
+    let condition = Condition::parse("$body.t > 20").unwrap();
+    let bodies: [&[u8]; 3] = [
+        br#"{"t":32,"name":"ab\ud83d"}"#,
+        br#"{"\ude00":"\ud83d\ud83d\ude00","t":32}"#,
+        b"{\"t\":32,\"name\":\"ab\xf0\x9f\"}",
+    ];
+    for body in bodies {
+        let declared = [Some("application/json"), Some("utf-8")];
+        let message = message(MessageSource::Telemetry, declared, body);
+        assert_eq!(condition.evaluate(&*message, &Value::Null), Truth::True);
+        assert_eq!(message.body_fault(), None);
+    }
+}
