@@ -7,6 +7,7 @@ mod list;
 mod login;
 mod regenerate_key;
 mod show;
+mod status;
 
 use clap::{Args, Subcommand};
 
@@ -21,6 +22,8 @@ Examples:
   roost device show thermostat-1 --json
   roost device connection-string thermostat-1
   roost device regenerate-key thermostat-1 --key secondary
+  roost device disable thermostat-1 --reason stolen
+  roost device enable thermostat-1
   roost device delete thermostat-1             closes its connection on any node";
 
 /// Manage device identities
@@ -37,6 +40,10 @@ enum DeviceCommand {
     Show(show::ShowArgs),
     List(list::ListArgs),
     Delete(delete::DeleteArgs),
+    /// Close and refuse the connections of devices; their twins, keys and retained messages stay
+    Disable(status::StatusArgs),
+    /// Let disabled devices connect again
+    Enable(status::StatusArgs),
     ConnectionString(connection_string::ConnectionStringArgs),
     RegenerateKey(regenerate_key::RegenerateKeyArgs),
     SetProfile(login::SetProfileArgs),
@@ -50,6 +57,8 @@ impl DeviceArgs {
             DeviceCommand::Show(args) => args.execute().await,
             DeviceCommand::List(args) => args.execute().await,
             DeviceCommand::Delete(args) => args.execute().await,
+            DeviceCommand::Disable(args) => args.execute("disabled").await,
+            DeviceCommand::Enable(args) => args.execute("enabled").await,
             DeviceCommand::ConnectionString(args) => args.execute().await,
             DeviceCommand::RegenerateKey(args) => args.execute().await,
             DeviceCommand::SetProfile(args) => args.execute().await,

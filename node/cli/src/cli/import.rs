@@ -21,7 +21,8 @@ Examples:
   roost import devices.txt --errors failed.txt
   roost import devices.txt --first-line 250001     resume an interrupted import
   roost import - < devices.txt
-  roost import --mosquitto-passwords /etc/mosquitto/passwd --profile device
+  roost import --mosquitto-passwords /etc/mosquitto/passwd --profile unrestricted
+  roost import --mosquitto-passwords /etc/mosquitto/passwd --mosquitto-acl /etc/mosquitto/acl
 
 The file is what `roost export` or an export of an Azure IoT hub gives: one JSON document per line,
 each a device or a module, with an importMode if it is to be anything but createOrUpdate. Documents
@@ -37,13 +38,24 @@ pub(super) struct ImportArgs {
     file: Option<PathBuf>,
 
     /// Instead, make each user of a mosquitto password file a device that keeps its password
-    #[arg(long, value_name = "FILE", requires = "profile", conflicts_with_all = ["file", "errors", "first_line"])]
+    #[arg(long, value_name = "FILE", requires = "permissions", conflicts_with_all = ["file", "errors", "first_line"])]
     mosquitto_passwords: Option<PathBuf>,
 
-    /// The profile of these devices (`roost profile list`)
+    /// A mosquitto ACL file, whose rules become the profiles of these devices
+    #[arg(
+        long,
+        value_name = "FILE",
+        group = "permissions",
+        requires = "mosquitto_passwords",
+        conflicts_with = "file"
+    )]
+    mosquitto_acl: Option<PathBuf>,
+
+    /// Without an ACL file, the profile of these devices (`roost profile list`)
     #[arg(
         long,
         value_name = "NAME",
+        group = "permissions",
         requires = "mosquitto_passwords",
         conflicts_with = "file"
     )]
@@ -66,6 +78,10 @@ impl ImportArgs {
         if let (Some(passwords), Some(profile)) = (&self.mosquitto_passwords, &self.profile) {
             let client = ServiceClient::new(&self.target.resolve()?)?;
             return mosquitto::import(&client, passwords, profile).await;
+        }
+        if let (Some(passwords), Some(acl)) = (&self.mosquitto_passwords, &self.mosquitto_acl) {
+            let client = ServiceClient::new(&self.target.resolve()?)?;
+            return mosquitto::import_with_acl(&client, passwords, acl).await;
         }
         let file = self.file.context("name a file to import")?;
         ensure!(

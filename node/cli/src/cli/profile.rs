@@ -24,7 +24,7 @@ Examples:
   roost profile delete lamps
 
 A profile grants MQTT topics to the devices that have it: roost device set-profile lamp-1 lamps.
-A change closes their connections.";
+A change of its rules closes their connections.";
 
 /// Manage the profiles of devices that speak plain MQTT, with their own topics
 #[derive(Debug, Args)]
@@ -66,6 +66,10 @@ enum ProfileCommand {
         /// The device; it need not exist
         #[arg(long, value_name = "DEVICE", value_parser = device_id)]
         device: DeviceId,
+
+        /// The client id that fills %c [default: any]
+        #[arg(long, value_name = "ID")]
+        client_id: Option<String>,
 
         /// A topic, or a filter with wildcards
         #[arg(value_name = "TOPIC", value_parser = Filter::parse)]
@@ -113,11 +117,13 @@ impl ProfileArgs {
             ProfileCommand::Test {
                 profile,
                 device,
+                client_id,
                 topic,
             } => {
                 test(
                     &read(&profile.client()?, &profile.name).await?,
                     &device,
+                    client_id.as_deref(),
                     &topic,
                 )?;
             }
@@ -139,15 +145,20 @@ pub(super) async fn read(client: &ServiceClient, name: &str) -> anyhow::Result<P
 
 /// Reads a profile without its read-only fields.
 async fn fields(client: &ServiceClient, name: &str) -> anyhow::Result<Value> {
-    let mut json: Value = client
+    let json: Value = client
         .get(&["admin", "profiles", name], &[])
         .await?
         .json()
         .await?;
+    Ok(writable_fields(json))
+}
+
+/// Removes the read-only fields from a profile as the hub returns it.
+pub(super) fn writable_fields(mut json: Value) -> Value {
     if let Some(fields) = json.as_object_mut() {
         fields.retain(|name, _| !matches!(name.as_str(), "name" | "builtIn" | "etag"));
     }
-    Ok(json)
+    json
 }
 
 async fn list(client: &ServiceClient, json: bool) -> anyhow::Result<()> {
@@ -174,8 +185,16 @@ async fn list(client: &ServiceClient, json: bool) -> anyhow::Result<()> {
     Ok(())
 }
 
-fn test(profile: &Profile, device: &DeviceId, filter: &Filter) -> anyhow::Result<()> {
-    let rights = Rights::new(profile, device)?;
+fn test(
+    profile: &Profile,
+    device: &DeviceId,
+    client_id: Option<&str>,
+    filter: &Filter,
+) -> anyhow::Result<()> {
+    let rights = match client_id {
+        Some(id) => Rights::of_client(profile, device, id)?,
+        None => Rights::new(profile, device)?,
+    };
     let topic = filter.as_str();
     match (check_topic(topic), rights.check_publish(topic)) {
         (Err(error), _) => say!("publish    refused: a topic {error}"),
@@ -183,7 +202,9 @@ fn test(profile: &Profile, device: &DeviceId, filter: &Filter) -> anyhow::Result
         (Ok(()), Ok(())) => say!("publish    allowed"),
     }
     match rights.restrict(filter).as_slice() {
-        [] => say!("subscribe  refused: no template in the profile's \"subscribe\" overlaps it"),
+        [] => say!(
+            "subscribe  refused: no template in the profile's \"subscribe\" overlaps it, or it is denied"
+        ),
         parts => {
             let parts: Vec<_> = parts.iter().map(Filter::as_str).collect();
             say!("subscribe  allowed, for {}", one_line(&parts.join(", ")));

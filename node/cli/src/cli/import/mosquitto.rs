@@ -1,24 +1,28 @@
 //! `roost import --mosquitto-passwords`: a device with a login for each user of a password file.
 
+mod acl;
+mod lines;
+mod passwords;
+
 use std::collections::BTreeMap;
 use std::path::Path;
 
-use anyhow::{Context as _, anyhow, bail};
+use anyhow::Context as _;
 use futures::{StreamExt as _, TryStreamExt as _, stream};
 use reqwest::Method;
 use roost::files;
-use roost::output::{Paint, say};
+use roost::output::{Paint, one_line, say};
 use roost_broker::Rights;
+use roost_model::DeviceId;
 use roost_model::plain::PasswordHash;
-use roost_model::{DeviceId, Identity};
-use serde_json::json;
+use serde_json::{Value, json};
 
+use self::acl::Acl;
+use self::passwords::User;
 use crate::cli::profile;
 use crate::service::{DeviceDraft, ServiceClient};
 
 const CONCURRENCY: usize = 16;
-/// The maximum number of invalid lines that an error lists.
-const MAX_LISTED: usize = 20;
 
 /// Imports all users, or none if a line is faulty. Devices that exist keep all but their profile and primary password.
 pub(super) async fn import(
@@ -34,14 +38,103 @@ pub(super) async fn import(
             .map(drop)
             .map_err(anyhow::Error::from)
     };
-    let users = parse(&files::read(file)?, check);
-    let users = users
-        .with_context(|| format!("nothing was imported from {}", files::shown(file, "input")))?;
+    let users =
+        passwords::parse(&files::read(file)?, check).with_context(|| nothing_imported(file))?;
+    import_users(client, users, profile_name).await
+}
+
+/// Like [`import`], with a profile for each distinct set of rules in an ACL file.
+pub(super) async fn import_with_acl(
+    client: &ServiceClient,
+    file: &Path,
+    acl_file: &Path,
+) -> anyhow::Result<()> {
+    let users = passwords::parse(&files::read(file)?, |_| Ok(()))
+        .with_context(|| nothing_imported(file))?;
+    let mut acl =
+        Acl::parse(&files::read(acl_file)?).with_context(|| nothing_imported(acl_file))?;
+    let mut groups: BTreeMap<String, (Value, Vec<User>)> = BTreeMap::new();
+    for user in users {
+        let profile = acl
+            .take_profile(&user.name)
+            .with_context(|| nothing_imported(acl_file))?;
+        let (_, members) = groups
+            .entry(profile.to_string())
+            .or_insert((profile, Vec::new()));
+        members.push(user);
+    }
+    for warning in acl.into_warnings() {
+        eprintln!(
+            "warning: {}: {}",
+            files::shown(acl_file, "input"),
+            one_line(&warning)
+        );
+    }
+    // Store all profiles first, so that no device changes if the hub refuses one.
+    let mut stored: Vec<Value> = client
+        .get(&["admin", "profiles"], &[])
+        .await?
+        .json()
+        .await?;
+    let count = groups.len();
+    let mut named = Vec::new();
+    for (profile, members) in groups.into_values() {
+        let name = find_or_create_profile(client, &mut stored, &profile).await;
+        let name =
+            name.with_context(|| format!("no user was imported (profiles needed: {count})"))?;
+        named.push((name, members));
+    }
+    for (name, members) in named {
+        import_users(client, members, &name).await?;
+    }
+    Ok(())
+}
+
+fn nothing_imported(file: &Path) -> String {
+    format!("nothing was imported from {}", files::shown(file, "input"))
+}
+
+/// Returns the name of a profile with this content. Never replaces a profile, since other devices may have it.
+async fn find_or_create_profile(
+    client: &ServiceClient,
+    stored: &mut Vec<Value>,
+    wanted: &Value,
+) -> anyhow::Result<String> {
+    let equal = stored
+        .iter()
+        .find(|other| profile::writable_fields((*other).clone()) == *wanted);
+    if let Some(name) = equal.and_then(|other| other["name"].as_str()) {
+        return Ok(name.to_owned());
+    }
+    let name = (1..=stored.len() + 1)
+        .map(|number| format!("acl-{number}"))
+        .find(|name| stored.iter().all(|other| other["name"] != name.as_str()))
+        .context("no profile name is free")?;
+    let created = client
+        .send_json(Method::PUT, &["admin", "profiles", name.as_str()], wanted)
+        .await?;
+    stored.push(created.json().await?);
+    Ok(name)
+}
+
+async fn import_users(
+    client: &ServiceClient,
+    users: Vec<User>,
+    profile_name: &str,
+) -> anyhow::Result<()> {
+    for user in &users {
+        if user.name != user.device.as_str() {
+            eprintln!("the user {:?} is the device {}", user.name, user.device);
+        }
+    }
     let count = users.len();
-    let imports = users.into_iter().map(|(device, hash)| async move {
-        let imported = import_user(client, &device, &hash, profile_name).await;
-        imported.with_context(|| format!("cannot import {device}; the command can be run again"))
-    });
+    let imports = users
+        .into_iter()
+        .map(|User { device, hash, .. }| async move {
+            let imported = import_user(client, &device, &hash, profile_name).await;
+            imported
+                .with_context(|| format!("cannot import {device}; the command can be run again"))
+        });
     stream::iter(imports)
         .buffer_unordered(CONCURRENCY)
         .try_collect::<()>()
@@ -74,76 +167,4 @@ async fn import_user(
         .send_json(Method::PUT, &["devices", device.as_str(), "mqtt"], &login)
         .await?;
     Ok(())
-}
-
-fn parse(
-    text: &str,
-    check: impl Fn(&DeviceId) -> anyhow::Result<()>,
-) -> anyhow::Result<BTreeMap<DeviceId, PasswordHash>> {
-    let mut users = BTreeMap::new();
-    let mut faults = Vec::new();
-    for (number, line) in (1..).zip(text.lines().map(str::trim)) {
-        if line.is_empty() || line.starts_with('#') {
-            continue;
-        }
-        let added = parse_line(line).and_then(|(device, hash)| {
-            check(&device)?;
-            match users.insert(device.clone(), hash) {
-                Some(_) => Err(anyhow!("the user {device} is listed twice")),
-                None => Ok(()),
-            }
-        });
-        faults.extend(
-            added
-                .err()
-                .map(|error| format!("\n  line {number}: {error:#}")),
-        );
-    }
-    if !faults.is_empty() {
-        let count = faults.len();
-        faults.truncate(MAX_LISTED);
-        bail!("faulty lines: {count}{}", faults.concat());
-    }
-    anyhow::ensure!(!users.is_empty(), "the file has no users");
-    Ok(users)
-}
-
-fn parse_line(line: &str) -> anyhow::Result<(DeviceId, PasswordHash)> {
-    let (user, hash) = line.split_once(':').context("expected USER:HASH")?;
-    let invalid = || {
-        format!(
-            "the user {:?} is not a valid device id",
-            user.chars().take(130).collect::<String>()
-        )
-    };
-    let device = DeviceId::parse(user.trim_end()).with_context(invalid)?;
-    Identity::device(device.clone())
-        .check_new()
-        .with_context(invalid)?;
-    let hint = "for passwords in clear text, run mosquitto_passwd -U FILE first";
-    let hash = hash
-        .trim_start()
-        .parse()
-        .map_err(|error| anyhow!("{error}; {hint}"))?;
-    Ok((device, hash))
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn every_faulty_line_is_named_and_no_password_is_repeated() {
-        let hash = PasswordHash::of_generated(b"x", [1; 12]);
-        let text = format!("# users\na:{hash}\nb:hunter2\nc d:{hash}\na:{hash}\n");
-        let error = parse(&text, |_| Ok(())).unwrap_err().to_string();
-        for expected in [
-            "line 3: a password's hash",
-            "line 4: the user \"c d\"",
-            "line 5: the user a is listed twice",
-        ] {
-            assert!(error.contains(expected), "{error}");
-        }
-        assert!(!error.contains("hunter2"), "{error}");
-    }
 }
