@@ -102,15 +102,21 @@ impl Timestamp {
         text
     }
 
-    /// Reads `YYYY-MM-DDThh:mm:ss[.fraction][Z|±hh:mm]`. No zone means UTC (SDKs leave it out), digits
+    /// Reads `YYYY-MM-DDThh:mm[:ss[.fraction]][Z|±hh[[:]mm]]`. No zone means UTC (SDKs leave it out), digits
     /// past the millisecond are dropped, and year 1 is [`Self::NEVER`].
     ///
     /// Fails on malformed input and on any other time before 1970.
     pub fn parse_iso(text: &str) -> Result<Self, InvalidTimestamp> {
         let (date, rest) = text.split_at_checked(10).ok_or(InvalidTimestamp)?;
         let rest = rest.strip_prefix(['T', 't', ' ']).ok_or(InvalidTimestamp)?;
-        let (clock, rest) = rest.split_at_checked(8).ok_or(InvalidTimestamp)?;
-        let (millis, rest) = parse_fraction(rest)?;
+        let has_seconds = rest.as_bytes().get(5) == Some(&b':');
+        let length = if has_seconds { 8 } else { 5 };
+        let (clock, rest) = rest.split_at_checked(length).ok_or(InvalidTimestamp)?;
+        let (millis, rest) = if has_seconds {
+            parse_fraction(rest)?
+        } else {
+            (0, rest)
+        };
         let offset = parse_offset(rest)?;
         let date = parse_date(date)?;
         let moment = PrimitiveDateTime::new(date, parse_clock(clock)?).assume_offset(offset);
@@ -133,7 +139,8 @@ fn parse_date(text: &str) -> Result<Date, InvalidTimestamp> {
 }
 
 fn parse_clock(text: &str) -> Result<Time, InvalidTimestamp> {
-    let parts = numbers(text, ':', [2, 2, 2])?;
+    let parts = numbers(text, ':', [2, 2, 2])
+        .or_else(|_| numbers(text, ':', [2, 2]).map(|[hour, minute]| [hour, minute, 0]))?;
     let [hour, minute, second] = parts.map(|part| u8::try_from(part).unwrap_or(u8::MAX));
     Time::from_hms(hour, minute, second).map_err(|_| InvalidTimestamp)
 }
@@ -162,7 +169,7 @@ fn numbers<const N: usize>(
 
 /// Returns the milliseconds of an optional `.digits`, and the remaining text.
 fn parse_fraction(text: &str) -> Result<(u16, &str), InvalidTimestamp> {
-    let Some(rest) = text.strip_prefix('.') else {
+    let Some(rest) = text.strip_prefix(['.', ',']) else {
         return Ok((0, text));
     };
     let end = rest
@@ -181,7 +188,8 @@ fn parse_fraction(text: &str) -> Result<(u16, &str), InvalidTimestamp> {
     Ok((millis, rest))
 }
 
-fn parse_offset(text: &str) -> Result<UtcOffset, InvalidTimestamp> {
+/// Parses `Z`, `±hh`, `±hhmm` or `±hh:mm`. An empty string is UTC.
+pub(crate) fn parse_offset(text: &str) -> Result<UtcOffset, InvalidTimestamp> {
     let (sign, rest) = match text.split_at_checked(1) {
         None if text.is_empty() => return Ok(UtcOffset::UTC),
         // ISO 8601 specifies the minus sign U+2212.
@@ -191,7 +199,11 @@ fn parse_offset(text: &str) -> Result<UtcOffset, InvalidTimestamp> {
         Some(("-", rest)) => (-1, rest),
         Some(_) => return Err(InvalidTimestamp),
     };
-    let [hours, minutes] = numbers(rest, ':', [2, 2])?;
+    let [hours, minutes] = match rest.len() {
+        2 => numbers(rest, ':', [2]).map(|[hours]| [hours, 0])?,
+        4 => numbers(rest, ':', [4]).map(|[digits]| [digits / 100, digits % 100])?,
+        _ => numbers(rest, ':', [2, 2])?,
+    };
     let hours = i8::try_from(hours).map_err(|_| InvalidTimestamp)?;
     let minutes = i8::try_from(minutes).map_err(|_| InvalidTimestamp)?;
     UtcOffset::from_hms(sign * hours, sign * minutes, 0).map_err(|_| InvalidTimestamp)
@@ -272,6 +284,10 @@ mod tests {
             ("2026-11-21T08:00:00.5", 500),
             ("2026-11-21T08:00:00.123456789z", 123),
             ("2026-11-21T10:00:00+02:00", 0),
+            ("2026-11-21T09:00+01:00", 0),
+            ("2026-11-21T08:00", 0),
+            ("2026-11-21T13:30:00+0530", 0),
+            ("2026-11-21 05:00:00,25-03", 250),
             ("2026-11-21T02:30:00.1-05:30", 100),
         ];
         for (text, millis) in table {
@@ -288,7 +304,7 @@ mod tests {
         let bad = [
             "",
             "2026-11-21",
-            "2026-11-21T08:00",
+            "2026-11-21T08:00.5",
             "2026-13-01T00:00:00Z",
             "2026-02-29T00:00:00Z",
             "2026-11-21T24:00:00Z",

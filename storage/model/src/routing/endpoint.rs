@@ -133,7 +133,7 @@ impl Endpoint {
         match self.start_at.as_deref() {
             None => Ok(None),
             Some(word) if word.eq_ignore_ascii_case("earliest") => Ok(Some(Timestamp(0))),
-            Some(time) => Timestamp::parse_iso(&with_colon_in_offset(time))
+            Some(time) => Timestamp::parse_iso(time)
                 .map(Some)
                 .map_err(|_| InvalidEndpoint::StartAt(time.to_owned())),
         }
@@ -144,17 +144,6 @@ impl Endpoint {
 impl std::fmt::Debug for Endpoint {
     fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
         f.write_str(&serde_json::to_string(self).map_err(|_| std::fmt::Error)?)
-    }
-}
-
-/// Converts an offset such as `+0000`, as printed by `date +%z`, to `+00:00`.
-fn with_colon_in_offset(time: &str) -> String {
-    match time.rsplit_once(['+', '-']) {
-        Some((_, offset)) if offset.len() == 4 && offset.is_ascii() => {
-            let (hours, minutes) = time.split_at(time.len() - 2);
-            format!("{hours}:{minutes}")
-        }
-        _ => time.to_owned(),
     }
 }
 
