@@ -10,7 +10,7 @@ use std::time::Duration;
 
 use futures::future::try_join_all;
 use roost_model::document::JobSettings;
-use roost_model::job::{Job, JobId, JobSpec, JobTargets, ShareReport};
+use roost_model::job::{Job, JobId, JobSpec, JobTargets, ShareReport, Window};
 use roost_model::query::Source;
 use roost_model::{ErrorCode, PartitionId, Patch, Timestamp};
 use roost_partition::{CatalogCommand, DirectShare, JobRequest};
@@ -19,10 +19,11 @@ use tokio::time::Instant;
 pub use self::container::ContainerFile;
 pub use self::draft::JobDraft;
 use super::{HubClient, REQUEST_TIMEOUT};
-use crate::node::jobs::{CATALOG, targets_in};
+use crate::node::jobs::{CATALOG, share_spec, targets_in};
 use crate::wire::error::{HubError, Refused};
 use crate::wire::jobs::{
-    CatalogAnswer, ChangeCatalog, JobView, ListJobs, Preview, PreviewTargets, ReadJob, SyncShares,
+    CatalogAnswer, ChangeCatalog, JobView, ListJobs, Preview, PreviewTargets, PreviewWindow,
+    ReadJob, SyncShares,
 };
 
 const RETRY_BACKOFF: Duration = Duration::from_millis(50);
@@ -60,16 +61,34 @@ impl HubClient {
     /// # Errors
     /// 400004 if the draft is invalid.
     pub async fn preview_job(&self, draft: JobDraft) -> Result<Preview, HubError> {
+        self.preview_job_with_spec(draft)
+            .await
+            .map(|(preview, _)| preview)
+    }
+
+    /// Like [`HubClient::preview_job`], and also returns the spec that the job would have.
+    ///
+    /// # Errors
+    /// 400004 if the draft is invalid.
+    pub async fn preview_job_with_spec(
+        &self,
+        draft: JobDraft,
+    ) -> Result<(Preview, JobSpec), HubError> {
         self.context
             .require_documents("has jobs and configurations")?;
         let spec = self.specify(draft).await?;
         let patches = self.sample_patches(&spec)?;
-        let mut preview = self.preview(&spec.targets, spec.source, patches).await?;
-        preview.waves = spec
-            .rollout
+        let rollout = spec.rollout.as_ref();
+        let window = rollout
+            .and_then(|rollout| rollout.window.as_ref())
+            .filter(|_| self.context.has_rollout_rules());
+        let mut preview = self
+            .preview_in_window(&spec.targets, spec.source, patches, window)
+            .await?;
+        preview.waves = rollout
             .map(|rollout| rollout.wave_sizes(preview.devices))
             .unwrap_or_default();
-        Ok(preview)
+        Ok((preview, spec))
     }
 
     /// Returns a job with its current counts.
@@ -155,8 +174,7 @@ impl HubClient {
         let job = &view.job;
         let count = self.partition_count();
         let directed = self.all_partitions().filter_map(|partition| {
-            let mut spec = Box::new(view.spec.clone());
-            spec.targets = targets_in(&spec.targets, partition, count);
+            let spec = Box::new(share_spec(job, &view.spec, partition, count));
             let direct = DirectShare {
                 spec: Some(spec),
                 ..direct(job, partition)?
@@ -205,7 +223,17 @@ impl HubClient {
         &self,
         targets: &JobTargets,
         source: Source,
+        patches: [Option<Patch>; 2],
+    ) -> Result<Preview, HubError> {
+        self.preview_in_window(targets, source, patches, None).await
+    }
+
+    async fn preview_in_window(
+        &self,
+        targets: &JobTargets,
+        source: Source,
         [tags, desired]: [Option<Patch>; 2],
+        window: Option<&Window>,
     ) -> Result<Preview, HubError> {
         let of_partition = |partition| {
             let mut request = PreviewTargets {
@@ -218,7 +246,13 @@ impl HubClient {
             async move {
                 let mut sum = Preview::default();
                 loop {
-                    let (page, cursor) = self.ask(partition, request.clone()).await?;
+                    let (page, cursor) = match window {
+                        Some(window) => {
+                            let request = PreviewWindow(request.clone(), window.clone());
+                            self.ask(partition, request).await?
+                        }
+                        None => self.ask(partition, request.clone()).await?,
+                    };
                     sum.add(page);
                     let Some(cursor) = cursor else {
                         return Ok::<_, HubError>(sum);

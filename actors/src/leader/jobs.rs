@@ -5,25 +5,34 @@
 //! | `coordinator` | in partition 0: starts and ends jobs, and distributes allowances |
 //! | `runner` | one task for each share with work left |
 //! | `rules` | decides the next step of one target |
+//! | `conditions` | evaluates `succeedWhen` and `failWhen` |
+//! | `conflicts` | lets the newer of two jobs win a twin path |
+//! | `soak` | fails targets that regress after their success |
 //! | `selection` | finds a job's targets |
 //! | `call` | calls a method once |
 //! | `links` | checks and renews links to files |
 
 mod call;
+mod conditions;
+mod conflicts;
 pub(super) mod coordinator;
 mod links;
 mod rules;
 pub(super) mod runner;
 mod selection;
+mod soak;
 
 use std::collections::BTreeMap;
+use std::sync::Arc;
+use std::sync::atomic::{AtomicU64, Ordering};
 
 use parking_lot::Mutex;
-use roost_model::codec;
-use roost_model::job::{Job, ShareReport};
-use roost_partition::{JobCommand, JobOutcome, PartitionError, Reader};
+use roost_model::job::{Job, JobShare, ShareReport};
+use roost_model::{Patch, codec};
+use roost_partition::{JobCommand, JobOutcome, PartitionError, Reader, StepTargets, TargetStep};
 use tokio::sync::{Notify, watch};
 
+use self::conflicts::Conflicts;
 use super::twin::notify::notify_desired;
 use super::{Leadership, ServeAtLeader};
 use crate::wire::error::{Refused, damaged};
@@ -46,6 +55,13 @@ pub(super) struct JobTable {
     directives: watch::Sender<()>,
     /// Allows one job or configuration batch in flight at a time, so that telemetry is not starved.
     turn: tokio::sync::Mutex<()>,
+    /// Held by a twin job from reading other jobs' records until its own steps are applied. The value is `true` if the
+    /// last holder's steps may still be in flight.
+    twin_writer: tokio::sync::Mutex<bool>,
+    /// How many runners have started. A job writes no twin in this term before it has raised this count.
+    runners_started: AtomicU64,
+    /// The watchers of rollouts, by job number.
+    watchers: tokio::sync::Mutex<BTreeMap<u64, soak::Watcher>>,
 }
 
 impl Leadership {
@@ -59,6 +75,35 @@ impl Leadership {
             notify_desired(self, identity, change);
         }
         Ok(taken)
+    }
+
+    /// Proposes steps of a job's targets. Returns whether each was applied.
+    async fn propose_steps(
+        &self,
+        share: &JobShare,
+        [tags, desired]: [Option<Patch>; 2],
+        steps: Vec<TargetStep>,
+    ) -> Result<Vec<bool>, Refused> {
+        let command = StepTargets {
+            id: share.id.clone(),
+            number: share.number,
+            tags,
+            desired,
+            limits: (&self.context.limits()).into(),
+            steps,
+        };
+        self.propose_batch(JobCommand::Step(command)).await
+    }
+
+    /// Returns `known`, updated with the jobs that have started since it was read.
+    async fn refresh_conflicts(&self, known: &Arc<Conflicts>) -> Result<Arc<Conflicts>, Refused> {
+        let known = Arc::clone(known);
+        let revision = self.state.jobs.runners_started.load(Ordering::SeqCst);
+        if known.revision == Some(revision) || !self.context.has_rollout_rules() {
+            return Ok(known);
+        }
+        self.read(move |reader| known.refreshed(reader, revision).map(Arc::new))
+            .await
     }
 }
 
@@ -151,21 +196,27 @@ impl ServeAtLeader for SyncShares {
             leadership.propose_many(newer).await?;
             table.directives.send_replace(());
         }
-        let reports = self.0.iter().map(|direct| {
+        let mut reports = Vec::new();
+        for direct in &self.0 {
+            let Some(share) = read(&direct.id, direct.number)? else {
+                reports.push(None);
+                continue;
+            };
+            let is_checked = Box::pin(soak::check(leadership, share)).await?;
             let demand = table
                 .demand
                 .lock()
                 .get(&direct.number)
                 .copied()
                 .unwrap_or(0);
-            Ok(read(&direct.id, direct.number)?.map(|share| ShareReport {
+            reports.push(read(&direct.id, direct.number)?.map(|share| ShareReport {
                 directive: share.directive,
-                is_selected: share.cursor.is_none(),
+                is_selected: share.cursor.is_none() && is_checked,
                 counts: share.counts,
                 demand: demand.min(share.counts.pending),
-            }))
-        });
-        reports.collect()
+            }));
+        }
+        Ok(reports)
     }
 }
 

@@ -9,8 +9,8 @@ use roost_model::document::{
     ConfigurationRemovals, DeviceConfiguration, DocumentKey, DocumentKind, JobSettings, Layering,
     StoredDocument,
 };
-use roost_model::job::{JobCounts, JobId, JobSpec, JobTargets};
-use roost_model::{PartitionId, UnitId, partition_of};
+use roost_model::job::{Job, JobCounts, JobId, JobSpec, JobTargets};
+use roost_model::{Level, PartitionId, UnitId, partition_of};
 use tokio::time::Instant;
 
 use super::Context;
@@ -112,6 +112,16 @@ pub(crate) fn targets_in(targets: &JobTargets, partition: PartitionId, count: u1
     }
 }
 
+/// Returns a partition's copy of a job's spec. Its start time orders conflicting jobs, so it is never earlier than
+/// the job's creation.
+pub(crate) fn share_spec(job: &Job, spec: &JobSpec, partition: PartitionId, count: u16) -> JobSpec {
+    JobSpec {
+        targets: targets_in(&spec.targets, partition, count),
+        start_at: spec.start_at.max(job.created_at),
+        ..spec.clone()
+    }
+}
+
 /// The job that a spec retries, if any.
 pub(crate) fn retried(spec: &JobSpec) -> Option<&JobId> {
     match &spec.targets {
@@ -129,6 +139,11 @@ pub(crate) struct Downloads {
 }
 
 impl Context {
+    /// Returns whether all nodes support superseded targets, failures during a soak, and offsets as time zones.
+    pub(crate) fn has_rollout_rules(&self) -> bool {
+        self.meta.borrow().level >= Level::HEALTH
+    }
+
     /// The host in links to files.
     pub(crate) fn link_host(&self) -> Option<roost_model::HubName> {
         let set = roost_model::HubName::parse(&self.stored::<JobSettings>().link_host);

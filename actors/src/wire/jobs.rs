@@ -2,7 +2,7 @@
 
 use bincode::{Decode, Encode};
 use roost_model::file::FileName;
-use roost_model::job::{Job, JobId, JobSpec, JobTargets, LinkToken, TransferJob};
+use roost_model::job::{Job, JobId, JobSpec, JobTargets, LinkToken, TransferJob, Window};
 use roost_model::query::Source;
 use roost_model::{Identity, Patch};
 use roost_partition::{CatalogCommand, DirectShare, DropShare};
@@ -59,12 +59,16 @@ pub(crate) struct PreviewTargets {
     pub(crate) after: Vec<u8>,
 }
 
+/// Like [`PreviewTargets`], and also refuses the targets whose time zone tag is invalid.
+#[derive(Debug, Clone, Encode, Decode)]
+pub(crate) struct PreviewWindow(pub(crate) PreviewTargets, pub(crate) Window);
+
 /// The result of a dry run.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Encode, Decode)]
 pub struct Preview {
     pub devices: u64,
     pub connected: u64,
-    /// Targets that do not exist, or whose twins would exceed a limit.
+    /// Targets that do not exist, whose twins would exceed a limit, or whose time zone is unknown.
     pub refused: u64,
     /// Up to twenty of the targets.
     pub sample: Vec<Identity>,

@@ -10,6 +10,7 @@
 mod control;
 mod error;
 mod link;
+mod overlap;
 mod record;
 mod rollout;
 mod share;
@@ -18,11 +19,13 @@ mod steering;
 #[cfg(test)]
 mod tests;
 mod transfer;
+mod warnings;
 mod window;
 
 pub use control::{Job, JobEnd, JobPhase, RolloutState};
 pub use error::InvalidJob;
 pub use link::{FileLink, JobFile, LinkToken, named_files, with_links};
+pub use overlap::TwinWrites;
 pub use record::{MethodResponse, TargetError, TargetFault, TargetRecord, TargetState};
 pub use rollout::{Abort, AbortAction, Rollout, Wave};
 pub use share::{Directive, JobCounts, JobShare, ShareMode, ShareReport};

@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use roost_model::file::FileName;
 use roost_model::job::{
-    JobAction, JobFile, JobSpec, JobTargets, LinkToken, Rollout, named_files, with_links,
+    JobAction, JobFile, JobSpec, JobTargets, LinkToken, Rollout, Window, named_files, with_links,
 };
 use roost_model::limits::{MAX_JOB_DEVICE_IDS, MAX_JOB_FILES};
 use roost_model::query::{Program, Source};
@@ -47,6 +47,16 @@ impl HubClient {
             None => Some(DEFAULT_DURATION),
             Some(rollout) => {
                 rollout.validate(source).map_err(invalid)?;
+                if rollout
+                    .window
+                    .as_ref()
+                    .is_some_and(Window::has_fixed_offset)
+                    && !self.context.has_rollout_rules()
+                {
+                    return Err(invalid(
+                        "rollout.window.timeZone must be an IANA name until the cluster's upgrade is finished",
+                    ));
+                }
                 (!rollout.continuous).then_some(DEFAULT_ROLLOUT_DURATION)
             }
         };

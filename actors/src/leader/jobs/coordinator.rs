@@ -4,15 +4,15 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
 use futures::future::{join_all, try_join_all};
-use roost_model::PartitionId;
 use roost_model::document::JobSettings;
-use roost_model::job::{Job, JobSpec, ShareReport};
-use roost_partition::{CatalogCommand, DirectShare, DropShare, JobCommand, Reader};
+use roost_model::job::{Job, JobSpec, ShareReport, TwinWrites};
+use roost_model::{PartitionId, Timestamp};
+use roost_partition::{CatalogCommand, DirectShare, DropShare, JobCommand, PartitionError, Reader};
 use tokio::time::Instant;
 
 use crate::ask;
 use crate::leader::Leadership;
-use crate::node::jobs::{CATALOG, retried, rollout_halted, set_active, targets_in};
+use crate::node::jobs::{CATALOG, retried, rollout_halted, set_active, share_spec};
 use crate::wire::error::{Refused, damaged};
 use crate::wire::jobs::{RemoveShare, SyncShares};
 
@@ -21,6 +21,8 @@ const ROUND_INTERVAL: Duration = Duration::from_millis(200);
 const HISTORY_INTERVAL: Duration = Duration::from_secs(5);
 const SYNC_TIMEOUT: Duration = Duration::from_secs(2);
 const FORGOTTEN_PER_ROUND: usize = 64;
+/// The limit on jobs that outlive the history retention because they supersede an active job.
+const MAX_SUPERSEDING_JOBS: usize = 256;
 
 /// The coordinator's state. Its gauges are zeroed on drop, because the next coordinator reports the same jobs.
 struct Coordinator {
@@ -84,6 +86,7 @@ impl Coordinator {
             .into_iter()
             .partition(|(job, _)| job.directive(CATALOG).is_some());
         let partitions = (0..leadership.context.partition_count()).map(PartitionId);
+        let asked_at = leadership.now();
         let synced = join_all(partitions.map(|partition| self.sync(partition, &started))).await;
         let synced: Result<Vec<_>, Refused> = synced.into_iter().collect();
 
@@ -97,6 +100,12 @@ impl Coordinator {
             let all = synced.as_ref().ok().filter(|all| !all.is_empty());
             let reports: Option<Vec<_>> =
                 all.and_then(|all| all.iter().map(|reports| *reports.get(index)?).collect());
+            // Only reports that were requested after the end of a soak cover all of it.
+            let now = if job.soak_until.is_some() {
+                asked_at
+            } else {
+                now
+            };
             changed.extend(
                 reports.and_then(|reports| Some((*job, job.advance(spec, &reports, now)?))),
             );
@@ -167,14 +176,8 @@ impl Coordinator {
         for index in 0..reports.len().min(jobs.len()) {
             if reports[index].is_none() {
                 let (job, spec) = jobs[index];
-                let targets = targets_in(&spec.targets, partition, context.partition_count());
-                let request = SyncShares(vec![direct(
-                    job,
-                    Some(JobSpec {
-                        targets,
-                        ..spec.clone()
-                    }),
-                )]);
+                let spec = share_spec(job, spec, partition, context.partition_count());
+                let request = SyncShares(vec![direct(job, Some(spec))]);
                 reports[index] = ask::leader(context, partition, request, SYNC_TIMEOUT)
                     .await?
                     .pop()
@@ -193,12 +196,8 @@ impl Coordinator {
         }
         let kept = Duration::from_secs(context.stored::<JobSettings>().job_history_seconds.into());
         let before = leadership.now().saturating_sub(kept);
-        let old = leadership.read(move |reader| {
-            Ok((
-                reader.jobs_ended_before(before, FORGOTTEN_PER_ROUND)?,
-                reader.transfer_jobs()?,
-            ))
-        });
+        let old = leadership
+            .read(move |reader| Ok((expired_jobs(reader, before)?, reader.transfer_jobs()?)));
         let (jobs, transfers) = old.await?;
         for Job { id, number, .. } in jobs {
             if self.specs.values().any(|spec| retried(spec) == Some(&id)) {
@@ -268,6 +267,43 @@ impl Coordinator {
         }
         self.published = label;
     }
+}
+
+/// Returns jobs that ended before `time`, except those whose records keep an older active job from overwriting twins.
+fn expired_jobs(reader: &Reader, time: Timestamp) -> Result<Vec<Job>, PartitionError> {
+    let ended = reader.jobs_ended_before(time, MAX_SUPERSEDING_JOBS + 1)?;
+    if ended.is_empty() {
+        return Ok(ended);
+    }
+    let order_and_writes = |job: &Job| {
+        let spec = reader.job_spec(&job.id)?;
+        Ok::<_, PartitionError>(spec.map(|spec| {
+            let order = (spec.start_at.max(job.created_at), job.number);
+            (order, TwinWrites::of(&spec.action))
+        }))
+    };
+    let mut active = Vec::new();
+    for job in reader.active_jobs()? {
+        active.extend(order_and_writes(&job)?);
+    }
+    let mut expired = Vec::new();
+    let mut superseding = Vec::new();
+    for job in ended {
+        let supersedes = order_and_writes(&job)?.is_some_and(|(order, writes)| {
+            active
+                .iter()
+                .any(|(other, theirs)| *other < order && writes.conflicts_with(theirs))
+        });
+        if supersedes {
+            superseding.push(job);
+        } else {
+            expired.push(job);
+        }
+    }
+    let excess = superseding.len().saturating_sub(MAX_SUPERSEDING_JOBS);
+    expired.extend(superseding.into_iter().take(excess));
+    expired.truncate(FORGOTTEN_PER_ROUND);
+    Ok(expired)
 }
 
 impl Drop for Coordinator {

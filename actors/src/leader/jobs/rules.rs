@@ -6,17 +6,19 @@ use roost_model::job::{
     JobAction, JobShare, JobSpec, LinkToken, MethodResponse, Rollout, ShareMode, TargetError,
     TargetFault, TargetRecord, TargetState, with_links,
 };
-use roost_model::query::Program;
-use roost_model::twin::ValueRef;
-use roost_model::{Channel, ErrorCode, HubName, Limits, NodeId, PartitionId, Patch, Timestamp};
+use roost_model::{Channel, HubName, Limits, NodeId, PartitionId, Patch, Timestamp};
 use roost_partition::{SessionState, StepAction, TwinRow};
 
 use super::call::CallResult;
-use super::selection::Selection;
+use super::conditions::Conditions;
+use super::conflicts::Precedence;
+use super::selection::{Selection, is_window_open};
 use crate::wire::error::Refused;
 
 /// A target that is connected, but whose node cannot be reached or does not know it, is tried again after this time.
 pub(super) const UNREACHABLE_BACKOFF: Duration = Duration::from_secs(2);
+/// A target that waits for a newer job is examined again after this time, in case that job has stopped.
+const DEFERRAL_INTERVAL: Duration = Duration::from_secs(5);
 const MINUTE: Duration = Duration::from_secs(60);
 
 /// A job's spec with its conditions compiled.
@@ -26,8 +28,7 @@ pub(super) struct Rules {
     pub(super) selection: Selection,
     /// The job's rollout, or the defaults if it has none.
     rollout: Rollout,
-    succeed_when: Option<Program>,
-    fail_when: Option<Program>,
+    pub(super) conditions: Conditions,
 }
 
 /// The inputs shared by all targets in one round.
@@ -47,6 +48,9 @@ pub(super) struct Target<'a> {
     /// None if its identity is gone.
     pub(super) twin: Option<&'a TwinRow<'a>>,
     pub(super) session: Option<&'a SessionState>,
+    pub(super) precedence: &'a Precedence,
+    /// Whether the target must start even though it meets `succeedWhen`, to replace an older job's values.
+    pub(super) is_outdated: bool,
 }
 
 #[derive(Debug)]
@@ -71,27 +75,13 @@ enum Obstacle {
 impl Rules {
     pub(super) fn new(spec: JobSpec) -> Result<Self, Refused> {
         let rollout = spec.rollout.clone().unwrap_or_default();
-        let conditions = rollout.conditions(spec.source);
-        let [succeed_when, fail_when] =
-            conditions.map_err(|error| Refused::rejected(ErrorCode::ArgumentInvalid, error.0))?;
+        let conditions = Conditions::new(&rollout, spec.source)?;
         Ok(Self {
             selection: Selection::new(spec.targets.clone(), spec.source)?,
             spec,
             rollout,
-            succeed_when,
-            fail_when,
+            conditions,
         })
-    }
-
-    /// Returns the job's patches for tags and desired properties, without substituting links.
-    pub(super) fn patches(&self, limits: &Limits) -> Result<[Option<Patch>; 2], TargetError> {
-        let JobAction::UpdateTwin { tags, desired } = &self.spec.action else {
-            return Ok([None, None]);
-        };
-        Ok([
-            patch(tags.as_deref(), limits)?,
-            patch(desired.as_deref(), limits)?,
-        ])
     }
 
     /// Whether the window is closed for every target.
@@ -122,19 +112,22 @@ impl Rules {
         else {
             return end(TargetState::Failed, Some(TargetError::not_found()));
         };
-        let holds =
-            |condition: &Option<Program>| condition.as_ref().is_some_and(|one| twin.matches(one));
-        if holds(&self.succeed_when) {
-            return end(TargetState::Completed, None);
+        if let Precedence::Superseded(job) = target.precedence {
+            return end(TargetState::Canceled, Some(TargetError::superseded(job)));
+        }
+        if !target.is_outdated && self.conditions.has_succeeded(record, twin) {
+            let note = record.error.clone().filter(TargetError::is_superseded);
+            return end(TargetState::Completed, note);
+        }
+        if mode == ShareMode::Cancel {
+            return end(TargetState::Canceled, record.failure());
+        }
+        if matches!(record.state, TargetState::Awaiting { .. })
+            && let Some(error) = self.conditions.failure(record, twin)
+        {
+            return Decision::Step(self.fail(moment.now, record, error, None));
         }
         match record.state {
-            _ if mode == ShareMode::Cancel => end(TargetState::Canceled, record.error.clone()),
-            TargetState::Awaiting {
-                reported_version, ..
-            } if twin.twin().reported_version > reported_version && holds(&self.fail_when) => {
-                let error = TargetError::new(TargetFault::ReportedFailure, "failWhen holds");
-                Decision::Step(self.fail(moment.now, record, error, None))
-            }
             _ if mode == ShareMode::Expire => end(TargetState::Failed, Some(self.expiry(target))),
             TargetState::Awaiting { deadline, .. } if deadline <= moment.now => {
                 let reason = format!(
@@ -142,8 +135,7 @@ impl Rules {
                     self.rollout.timeout_seconds
                 );
                 let error = record
-                    .error
-                    .clone()
+                    .failure()
                     .unwrap_or(TargetError::new(TargetFault::TimedOut, reason));
                 Decision::Step(self.fail(moment.now, record, error, None))
             }
@@ -171,7 +163,7 @@ impl Rules {
         record: &TargetRecord,
         result: CallResult,
     ) -> StepAction {
-        let awaiting = match (record.state, &self.succeed_when) {
+        let awaiting = match (record.state, &self.rollout.succeed_when) {
             (TargetState::Calling { reported_version }, Some(_)) => Some(TargetState::Awaiting {
                 deadline: now.saturating_add(self.rollout.timeout()),
                 reported_version,
@@ -201,7 +193,10 @@ impl Rules {
                     TargetFault::GatewayTimeout,
                     "the device did not answer in time",
                 );
-                return self.fail(now, record, error, None);
+                if awaiting.is_none() {
+                    return self.fail(now, record, error, None);
+                }
+                (TargetState::Failed, None, Some(error))
             }
             CallResult::Answered(response) => (TargetState::Completed, Some(response), None),
             CallResult::Unknown(reason) => {
@@ -292,15 +287,27 @@ impl Rules {
                 ));
             }
         }
+        let action = match target.precedence {
+            Precedence::Deferred => {
+                return Err(Obstacle::Until(
+                    moment.now.saturating_add(DEFERRAL_INTERVAL),
+                ));
+            }
+            Precedence::Partial(_, rest) => rest,
+            _ => &self.spec.action,
+        };
         if is_method {
             return Ok(Decision::Start(
                 StepAction::Call,
-                Some(self.with_links(moment, target.record)),
+                Some(self.with_links(action, moment, target.record)),
             ));
         }
-        let own = (!self.spec.files.is_empty()).then(|| self.with_links(moment, target.record));
+        let own =
+            (!self.spec.files.is_empty()).then(|| self.with_links(action, moment, target.record));
         let desired = patch(own.as_deref(), &moment.limits).map_err(Obstacle::Never)?;
-        let timeout = self.succeed_when.as_ref().map(|_| self.rollout.timeout());
+        // An outdated target already runs what the job asks for, so it has nothing to report.
+        let awaits_report = self.rollout.succeed_when.is_some() && !target.is_outdated;
+        let timeout = awaits_report.then(|| self.rollout.timeout());
         Ok(Decision::Start(
             StepAction::Patch { desired, timeout },
             None,
@@ -311,38 +318,17 @@ impl Rules {
         let Some(window) = &self.rollout.window else {
             return Ok(());
         };
-        let tag = window
-            .tag_path()
-            .and_then(|path| twin.twin().tags.lookup(path));
-        let is_open = match tag {
-            None => window.is_open(now, None),
-            Some(ValueRef::Text(zone)) => window.is_open(now, Some(zone)),
-            Some(_) => None,
-        };
-        match is_open {
-            Some(true) => Ok(()),
-            Some(false) => Err(Obstacle::Until(Timestamp::from_secs(
-                (now.as_secs() / 60 + 1) * 60,
-            ))),
-            None => {
-                let path = window.time_zone_tag.as_deref().unwrap_or_default();
-                let value = serde_json::json!(tag);
-                let reason = format!(
-                    "{path} is {:.80}: expected an IANA name such as Europe/Berlin",
-                    value.to_string()
-                );
-                Err(Obstacle::Never(TargetError::new(
-                    TargetFault::UnknownTimeZone,
-                    reason,
-                )))
-            }
+        if is_window_open(window, now, twin).map_err(Obstacle::Never)? {
+            return Ok(());
         }
+        let next_minute = Timestamp::from_secs((now.as_secs() / 60 + 1) * 60);
+        Err(Obstacle::Until(next_minute))
     }
 
-    fn with_links(&self, moment: &Moment, record: &TargetRecord) -> String {
+    fn with_links(&self, action: &JobAction, moment: &Moment, record: &TargetRecord) -> String {
         let target = (moment.partition, moment.share.number, record.generation);
         let expires_at = link_expiry(&self.spec, moment.now);
-        with_links(self.spec.action.template(), |name| {
+        with_links(action.template(), |name| {
             let (index, file) = (0..)
                 .zip(&self.spec.files)
                 .find(|(_, file)| file.name.as_str() == name)?;
@@ -391,7 +377,7 @@ impl Rules {
             .session
             .is_some_and(|one| !is_method || one.channels.contains(Channel::Methods));
         let was_offline = target.record.attempts == 0 && self.spec.needs_connection() && !is_online;
-        target.record.error.clone().unwrap_or_else(|| {
+        target.record.failure().unwrap_or_else(|| {
             if was_offline {
                 TargetError::new(
                     TargetFault::DeviceNotOnline,
@@ -416,6 +402,20 @@ pub(super) fn link_expiry(spec: &JobSpec, now: Timestamp) -> Timestamp {
     now.saturating_add(Duration::from_secs(seconds.into()))
 }
 
+/// Returns an action's patches for tags and desired properties, without substituting links.
+pub(super) fn patches(
+    action: &JobAction,
+    limits: &Limits,
+) -> Result<[Option<Patch>; 2], TargetError> {
+    let JobAction::UpdateTwin { tags, desired } = action else {
+        return Ok([None, None]);
+    };
+    Ok([
+        patch(tags.as_deref(), limits)?,
+        patch(desired.as_deref(), limits)?,
+    ])
+}
+
 fn patch(json: Option<&str>, limits: &Limits) -> Result<Option<Patch>, TargetError> {
     JobAction::patch(json, limits)
         .map_err(|error| TargetError::new(TargetFault::TwinUpdateRefused, error.0))
@@ -427,4 +427,51 @@ fn end(state: TargetState, error: Option<TargetError>) -> Decision {
         response: None,
         error,
     })
+}
+
+#[cfg(test)]
+mod tests {
+    use roost_model::job::{JobKind, JobTargets};
+    use roost_model::query::Source;
+    use roost_model::{Generation, SymmetricKey};
+
+    use super::*;
+
+    #[test]
+    fn the_twin_decides_after_a_method_times_out() {
+        let now = Timestamp(1);
+        for (succeed_when, expected) in [
+            (Some("properties.reported.v = 2"), "running"),
+            (None, "failed"),
+        ] {
+            let rules = Rules::new(JobSpec {
+                targets: JobTargets::Condition("*".into()),
+                source: Source::Devices,
+                action: JobAction::InvokeMethod {
+                    name: "update".into(),
+                    payload: String::new(),
+                    response_timeout: MINUTE,
+                },
+                start_at: now,
+                max_duration: None,
+                rollout: Some(Rollout {
+                    succeed_when: succeed_when.map(str::to_owned),
+                    ..Rollout::default()
+                }),
+                files: Vec::new(),
+                link_key: SymmetricKey::from_bytes(vec![1; 32]).unwrap(),
+            });
+            let record = TargetRecord {
+                state: TargetState::Calling {
+                    reported_version: 1,
+                },
+                attempts: 1,
+                ..TargetRecord::pending(JobKind::InvokeMethod, Generation(1), now)
+            };
+            let step = rules
+                .unwrap()
+                .after_call(now, &record, CallResult::TimedOut);
+            assert!(matches!(step, StepAction::Set { state, .. } if state.name() == expected));
+        }
+    }
 }

@@ -13,6 +13,7 @@ mod batch;
 
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::sync::Arc;
+use std::sync::atomic::Ordering;
 use std::time::Duration;
 
 use roost_model::job::{JobShare, TargetRecord};
@@ -22,7 +23,9 @@ use tokio::task::{AbortHandle, JoinSet};
 use tokio::time::{Instant, sleep};
 
 use super::call::CallResult;
+use super::conflicts::Conflicts;
 use super::rules::Rules;
+use super::soak::{WATCHER_IDLE_TIMEOUT, drop_idle_watchers};
 use crate::leader::Leadership;
 use crate::node::jobs::targets_ended;
 use crate::wire::error::{Refused, damaged};
@@ -43,6 +46,7 @@ const CLOCK_OVERLAP: Duration = Duration::from_secs(60);
 struct Runner {
     leadership: Leadership,
     rules: Arc<Rules>,
+    conflicts: Arc<Conflicts>,
     share: JobShare,
     feed: Option<ChangeFeed>,
     /// Pending targets that could start when they were examined.
@@ -83,11 +87,13 @@ pub(crate) async fn run_shares(leadership: Leadership) {
                 .entry(share.number)
                 .or_insert_with(|| tasks.spawn(run_share(leadership.clone(), share.clone())));
         }
+        drop_idle_watchers(&leadership).await;
         tokio::select! {
             biased;
             Some(_) = tasks.join_next() => {}
             _ = directives.changed() => {}
             () = sleep(RESTART_BACKOFF), if shares.is_err() => {}
+            () = sleep(WATCHER_IDLE_TIMEOUT) => {}
         }
     }
 }
@@ -114,8 +120,14 @@ impl Runner {
         let feed = (needs_connection || share.is_continuous)
             .then(|| leadership.reader().follow_changes(needs_connection));
         leadership.barrier().await?;
+        leadership
+            .state
+            .jobs
+            .runners_started
+            .fetch_add(1, Ordering::SeqCst);
         let mut runner = Runner {
             leadership,
+            conflicts: Arc::new(Conflicts::new(&share, &rules.spec)),
             rules: Arc::new(rules),
             share,
             feed,

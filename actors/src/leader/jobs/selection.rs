@@ -1,14 +1,14 @@
 //! Finds the targets of a job in one partition, page by page.
 
-use roost_model::job::JobTargets;
+use roost_model::job::{JobTargets, TargetError, TargetFault, Window};
 use roost_model::query::{Program, Source};
-use roost_model::twin::TwinUpdate;
-use roost_model::{ErrorCode, Identity};
-use roost_partition::{PartitionError, Reader, TargetPage};
+use roost_model::twin::{TwinUpdate, ValueRef};
+use roost_model::{ErrorCode, Identity, Timestamp};
+use roost_partition::{PartitionError, Reader, TargetPage, TwinRow};
 
 use crate::leader::{Leadership, ServeAtLeader};
 use crate::wire::error::Refused;
-use crate::wire::jobs::{Preview, PreviewTargets};
+use crate::wire::jobs::{Preview, PreviewTargets, PreviewWindow};
 use crate::wire::request::Answer;
 
 /// The maximum number of targets added per log entry.
@@ -57,8 +57,44 @@ impl Selection {
     }
 }
 
+/// Returns whether the window is open in a target's time zone. Fails if its tag is not a time zone.
+pub(super) fn is_window_open(
+    window: &Window,
+    now: Timestamp,
+    twin: &TwinRow<'_>,
+) -> Result<bool, TargetError> {
+    let tag = window
+        .tag_path()
+        .and_then(|path| twin.twin().tags.lookup(path));
+    let is_open = match tag {
+        None => window.is_open(now, None),
+        Some(ValueRef::Text(zone)) => window.is_open(now, Some(zone)),
+        Some(_) => None,
+    };
+    is_open.ok_or_else(|| {
+        let path = window.time_zone_tag.as_deref().unwrap_or_default();
+        let value = serde_json::json!(tag).to_string();
+        let reason = format!(
+            "{path} is {value:.80}: expected an IANA name such as Europe/Berlin, or an offset such as +03:00"
+        );
+        TargetError::new(TargetFault::UnknownTimeZone, reason)
+    })
+}
+
 impl ServeAtLeader for PreviewTargets {
     async fn serve(self, leadership: &Leadership) -> Answer<Self> {
+        self.count(leadership, None).await
+    }
+}
+
+impl ServeAtLeader for PreviewWindow {
+    async fn serve(self, leadership: &Leadership) -> Answer<Self> {
+        self.0.count(leadership, Some(self.1)).await
+    }
+}
+
+impl PreviewTargets {
+    async fn count(self, leadership: &Leadership, window: Option<Window>) -> Answer<Self> {
         let Self {
             targets,
             source,
@@ -69,12 +105,16 @@ impl ServeAtLeader for PreviewTargets {
         let selection = Selection::new(targets, source)?;
         let limits = (&leadership.context.limits()).into();
         leadership.barrier().await?;
+        let now = leadership.now();
         let counted = leadership.read(move |reader| {
             let (targets, cursor) = selection.page(reader, &after)?;
             let fits = reader.map_twins(&targets, |_, row| {
                 row.is_some_and(|row| {
                     TwinUpdate::check_merge(row.twin(), tags.as_ref(), desired.as_ref(), limits)
                         .is_ok()
+                        && window
+                            .as_ref()
+                            .is_none_or(|window| is_window_open(window, now, row).is_ok())
                 })
             })?;
             let mut preview = Preview::default();

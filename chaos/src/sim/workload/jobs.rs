@@ -1,5 +1,8 @@
 //! A back end that schedules twin updates for devices of its own, and methods for those that take deliveries.
 
+#[cfg(test)]
+mod rollout_tests;
+
 use std::time::Duration;
 
 use anyhow::{Context as _, ensure};

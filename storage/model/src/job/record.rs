@@ -8,6 +8,10 @@ use crate::id::{Generation, Identity};
 use crate::limits::MAX_JOB_ANSWER_BYTES;
 use crate::time::Timestamp;
 
+/// Begins the description of a [`TargetFault::TwinUpdateRefused`] that a newer job has caused. It is stored, and
+/// identifies such errors, so it must not change.
+const SUPERSEDED: &str = "superseded by job ";
+
 /// The record of one target, as `devices.jobs` shows it.
 #[derive(Debug, Clone, PartialEq, Eq, Encode, Decode)]
 pub struct TargetRecord {
@@ -21,6 +25,7 @@ pub struct TargetRecord {
     /// The wave of its first attempt, from 1; 0 without a rollout.
     pub wave: u32,
     pub created_at: Timestamp,
+    /// When the latest attempt began.
     pub started_at: Option<Timestamp>,
     pub updated_at: Timestamp,
     /// The response to the last attempt.
@@ -74,7 +79,7 @@ pub struct TargetError {
 pub enum TargetFault {
     DeviceNotFound,
     DeviceNotOnline,
-    /// The twin cannot hold the update.
+    /// The twin cannot hold the update, or a newer job has [superseded](TargetError::is_superseded) it.
     TwinUpdateRefused,
     /// The device did not answer the method in time.
     GatewayTimeout,
@@ -147,6 +152,24 @@ impl TargetError {
         }
     }
 
+    /// Creates the error for a target whose update, or a part of it, conflicts with that of the newer `job`.
+    pub fn superseded(job: &JobId) -> Self {
+        Self::new(TargetFault::TwinUpdateRefused, format!("{SUPERSEDED}{job}"))
+    }
+
+    pub fn is_superseded(&self) -> bool {
+        self.fault == TargetFault::TwinUpdateRefused && self.description.starts_with(SUPERSEDED)
+    }
+
+    fn to_json(&self) -> Value {
+        let code = if self.is_superseded() {
+            json!("Superseded")
+        } else {
+            json!(self.fault)
+        };
+        json!({ "code": code, "description": self.description })
+    }
+
     /// Creates the error for a target that no longer exists in the selected generation.
     pub fn not_found() -> Self {
         Self::new(
@@ -173,16 +196,24 @@ impl TargetRecord {
         }
     }
 
+    /// Returns the error, unless it only notes a newer job.
+    pub fn failure(&self) -> Option<TargetError> {
+        self.error.clone().filter(|error| !error.is_superseded())
+    }
+
+    /// Returns whether a newer job has ended this target.
+    pub fn is_superseded(&self) -> bool {
+        self.state == TargetState::Canceled
+            && self.error.as_ref().is_some_and(TargetError::is_superseded)
+    }
+
     /// Source: IoT Hub developer guide, query language, "Job queries".
     pub fn to_json(&self, job: &JobId, identity: &Identity) -> Value {
         let outcome = self
             .response
             .as_ref()
             .map(|response| json!({ "deviceMethodResponse": response.to_json() }));
-        let error = self
-            .error
-            .as_ref()
-            .map(|error| json!({ "code": error.fault, "description": error.description }));
+        let error = self.error.as_ref().map(TargetError::to_json);
         let fields = [
             ("deviceId", Some(identity.device.as_str().into())),
             (

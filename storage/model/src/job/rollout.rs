@@ -27,7 +27,7 @@ pub struct Rollout {
     /// Cumulative target counts. Empty means a single wave.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub waves: Vec<Wave>,
-    /// The delay between waves.
+    /// The delay between waves, during which the earlier wave's targets can still fail.
     pub soak_seconds: u32,
     /// Whether the rollout pauses after each wave.
     pub manual: bool,
@@ -36,7 +36,7 @@ pub struct Rollout {
     /// A condition on the twin. A target is running until it holds.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub succeed_when: Option<String>,
-    /// A condition that fails a running target, once that has reported anything.
+    /// A condition that fails a target. Properties reported before the attempt began are ignored.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub fail_when: Option<String>,
     /// How long an attempt waits for `succeed_when`, and a retry for its device.

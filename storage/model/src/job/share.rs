@@ -13,7 +13,7 @@ pub struct JobCounts {
     pub succeeded: u64,
     pub failed: u64,
     pub canceled: u64,
-    /// Targets with at least one attempt, in any state.
+    /// Targets with at least one attempt. Superseded targets are excluded, so that others replace them in their wave.
     pub started: u64,
     /// Targets that succeeded without an attempt, because `succeedWhen` was already true.
     pub untouched: u64,
@@ -64,6 +64,7 @@ pub struct JobShare {
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Encode, Decode)]
 pub struct ShareReport {
     pub directive: Directive,
+    /// Whether the counts are complete: all targets are selected, and no soaking target has an unchecked report.
     pub is_selected: bool,
     pub counts: JobCounts,
     /// Pending targets that could start now, as far as the leader has looked.
@@ -73,6 +74,17 @@ pub struct ShareReport {
 impl JobCounts {
     pub fn total(&self) -> u64 {
         self.unfinished() + self.succeeded + self.failed + self.canceled
+    }
+
+    /// Returns how many started targets have an outcome. Only valid until the job is cancelled.
+    pub(super) fn ended_after_start(&self) -> u64 {
+        self.started.saturating_sub(self.running)
+    }
+
+    /// Returns how many started targets have failed. Only valid until the job is cancelled.
+    pub(super) fn failed_after_start(&self) -> u64 {
+        let succeeded = self.succeeded.saturating_sub(self.untouched);
+        self.ended_after_start().saturating_sub(succeeded)
     }
 
     pub fn unfinished(&self) -> u64 {

@@ -103,10 +103,11 @@ impl Job {
         let Some(abort) = rollout.abort else {
             return false;
         };
-        let ended =
-            |counts: JobCounts| counts.succeeded.saturating_sub(counts.untouched) + counts.failed;
-        let ended = ended(counts).saturating_sub(ended(self.baseline));
-        let failed = counts.failed.saturating_sub(self.baseline.failed);
+        let since_resume =
+            |count: fn(&JobCounts) -> u64| count(&counts).saturating_sub(count(&self.baseline));
+        let failed = since_resume(JobCounts::failed_after_start);
+        // A target that succeeded before the resume can still fail in its soak.
+        let ended = since_resume(JobCounts::ended_after_start).max(failed);
         let is_significant = ended >= abort.min_devices || has_wave_ended;
         if !is_significant || failed as f64 * 100.0 <= abort.failed_percent * ended as f64 {
             return false;

@@ -304,3 +304,54 @@ fn a_job_that_was_due_starts_although_the_clock_was_set_back() {
     spec.start_at = now.saturating_add(TICK);
     assert_eq!(job.advance(&spec, &[], now), None);
 }
+
+#[test]
+fn a_target_that_never_started_does_not_count_towards_abort() {
+    let rules = json!({"waves": [1, "100%"], "abort": {"failedPercent": 5}});
+    let mut fleet = Fleet::new(rules, &[2]);
+    fleet.shares[0].counts.failed = 1;
+    assert_eq!((fleet.run(5), fleet.job.status()), (2, "completed"));
+}
+
+#[test]
+fn a_time_zone_may_be_an_offset_and_a_blank_one_is_absent() {
+    let window: Window = serde_json::from_value(json!({"from": "03:00", "to": "04:00"})).unwrap();
+    let is_open = |zone| window.is_open(Timestamp::from_secs(24 * 3600), Some(zone));
+    assert_eq!(["+03:00", "UTC+0330", "-21"].map(is_open), [Some(true); 3]);
+    assert_eq!(["", " ", "-03:00"].map(is_open), [Some(false); 3]);
+    assert_eq!(is_open("W. Europe Standard Time"), None);
+}
+
+#[test]
+fn a_window_that_the_change_of_clocks_skips_opens_a_week_later_with_a_warning() {
+    let window =
+        json!({"days": ["sun"], "from": "02:07", "to": "03:00", "timeZone": "Europe/Berlin"});
+    let Fleet { mut spec, now, .. } = Fleet::new(json!({"window": window}), &[]);
+    spec.start_at = "2027-03-28T00:30:10Z".parse().unwrap();
+    let opening: Timestamp = "2027-04-04T00:07Z".parse().unwrap();
+    assert_eq!(spec.next_window(now), Some(opening));
+    assert_eq!(spec.next_window(opening), None);
+    assert!(spec.warnings(now).concat().contains("no device can start"));
+    spec.max_duration = None;
+    assert!(!spec.warnings(now).concat().contains("window"));
+}
+
+#[test]
+fn an_update_that_is_empty_nested_or_has_a_misplaced_link_gets_a_warning() {
+    let Fleet { mut spec, now, .. } = Fleet::new(json!({}), &[]);
+    for (desired, expected) in [
+        (json!({"$version": 1}), "changes nothing"),
+        (json!({"properties": {"desired": {}}}), "inner object"),
+        (json!({"run": ["wget ${file:fw}"]}), "wget ${file:fw}"),
+        (json!({"image": "${FILE:fw}"}), "whole value"),
+        (json!({"image": "${file:fw}"}), ""),
+    ] {
+        spec.action = JobAction::UpdateTwin {
+            tags: None,
+            desired: Some(desired.to_string()),
+        };
+        let warnings = spec.warnings(now).concat();
+        assert!(warnings.contains(expected), "{warnings}");
+        assert_eq!(warnings.is_empty(), expected.is_empty());
+    }
+}

@@ -1,11 +1,11 @@
 //! The hours in which a rollout may start a device, in the device's own time zone.
 
 use bincode::{Decode, Encode};
-use jiff::tz::TimeZone;
+use jiff::tz::{Offset, TimeZone};
 use serde::{Deserialize, Serialize};
 
 use super::error::InvalidJob;
-use crate::time::Timestamp;
+use crate::time::{Timestamp, parse_offset};
 
 const DAYS: [&str; 7] = [
     "monday",
@@ -17,6 +17,10 @@ const DAYS: [&str; 7] = [
     "sunday",
 ];
 const MINUTES_PER_DAY: u16 = 24 * 60;
+/// A weekly window that a change of clocks skips opens again within this many days.
+const SEARCH_DAYS: u64 = 15;
+/// Clocks change only on a multiple of this many minutes.
+const CLOCK_CHANGE_MINUTES: u16 = 15;
 
 /// A span of local time. It wraps past midnight if `to` is not after `from`.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, Encode, Decode)]
@@ -29,7 +33,7 @@ pub struct Window {
     pub from: String,
     /// `HH:MM`, exclusive.
     pub to: String,
-    /// An IANA name; UTC by default.
+    /// An IANA name or an offset such as `+03:00`; UTC by default.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub time_zone: Option<String>,
     /// A tag path, such as `tags.tz`, whose value overrides `time_zone` per device.
@@ -50,14 +54,43 @@ impl Window {
 
     /// Returns whether the window is open in `device_zone`, or else `time_zone`. `None` if the zone is unknown.
     pub fn is_open(&self, at: Timestamp, device_zone: Option<&str>) -> Option<bool> {
-        let zone = device_zone.or(self.time_zone.as_deref());
-        let zone = zone
-            .map_or(Ok(TimeZone::UTC), |name| TimeZone::get(name.trim()))
-            .ok()?;
-        let moment = jiff::Timestamp::from_second(i64::try_from(at.as_secs()).ok()?).ok()?;
-        let local = zone.to_datetime(moment);
-        let now = u16::try_from(i16::from(local.hour()) * 60 + i16::from(local.minute())).ok()?;
-        let today = usize::try_from(local.weekday().to_monday_zero_offset()).ok()?;
+        let (today, now) = local_time(&self.zone(device_zone)?, at)?;
+        self.contains(today, now)
+    }
+
+    /// Returns whether `time_zone` is an offset, which nodes below [`Level::HEALTH`](crate::Level::HEALTH) cannot read.
+    pub fn has_fixed_offset(&self) -> bool {
+        self.time_zone.as_deref().and_then(fixed_offset).is_some()
+    }
+
+    /// Returns the first time from `start` on at which the window is open in `time_zone`.
+    pub(super) fn next_opening(&self, start: Timestamp) -> Option<Timestamp> {
+        let zone = self.zone(None)?;
+        let from = minutes(&self.from)?;
+        let mut at = start;
+        while at.since(start).as_secs() < SEARCH_DAYS * 24 * 3600 {
+            let (today, now) = local_time(&zone, at)?;
+            if self.contains(today, now)? {
+                return Some(at);
+            }
+            let mut step = CLOCK_CHANGE_MINUTES - now % CLOCK_CHANGE_MINUTES;
+            if now < from {
+                step = step.min(from - now);
+            }
+            at = Timestamp::from_secs((at.as_secs() / 60 + u64::from(step)) * 60);
+        }
+        None
+    }
+
+    /// Resolves a device's time zone. A blank one counts as absent.
+    fn zone(&self, device_zone: Option<&str>) -> Option<TimeZone> {
+        let own = device_zone.filter(|name| !name.trim().is_empty());
+        own.or(self.time_zone.as_deref())
+            .map_or(Some(TimeZone::UTC), parse_zone)
+    }
+
+    /// Returns whether the window contains minute `now` of the weekday `today`.
+    fn contains(&self, today: usize, now: u16) -> Option<bool> {
         let begins_on =
             |day| self.days.is_empty() || self.days.iter().any(|name| weekday(name) == Some(day));
         let from = minutes(&self.from)?;
@@ -86,9 +119,13 @@ impl Window {
         if let Some(zone) = self
             .time_zone
             .as_ref()
-            .filter(|zone| TimeZone::get(zone.trim()).is_err())
+            .filter(|zone| parse_zone(zone).is_none())
         {
-            return invalid("timeZone", zone, "an IANA name such as Europe/Berlin");
+            return invalid(
+                "timeZone",
+                zone,
+                "an IANA name such as Europe/Berlin, or an offset such as +03:00",
+            );
         }
         match &self.time_zone_tag {
             Some(tag)
@@ -101,6 +138,33 @@ impl Window {
             _ => Ok(()),
         }
     }
+}
+
+fn parse_zone(name: &str) -> Option<TimeZone> {
+    TimeZone::get(name.trim())
+        .ok()
+        .or_else(|| fixed_offset(name))
+}
+
+/// Parses `+03:00`, `+0300` or `+03`, optionally after `UTC` or `GMT`.
+fn fixed_offset(name: &str) -> Option<TimeZone> {
+    let text = name
+        .trim()
+        .trim_start_matches("UTC")
+        .trim_start_matches("GMT");
+    let offset = parse_offset(text).ok().filter(|_| !text.is_empty())?;
+    Offset::from_seconds(offset.whole_seconds())
+        .ok()
+        .map(TimeZone::fixed)
+}
+
+/// Returns the weekday, where Monday is 0, and the minutes since midnight.
+fn local_time(zone: &TimeZone, at: Timestamp) -> Option<(usize, u16)> {
+    let moment = jiff::Timestamp::from_second(i64::try_from(at.as_secs()).ok()?).ok()?;
+    let local = zone.to_datetime(moment);
+    let minute = u16::try_from(i16::from(local.hour()) * 60 + i16::from(local.minute())).ok()?;
+    let day = usize::try_from(local.weekday().to_monday_zero_offset()).ok()?;
+    Some((day, minute))
 }
 
 /// Parses a weekday name, or a prefix of at least three letters. Monday is 0.

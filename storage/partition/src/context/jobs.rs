@@ -112,7 +112,7 @@ fn count(counts: &mut JobCounts, record: &TargetRecord, change: impl Fn(u64) -> 
         _ => &mut counts.running,
     };
     *by_state = change(*by_state);
-    if record.attempts > 0 {
+    if record.attempts > 0 && !record.is_superseded() {
         counts.started = change(counts.started);
     } else if record.state == TargetState::Completed {
         counts.untouched = change(counts.untouched);

@@ -76,6 +76,13 @@ impl Reader {
         self.job_row(&Kind::ShareSpec.of(id))
     }
 
+    /// Returns all shares, including those of jobs that have ended.
+    pub fn job_shares(&self) -> Result<Vec<JobShare>, PartitionError> {
+        self.job_rows(&Kind::Share.all(), usize::MAX, |_, value| {
+            job::decode(value)
+        })
+    }
+
     /// Returns the shares for which this partition has work left.
     pub fn open_job_shares(&self) -> Result<Vec<JobShare>, PartitionError> {
         self.indexed_rows(Kind::OpenShare.all(), Kind::Share, usize::MAX)
@@ -139,14 +146,27 @@ impl Reader {
         after: &[u8],
         limit: usize,
     ) -> Result<TargetPage, PartitionError> {
+        self.filter_targets(id, after, limit, |record| {
+            record.state == TargetState::Failed
+        })
+    }
+
+    /// Returns the targets among a job's next `limit` records that satisfy `predicate`.
+    pub fn filter_targets(
+        &self,
+        id: &JobId,
+        after: &[u8],
+        limit: usize,
+        predicate: impl Fn(&TargetRecord) -> bool,
+    ) -> Result<TargetPage, PartitionError> {
         self.target_page(
             Kind::Record.targets_of(id.as_str()),
             after,
             limit,
             |tail, value| {
-                let has_failed = job::decode::<TargetRecord>(value)?.state == TargetState::Failed;
+                let is_match = predicate(&job::decode::<TargetRecord>(value)?);
                 let key = job::split_record_key(&tail[2..])?.1;
-                has_failed
+                is_match
                     .then(|| table::identity::parse_key(key))
                     .transpose()
             },

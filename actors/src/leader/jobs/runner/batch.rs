@@ -3,14 +3,13 @@
 use std::sync::Arc;
 
 use roost_model::Identity;
-use roost_model::job::{JobAction, TargetRecord, TargetState};
-use roost_partition::{
-    JobCommand, PartitionError, Reader, SessionState, StepAction, StepTargets, TargetStep,
-};
+use roost_model::job::{JobAction, JobId, JobKind, TargetError, TargetRecord, TargetState};
+use roost_partition::{PartitionError, Reader, SessionState, StepAction, TargetStep};
 
 use super::{BATCH_TARGETS, MAX_READY, Runner};
 use crate::leader::jobs::call::{Call, CallResult};
-use crate::leader::jobs::rules::{Decision, Moment, Rules, Target, UNREACHABLE_BACKOFF};
+use crate::leader::jobs::conflicts::{Conflicts, Precedence};
+use crate::leader::jobs::rules::{Decision, Moment, Rules, Target, UNREACHABLE_BACKOFF, patches};
 use crate::wire::error::{Refused, damaged};
 
 /// The result of examining one identity.
@@ -19,7 +18,34 @@ enum Finding {
     Nothing,
     /// The identity newly matches a continuous job.
     Joins,
-    Target(Box<(TargetRecord, Option<SessionState>)>, Decision),
+    Target(
+        Box<(TargetRecord, Option<SessionState>, Precedence)>,
+        Decision,
+    ),
+}
+
+/// The starts of targets that newer jobs have partly superseded, grouped by the update that remains.
+#[derive(Default)]
+struct PartialStarts(Vec<(JobAction, Vec<TargetStep>)>);
+
+impl PartialStarts {
+    /// Adds two steps: one notes the newer job in the record, and the next starts the target.
+    fn add(&mut self, newer: &JobId, rest: JobAction, state: TargetState, mut start: TargetStep) {
+        let note = TargetStep {
+            identity: start.identity.clone(),
+            version: start.version,
+            action: StepAction::Set {
+                state,
+                response: None,
+                error: Some(TargetError::superseded(newer)),
+            },
+        };
+        start.version = start.version.wrapping_add(1);
+        match self.0.iter_mut().find(|(action, _)| *action == rest) {
+            Some((_, steps)) => steps.extend([note, start]),
+            None => self.0.push((rest, vec![note, start])),
+        }
+    }
 }
 
 impl Runner {
@@ -29,18 +55,45 @@ impl Runner {
         if identities.is_empty() {
             return Ok(false);
         }
-        let rules = Arc::clone(&self.rules);
-        let moment = self.moment()?;
-        let found = self
-            .leadership
-            .read(move |reader| Ok((look(reader, &rules, &moment, &identities)?, identities)));
-        let (findings, identities) = found.await?;
+        if self.share.kind == JobKind::InvokeMethod {
+            return Box::pin(self.step(identities)).await;
+        }
+        let leadership = self.leadership.clone();
+        let mut is_in_flight = leadership.state.jobs.twin_writer.lock().await;
+        if std::mem::replace(&mut *is_in_flight, true) {
+            // Proposals are applied in order, so an empty one waits for the steps of a runner that has failed.
+            leadership
+                .propose_steps(&self.share, [None, None], Vec::new())
+                .await?;
+        }
+        self.conflicts = leadership.refresh_conflicts(&self.conflicts).await?;
+        let has_logged = Box::pin(self.step(identities)).await?;
+        *is_in_flight = false;
+        Ok(has_logged)
+    }
 
+    async fn read_findings(
+        &self,
+        identities: Vec<Identity>,
+    ) -> Result<Vec<(Identity, Finding)>, Refused> {
+        let rules = Arc::clone(&self.rules);
+        let conflicts = Arc::clone(&self.conflicts);
+        let moment = self.moment()?;
+        let found = self.leadership.read(move |reader| {
+            let findings = look(reader, &rules, &conflicts, &moment, &identities)?;
+            Ok(Vec::from_iter(identities.into_iter().zip(findings)))
+        });
+        found.await
+    }
+
+    async fn step(&mut self, identities: Vec<Identity>) -> Result<bool, Refused> {
+        let findings = self.read_findings(identities).await?;
+        let mut partial = PartialStarts::default();
         let mut steps = Vec::new();
         let mut calls = Vec::new();
         let mut joining = Vec::new();
         let mut room = self.share.room();
-        for (identity, finding) in identities.into_iter().zip(findings) {
+        for (identity, finding) in findings {
             let (known, decision) = match finding {
                 Finding::Target(known, decision) => (known, decision),
                 Finding::Joins => {
@@ -49,7 +102,7 @@ impl Runner {
                 }
                 Finding::Nothing => continue,
             };
-            let ((record, session), step) = (*known, steps.len());
+            let (record, session, precedence) = *known;
             let action = match decision {
                 Decision::Wait => continue,
                 Decision::LookAgainAt(at) => {
@@ -62,10 +115,8 @@ impl Runner {
                 }
                 Decision::Start(action, payload) => {
                     room -= u64::from(record.attempts == 0);
-                    calls.extend(
-                        self.call_of(&identity, session, payload)
-                            .map(|call| (step, call)),
-                    );
+                    let call = self.call_of(&identity, session, payload);
+                    calls.extend(call.map(|call| (steps.len(), call)));
                     action
                 }
                 Decision::Step(action) => {
@@ -74,14 +125,23 @@ impl Runner {
                     action
                 }
             };
-            steps.push(TargetStep {
+            let step = TargetStep {
                 identity,
                 version: record.version,
                 action,
-            });
+            };
+            match precedence {
+                Precedence::Partial(newer, rest) if is_patch(&step) => {
+                    partial.add(&newer, rest, record.state, step)
+                }
+                _ => steps.push(step),
+            }
         }
-        let has_logged = !steps.is_empty() || !joining.is_empty();
-        let taken = self.log_steps(steps).await?;
+        let has_logged = !steps.is_empty() || !partial.0.is_empty() || !joining.is_empty();
+        for (rest, steps) in partial.0 {
+            self.log_steps(steps, Some(&rest)).await?;
+        }
+        let taken = self.log_steps(steps, None).await?;
         for (_, call) in calls
             .into_iter()
             .filter(|(step, _)| taken.get(*step) == Some(&true))
@@ -129,23 +189,24 @@ impl Runner {
                 action,
             });
         }
-        self.log_steps(steps).await?;
+        self.log_steps(steps, None).await?;
         self.examine(unfinished).await.map(|_| has_results)
     }
 
-    /// Commits the steps and reloads the share. Returns whether each step was applied.
-    async fn log_steps(&mut self, mut steps: Vec<TargetStep>) -> Result<Vec<bool>, Refused> {
+    /// Commits the steps and reloads the share. Returns whether each step was applied. `action` overrides the job's.
+    async fn log_steps(
+        &mut self,
+        mut steps: Vec<TargetStep>,
+        action: Option<&JobAction>,
+    ) -> Result<Vec<bool>, Refused> {
         if steps.is_empty() {
             return Ok(Vec::new());
         }
         let limits = self.leadership.context.limits();
-        let is_patch = |step: &TargetStep| matches!(step.action, StepAction::Patch { .. });
-        let patches = steps
-            .iter()
-            .any(is_patch)
-            .then(|| self.rules.patches(&limits));
+        let action = action.unwrap_or(&self.rules.spec.action);
+        let patches = steps.iter().any(is_patch).then(|| patches(action, &limits));
         // The hub's limits may have been lowered since the job was created.
-        let [tags, desired] = patches
+        let patches = patches
             .transpose()
             .unwrap_or_else(|error| {
                 for step in steps.iter_mut().filter(|step| is_patch(step)) {
@@ -160,17 +221,9 @@ impl Runner {
                 None
             })
             .unwrap_or_default();
-        let command = StepTargets {
-            id: self.share.id.clone(),
-            number: self.share.number,
-            tags,
-            desired,
-            limits: (&limits).into(),
-            steps,
-        };
         let taken = self
             .leadership
-            .propose_batch(JobCommand::Step(command))
+            .propose_steps(&self.share, patches, steps)
             .await?;
         // A newer directive was applied first and invalidated some starts.
         if taken.contains(&false) {
@@ -241,9 +294,14 @@ impl Runner {
     }
 }
 
+fn is_patch(step: &TargetStep) -> bool {
+    matches!(step.action, StepAction::Patch { .. })
+}
+
 fn look(
     reader: &Reader,
     rules: &Rules,
+    conflicts: &Conflicts,
     moment: &Moment,
     identities: &[Identity],
 ) -> Result<Vec<Finding>, PartitionError> {
@@ -263,15 +321,25 @@ fn look(
             }
             Some(record) if !record.state.has_ended() => {
                 let session = reader.session(&identities[index]);
+                let mut precedence = Precedence::Unaffected;
+                let mut is_outdated = false;
+                if let Some(twin) = twin {
+                    precedence = conflicts.precedence(reader, twin)?;
+                    is_outdated = record.attempts == 0
+                        && rules.conditions.meets_succeed_when(twin)
+                        && conflicts.has_outdated_values(reader, twin)?;
+                }
                 let decision = rules.decide(
                     moment,
                     &Target {
                         record: &record,
                         twin,
                         session: session.as_ref(),
+                        precedence: &precedence,
+                        is_outdated,
                     },
                 );
-                Finding::Target(Box::new((record, session)), decision)
+                Finding::Target(Box::new((record, session, precedence)), decision)
             }
             _ => Finding::Nothing,
         })

@@ -10,7 +10,7 @@ use roost_model::job::{
     JobId, JobShare, MethodResponse, ShareMode, TargetError, TargetFault, TargetRecord, TargetState,
 };
 use roost_model::twin::{SectionChange, TwinLimits};
-use roost_model::{Identity, Patch, Precondition};
+use roost_model::{Identity, Level, Patch, Precondition};
 
 use super::JobOutcome;
 use crate::context::{Context, Stop};
@@ -75,9 +75,10 @@ impl StepTargets {
         } in std::mem::take(&mut self.steps)
         {
             let found = context.target_record(&self.id, &identity)?;
-            let found =
-                found.filter(|record| record.version == version && !record.state.has_ended());
-            let Some(before) = found.filter(|record| permits(&share, record, &action)) else {
+            let found = found.filter(|record| record.version == version);
+            let Some(before) =
+                found.filter(|record| permits(&share, record, &action, context.level))
+            else {
                 taken.push(false);
                 continue;
             };
@@ -95,6 +96,10 @@ impl StepTargets {
                 } => {
                     (record.state, record.error) = (state, error);
                     record.response = response.or(record.response);
+                    if state == TargetState::Completed && share.directive.wave > 0 {
+                        // The twin may have changed since the leader read it, so the soak must check it again.
+                        context.note_change(&identity);
+                    }
                 }
                 start => match self.start(context, &share, &identity, &mut record, start)? {
                     Ok(change) => desired.extend(change.map(|change| (identity.clone(), change))),
@@ -127,9 +132,12 @@ impl StepTargets {
         }
         if record.attempts == 0 {
             (record.wave, record.started_at) = (share.directive.wave, Some(context.at));
+        } else if context.level >= Level::HEALTH {
+            record.started_at = Some(context.at);
         }
-        (record.attempts, record.response, record.error) =
-            (record.attempts.saturating_add(1), None, None);
+        record.attempts = record.attempts.saturating_add(1);
+        record.response = None;
+        record.error = record.error.take().filter(TargetError::is_superseded);
         if share.has_links {
             context.put_job_row(
                 &job::link_tail(share.number, record.generation),
@@ -169,8 +177,13 @@ impl StepTargets {
     }
 }
 
-fn permits(share: &JobShare, record: &TargetRecord, action: &StepAction) -> bool {
+fn permits(share: &JobShare, record: &TargetRecord, action: &StepAction, level: Level) -> bool {
     match (action, record.state) {
+        // A target can fail during its soak.
+        (StepAction::Set { state, .. }, TargetState::Completed) => {
+            *state == TargetState::Failed && level >= Level::HEALTH
+        }
+        (_, TargetState::Failed | TargetState::Canceled) => false,
         (StepAction::Set { .. }, _) | (StepAction::Undo(_), TargetState::Calling { .. }) => true,
         (StepAction::Undo(_), _) => false,
         (_, TargetState::Pending) => share.room() > 0,

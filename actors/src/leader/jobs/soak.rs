@@ -1,0 +1,181 @@
+//! Watches the targets that have succeeded until their wave's soak ends.
+//!
+//! A leader checks them before each report to the coordinator, so no wave begins on counts that miss a committed
+//! failure. A new leader first scans the job's records, a page per report.
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use roost_model::job::{JobShare, Rollout, TargetError, TargetFault, TargetRecord, TargetState};
+use roost_model::{Identity, Timestamp};
+use roost_partition::{ChangeFeed, PartitionError, Reader, StepAction, TargetStep};
+use tokio::time::Instant;
+
+use super::conditions::Conditions;
+use super::conflicts::{Conflicts, Precedence};
+use crate::leader::Leadership;
+use crate::wire::error::{Refused, damaged};
+
+/// Partitions are not told when a job completes, so a watcher is dropped after this time without a check.
+pub(super) const WATCHER_IDLE_TIMEOUT: Duration = Duration::from_secs(60);
+const SCAN_RECORDS: usize = 8192;
+const FAILURES_PER_ENTRY: usize = 1024;
+
+/// Watches one rollout's targets in one partition.
+#[derive(Debug)]
+pub(super) struct Watcher {
+    rollout: Rollout,
+    conditions: Conditions,
+    conflicts: Arc<Conflicts>,
+    /// `None` if the rollout has nothing to watch.
+    feed: Option<ChangeFeed>,
+    /// Where the scan of the records resumes; `None` once it is complete.
+    cursor: Option<Vec<u8>>,
+    checked_at: Instant,
+}
+
+/// Fails the share's soaking targets that have regressed. Returns whether all of them have been checked.
+pub(super) async fn check(leadership: &Leadership, share: JobShare) -> Result<bool, Refused> {
+    let is_open_rollout = share.directive.wave > 0 && share.directive.mode.is_open();
+    if !is_open_rollout || !leadership.context.has_rollout_rules() {
+        return Ok(true);
+    }
+    let mut watchers = leadership.state.jobs.watchers.lock().await;
+    // An error or a cancellation drops the watcher, and its successor's scan finds what was lost from the feed.
+    let mut watcher = match watchers.remove(&share.number) {
+        Some(watcher) => watcher,
+        None => Watcher::open(leadership, &share)?,
+    };
+    if watcher.feed.is_some() {
+        watcher = watcher.fail_regressed(leadership, &share).await?;
+    }
+    watcher.checked_at = Instant::now();
+    let is_complete = watcher.cursor.is_none();
+    watchers.insert(share.number, watcher);
+    Ok(is_complete)
+}
+
+/// Drops the watchers of jobs that the coordinator no longer asks about.
+pub(super) async fn drop_idle_watchers(leadership: &Leadership) {
+    let mut watchers = leadership.state.jobs.watchers.lock().await;
+    watchers.retain(|_, watcher| watcher.checked_at.elapsed() < WATCHER_IDLE_TIMEOUT);
+}
+
+impl Watcher {
+    fn open(leadership: &Leadership, share: &JobShare) -> Result<Self, Refused> {
+        let reader = leadership.reader();
+        let spec = reader.job_share_spec(&share.id).map_err(damaged)?;
+        let spec = spec.ok_or(Refused::Unknown)?;
+        let rollout = spec.rollout.clone().unwrap_or_default();
+        let is_needed = rollout.succeed_when.is_some() && rollout.waves.len() > 1;
+        Ok(Self {
+            conditions: Conditions::new(&rollout, spec.source)?,
+            conflicts: Arc::new(Conflicts::new(share, &spec)),
+            rollout,
+            feed: is_needed.then(|| reader.follow_changes(false)),
+            cursor: is_needed.then(Vec::new),
+            checked_at: Instant::now(),
+        })
+    }
+
+    async fn fail_regressed(
+        mut self,
+        leadership: &Leadership,
+        share: &JobShare,
+    ) -> Result<Self, Refused> {
+        self.conflicts = leadership.refresh_conflicts(&self.conflicts).await?;
+        let now = leadership.now();
+        let current = share.clone();
+        let found = leadership.read(move |reader| {
+            let candidates = self.candidates(reader, &current, now)?;
+            let steps = self.regressions(reader, &candidates)?;
+            Ok((self, steps))
+        });
+        let (mut watcher, steps) = found.await?;
+        for steps in steps.chunks(FAILURES_PER_ENTRY) {
+            let taken = leadership
+                .propose_steps(share, [None, None], steps.to_vec())
+                .await?;
+            if taken.contains(&false) {
+                watcher.cursor = Some(Vec::new());
+            }
+        }
+        if !steps.is_empty() {
+            let hub = leadership.context.hub.label();
+            tracing::warn!(%hub, job = %share.id, devices = steps.len(), "devices have failed during a rollout's soak");
+        }
+        Ok(watcher)
+    }
+
+    /// Returns the soaking targets that have changed, and those on the scan's next page.
+    fn candidates(
+        &mut self,
+        reader: &Reader,
+        share: &JobShare,
+        now: Timestamp,
+    ) -> Result<Vec<(Identity, TargetRecord)>, PartitionError> {
+        let Some(feed) = &self.feed else {
+            return Ok(Vec::new());
+        };
+        let mut identities = feed.take(usize::MAX);
+        if feed.take_overflow() {
+            self.cursor = Some(Vec::new());
+        }
+        let wave = share.directive.wave;
+        let is_last_wave = wave as usize >= self.rollout.waves.len();
+        let soak = Duration::from_secs(self.rollout.soak_seconds.into());
+        // The last wave may stay open for weeks, so each of its targets soaks from its own success.
+        let is_soaking = |record: &TargetRecord| {
+            record.state == TargetState::Completed
+                && record.attempts > 0
+                && record.wave == wave
+                && (!is_last_wave || now.since(record.updated_at) < soak)
+        };
+        if let Some(after) = self.cursor.take() {
+            let (page, cursor) =
+                reader.filter_targets(&share.id, &after, SCAN_RECORDS, is_soaking)?;
+            self.cursor = cursor;
+            identities.extend(page);
+            identities.sort();
+            identities.dedup();
+        }
+        let mut candidates = Vec::new();
+        for identity in identities {
+            let record = reader.target_record(&share.id, &identity)?;
+            candidates.extend(record.filter(is_soaking).map(|record| (identity, record)));
+        }
+        Ok(candidates)
+    }
+
+    /// Returns a step for each candidate that has failed. Deleted and superseded targets keep their success.
+    fn regressions(
+        &self,
+        reader: &Reader,
+        candidates: &[(Identity, TargetRecord)],
+    ) -> Result<Vec<TargetStep>, PartitionError> {
+        let identities = Vec::from_iter(candidates.iter().map(|(identity, _)| identity.clone()));
+        let steps = reader.map_twins(&identities, |index, twin| {
+            let (identity, record) = &candidates[index];
+            let twin = twin.filter(|twin| twin.generation() == record.generation)?;
+            let error = self.conditions.failure(record, twin).or_else(|| {
+                let has_reverted =
+                    self.rollout.soak_seconds > 0 && !self.conditions.meets_succeed_when(twin);
+                let reason = "succeedWhen stopped holding during the soak";
+                has_reverted.then(|| TargetError::new(TargetFault::ReportedFailure, reason))
+            })?;
+            match self.conflicts.precedence(reader, twin) {
+                Ok(Precedence::Superseded(_)) => None,
+                other => Some(other.map(|_| TargetStep {
+                    identity: identity.clone(),
+                    version: record.version,
+                    action: StepAction::Set {
+                        state: TargetState::Failed,
+                        response: None,
+                        error: Some(error),
+                    },
+                })),
+            }
+        })?;
+        steps.into_iter().flatten().collect()
+    }
+}
