@@ -1,9 +1,12 @@
 //! Parses and validates query strings.
 
 use percent_encoding::percent_decode_str;
-use roost_model::nearest::{Reach, nearest};
+use roost_model::nearest::{Reach, is_same, nearest};
 
 use crate::error::ApiError;
+
+/// Other names by which tools ask for a dry run.
+const DRY_RUN_NAMES: [&str; 4] = ["dry", "whatIf", "validateOnly", "preview"];
 
 /// The decoded query of a request. Names are compared case-insensitively, as the service does; a plus sign stays a plus
 /// sign, because time zones need it, except in `text`.
@@ -70,6 +73,35 @@ impl Query {
         }
     }
 
+    /// Refuses unknown parameters that are unsafe to ignore: a misspelt or unsupported dry run, and a misspelt
+    /// `removeSettings`.
+    pub(crate) fn check_safety_flags(&self, known: &[&str]) -> Result<(), ApiError> {
+        for (name, value) in &self.0 {
+            if value.eq_ignore_ascii_case("false")
+                || known.iter().any(|known| known.eq_ignore_ascii_case(name))
+            {
+                continue;
+            }
+            let is_dry_run = nearest(name, ["dryRun"], Reach::Qualified).is_some()
+                || DRY_RUN_NAMES.iter().any(|other| is_same(name, other));
+            let advice = if is_dry_run && known.contains(&"dryRun") {
+                "did you mean dryRun?"
+            } else if is_dry_run {
+                "this route has no dry run"
+            } else if known.contains(&"removeSettings")
+                && nearest(name, ["removeSettings", "remove"], Reach::Mistyped).is_some()
+            {
+                "did you mean removeSettings?"
+            } else {
+                continue;
+            };
+            return Err(ApiError::invalid(format!(
+                "unknown query parameter {name}: {advice}"
+            )));
+        }
+        Ok(())
+    }
+
     /// Parses `true` or `false`, case-insensitively. An absent parameter is `false`.
     pub(crate) fn flag(&self, name: &str) -> Result<bool, ApiError> {
         match self.get(name)? {
@@ -130,6 +162,23 @@ mod tests {
             .unwrap_err();
         let text = error.to_string();
         assert!(text.contains("form, did you mean from?"), "{text}");
+    }
+
+    #[test]
+    fn a_misspelt_or_unsupported_safety_flag_is_refused() {
+        for (text, known, is_accepted) in [
+            ("dry-run=true", "dryRun", false),
+            ("dry_run", "dryRun", false),
+            ("what-if=1", "dryRun", false),
+            ("dryRun=true", "removeSettings", false),
+            ("remove-settings=true", "removeSettings", false),
+            ("DRYRUN=true&api-version=1&timeout=5", "dryRun", true),
+            ("dry-run=false", "dryRun", true),
+            ("try=2", "reject", true),
+        ] {
+            let checked = Query::parse(text).unwrap().check_safety_flags(&[known]);
+            assert_eq!(checked.is_ok(), is_accepted, "{text}");
+        }
     }
 
     #[test]

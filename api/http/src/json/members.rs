@@ -2,6 +2,7 @@
 
 use std::fmt;
 
+use roost_model::nearest::is_same;
 use serde::de::{
     DeserializeSeed, Deserializer, Error as _, IntoDeserializer as _, MapAccess, SeqAccess, Visitor,
 };
@@ -218,6 +219,10 @@ impl<'de, A: MapAccess<'de>> Entries<'_, A> {
     /// Skips the value of an unknown field.
     fn ignore(&mut self, name: String) -> Result<(), A::Error> {
         let value: &RawValue = self.map.inner.next_value()?;
+        if matches!(value.get(), "true" | "\"true\"") && is_same(&name, "dryRun") {
+            let advice = "a route that has a dry run takes ?dryRun=true in its query";
+            return Err(self.refuse_unknown(&name, advice));
+        }
         if self.map.findings.add_ignored(value) <= LOGGED_FIELDS {
             tracing::debug!(
                 field = ?self.map.path(&name),

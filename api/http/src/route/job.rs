@@ -1,18 +1,22 @@
 //! `/jobs/v2`: twin updates and direct methods for many devices.
 
 pub(super) mod document;
+mod ignored;
 
 use actix_web::http::header::{HeaderName, HeaderValue};
-use roost_model::ErrorCode;
+use roost_actors::client::JobView;
 use roost_model::job::JobId;
+use roost_model::{ErrorCode, Timestamp};
 use serde_json::json;
 
-use self::document::{JobDocument, JobRequest, parse_kind, preview_document};
+use self::document::{JobDocument, JobRequest, parse_kind, preview_document, status_of};
 use super::twin_query::{CONTINUATION, ITEM_TYPE, page_size, text};
 use crate::call::Call;
 #[cfg(test)]
 use crate::dto::ErrorBody;
 use crate::error::ApiError;
+use crate::json::UnknownFields;
+use crate::offload;
 use crate::respond::{self, Answer};
 
 const MAX_PAGE_JOBS: u32 = 100;
@@ -40,13 +44,35 @@ const STATUSES: [&str; 8] = [
 pub(crate) async fn put(mut call: Call) -> Answer {
     let id = id(&call)?;
     let is_dry_run = call.query.flag("dryRun")?;
-    let request: JobRequest = call.json_to_pass_on().await?;
-    let draft = request.into_draft(&id, &call.hub().limits())?;
+    let body = call.json_body().await?;
+    let limits = call.hub().limits();
+    let path_id = id.clone();
+    let parsed = offload::run(body.len(), move || {
+        let body = crate::json::text(&body)?;
+        let request: JobRequest = UnknownFields::Ignore.read_to_pass_on("the body", &body)?;
+        let draft = request.into_draft(&path_id, &limits)?;
+        let warnings = ignored::warnings(&body, draft.action.kind());
+        Ok::<_, ApiError>((draft, warnings))
+    });
+    let (draft, mut warnings) = parsed.await?;
     if is_dry_run {
         crate::audit::Record::set_details(&call.request, "dry run");
-        return respond::document(&preview_document(&call.hub().preview_job(draft).await?));
+        let (preview, spec) = call.hub().preview_job_with_spec(draft).await?;
+        let now = now(&call);
+        warnings.extend(spec.warnings(now));
+        let mut document = preview_document(&preview);
+        document["warnings"] = warnings.into();
+        document["nextWindowTime"] = spec.next_window(now).map(Timestamp::to_iso).into();
+        return respond::document(&document);
     }
-    respond::document(&JobDocument::from(call.hub().create_job(id, draft).await?))
+    let view = call.hub().create_job(id.clone(), draft).await?;
+    let mut document = JobDocument::new(view, now(&call));
+    document.warnings.append(&mut warnings);
+    if !document.warnings.is_empty() {
+        // SDKs do not show the field to their callers.
+        tracing::warn!(job = %id, warnings = ?document.warnings, "a job was created with warnings");
+    }
+    respond::document(&document)
 }
 
 /// Reads a job with its present counts. For an import or export job the status is `unknown`.
@@ -58,7 +84,7 @@ pub(crate) async fn put(mut call: Call) -> Answer {
 pub(crate) async fn get(call: Call) -> Answer {
     let id = id(&call)?;
     if let Some(view) = call.hub().job(&id).await? {
-        return respond::document(&JobDocument::from(view));
+        return respond_with(&call, view);
     }
     // The Azure CLI falls back to `/jobs/{id}` only after this response.
     if call
@@ -108,12 +134,17 @@ pub(crate) async fn list(call: Call) -> Answer {
         before = Some(last.job.number);
         page.retain(|view| kind.is_none_or(|kind| kind == Some(view.job.kind)));
         page.retain(|view| {
-            status.is_none_or(|status| status.eq_ignore_ascii_case(view.job.status()))
+            status.is_none_or(|status| status.eq_ignore_ascii_case(status_of(view)))
         });
         found.append(&mut page);
     }
     let next = found.get(limit).map(|view| view.job.number + 1);
-    let documents = Vec::from_iter(found.into_iter().take(limit).map(JobDocument::from));
+    let documents = Vec::from_iter(
+        found
+            .into_iter()
+            .take(limit)
+            .map(|view| JobDocument::new(view, now(&call))),
+    );
     let mut response = respond::document(&documents)?;
     let mut add = |name: HeaderName, value| response.headers_mut().insert(name, value);
     add(ITEM_TYPE, HeaderValue::from_static("JobResponse"));
@@ -131,9 +162,7 @@ pub(crate) async fn list(call: Call) -> Answer {
         (status = 404, body = ErrorBody),
         (status = 503, description = "Not every partition has logged it; repeat the request", body = ErrorBody))))]
 pub(crate) async fn cancel(call: Call) -> Answer {
-    respond::document(&JobDocument::from(
-        call.hub().cancel_job(&id(&call)?).await?,
-    ))
+    respond_with(&call, call.hub().cancel_job(&id(&call)?).await?)
 }
 
 /// Pauses a job. No device starts after the response; those that have started continue. Roost's own.
@@ -144,7 +173,7 @@ pub(crate) async fn cancel(call: Call) -> Answer {
         (status = 404, body = ErrorBody), (status = 409, description = "The job has ended", body = ErrorBody),
         (status = 503, description = "Not every partition has logged it; repeat the request", body = ErrorBody))))]
 pub(crate) async fn pause(call: Call) -> Answer {
-    respond::document(&JobDocument::from(call.hub().pause_job(&id(&call)?).await?))
+    respond_with(&call, call.hub().pause_job(&id(&call)?).await?)
 }
 
 /// Resumes a paused job. A rollout's failure count is reset. Roost's own.
@@ -155,9 +184,15 @@ pub(crate) async fn pause(call: Call) -> Answer {
         (status = 404, body = ErrorBody), (status = 409, description = "The job has ended", body = ErrorBody),
         (status = 503, description = "Not every partition has logged it; repeat the request", body = ErrorBody))))]
 pub(crate) async fn resume(call: Call) -> Answer {
-    respond::document(&JobDocument::from(
-        call.hub().resume_job(&id(&call)?).await?,
-    ))
+    respond_with(&call, call.hub().resume_job(&id(&call)?).await?)
+}
+
+fn respond_with(call: &Call, view: JobView) -> Answer {
+    respond::document(&JobDocument::new(view, now(call)))
+}
+
+fn now(call: &Call) -> Timestamp {
+    call.edge().unit().cluster().clock().now()
 }
 
 fn id(call: &Call) -> Result<JobId, ApiError> {

@@ -36,7 +36,7 @@ enum JobCommand {
     /// List jobs, the newest first
     List {
         /// Only those with this status
-        #[arg(long, value_parser = ["queued", "running", "completed", "failed", "cancelled"])]
+        #[arg(long, value_parser = ["scheduled", "queued", "running", "completed", "failed", "cancelled"])]
         status: Option<String>,
         #[command(flatten)]
         common: Common,

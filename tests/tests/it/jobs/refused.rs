@@ -37,6 +37,11 @@ async fn a_faulty_job_is_refused_with_its_cause() {
             "invalid queryCondition",
         ),
         (json!({"rolout": {"waves": ["1", "100%"]}}), "rollout"),
+        (json!({"dry_run": true}), "dryRun=true"),
+        (
+            json!({"rollout": {"abort": {"failedPercent": 5, "minDevices": 1.5}}}),
+            "abort.minDevices",
+        ),
         (json!({"type": "reboot"}), "scheduleDeviceMethod"),
         (json!({"deviceIds": ["a"]}), "exactly one"),
         (

@@ -1,7 +1,7 @@
 use reqwest::Method;
 use serde_json::{Value, json};
 
-use super::{call, desired, fleet, get, query, twin_job, wait_for};
+use super::{call, desired, fleet, get, patch, query, twin_job, wait_for};
 use crate::fixture::{Publish, RawMqtt, TestDevice, node, owner};
 
 fn listen(device: &TestDevice) -> RawMqtt {
@@ -52,10 +52,10 @@ async fn a_job_waits_for_its_start_and_can_be_cancelled() {
     let path = "/jobs/v2/job-later";
     let mut job = twin_job("deviceId = 'nobody'", json!({"a": 1}));
     job["startTime"] = "2999-01-01T00:00:00Z".into();
-    assert_eq!(call(Method::PUT, path, job).await["status"], "queued");
-    let queued = get("/jobs/v2/query?jobStatus=queued&jobType=scheduleUpdateTwin").await;
+    assert_eq!(call(Method::PUT, path, job).await["status"], "scheduled");
+    let scheduled = get("/jobs/v2/query?jobStatus=scheduled&jobType=scheduleUpdateTwin").await;
     assert!(
-        queued
+        scheduled
             .as_array()
             .unwrap()
             .iter()
@@ -149,4 +149,29 @@ async fn a_link_serves_ranges_at_any_node_until_its_job_is_cancelled() {
     }
     call(Method::POST, &format!("{path}/cancel"), Value::Null).await;
     assert_eq!(fetch(2).send().await.unwrap().status(), 403);
+}
+
+#[tokio::test]
+async fn a_dry_run_counts_unknown_time_zones_and_warns_of_ignored_input() {
+    let (devices, condition) = fleet("job-zones", 3).await;
+    for (device, zone) in devices
+        .iter()
+        .zip(["", "+03:00", "W. Europe Standard Time"])
+    {
+        patch(device, json!({"tags": {"tz": zone}})).await;
+    }
+    let mut job = twin_job(&condition, json!({}));
+    job["updateTwin"]["desired"] = json!({"x": 1});
+    job["rollout"] = json!({"abort": {"failedPercent": 5, "minDevices": 10.0},
+        "window": {"from": "22:00", "to": "04:00", "timeZoneTag": "tags.tz"}});
+    let misspelt = owner(0).authorized(Method::PUT, "/jobs/v2/job-zones?dry-run=true");
+    assert_eq!(misspelt.json(&job).send().await.unwrap().status(), 400);
+    let preview = call(Method::PUT, "/jobs/v2/job-zones?dryRun=true", job).await;
+    assert_eq!(preview["refusedCount"], 1);
+    let warnings = preview["warnings"].to_string();
+    assert!(
+        warnings.contains("`updateTwin.desired` is ignored")
+            && warnings.contains("changes nothing"),
+        "{warnings}"
+    );
 }

@@ -5,7 +5,7 @@
 use std::time::Duration;
 
 use roost_actors::client::{JobDraft, JobView, Preview};
-use roost_model::job::{JobAction, JobId, JobKind, JobTargets, Rollout};
+use roost_model::job::{JobAction, JobId, JobKind, JobPhase, JobTargets, Rollout};
 use roost_model::{DeviceId, Limits, Timestamp};
 use serde::{Deserialize, Serialize};
 use serde_json::value::RawValue;
@@ -46,6 +46,9 @@ pub(crate) struct JobRequest {
 #[derive(Debug, Deserialize, Serialize)]
 #[cfg_attr(test, derive(utoipa::ToSchema))]
 struct JobTwin {
+    /// Always `*` in a response: a job updates twins unconditionally.
+    #[cfg_attr(test, schema(value_type = Option<String>))]
+    etag: Option<Value>,
     #[serde(skip_serializing_if = "Option::is_none")]
     #[cfg_attr(test, schema(value_type = Option<Value>))]
     tags: Option<Box<RawValue>>,
@@ -78,7 +81,8 @@ pub(crate) struct JobDocument {
     job_id: String,
     #[serde(rename = "type")]
     kind: &'static str,
-    /// `queued`, `running`, `completed`, `failed` or `cancelled`. A job is completed even if targets have failed.
+    /// `scheduled`, `queued`, `running`, `completed`, `failed` or `cancelled`. A job is completed even if targets have
+    /// failed.
     status: &'static str,
     #[serde(skip_serializing_if = "Option::is_none")]
     query_condition: Option<String>,
@@ -103,8 +107,10 @@ pub(crate) struct JobDocument {
     #[serde(skip_serializing_if = "Option::is_none")]
     #[cfg_attr(test, schema(value_type = Option<Value>))]
     rollout: Option<Rollout>,
-    /// Roost's own: `state`, `wave` and `reason`.
+    /// Roost's own: `state`, `wave`, `reason`, and `nextWindowTime` while the window is closed.
     rollout_status: Value,
+    /// Roost's own: why the job may not do what was meant. Only the response to its creation names ignored fields.
+    pub(super) warnings: Vec<String>,
 }
 
 impl JobRequest {
@@ -147,19 +153,12 @@ impl JobRequest {
             }
         };
         let start_at = self.start_time.filter(|text| !text.is_empty());
-        let start_at = start_at.map(|text| Timestamp::parse_iso(&text)).transpose();
-        let rollout = self
-            .rollout
-            .map(|raw| serde_json::from_str(raw.get()))
-            .transpose();
         Ok(JobDraft {
             targets: targets(self.query_condition, self.device_ids, self.retry_of)?,
             action,
-            start_at: start_at
-                .map_err(|error| ApiError::invalid(format!("invalid startTime: {error}")))?,
+            start_at: start_at.as_deref().map(start_time).transpose()?,
             max_duration: duration(self.max_execution_time_in_seconds)?,
-            rollout: rollout
-                .map_err(|error| ApiError::invalid(format!("invalid rollout: {error}")))?,
+            rollout: self.rollout.as_deref().map(rollout).transpose()?,
         })
     }
 }
@@ -196,9 +195,46 @@ fn targets(
     }
 }
 
+fn start_time(text: &str) -> Result<Timestamp, ApiError> {
+    Timestamp::parse_iso(text).map_err(|error| {
+        ApiError::invalid(format!(
+            "invalid startTime {text:.64}: {error}, such as 2027-03-01T02:00:00Z"
+        ))
+    })
+}
+
+fn rollout(raw: &RawValue) -> Result<Rollout, ApiError> {
+    let invalid =
+        |error: &dyn std::fmt::Display| ApiError::invalid(format!("invalid rollout: {error}"));
+    match serde_json::from_str(raw.get()) {
+        Ok(rollout) => return Ok(rollout),
+        // These errors name their field.
+        Err(error) if error.to_string().contains(" field `") => return Err(invalid(&error)),
+        Err(_) => {}
+    }
+    let value = serde_json::from_str(raw.get()).map_err(|error| invalid(&error))?;
+    let text = with_integers(value).to_string();
+    crate::json::read("the rollout", &text).map_err(|error| invalid(&error))
+}
+
+/// Converts numbers such as `10.0`, which many languages write for a computed count, to integers.
+fn with_integers(value: Value) -> Value {
+    match value {
+        Value::Array(values) => values.into_iter().map(with_integers).collect(),
+        Value::Object(fields) => fields
+            .into_iter()
+            .map(|(name, value)| (name, with_integers(value)))
+            .collect(),
+        other => match other.as_f64() {
+            Some(number) if f64::from(number as u32) == number => (number as u32).into(),
+            _ => other,
+        },
+    }
+}
+
 /// Parses `maxExecutionTimeInSeconds`, which the Azure CLI sends as a string.
 fn duration(given: Option<Value>) -> Result<Option<Duration>, ApiError> {
-    let seconds = match given {
+    let seconds = match given.map(with_integers) {
         None => return Ok(None),
         Some(Value::String(text)) if text.is_empty() => return Ok(None),
         Some(Value::String(text)) => text.trim().parse::<u32>().ok(),
@@ -212,8 +248,32 @@ fn duration(given: Option<Value>) -> Result<Option<Duration>, ApiError> {
     )))
 }
 
-impl From<JobView> for JobDocument {
-    fn from(JobView { job, spec }: JobView) -> Self {
+/// Returns a job's `status`. One that waits for a later start is `scheduled`, as in IoT Hub.
+pub(super) fn status_of(JobView { job, spec }: &JobView) -> &'static str {
+    if job.phase == JobPhase::Queued && spec.start_at > job.created_at {
+        "scheduled"
+    } else {
+        job.status()
+    }
+}
+
+fn rollout_status(JobView { job, spec }: &JobView, now: Timestamp) -> Value {
+    let mut status =
+        json!({"state": job.rollout_state(), "wave": job.wave + 1, "reason": job.reason});
+    if !job.has_ended()
+        && let Some(opening) = spec.next_window(now)
+    {
+        status["nextWindowTime"] = opening.to_iso().into();
+    }
+    status
+}
+
+impl JobDocument {
+    pub(super) fn new(view: JobView, now: Timestamp) -> Self {
+        let status = status_of(&view);
+        let rollout_status = rollout_status(&view, now);
+        let JobView { job, spec } = view;
+        let warnings = spec.warnings(if job.has_ended() { job.created_at } else { now });
         let raw = |text: String| RawValue::from_string(text).ok();
         let mut query_condition = None;
         let mut device_ids = None;
@@ -230,9 +290,11 @@ impl From<JobView> for JobDocument {
         match spec.action {
             JobAction::UpdateTwin { tags, desired } => {
                 let properties = Some(JobTwinProperties {
-                    desired: desired.and_then(raw),
+                    // The Java SDK rejects `properties` without a section.
+                    desired: raw(desired.unwrap_or_else(|| "{}".to_owned())),
                 });
                 update_twin = Some(JobTwin {
+                    etag: Some("*".into()),
                     tags: tags.and_then(raw),
                     properties,
                 });
@@ -253,7 +315,7 @@ impl From<JobView> for JobDocument {
         Self {
             job_id: job.id.to_string(),
             kind: job.kind.name(),
-            status: job.status(),
+            status,
             query_condition,
             device_ids,
             retry_of,
@@ -273,7 +335,8 @@ impl From<JobView> for JobDocument {
                 "canceledCount": counts.canceled,
             }),
             rollout: spec.rollout,
-            rollout_status: json!({"state": job.rollout_state(), "wave": job.wave + 1, "reason": job.reason}),
+            rollout_status,
+            warnings,
         }
     }
 }

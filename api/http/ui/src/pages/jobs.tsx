@@ -12,7 +12,7 @@ import type { Configuration, Job as Document } from "../schemas";
 /** A job with the fields that the OpenAPI document leaves open. */
 type Job = Document & {
   deviceJobStatistics: Record<`${"device" | "succeeded" | "failed" | "running" | "pending" | "canceled"}Count`, number>;
-  rolloutStatus: { state: string; wave: number; reason: string | null };
+  rolloutStatus: { state: string; wave: number; reason: string | null; nextWindowTime?: string };
   rollout?: { waves?: (string | number)[]; ratePerMinute?: number };
 };
 
@@ -30,7 +30,7 @@ interface Outcome {
 
 const REFRESH_MS = 1000;
 
-const isActive = (job: Job): boolean => job.status === "queued" || job.status === "running";
+const isActive = (job: Job): boolean => ["scheduled", "queued", "running"].includes(job.status);
 
 function state(job: Job): VNode {
   if (job.status === "completed" && job.deviceJobStatistics.failedCount)
@@ -48,9 +48,19 @@ const progress = ({ deviceJobStatistics: counts }: Job): VNode =>
 
 const task = ({ cloudToDeviceMethod: method }: Job): string => (method ? `Call ${method.methodName}` : "Update twins");
 
+const outcome = ({ status, error }: Outcome): VNode =>
+  badge(status === "canceled" && error?.code === "Superseded" ? "superseded" : status);
+
 function Outcomes({ id, status }: { id: string; status?: string }): VNode {
   const query = `SELECT * FROM devices.jobs WHERE jobId = ${quote(id)}${status ? ` AND status = ${quote(status)}` : ""}`;
-  const choices = { "": "All", failed: "Failed", running: "Running", completed: "Completed", pending: "Pending" };
+  const choices = {
+    "": "All",
+    failed: "Failed",
+    running: "Running",
+    completed: "Completed",
+    pending: "Pending",
+    canceled: "Cancelled",
+  };
   return (
     <Card
       title="Devices"
@@ -64,7 +74,7 @@ function Outcomes({ id, status }: { id: string; status?: string }): VNode {
         empty={<Empty title="No device has this status" />}
         columns={[
           ["Device", (row) => device(row.deviceId)],
-          ["Status", (row) => badge(row.status)],
+          ["Status", outcome],
           ["Error", ({ error }) => error && [error.code, " ", soft(error.description)], "clip"],
           ["Updated", (row) => ago(row.lastUpdatedDateTimeUtc), "minor"],
           ["Wave", (row) => row.wave, "number minor"],
@@ -105,6 +115,7 @@ function Progress({ job }: { job: Job }): VNode {
           [task(job)]: code(cell(job.cloudToDeviceMethod ? job.cloudToDeviceMethod.payload : job.updateTwin)),
           Rate: rollout?.ratePerMinute && `${count(rollout.ratePerMinute)} a minute`,
           Start: ago(job.startTime),
+          "Next window": rolloutStatus.nextWindowTime && ago(rolloutStatus.nextWindowTime),
           End: job.endTime && ago(job.endTime),
         }}
       />
@@ -136,6 +147,9 @@ function Detail({ id, status }: { id: string; status?: string }): Content {
       </Heading>
       <ErrorNotice error={error} />
       {reason && <Notice tone="warn" title={reason} />}
+      {job?.warnings?.map((warning) => (
+        <Notice key={warning} tone="warn" title={warning} />
+      ))}
       {job && [<Progress key="progress" job={job} />, <Outcomes key="outcomes" id={id} status={status} />]}
     </>
   );

@@ -58,7 +58,7 @@ pub(super) struct CreateArgs {
     /// Cumulative wave sizes, such as 10,10%,100%
     #[arg(long, value_delimiter = ',', help_heading = "Rollout")]
     waves: Option<Vec<String>>,
-    /// The pause between two waves
+    /// How long a wave's devices are watched for failures before the next wave
     #[arg(long, value_name = "TIME", value_parser = duration, help_heading = "Rollout")]
     soak: Option<Duration>,
     /// Pause when more than this share of the finished devices have failed, such as 5%
@@ -67,7 +67,7 @@ pub(super) struct CreateArgs {
     /// A device is running until its twin meets this condition
     #[arg(long, value_name = "CONDITION", help_heading = "Rollout")]
     succeed_when: Option<String>,
-    /// A device has failed when its twin meets this condition
+    /// A device has failed when what it reports after its start meets this condition
     #[arg(long, value_name = "CONDITION", help_heading = "Rollout")]
     fail_when: Option<String>,
     /// The whole `rollout` field: JSON, or a file with it. The options above override it
@@ -136,12 +136,11 @@ impl CreateArgs {
     }
 
     fn body(&self) -> anyhow::Result<Body> {
-        let raw = |option, given: &Option<String>| {
-            given
-                .as_deref()
-                .map(|text| input::json(option, text))
-                .transpose()
-        };
+        let twin = input::twin_sections(self.tags.as_deref(), self.desired.as_deref())?;
+        let payload = self
+            .payload
+            .as_deref()
+            .map(|text| input::json("--payload", text));
         Ok(Body {
             kind: if self.method.is_some() {
                 "scheduleDeviceMethod"
@@ -151,18 +150,18 @@ impl CreateArgs {
             query_condition: self.condition.clone(),
             device_ids: self.devices.as_deref().map(read_ids).transpose()?,
             update_twin: Twin {
-                tags: raw("--tags", &self.tags)?,
+                tags: twin.tags,
                 properties: Properties {
-                    desired: raw("--desired", &self.desired)?,
+                    desired: twin.desired,
                 },
             },
             cloud_to_device_method: Method {
                 method_name: self.method.clone(),
-                payload: raw("--payload", &self.payload)?,
-                response_timeout_in_seconds: self.response_timeout.map(|time| time.as_secs()),
+                payload: payload.transpose()?,
+                response_timeout_in_seconds: self.response_timeout.map(whole_seconds),
             },
             start_time: self.start.map(Timestamp::to_iso),
-            max_execution_time_in_seconds: self.limit.map(|time| time.as_secs().max(1)),
+            max_execution_time_in_seconds: self.limit.map(|time| whole_seconds(time).max(1)),
             rollout: self.rollout()?,
         })
     }
@@ -176,7 +175,7 @@ impl CreateArgs {
         let options = [
             ("ratePerMinute", json!(self.rate)),
             ("waves", json!(self.waves)),
-            ("soakSeconds", json!(self.soak.map(|time| time.as_secs()))),
+            ("soakSeconds", json!(self.soak.map(whole_seconds))),
             ("succeedWhen", json!(self.succeed_when)),
             ("failWhen", json!(self.fail_when)),
         ];
@@ -193,6 +192,12 @@ impl CreateArgs {
         }
         Ok(Some(rollout).filter(Value::is_object))
     }
+}
+
+/// Rounds up, so that a fraction of a second does not become zero.
+fn whole_seconds(time: Duration) -> u64 {
+    time.as_secs()
+        .saturating_add(u64::from(time.subsec_nanos() > 0))
 }
 
 fn read_ids(file: &Path) -> anyhow::Result<Vec<String>> {

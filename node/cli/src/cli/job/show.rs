@@ -7,6 +7,7 @@ use roost::output::{Bar, pretty_json, say, value_text};
 use roost_model::job::JobId;
 use serde_json::Value;
 
+use crate::cli::input;
 use crate::service::ServiceClient;
 
 const POLL_INTERVAL: Duration = Duration::from_millis(250);
@@ -14,6 +15,7 @@ const POLL_INTERVAL: Duration = Duration::from_millis(250);
 const OUTAGE_TIMEOUT: Duration = Duration::from_secs(60);
 
 pub(in crate::cli) fn print_preview(preview: &Value, as_json: bool) -> anyhow::Result<()> {
+    print_warnings(preview);
     if as_json {
         say!("{}", pretty_json(preview)?);
         return Ok(());
@@ -33,13 +35,25 @@ pub(in crate::cli) fn print_preview(preview: &Value, as_json: bool) -> anyhow::R
         ("connected", value_text(&preview["connectedCount"])),
         ("would fail", value_text(&preview["refusedCount"])),
         ("waves", list("waves")),
+        ("next window", value_text(&preview["nextWindowTime"])),
         ("such as", list("sample")),
     ]);
     say!("this was a dry run; nothing has changed");
     Ok(())
 }
 
+fn print_warnings(document: &Value) {
+    for warning in document["warnings"].as_array().into_iter().flatten() {
+        input::warn(&value_text(warning));
+    }
+}
+
 pub(super) fn print(job: &Value, as_json: bool) -> anyhow::Result<()> {
+    print_warnings(job);
+    print_job(job, as_json)
+}
+
+fn print_job(job: &Value, as_json: bool) -> anyhow::Result<()> {
     if as_json {
         say!("{}", pretty_json(job)?);
         return Ok(());
@@ -54,6 +68,10 @@ pub(super) fn print(job: &Value, as_json: bool) -> anyhow::Result<()> {
         ("method", value_text(&job["cloudToDeviceMethod"])),
         ("rollout", value_text(&job["rollout"])),
         ("start", value_text(&job["startTime"])),
+        (
+            "next window",
+            value_text(&job["rolloutStatus"]["nextWindowTime"]),
+        ),
         ("end", value_text(&job["endTime"])),
         ("devices", counts(job)),
     ]);
@@ -129,7 +147,13 @@ pub(super) async fn watch(client: &ServiceClient, id: &JobId, as_json: bool) -> 
     let mut shown = String::new();
     let mut answered = None::<Instant>;
     let job = loop {
-        match super::read(client, id).await {
+        let response = super::read(client, id).await;
+        if answered.is_none()
+            && let Ok(job) = &response
+        {
+            print_warnings(job);
+        }
+        match response {
             Ok(job) if job["endTime"].is_string() || job["rolloutStatus"]["state"] == "paused" => {
                 break job;
             }
@@ -151,7 +175,7 @@ pub(super) async fn watch(client: &ServiceClient, id: &JobId, as_json: bool) -> 
         tokio::time::sleep(POLL_INTERVAL).await;
     };
     drop(bar);
-    print(&job, as_json)?;
+    print_job(&job, as_json)?;
     ensure!(
         job["endTime"].is_string(),
         "the job is paused: `roost job resume` continues it"
