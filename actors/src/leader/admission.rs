@@ -2,6 +2,7 @@
 
 use roost_cluster::blocking;
 use roost_model::device_stream::is_agent;
+use roost_model::history::protocol_name;
 use roost_model::{
     AuthKind, AuthScope, Authentication, ConnectionEpoch, ErrorCode, Grant, Identity,
     IdentityRecord, Level, Status, SymmetricKeys,
@@ -10,9 +11,32 @@ use roost_partition::{Detach, DetachReason};
 
 use super::{Leadership, gateway};
 use crate::node::auth;
-use crate::node::auth::Proof;
+use crate::node::auth::{Proof, TokenRules};
 use crate::wire::credential::Credential;
 use crate::wire::error::Refused;
+use crate::wire::session::AttachSession;
+
+/// Authenticates a new session as [`admit`] does. Only AMQP can limit a session to the endpoint of its token.
+pub(super) async fn admit_session(
+    leadership: &Leadership,
+    request: &AttachSession,
+) -> Result<(IdentityRecord, Proof), Refused> {
+    let rules = match protocol_name(request.protocol) {
+        "amqp" | "amqp-ws" => TokenRules::for_endpoint(&leadership.context),
+        _ => TokenRules::for_identity(&leadership.context),
+    };
+    admit(leadership, &request.identity, &request.credential, rules).await
+}
+
+/// Authenticates an HTTPS request or an AMQP token as [`admit`] does. The protocol's server checks the token's endpoint.
+pub(super) async fn admit_to_endpoint(
+    leadership: &Leadership,
+    identity: &Identity,
+    credential: &Credential,
+) -> Result<(IdentityRecord, Proof), Refused> {
+    let rules = TokenRules::for_endpoint(&leadership.context);
+    admit(leadership, identity, credential, rules).await
+}
 
 /// Authenticates a device and checks that it is enabled. Returns its record and the proof.
 ///
@@ -20,15 +44,16 @@ use crate::wire::error::Refused;
 /// never retry. A successful check needs no barrier, because `apply` checks again.
 ///
 /// Only a valid credential reveals that an identity is disabled. See [`crate::auth::stranger`] for unknown identities.
-pub(crate) async fn admit(
+async fn admit(
     leadership: &Leadership,
     identity: &Identity,
     credential: &Credential,
+    rules: TokenRules,
 ) -> Result<(IdentityRecord, Proof), Refused> {
-    match check_admission(leadership, identity, credential).await {
+    match check_admission(leadership, identity, credential, rules).await {
         Err(Refused::Rejected { .. }) => {
             leadership.barrier().await?;
-            check_admission(leadership, identity, credential).await
+            check_admission(leadership, identity, credential, rules).await
         }
         checked => checked,
     }
@@ -38,13 +63,14 @@ async fn check_admission(
     leadership: &Leadership,
     identity: &Identity,
     credential: &Credential,
+    rules: TokenRules,
 ) -> Result<(IdentityRecord, Proof), Refused> {
     let record = leadership.registered(identity)?;
     let gateway =
         auth::gateway_of(credential, identity).filter(|_| leadership.context.has_documents());
     let verified = match gateway {
         Some(gateway) => gateway::verify_token(leadership, identity, gateway, credential).await,
-        None => verify_credential(leadership, &record, credential).await,
+        None => verify_with_rules(leadership, &record, credential, rules).await,
     };
     let proof = match verified {
         Err(refused) => match (credential, agents_device(leadership, identity)?) {
@@ -100,21 +126,33 @@ pub(super) async fn verify_credential(
     record: &IdentityRecord,
     credential: &Credential,
 ) -> Result<Proof, Refused> {
+    let rules = TokenRules::for_identity(&leadership.context);
+    verify_with_rules(leadership, record, credential, rules).await
+}
+
+async fn verify_with_rules(
+    leadership: &Leadership,
+    record: &IdentityRecord,
+    credential: &Credential,
+    rules: TokenRules,
+) -> Result<Proof, Refused> {
     let settings = leadership.settings().ok_or(Refused::NotLeader(None))?;
     let trust = leadership.context.trust.of(&settings);
     let device_keys = device_keys(leadership, &record.identity)?;
     let now = leadership.now();
+    let completed = super::intermediates::complete_chain(leadership, record, credential)?;
+    let credential = completed.as_ref().unwrap_or(credential);
     let proved = if credential.is_long_work() {
         let record = record.clone();
         let credential = credential.clone();
         let verify = move || {
             let keys = device_keys.as_ref();
-            auth::verify_device(&settings, &trust, &record, keys, &credential, now)
+            auth::verify_device(&settings, &trust, &record, keys, &credential, rules, now)
         };
         blocking::run(verify).await.map_err(|_| Refused::Unknown)?
     } else {
         let keys = device_keys.as_ref();
-        auth::verify_device(&settings, &trust, record, keys, credential, now)
+        auth::verify_device(&settings, &trust, record, keys, credential, rules, now)
     };
     proved.map_err(|error| Refused::rejected(ErrorCode::IotHubUnauthorized, error.explain(now)))
 }

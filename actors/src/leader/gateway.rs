@@ -51,7 +51,8 @@ pub(super) async fn verify_token(
         _ => None,
     };
     let trust = leadership.context.trust.of(&settings);
-    let own = auth::verify_device(&settings, &trust, hub, device_keys, credential, now)
+    let rules = auth::TokenRules::for_identity(&leadership.context);
+    let own = auth::verify_device(&settings, &trust, hub, device_keys, credential, rules, now)
         .map_err(|error| Refused::rejected(ErrorCode::IotHubUnauthorized, error.explain(now)))?;
     let proof = GatewayProof::Key(own.key.ok_or_else(|| not_below(identity, &gateway))?);
     let scopes = gateways

@@ -14,7 +14,7 @@ use tokio::sync::mpsc::error::TrySendError;
 
 use super::Leadership;
 use super::activity::ActivityGuard;
-use super::admission::admit;
+use super::admission::admit_to_endpoint;
 use super::device::{Device, ServeAtDevice};
 use super::login::check_has_topic;
 use super::pump::EnqueueRequest;
@@ -130,7 +130,7 @@ async fn lock_next_message(
 ) -> Answer<ReceiveMessage> {
     let identity = request.identity;
     let hold = request.hold;
-    admit(&leadership, &identity, &request.credential).await?;
+    admit_to_endpoint(&leadership, &identity, &request.credential).await?;
     leadership.barrier().await?;
     let reader = leadership.reader();
     if reader.queue_depth(&identity).map_err(damaged)? == 0 {
@@ -159,7 +159,7 @@ async fn lock_next_message(
 
 async fn settle_message(leadership: &Leadership, request: SettleReceived) -> Result<Fate, Refused> {
     if let SettledBy::Credential(credential) = &request.by {
-        admit(leadership, &request.identity, credential).await?;
+        admit_to_endpoint(leadership, &request.identity, credential).await?;
     }
     let command = SettleMessage {
         identity: request.identity,

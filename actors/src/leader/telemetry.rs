@@ -14,7 +14,7 @@ use roost_partition::{AppendEvents, AppendRejection};
 use tokio::sync::{mpsc, oneshot};
 
 use super::Leadership;
-use super::admission::admit;
+use super::admission::admit_to_endpoint;
 use super::device::{Device, ServeAtDevice};
 use crate::node::throttle::Demand;
 use crate::node::throttle::bucket::DeviceRate;
@@ -109,7 +109,7 @@ async fn store_events(
         credential,
         events,
     } = request;
-    let (record, proof) = admit(&leadership, &identity, &credential).await?;
+    let (record, proof) = admit_to_endpoint(&leadership, &identity, &credential).await?;
     let origin = Origin {
         identity: &identity,
         generation: record.generation,

@@ -8,13 +8,15 @@ use std::time::Duration;
 
 use humantime_serde::re::humantime::format_duration;
 use roost_cluster::HubSettings;
+use roost_model::document::AccessSettings;
 use roost_model::identity::EDGE_HUB;
 use roost_model::{
     AuthKind, AuthMethod, AuthScope, Authentication, CertificateChain, CertificateError, DeviceId,
-    Grant, Identity, IdentityRecord, KeyFingerprint, Permissions, SasError, SasToken,
+    Grant, Identity, IdentityRecord, KeyFingerprint, Level, Permissions, SasError, SasToken,
     SharedAccessPolicy, SymmetricKey, SymmetricKeys, Timestamp, TrustStore,
 };
 
+use crate::node::Context;
 use crate::wire::credential::Credential;
 
 /// Why a token was not accepted. Says nothing that helps to forge one.
@@ -61,12 +63,51 @@ impl AuthError {
             AuthError::Expired(at) => {
                 let since = Duration::from_secs(now.since(*at).as_secs());
                 format!(
-                    "{self}, {} ago by the hub's clock: the device's clock is behind, or the token is an old one",
+                    "{self}, {} ago by the hub's clock: the device's clock is behind, or the token is an old one. \
+                     The setting access.token_clock_skew_seconds allows for slow clocks",
                     format_duration(since)
                 )
             }
             error => error.to_string(),
         }
+    }
+}
+
+/// What a check of a device's token tolerates. The default is the strictest.
+#[derive(Debug, Clone, Copy, Default)]
+pub(crate) struct TokenRules {
+    /// How long after its expiry a token is accepted.
+    clock_skew: Duration,
+    /// Whether the token may be limited to an endpoint of the identity.
+    allows_endpoint: bool,
+}
+
+impl TokenRules {
+    /// Returns the rules for access to everything that an identity may do.
+    pub(crate) fn for_identity(context: &Context) -> Self {
+        Self {
+            clock_skew: context.stored::<AccessSettings>().token_clock_skew(),
+            allows_endpoint: false,
+        }
+    }
+
+    /// Returns the rules for HTTPS and AMQP, whose servers compare the token's endpoint with each request or link.
+    /// Nodes below [`Level::HEALTH`] do not.
+    pub(crate) fn for_endpoint(context: &Context) -> Self {
+        let allows_endpoint = context.meta.borrow().level >= Level::HEALTH;
+        Self {
+            allows_endpoint,
+            ..Self::for_identity(context)
+        }
+    }
+
+    /// Returns the resource that `token` must cover to authenticate `identity`.
+    fn resource<'a>(self, identity: &'a Identity, token: &'a SasToken) -> Vec<&'a str> {
+        let mut resource = identity.resource();
+        if self.allows_endpoint {
+            resource.extend(token.endpoint().iter().map(String::as_str));
+        }
+        resource
     }
 }
 
@@ -138,10 +179,11 @@ pub(crate) fn verify_device(
     record: &IdentityRecord,
     device_keys: Option<&SymmetricKeys>,
     credential: &Credential,
+    rules: TokenRules,
     now: Timestamp,
 ) -> Result<Proof, AuthError> {
     match credential {
-        Credential::Sas(token) => verify_token(settings, record, device_keys, token, now),
+        Credential::Sas(token) => verify_token(settings, record, device_keys, token, rules, now),
         Credential::Certificate(chain) => verify_certificate(trust, record, chain, now),
         Credential::None => Err(AuthError::Missing),
     }
@@ -152,11 +194,12 @@ fn verify_token(
     record: &IdentityRecord,
     device_keys: Option<&SymmetricKeys>,
     token: &str,
+    rules: TokenRules,
     now: Timestamp,
 ) -> Result<Proof, AuthError> {
-    let token = parse(token, now)?;
-    let expires_at = token.expires_at();
-    let resource = record.identity.resource();
+    let token = parse(token, now.saturating_sub(rules.clock_skew))?;
+    let expires_at = token.expires_at().saturating_add(rules.clock_skew);
+    let resource = rules.resource(&record.identity, &token);
     if token.policy().is_some() {
         covers(settings, &token, &resource)?;
         let (policy, key) = signed_by_policy(settings, &token)?;

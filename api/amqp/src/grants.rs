@@ -1,6 +1,7 @@
 //! The verified credentials of a connection, all of one hub.
 
 mod audience;
+mod endpoint_tokens;
 mod policy_tokens;
 mod renewals;
 
@@ -11,6 +12,7 @@ use roost_edge::{Credential, Edge, Principal, Refusal};
 use roost_model::{CertificateChain, ErrorCode, Identity, Permissions, SasToken, Timestamp};
 
 pub(crate) use audience::on_behalf_of;
+use endpoint_tokens::EndpointTokens;
 pub(crate) use policy_tokens::PolicyToken;
 use policy_tokens::PolicyTokens;
 pub(crate) use renewals::Renewals;
@@ -23,6 +25,7 @@ const NEEDED: Permissions = Permissions::SERVICE_CONNECT;
 pub(crate) struct Grants {
     /// The token of each device that has put one of its own.
     devices: HashMap<Identity, DeviceToken>,
+    pub(crate) endpoints: EndpointTokens,
     policies: PolicyTokens,
     /// The client certificates of the TLS handshake.
     certificates: Option<CertificateChain>,
@@ -100,7 +103,7 @@ impl Subject {
         let path = parsed.path();
         let is = |at: usize, word: &str| path.get(at).is_some_and(|one: &String| one == word);
         // A policy token for a single device is renewed like the device's own token.
-        let (written, decoded) = match path {
+        let (written, decoded) = match &path[..path.len() - parsed.endpoint().len()] {
             [_, device] if is(0, "devices") => (device.clone(), parsed.id_at(1).into_owned()),
             [_, device, _, module] if is(0, "devices") && is(2, "modules") => (
                 format!("{device}/{module}"),
@@ -173,7 +176,7 @@ impl Grants {
 
     /// Returns whether there is no token.
     pub(crate) fn is_empty(&self) -> bool {
-        self.devices.is_empty() && self.policies.is_empty()
+        self.devices.is_empty() && self.endpoints.is_empty() && self.policies.is_empty()
     }
 
     /// Returns whether a token for `subject` fits within `max_tokens`.
@@ -181,11 +184,13 @@ impl Grants {
         let renews = match subject {
             Subject::Device(bearer) => {
                 let mut candidates = std::iter::once(&bearer.written).chain(&bearer.decoded);
-                candidates.any(|identity| self.devices.contains_key(identity))
+                candidates.any(|identity| {
+                    self.devices.contains_key(identity) || self.endpoints.contains(identity)
+                })
             }
             Subject::Policy(scope) => self.policies.get(scope).is_some(),
         };
-        renews || self.devices.len() + self.policies.len() < max_tokens
+        renews || self.devices.len() + self.endpoints.len() + self.policies.len() < max_tokens
     }
 
     /// Returns whether a device, or the device of a module, has put a token of its own.
@@ -193,7 +198,7 @@ impl Grants {
         let parent = Identity::device(identity.device.clone());
         [identity, &parent]
             .into_iter()
-            .any(|who| self.devices.contains_key(who))
+            .any(|who| self.devices.contains_key(who) || self.endpoints.contains(who))
     }
 
     /// Returns `true` if this exact policy token is stored.
@@ -218,6 +223,14 @@ impl Grants {
 
     /// Stores a verified device token.
     pub(crate) fn keep_device(&mut self, identity: Identity, token: String, expires_at: Timestamp) {
+        if is_for_endpoint(&token) {
+            return self.endpoints.insert(identity, token, expires_at);
+        }
+        // A session that is limited to endpoints gains all of them.
+        if self.endpoints.contains(&identity) {
+            self.endpoints
+                .insert(identity.clone(), token.clone(), expires_at);
+        }
         let token = DeviceToken { token, expires_at };
         self.devices.insert(identity, token);
     }
@@ -241,7 +254,7 @@ impl Grants {
         self.policies.insert(PolicyToken {
             text: token,
             scope,
-            expires_at,
+            expires_at: expires_at.saturating_add(edge.token_clock_skew()),
         });
         Ok(())
     }
@@ -347,8 +360,14 @@ impl Grants {
     /// Removes expired tokens.
     pub(crate) fn forget_expired(&mut self, now: Timestamp) {
         self.devices.retain(|_, token| token.expires_at > now);
+        self.endpoints.forget_invalid(now);
         self.policies.forget_expired(now);
     }
+}
+
+/// Returns whether a token is limited to an endpoint of a device or module.
+pub(crate) fn is_for_endpoint(token: &str) -> bool {
+    SasToken::parse(token).is_ok_and(|token| !token.endpoint().is_empty())
 }
 
 #[cfg(test)]
@@ -377,6 +396,8 @@ mod tests {
             ("hub%2Fdevices%2Fd", "", device("d")),
             ("hub%2Fdevices%2Fd%2Fmodules%2Fm", "", device("d/m")),
             ("hub%2Fdevices%2Fd", by_policy, device("d")),
+            ("hub/devices/d/messages/events", by_policy, device("d")),
+            ("hub/devices/d/modules/m/twin", "", device("d/m")),
             ("hub%2Fdevices", by_policy, policy(&["devices"])),
             ("hub", by_policy, policy(&[])),
             ("sb%3a%2f%2fhub%2fstream", by_policy, policy(&["stream"])),

@@ -2,14 +2,15 @@
 
 use actix_web::http::{Method, header};
 use actix_web::{HttpMessage, HttpRequest, web};
-use roost_edge::{Credential, Edge, Principal, Protocol};
+use roost_actors::auth::AuthError;
+use roost_edge::{Credential, Edge, Principal, Protocol, Refusal};
 use roost_model::{DeviceId, ErrorCode, Identity, ModuleId, SasToken};
 
 use crate::audit::{self, Pending, Record};
 use crate::call::Call;
 use crate::error::ApiError;
 use crate::feed::Running;
-use crate::observe::RouteLabel;
+use crate::observe::{RouteLabel, mask_tokens};
 use crate::params::Params;
 use crate::query::Query;
 use crate::respond::Answer;
@@ -44,7 +45,7 @@ pub(crate) async fn dispatch(request: HttpRequest, payload: web::Payload) -> Ans
 pub(crate) fn begin_audit(request: &HttpRequest, found: &Match) -> Option<Pending> {
     let is_update = request.headers().contains_key(header::IF_MATCH);
     let action = found.route.audited_action(is_update)?;
-    let pending = Record::begin_action(request, action, &found.params.joined());
+    let pending = Record::begin_action(request, action, &mask_tokens(&found.params.joined()));
     if found.route.access == Access::Operator {
         Record::set_operators(request);
     }
@@ -55,7 +56,8 @@ pub(crate) fn begin_audit(request: &HttpRequest, found: &Match) -> Option<Pendin
 fn in_form_of(route: &Route, error: ApiError) -> ApiError {
     match route.access {
         Access::File => error.for_blob_client(None),
-        _ if route.has_provisioning_errors() => error.for_provisioning_client(),
+        Access::Registration => error.for_provisioning_client(),
+        _ if route.has_provisioning_errors() => error.for_enrollment_client(),
         _ => error,
     }
 }
@@ -74,9 +76,17 @@ async fn serve(request: HttpRequest, payload: web::Payload, found: Match) -> Ans
         return respond::node_is_full();
     }
     let edge = select_hub(&request, found.route.access, &shared.state.edge)?;
+    let token = request.headers().get(header::AUTHORIZATION).cloned();
+    let token = token.filter(|_| {
+        !matches!(
+            found.route.access,
+            Access::Operator | Access::Tunnel | Access::Registration
+        )
+    });
+    let explain = |error| explain_expiry(error, token.as_ref(), &edge);
     let mut principal = None;
     if !has_own_token {
-        principal = guard(&request, &found, &edge).await?;
+        principal = guard(&request, &found, &edge).await.map_err(explain)?;
         Record::set_caller(&request, principal.as_ref(), found.params.get("id"));
     }
     if let Some(class) = found.route.class() {
@@ -95,13 +105,29 @@ async fn serve(request: HttpRequest, payload: web::Payload, found: Match) -> Ans
         shared,
     );
     call.unknown_fields = found.route.unknown_fields();
-    let answer = handler(call).await;
+    let answer = handler(call).await.map_err(explain);
     if let (Some(Some(device)), Err(error)) = (device, &answer)
         && let Some(code) = ErrorCode::from_number(error.code().number)
     {
         edge.name_refusal(&device, code, &error.tracking().id());
     }
     answer
+}
+
+/// Tells a refused client that its token has expired. That follows from the token alone, so it reveals nothing.
+fn explain_expiry(error: ApiError, token: Option<&header::HeaderValue>, edge: &Edge) -> ApiError {
+    if error.code().number == ErrorCode::IotHubUnauthorized.number()
+        && let Some(token) = token.and_then(|token| SasToken::parse(token.to_str().ok()?).ok())
+        && token.is_expired(edge.now().saturating_sub(edge.token_clock_skew()))
+    {
+        let text = format!(
+            "the credentials were not accepted: the token expired at {}. \
+             The setting access.token_clock_skew_seconds allows for slow clocks",
+            token.expires_at()
+        );
+        return ApiError::new(error.code(), text).because(error);
+    }
+    error
 }
 
 /// Returns the edge of the hub that the request addresses, and stores it in the request for logging.
@@ -181,6 +207,8 @@ fn query(request: &HttpRequest, route: &Route) -> Result<Query, ApiError> {
     let query = Query::parse(request.query_string())?;
     if route.is_own() {
         query.only(route.query)?;
+    } else if !route.method.is_safe() {
+        query.check_safety_flags(route.query)?;
     }
     Ok(query)
 }
@@ -192,6 +220,9 @@ async fn guard(
     found: &Match,
     edge: &Edge,
 ) -> Result<Option<Principal>, ApiError> {
+    if matches!(found.route.access, Access::Device | Access::Gateway) {
+        check_token_endpoint(request, found, edge)?;
+    }
     if found.route.access == Access::Gateway {
         return is_gateway(request, found, edge).await.map(|()| None);
     }
@@ -200,6 +231,7 @@ async fn guard(
     };
     let authorization = authorization(request);
     if found.route.access.is_for_module_owners() && is_of_a_device(request, authorization) {
+        check_token_endpoint(request, found, edge)?;
         owns_modules(request, found, edge).await?;
         return Ok(None);
     }
@@ -208,6 +240,21 @@ async fn guard(
         Access::Operator => edge.authorize_operator(authorization, &resource, needed)?,
         _ => edge.authorize(authorization, &resource, needed)?,
     }))
+}
+
+/// Refuses a token that is limited to another endpoint of a device or module. The identity's leader checks the rest.
+fn check_token_endpoint(request: &HttpRequest, found: &Match, edge: &Edge) -> Result<(), ApiError> {
+    let resource = router::resource(found.route.template, &found.params);
+    let token = authorization(request).and_then(|token| SasToken::parse(token).ok());
+    if token.is_none_or(|token| token.allows_endpoint_of(&resource)) {
+        return Ok(());
+    }
+    let refusal = Refusal::from(AuthError::OtherResource);
+    if let Some(identity) = identity(&found.params) {
+        edge.note_claim(&identity, &refusal);
+        certificate::record_refusal(request, edge, &identity, &refusal);
+    }
+    Err(refusal.into())
 }
 
 /// Returns whether a credential is a device's own: a certificate, or a token that names no policy.

@@ -8,6 +8,7 @@ use roost_monitor::Request;
 
 use crate::audit::Accepted;
 use crate::headers::peer;
+use crate::observe::mask_tokens;
 use crate::respond::Answer;
 use crate::router::Match;
 
@@ -64,7 +65,7 @@ impl Running {
             status: status.as_u16(),
             code: error.map(|error| error.code().number),
             tracking_id: error.map(|error| error.tracking().id()),
-            reason: error.map(ToString::to_string),
+            reason: error.map(|error| mask_tokens(&error.to_string())),
             by: extensions.get::<Accepted>().map(|by| by.0.clone()),
             peer,
             duration: self.started.elapsed(),

@@ -1,14 +1,18 @@
 //! Middleware for the metrics and log lines of requests.
 
+mod mask;
+
 use std::time::Instant;
 
 use actix_web::body::{BoxBody, EitherBody, MessageBody};
 use actix_web::dev::{ServiceRequest, ServiceResponse};
+use actix_web::http::header::{CONTENT_RANGE, HeaderValue};
 use actix_web::http::{ConnectionType, Method, StatusCode};
 use actix_web::middleware::Next;
 use actix_web::{HttpMessage, HttpRequest, ResponseError};
 use roost_edge::Edge;
 
+pub(crate) use self::mask::mask_tokens;
 use crate::error::{ApiError, Code};
 use crate::headers::peer;
 use crate::metrics;
@@ -20,6 +24,10 @@ const LOGGED_PATH: usize = 1_000;
 /// Marks a response with an error status that must not be logged or rewritten as a refusal.
 #[derive(Debug, Clone, Copy)]
 pub(crate) struct Expected;
+
+/// Marks a request for a range of a file with this size, which a 416 must state (RFC 9110, section 15.5.17).
+#[derive(Debug, Clone, Copy)]
+pub(crate) struct FileSize(pub(crate) u64);
 
 /// The template of the route that answered a request, for metrics and the log.
 #[derive(Debug, Clone, Copy)]
@@ -45,6 +53,11 @@ pub(crate) async fn observe<B: MessageBody + 'static>(
         head.set_connection_type(ConnectionType::Close);
     }
     let status = response.status();
+    if status == StatusCode::RANGE_NOT_SATISFIABLE
+        && let Some(range) = unsatisfied_range(response.request())
+    {
+        response.headers_mut().insert(CONTENT_RANGE, range);
+    }
     metrics::answered(
         label(response.request()),
         method(response.request().method()),
@@ -78,19 +91,25 @@ pub(crate) async fn observe<B: MessageBody + 'static>(
         .map_into_right_body())
 }
 
+fn unsatisfied_range(request: &HttpRequest) -> Option<HeaderValue> {
+    let size = request.extensions().get::<FileSize>()?.0;
+    HeaderValue::try_from(format!("bytes */{size}")).ok()
+}
+
 fn log(request: &HttpRequest, status: StatusCode, error: &ApiError) {
     let peer = peer(request);
     let method = request.method();
-    let path = request.path();
+    let reason = mask_tokens(&error.to_string());
+    let path = mask_tokens(request.path());
     let path: String = path.chars().take(LOGGED_PATH).collect();
     let code = error.code().number;
     let tracking = error.tracking().id();
     let extensions = request.extensions();
     let hub = extensions.get::<Edge>().map(Edge::hub_label);
     if status.is_server_error() {
-        tracing::warn!(hub, peer, %method, path, code, tracking, reason = %error, "request failed");
+        tracing::warn!(hub, peer, %method, path, code, tracking, %reason, "request failed");
     } else {
-        tracing::info!(hub, peer, %method, path, code, tracking, reason = %error, "request refused");
+        tracing::info!(hub, peer, %method, path, code, tracking, %reason, "request refused");
     }
 }
 

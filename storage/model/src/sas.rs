@@ -105,6 +105,27 @@ impl SasToken {
         segment.map_or(Cow::Borrowed(""), |segment| decode_again(segment))
     }
 
+    /// Returns the endpoint of a device or module to which the token is limited, such as `["messages", "events"]`.
+    /// It is empty for any other token.
+    pub fn endpoint(&self) -> &[String] {
+        let path = self.path();
+        &path[identity_len(path)..]
+    }
+
+    /// Returns whether [`Self::endpoint`] permits a request for `resource`, such as `["devices", "d", "files"]`.
+    /// Endpoints are case-insensitive. Ids are left to [`Self::covers`].
+    pub fn allows_endpoint_of(&self, resource: &[&str]) -> bool {
+        let length = identity_len(resource);
+        let mut wanted = resource[length..].iter().flat_map(|part| part.split('/'));
+        let is_next = |own: &String| {
+            wanted
+                .next()
+                .is_some_and(|part| own.eq_ignore_ascii_case(part))
+        };
+        self.endpoint().is_empty()
+            || (identity_len(self.path()) == length && self.endpoint().iter().all(is_next))
+    }
+
     pub fn expires_at(&self) -> Timestamp {
         self.expires_at
     }
@@ -168,6 +189,16 @@ impl<'a> Fields<'a> {
             }
         }
         Ok(fields)
+    }
+}
+
+/// Returns the number of segments before the endpoint of a device or module; all of them if `path` has none.
+fn identity_len(path: &[impl AsRef<str>]) -> usize {
+    let is = |at: usize, word: &str| path.get(at).is_some_and(|segment| segment.as_ref() == word);
+    match (is(0, "devices"), is(2, "modules")) {
+        (true, true) => path.len().min(4),
+        (true, false) => path.len().min(2),
+        (false, _) => path.len(),
     }
 }
 

@@ -13,5 +13,6 @@ mod reload;
 mod renewal;
 mod sdk;
 mod thumbprints;
+mod tokens;
 pub(crate) mod tools;
 mod topics;

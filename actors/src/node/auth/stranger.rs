@@ -9,7 +9,8 @@ use roost_cluster::HubSettings;
 use roost_model::{Identity, Permissions, Timestamp};
 
 use super::{
-    AuthError, covers, covers_in_any_case, gateway_of, parse, permitted, signed_by_policy,
+    AuthError, TokenRules, covers, covers_in_any_case, gateway_of, parse, permitted,
+    signed_by_policy,
 };
 use crate::node::Context;
 use crate::wire::credential::Credential;
@@ -24,6 +25,8 @@ enum CredentialCheck {
     Wrong(AuthError),
     /// The result depends on the identity's record.
     Open,
+    /// Like `Open`, and the result also depends on the protocol.
+    OpenForEndpoint,
 }
 
 /// The refusal that replaces `error` for this credential; `None` if `error` reveals nothing.
@@ -32,6 +35,7 @@ pub(super) fn uniform_refusal(
     identity: &Identity,
     credential: &Credential,
     error: &HubError,
+    rules: TokenRules,
     now: Timestamp,
 ) -> Option<HubError> {
     use roost_model::ErrorCode::{DeviceNotFound, IotHubUnauthorized, ModuleNotFound};
@@ -42,9 +46,12 @@ pub(super) fn uniform_refusal(
     ) {
         return None;
     }
-    let reason = match check_without_record(settings, identity, credential, now) {
+    let reason = match check_without_record(settings, identity, credential, rules, now) {
         CredentialCheck::Genuine => return None,
         CredentialCheck::Wrong(wrong) => wrong.explain(now),
+        CredentialCheck::OpenForEndpoint => format!(
+            "no enabled identity named {identity} has this credential, or the token's resource does not cover the request"
+        ),
         CredentialCheck::Open => {
             format!("no enabled identity named {identity} has this credential")
         }
@@ -57,6 +64,7 @@ fn check_without_record(
     settings: &HubSettings,
     identity: &Identity,
     credential: &Credential,
+    rules: TokenRules,
     now: Timestamp,
 ) -> CredentialCheck {
     let token = match credential {
@@ -64,13 +72,16 @@ fn check_without_record(
         Credential::Certificate(_) => return CredentialCheck::Open,
         Credential::None => return CredentialCheck::Wrong(AuthError::Missing),
     };
-    let resource = identity.resource();
-    let checked = parse(token, now).and_then(|token| {
+    let checked = parse(token, now.saturating_sub(rules.clock_skew)).and_then(|token| {
+        let resource = rules.resource(identity, &token);
         if gateway_of(credential, identity).is_some() {
             return Ok(CredentialCheck::Open);
         }
         if token.policy().is_none() {
             covers_in_any_case(settings, &token, &resource)?;
+            if !token.endpoint().is_empty() {
+                return Ok(CredentialCheck::OpenForEndpoint);
+            }
             return Ok(CredentialCheck::Open);
         }
         covers(settings, &token, &resource)?;
@@ -90,8 +101,9 @@ pub(crate) fn conceal_identity(
 ) -> HubError {
     let now = context.cluster.clock().now();
     let settings = context.settings();
-    let concealed =
-        settings.and_then(|settings| uniform_refusal(&settings, identity, credential, &error, now));
+    let rules = TokenRules::for_endpoint(context);
+    let concealed = settings
+        .and_then(|settings| uniform_refusal(&settings, identity, credential, &error, rules, now));
     match concealed {
         Some(answer) => {
             let code = error.code().number();

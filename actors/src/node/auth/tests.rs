@@ -73,6 +73,7 @@ fn verify(record: &IdentityRecord, token: &str, now: Timestamp) -> Result<Proof,
         record,
         None,
         &credential,
+        TokenRules::default(),
         now,
     )
 }
@@ -146,7 +147,15 @@ fn a_module_may_authenticate_with_a_key_of_its_device() {
     let open = |record: &IdentityRecord, path: &[&str], signer, device: Option<&SymmetricKeys>| {
         let credential = Credential::Sas(token("hub.local", path, &key(signer), None));
         let trust = TrustStore::default();
-        verify_device(&settings(), &trust, record, device, &credential, NOW)
+        verify_device(
+            &settings(),
+            &trust,
+            record,
+            device,
+            &credential,
+            TokenRules::default(),
+            NOW,
+        )
     };
     let path = ["devices", "dev1", "modules", "mod1"];
     let device = keys(1);
@@ -247,6 +256,7 @@ fn show(record: &IdentityRecord, certificate: Vec<u8>) -> Result<Proof, AuthErro
         record,
         None,
         &credential,
+        TokenRules::default(),
         NOW,
     )
 }
@@ -291,8 +301,16 @@ fn an_identity_accepts_only_its_registered_kind_of_credential() {
     assert!(matches!(refused, AuthError::Certificate(_)), "{refused}");
     let nothing = Credential::None;
     let trust = TrustStore::default();
-    let refused =
-        verify_device(&settings(), &trust, &by_authority, None, &nothing, NOW).unwrap_err();
+    let refused = verify_device(
+        &settings(),
+        &trust,
+        &by_authority,
+        None,
+        &nothing,
+        TokenRules::default(),
+        NOW,
+    )
+    .unwrap_err();
     assert_eq!(refused, AuthError::Missing);
 }
 
@@ -321,4 +339,68 @@ fn a_service_request_needs_its_permission_and_a_covering_resource() {
     let devices_own = token("hub.local", &resource, &key(1), None);
     let refused = verify_policy(&settings, &devices_own, &resource, read, NOW).unwrap_err();
     assert_eq!(refused, AuthError::WrongSignature);
+}
+
+fn verify_by(rules: TokenRules, id: &str, path: &str, now: Timestamp) -> Result<Proof, AuthError> {
+    let path = Vec::from_iter(path.split('/'));
+    let credential = Credential::Sas(token("hub.local", &path, &key(1), None));
+    let record = record(id, Authentication::Sas(keys(1)));
+    verify_device(
+        &settings(),
+        &TrustStore::default(),
+        &record,
+        None,
+        &credential,
+        rules,
+        now,
+    )
+}
+
+#[test]
+fn a_token_for_an_endpoint_authenticates_its_own_identity_where_endpoints_are_checked() {
+    let rules = TokenRules {
+        allows_endpoint: true,
+        ..TokenRules::default()
+    };
+    for (id, path, is_valid) in [
+        ("d", "devices/d/files/notifications", true),
+        ("d/m", "devices/d/modules/m/messages/events", true),
+        ("e", "devices/d/files", false),
+        ("d/m", "devices/d/messages/events", false),
+        ("d", "devices/d/modules", false),
+        ("d", "devices/d/modules/m", false),
+        ("d", "devices/d/modules/m/messages/events", false),
+        ("d", "devices/d/modules/m/modules/m", false),
+    ] {
+        assert_eq!(
+            verify_by(rules, id, path, NOW).is_ok(),
+            is_valid,
+            "{path} for {id}"
+        );
+        assert_eq!(
+            verify_by(TokenRules::default(), id, path, NOW),
+            Err(AuthError::OtherResource)
+        );
+    }
+}
+
+#[test]
+fn clock_skew_extends_a_token_and_its_session() {
+    let rules = TokenRules {
+        clock_skew: Duration::from_secs(300),
+        ..TokenRules::default()
+    };
+    let end = LATER.saturating_add(rules.clock_skew);
+    assert_eq!(
+        verify_by(rules, "d", "devices/d", LATER)
+            .unwrap()
+            .expires_at,
+        end
+    );
+    let refused = verify_by(rules, "d", "devices/d", end).unwrap_err();
+    assert!(
+        refused
+            .explain(end)
+            .contains("access.token_clock_skew_seconds")
+    );
 }

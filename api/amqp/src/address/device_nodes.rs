@@ -99,6 +99,16 @@ impl DeviceNode {
         })
     }
 
+    /// Returns the nodes whose address begins with `endpoint`.
+    pub(crate) fn below(endpoint: &[String]) -> impl Iterator<Item = DeviceNode> {
+        DeviceNode::ALL.iter().copied().filter(move |node| {
+            let path = node.spec().path;
+            let mut pairs = path.iter().zip(endpoint);
+            endpoint.len() <= path.len()
+                && pairs.all(|(word, segment)| segment.eq_ignore_ascii_case(word))
+        })
+    }
+
     /// Returns whether a client may attach a link in this role.
     pub(crate) fn admits(self, role: Role, is_module: bool) -> bool {
         match role {

@@ -6,15 +6,16 @@ use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use roost_edge::{Credential, Edge, Refusal, Session};
-use roost_model::{ErrorCode, Identity, Timestamp};
+use roost_model::{ErrorCode, Identity, SasToken, Timestamp};
 
 use super::{Connection, Done};
 use crate::backlog::Held;
 use crate::codec::Value;
 use crate::codec::message::{Body, Message};
 use crate::engine::Delivery;
-use crate::grants::{Bearer, Scope, Subject, on_behalf_of};
+use crate::grants::{Bearer, Scope, Subject, is_for_endpoint, on_behalf_of};
 use crate::link::Service;
+use crate::link::device::Device;
 use crate::request::{ReplyTo, property};
 use crate::{error, metrics};
 
@@ -86,7 +87,7 @@ impl Connection {
     /// Starts verifying a device token. Renews the device's session on this connection, if any.
     fn check_token(&self, to: ReplyTo, accepted: i32, bearer: Bearer, token: String) {
         let edge = self.edge.clone();
-        let candidates = self.candidates(bearer);
+        let candidates = self.candidates(bearer, &token);
         let leader_waits = Arc::clone(&self.leader_waits);
         self.start_work(async move {
             // Without a permit, a token is refused at once if its partition has no leader.
@@ -103,15 +104,34 @@ impl Connection {
         });
     }
 
-    /// Returns the identities that a token may be for, the likelier one first, each with its session here.
-    pub(super) fn candidates(&self, bearer: Bearer) -> (Candidate, Option<Candidate>) {
+    /// Returns the identities that a token may be for, the likelier one first, each with the session that it renews.
+    pub(super) fn candidates(&self, bearer: Bearer, token: &str) -> (Candidate, Option<Candidate>) {
         let (first, second) = bearer.candidates(|identity| self.is_known(identity));
         let candidate = |identity: Identity| {
-            let device = self.devices.get(&identity);
+            let device = self
+                .devices
+                .get(&identity)
+                .filter(|device| self.renews_session(&identity, device, token));
             let session = device.and_then(|device| device.session.clone());
             (identity, session)
         };
         (candidate(first), second.map(candidate))
+    }
+
+    /// Returns whether `token` replaces the credential of a device's session. A token for an endpoint must neither
+    /// prolong wider access, nor shorten that of another token.
+    fn renews_session(&self, identity: &Identity, device: &Device, token: &str) -> bool {
+        if !device.needs_link_tokens {
+            return !is_for_endpoint(token);
+        }
+        SasToken::parse(token).is_ok_and(|token| {
+            let expires_at = token
+                .expires_at()
+                .saturating_add(self.edge.token_clock_skew());
+            self.grants
+                .endpoints
+                .outlasts_others(identity, token.endpoint(), expires_at)
+        })
     }
 
     /// Returns `true` if the identity has links on this connection, or if it or its device has put a token.
@@ -131,8 +151,14 @@ impl Connection {
         let kept = result.and_then(|expires_at| {
             // Other tokens may have been added during verification.
             self.check_room(&Subject::Device(identity.clone().into()))?;
-            self.unfollow_renewals(&identity);
-            self.grants.keep_device(identity, token, expires_at);
+            if !is_for_endpoint(&token) {
+                self.unfollow_renewals(&identity);
+            }
+            self.grants.keep_device(identity.clone(), token, expires_at);
+            if let Some(device) = self.devices.get_mut(&identity) {
+                device.has_several_tokens |=
+                    device.session.is_none() || self.grants.endpoints.all(&identity).len() > 1;
+            }
             self.unproven_since = None;
             Ok(())
         });

@@ -52,6 +52,7 @@ impl Connection {
         // Refused before the registry is read, so that clients without credentials cannot probe for ids.
         // A policy's token takes time to verify, so that is left until the device's turn.
         if !self.grants.has_policies()
+            && !self.has_endpoint_token(&identity, node)
             && matches!(
                 self.grants.credential(&self.edge, &identity).0,
                 Credential::None
@@ -85,7 +86,21 @@ impl Connection {
             return self.connect_queue.finish(partition);
         };
         let edge = self.edge.clone();
-        let (credential, policy_token) = self.grants.credential(&edge, &identity);
+        let (mut credential, policy_token) = self.grants.credential(&edge, &identity);
+        let endpoints = &self.grants.endpoints;
+        let mut link_tokens = endpoints.all(&identity);
+        let has_token = |attaching: &Attaching| {
+            let node = address_of(attaching).and_then(device_node);
+            node.is_some_and(|node| endpoints.get(&identity, node, edge.now()).is_some())
+        };
+        if !matches!(credential, Credential::Sas(_))
+            && let Some(longest_lived) = link_tokens.pop()
+            && device.waiting.iter().any(has_token)
+        {
+            credential = longest_lived.credential();
+            device.needs_link_tokens = true;
+            device.has_several_tokens = !link_tokens.is_empty();
+        }
         (device.turn, device.policy_token) = (None, policy_token);
         let named = |name| {
             device
@@ -112,6 +127,9 @@ impl Connection {
             will: None,
         };
         self.start_work(async move {
+            for token in link_tokens {
+                token.revalidate(&edge, &identity).await;
+            }
             let result = match request.credential {
                 Credential::None => Err(no_credential()),
                 _ => edge.connect_with(request, options).await,
@@ -196,6 +214,15 @@ impl Connection {
 
     /// Subscribes to the link's channel, if it has one, then accepts the link.
     fn subscribe(&mut self, identity: &Identity, attaching: Attaching) {
+        if self
+            .devices
+            .get(identity)
+            .is_some_and(|device| device.needs_link_tokens)
+            && let Some(node) = address_of(&attaching).and_then(device_node)
+            && !self.has_endpoint_token(identity, node)
+        {
+            return self.refuse(&attaching, &no_link_token());
+        }
         let Some((node, device)) = self.node_of(identity, &attaching) else {
             return;
         };
@@ -262,6 +289,43 @@ impl Connection {
             for delivery in std::mem::take(&mut device.early) {
                 self.deliver_to_device(identity, delivery);
             }
+        }
+    }
+
+    fn has_endpoint_token(&self, identity: &Identity, node: DeviceNode) -> bool {
+        self.grants
+            .endpoints
+            .get(identity, node, self.edge.now())
+            .is_some()
+    }
+
+    /// Ends the links whose token for an endpoint has expired or was revoked, and verifies the other tokens again.
+    pub(super) fn revalidate_link_tokens(&mut self) {
+        let mut ended = Vec::new();
+        for (identity, device) in self
+            .devices
+            .iter()
+            .filter(|(_, device)| device.needs_link_tokens)
+        {
+            for ((node, _), link) in &device.links {
+                if !self.has_endpoint_token(identity, *node) {
+                    ended.push(*link);
+                }
+            }
+            if device.has_several_tokens && device.session.is_some() {
+                let tokens = self.grants.endpoints.all(identity);
+                let edge = self.edge.clone();
+                let identity = identity.clone();
+                self.start_work(async move {
+                    for token in tokens {
+                        token.revalidate(&edge, &identity).await;
+                    }
+                    Done::Nothing
+                });
+            }
+        }
+        for link in ended {
+            self.end_link(link, &no_link_token());
         }
     }
 
@@ -380,6 +444,13 @@ fn no_credential() -> Refusal {
     Refusal::new(
         ErrorCode::IotHubUnauthorized,
         "no token for this identity was put on $cbs, and no certificate shown",
+    )
+}
+
+fn no_link_token() -> Refusal {
+    Refusal::new(
+        ErrorCode::IotHubUnauthorized,
+        "no valid token on this connection covers the link's address",
     )
 }
 

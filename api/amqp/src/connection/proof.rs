@@ -80,7 +80,7 @@ impl Connection {
     /// Starts verifying a device's password at its partition leader.
     fn prove(&self, bearer: Bearer, token: String) {
         let edge = self.edge.clone();
-        let candidates = self.candidates(bearer);
+        let candidates = self.candidates(bearer, &token);
         self.start_work(async move {
             let (identity, result) = proved(&edge, candidates, &token, Instant::now()).await;
             Done::Proved {

@@ -20,6 +20,7 @@ impl Connection {
             return;
         }
         self.grants.forget_expired(self.edge.now());
+        self.revalidate_link_tokens();
         self.revalidate_links(slice).await;
         // Counted from the end, so that a long pass leaves time for the client.
         self.last_revalidation = Instant::now();

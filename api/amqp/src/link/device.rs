@@ -26,6 +26,10 @@ pub(crate) struct Device {
     pub(crate) turn: Option<(PartitionId, u64)>,
     /// The policy's token, if it connected with one and has put none of its own since.
     pub(crate) policy_token: Option<Arc<PolicyToken>>,
+    /// Whether it connected with a token for an endpoint, so that each link needs a token that covers it.
+    pub(crate) needs_link_tokens: bool,
+    /// Whether a link may rely on another token than the session does. The leader revokes only the latter.
+    pub(crate) has_several_tokens: bool,
     /// Links that wait for the session or for their subscription.
     pub(crate) waiting: Vec<Attaching>,
     /// Its links; at most one for each node and role.

@@ -4,6 +4,7 @@ use std::time::Duration;
 
 use roost_actors::auth::{self, AuthError};
 use roost_cluster::CLUSTER_KEY_NAME;
+use roost_model::document::AccessSettings;
 use roost_model::{
     ErrorCode, HubName, KeyFingerprint, Permissions, SasToken, SharedAccessPolicy, SymmetricKey,
     Timestamp,
@@ -35,6 +36,12 @@ impl Principal {
 }
 
 impl Edge {
+    /// Returns how long after its expiry the hub still accepts a token.
+    pub fn token_clock_skew(&self) -> Duration {
+        let access: AccessSettings = self.client().section().unwrap_or_default();
+        access.token_clock_skew()
+    }
+
     /// Checks the token of a service-side request.
     ///
     /// # Errors
@@ -47,12 +54,14 @@ impl Edge {
     ) -> Result<Principal, Refusal> {
         let settings = self.scope.devices.settings().ok_or_else(|| self.absent())?;
         let token = authorization.unwrap_or("");
-        let now = self.now();
+        let skew = self.token_clock_skew();
+        let now = self.now().saturating_sub(skew);
         let (policy, key) =
             auth::verify_policy(&settings, token, resource, needed, now).map_err(policy_refusal)?;
         let expires_at = SasToken::parse(token)
             .map_err(AuthError::from)?
-            .expires_at();
+            .expires_at()
+            .saturating_add(skew);
         Ok(Principal {
             policy: policy.name.clone(),
             permissions: policy.permissions,
@@ -169,6 +178,10 @@ fn policy_refusal(error: AuthError) -> Refusal {
         AuthError::UnknownPolicy(name) if name == CLUSTER_KEY_NAME => Refusal::misdirected(
             ErrorCode::IotHubUnauthorized,
             "the cluster key opens no hub: use a connection string of the hub",
+        ),
+        AuthError::Expired(_) => Refusal::new(
+            ErrorCode::IotHubUnauthorized,
+            format!("{error}. The setting access.token_clock_skew_seconds allows for slow clocks"),
         ),
         error => error.into(),
     }

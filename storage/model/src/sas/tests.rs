@@ -345,3 +345,31 @@ fn ids_of_twins_are_compared_with_case_too() {
     assert!(lowered.covers(&hub(), &["twins", "a"]));
     assert!(!lowered.covers(&hub(), &["twins", "A"]));
 }
+
+#[test]
+fn a_token_for_an_endpoint_allows_only_what_lies_below_it() {
+    for (own, wanted, is_allowed) in [
+        ("d", "d/files", true),
+        ("d/files", "d/files/notifications", true),
+        (
+            "d/messages/devicebound",
+            "d/messages/deviceBound/lock",
+            true,
+        ),
+        ("d/modules/m/messages", "d/modules/m/messages/events", true),
+        ("d/files/notifications", "d/files", false),
+        ("d/file", "d/files", false),
+        ("d/files", "d", false),
+        ("d/files", "d/modules", false),
+        ("d/messages/events", "d/messages/devicebound", false),
+        ("d/messages", "d/modules/m/messages/events", false),
+        ("d/modules/m/messages", "d/messages/events", false),
+    ] {
+        let text = format!("SharedAccessSignature sr=hub/devices/{own}&sig=AAAA&se=1");
+        let resource = Vec::from_iter(["devices"].into_iter().chain(wanted.split('/')));
+        let found = SasToken::parse(&text)
+            .unwrap()
+            .allows_endpoint_of(&resource);
+        assert_eq!(found, is_allowed, "{own} for {wanted}");
+    }
+}

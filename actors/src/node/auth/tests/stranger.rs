@@ -25,7 +25,14 @@ fn refusals() -> [HubError; 3] {
 fn told(credential: &Credential) -> [HubError; 3] {
     let identity = "dev1".parse().unwrap();
     refusals().map(|error| {
-        let answer = uniform_refusal(&settings(), &identity, credential, &error, NOW);
+        let answer = uniform_refusal(
+            &settings(),
+            &identity,
+            credential,
+            &error,
+            TokenRules::default(),
+            NOW,
+        );
         answer.unwrap_or(error)
     })
 }
@@ -63,7 +70,14 @@ fn only_credential_and_not_found_errors_are_concealed() {
     let identity = "dev1".parse().unwrap();
     for code in [ErrorCode::ServiceUnavailable, ErrorCode::DeviceDisabled] {
         let error = HubError::new(code, "as it is");
-        let answer = uniform_refusal(&settings(), &identity, &Credential::None, &error, NOW);
+        let answer = uniform_refusal(
+            &settings(),
+            &identity,
+            &Credential::None,
+            &error,
+            TokenRules::default(),
+            NOW,
+        );
         assert_eq!(answer, None);
     }
 }

@@ -1,0 +1,67 @@
+//! Removes the tokens of links and uploads from text that is logged.
+
+use percent_encoding::percent_decode_str;
+
+/// What precedes a token, in lower case. A client that encodes a whole URL puts its query into the path.
+const PREFIXES: [&str; 2] = ["d/", "sig="];
+/// Tokens have at least 46 characters. One that a client has cut short may still be guessed.
+const MIN_TOKEN_CHARS: usize = 40;
+const MAX_DECODINGS: usize = 4;
+
+/// Replaces every token with `***`. Text with a token is returned percent-decoded, and any other unchanged.
+pub(crate) fn mask_tokens(text: &str) -> String {
+    let mut decoded = text.to_owned();
+    for _ in 0..MAX_DECODINGS {
+        decoded = percent_decode_str(&decoded)
+            .decode_utf8_lossy()
+            .into_owned();
+    }
+    let is_separator = |c: char| !c.is_ascii_alphanumeric() && c != '-' && c != '_';
+    let mut masked = String::new();
+    let mut follows_prefix = false;
+    for piece in decoded.split_inclusive(is_separator) {
+        let word = piece.trim_end_matches(is_separator);
+        if follows_prefix && word.len() >= MIN_TOKEN_CHARS {
+            masked.extend(["***", &piece[word.len()..]]);
+        } else {
+            masked.push_str(piece);
+        }
+        if !word.is_empty() {
+            follows_prefix = PREFIXES
+                .iter()
+                .any(|prefix| piece.eq_ignore_ascii_case(prefix));
+        }
+    }
+    if masked == decoded {
+        text.to_owned()
+    } else {
+        masked.replace(char::is_control, " ")
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::mask_tokens;
+
+    #[test]
+    fn a_token_is_masked_however_its_url_is_mangled() {
+        let token = "Ab-_9".repeat(11);
+        for (text, expected) in [
+            ("/files/d/TOKEN", "/files/d/***"),
+            ("d/TOKEN", "d/***"),
+            ("//FILES/D//TOKEN.md5", "//FILES/D//***.md5"),
+            ("/files/d%252F%41TOKEN%0A", "/files/d/*** "),
+            (
+                "/files/cam/a%3Fsr%3Db%26sig%3DTOKEN&sp=rw",
+                "/files/cam/a?sr=b&sig=***&sp=rw",
+            ),
+            ("/files/d/a%20b.txt", "/files/d/a%20b.txt"),
+            ("/devices/TOKEN", "/devices/TOKEN"),
+        ] {
+            assert_eq!(
+                mask_tokens(&text.replace("TOKEN", &token)),
+                expected.replace("TOKEN", &token)
+            );
+        }
+    }
+}

@@ -1,0 +1,52 @@
+//! The section `access` of a hub's settings.
+
+use std::time::Duration;
+
+use bincode::{Decode, Encode};
+use serde::{Deserialize, Serialize};
+
+use super::{Document, DocumentKind, InvalidDocument, SettingsSection};
+use crate::configuration::InvalidConfiguration;
+
+const MAX_CLOCK_SKEW_SECONDS: u32 = 3600;
+
+/// How a hub checks credentials.
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize, Encode, Decode)]
+#[serde(default, deny_unknown_fields)]
+#[non_exhaustive]
+pub struct AccessSettings {
+    /// How long after its expiry a shared access signature is still accepted, for clients with slow clocks.
+    pub token_clock_skew_seconds: u32,
+}
+
+impl AccessSettings {
+    /// Returns `token_clock_skew_seconds` as a duration.
+    pub fn token_clock_skew(&self) -> Duration {
+        Duration::from_secs(self.token_clock_skew_seconds.into())
+    }
+}
+
+impl Document for AccessSettings {
+    const KIND: DocumentKind = DocumentKind::AccessSettings;
+    const VERSION: u8 = 1;
+
+    fn validate(&self) -> Result<(), InvalidDocument> {
+        self.check()
+            .map_err(|error| InvalidDocument::Content(error.to_string()))
+    }
+}
+
+impl SettingsSection for AccessSettings {
+    const NAME: &'static str = "access";
+
+    fn check(&self) -> Result<(), InvalidConfiguration> {
+        let skew = self.token_clock_skew_seconds;
+        if skew <= MAX_CLOCK_SKEW_SECONDS {
+            return Ok(());
+        }
+        Err(InvalidConfiguration::Setting {
+            key: "access.token_clock_skew_seconds".to_owned(),
+            problem: format!("must be 0 to {MAX_CLOCK_SKEW_SECONDS}, not {skew}"),
+        })
+    }
+}
