@@ -147,6 +147,7 @@ request::requests! {
         ReadFileUsage [27, 5] -> [0] files::FileUsage, AtLeader, Always, 6;
         ReadAppliedIndex [27, 6] -> [0] u64, AtLeader, Always, 6;
         ListLostFiles [27, 7] -> [0] Vec<FileName>, AtLeader, Always, 7;
+        ListStagedUploads [27, 8] -> [0] Vec<UploadId>, AtLeader, Always, 7;
         CheckFileReplica [20, 0] -> [0] Option<files::MissingFiles>, AtNode, Always, 6;
         HoldFiles [20, 1] -> [0] (), AtNode, Always, 6;
     }
@@ -176,6 +177,7 @@ request::requests! {
         CountConfigurations [28, 10] -> [0] Vec<(u64, ConfigurationCounts)>, AtLeader, Always, 6;
         ReadAppliedConfigurations [28, 11]
             -> [0] (Vec<AppliedConfiguration>, Option<Vec<u8>>), AtLeader, Always, 6;
+        PreviewWindow [28, 12] -> [0] (jobs::Preview, Option<Vec<u8>>), AtLeader, Always, 7;
     }
     entries {
         ReadEntries [30, 0] -> [0] Vec<Option<Entry>>, AtLeader, Always, 6;

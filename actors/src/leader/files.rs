@@ -11,8 +11,8 @@ use super::{Leadership, ServeAtLeader};
 use crate::node::files::FileMetrics;
 use crate::wire::error::{Refused, damaged};
 use crate::wire::files::{
-    ChangeFiles, FileUsage, FilterOpenUploads, ListFiles, ListLostFiles, ReadAppliedIndex,
-    ReadFile, ReadFileUsage, ReadUpload, UploadView,
+    ChangeFiles, FileUsage, FilterOpenUploads, ListFiles, ListLostFiles, ListStagedUploads,
+    ReadAppliedIndex, ReadFile, ReadFileUsage, ReadUpload, UploadView,
 };
 use crate::wire::request::Answer;
 
@@ -30,6 +30,17 @@ impl ServeAtLeader for ChangeFiles {
             if !leadership
                 .reader()
                 .has_file_notification(is_free)
+                .map_err(damaged)?
+            {
+                return Ok(FileOutcome::Done);
+            }
+        }
+        // Only an upload's first block costs a log entry.
+        if let FileCommand::Stage { upload, .. } = &self.0 {
+            leadership.barrier().await?;
+            if leadership
+                .reader()
+                .has_staged_blocks(*upload)
                 .map_err(damaged)?
             {
                 return Ok(FileOutcome::Done);
@@ -64,13 +75,23 @@ impl ServeAtLeader for FilterOpenUploads {
         leadership.barrier().await?;
         leadership
             .read(move |reader| {
-                let found = self
-                    .0
-                    .iter()
-                    .filter_map(|id| reader.upload(*id).transpose());
-                let open = found.filter(|one| !one.as_ref().is_ok_and(|one| one.is_finished));
-                open.map(|one| Ok(one?.id)).collect()
+                let mut open = Vec::new();
+                for id in self.0 {
+                    if reader.needs_all_blocks(id)? {
+                        open.push(id);
+                    }
+                }
+                Ok(open)
             })
+            .await
+    }
+}
+
+impl ServeAtLeader for ListStagedUploads {
+    async fn serve(self, leadership: &Leadership) -> Answer<Self> {
+        leadership.barrier().await?;
+        leadership
+            .read(move |reader| reader.staged_uploads(self.0))
             .await
     }
 }
@@ -135,7 +156,8 @@ impl ServeAtLeader for ReadFileUsage {
 
 /// Returns why an upload's token is no longer valid, or `None` if it is valid.
 fn refusal(leadership: &Leadership, upload: &Upload) -> Result<Option<FileRefusal>, Refused> {
-    if leadership.now() >= upload.expires_at {
+    let expiry = leadership.reader().upload_url_expiry(upload);
+    if leadership.now() >= expiry.map_err(damaged)? {
         return Ok(Some(FileRefusal::Expired));
     }
     let Some(uploader) = &upload.uploader else {

@@ -37,7 +37,7 @@ struct Walk {
 
 /// The part of an upload's content that is still referenced.
 enum Need {
-    /// The upload is still open.
+    /// The upload is still open, or another one may commit its blocks.
     Everything,
     Only(FileContent),
     Nothing,
@@ -172,7 +172,7 @@ async fn classify(replica: &Replica, uploads: Vec<UploadId>) -> io::Result<(Vec<
 /// Returns what to keep of each upload. Reads the upload before its file, as only an open upload can become a file.
 fn needs(reader: &Reader, uploads: Vec<UploadId>) -> Result<Vec<(UploadId, Need)>, PartitionError> {
     let need = |id| {
-        if reader.upload(id)?.is_some_and(|upload| !upload.is_finished) {
+        if reader.needs_all_blocks(id)? {
             return Ok((id, Need::Everything));
         }
         let file = reader

@@ -23,7 +23,11 @@ pub(crate) struct UploadView {
     pub(crate) refusal: Option<FileRefusal>,
 }
 
-/// Asks which of these uploads may still be committed.
+/// Asks for the uploads whose uncommitted blocks this one may commit.
+#[derive(Debug, Clone, Encode, Decode)]
+pub(crate) struct ListStagedUploads(pub(crate) UploadId);
+
+/// Asks which of these uploads have blocks that may still be committed.
 #[derive(Debug, Clone, Encode, Decode)]
 pub(crate) struct FilterOpenUploads(pub(crate) Vec<UploadId>);
 

@@ -13,6 +13,7 @@ mod block_file;
 mod contents;
 pub(crate) mod folders;
 mod ledger;
+mod links;
 mod names;
 mod removal;
 mod writer;

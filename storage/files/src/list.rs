@@ -1,42 +1,55 @@
 //! Turns a block list into a content: finds the block that each entry means, and seals the manifest on a majority.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use std::time::Duration;
 
-use futures::{StreamExt, stream};
-use roost_model::NodeId;
-use roost_model::file::FileContent;
-use tokio::time::{Instant, timeout_at};
+use roost_model::file::{FileContent, UploadId};
+use tokio::time::timeout;
 
 use crate::block::{BlockId, BlockRef, ListEntry, MAX_LIST_BLOCKS, UploadKey};
-use crate::error::{ListError, ReadError, Refusal, WriteError};
+use crate::error::{ListError, ReadError, WriteError};
+use crate::inventory::{self, Inventory, MINORITY_SHARE};
 use crate::manifest::Manifest;
 use crate::metrics;
-use crate::protocol::{Reply, Request};
+use crate::protocol::Request;
 use crate::quorum::{self, Tally};
 use crate::read::Reader;
 use crate::shared::Shared;
 
-/// The peer timeout divided by this is how long other nodes get to report a block that the majority lacks, as after a
-/// move.
-const MINORITY_SHARE: u32 = 8;
 /// Number of list entries that use as much memory as one block in flight.
 const ENTRIES_PER_SLOT: usize = 256;
+/// Maximum number of uncommitted blocks of one name, as in the Blob protocol.
+const MAX_STAGED_BLOCKS: usize = 100_000;
 
-/// The blocks that a list may name.
-#[derive(Default)]
-struct Known {
-    /// The newest block of each id at the nodes that have answered, with its stamp.
-    uploaded: BTreeMap<BlockId, (u64, BlockRef)>,
-    committed: BTreeMap<BlockId, BlockRef>,
+/// Where a list finds the blocks that its own upload has not written. All are in the upload's partition.
+#[derive(Debug, Clone, Default)]
+#[non_exhaustive]
+pub struct BlockSources {
+    /// The uploads with uncommitted blocks for the same file.
+    pub staged: Vec<UploadId>,
+    /// The file's current content.
+    pub committed: Option<FileContent>,
 }
+
+/// The ids and sizes of the blocks that a list may name.
+#[derive(Debug, Clone, Default, PartialEq, Eq)]
+#[non_exhaustive]
+pub struct BlockList {
+    /// In the order of the file.
+    pub committed: Vec<(BlockId, u64)>,
+    /// In the order of their ids.
+    pub uncommitted: Vec<(BlockId, u64)>,
+}
+
+/// A block, and the upload that holds it.
+type Located = (UploadId, BlockRef);
 
 pub(crate) async fn put_list(
     shared: &Arc<Shared>,
     key: UploadKey,
     entries: &[ListEntry],
-    committed: Option<FileContent>,
+    sources: &BlockSources,
     max_bytes: u64,
 ) -> Result<FileContent, ListError> {
     if entries.len() > MAX_LIST_BLOCKS {
@@ -46,10 +59,15 @@ pub(crate) async fn put_list(
         let _slot = shared
             .write_slot(key, 1 + entries.len() / ENTRIES_PER_SLOT)
             .await?;
-        let manifest = Manifest::new(resolve(shared, key, entries, committed).await?);
+        let mut blocks = resolve(shared, key, entries, sources).await?;
+        let manifest = Manifest::new(blocks.iter().map(|(_, block)| block.clone()).collect());
         let content = manifest.content(key.upload);
         if content.size > max_bytes {
             return Err(WriteError::TooLarge { max_bytes }.into());
+        }
+        blocks.retain(|(upload, _)| *upload != key.upload);
+        if !blocks.is_empty() {
+            link(shared, key, blocks, max_bytes).await?;
         }
         quorum::seal(shared, key, &manifest).await?;
         Ok(content)
@@ -61,88 +79,152 @@ pub(crate) async fn put_list(
     })
 }
 
-/// Asks the replicas for their blocks. Any majority has seen the newest acknowledged block of each id.
+pub(crate) async fn block_list(
+    shared: &Arc<Shared>,
+    key: UploadKey,
+    sources: &BlockSources,
+) -> Result<BlockList, WriteError> {
+    let _slot = shared
+        .write_slot(key, MAX_LIST_BLOCKS / ENTRIES_PER_SLOT)
+        .await?;
+    let mut uncommitted = staged_elsewhere(shared, key, sources).await?;
+    let committed = committed_blocks(shared, key, sources).await?;
+    let own = inventory::fetch(shared, key, &|_| false).await?;
+    // An upload keeps its blocks after a commit. They are uncommitted only if it has written more since.
+    let has_committed = sources
+        .committed
+        .is_some_and(|content| content.upload == key.upload);
+    if !has_committed || sources.staged.contains(&key.upload) {
+        uncommitted.extend(locate(key.upload, own));
+    }
+    let listed = BTreeSet::from_iter(&committed);
+    uncommitted.retain(|_, block| !listed.contains(&*block));
+    let describe =
+        |(_, block): Located| (block.id != BlockId::WHOLE).then_some((block.id, block.size));
+    Ok(BlockList {
+        committed: committed.into_iter().filter_map(describe).collect(),
+        uncommitted: uncommitted.into_values().filter_map(describe).collect(),
+    })
+}
+
+/// Finds the block of each entry. The upload's own blocks come first, so that concurrent uploads do not mix.
 async fn resolve(
     shared: &Arc<Shared>,
     key: UploadKey,
     entries: &[ListEntry],
-    committed: Option<FileContent>,
-) -> Result<Vec<BlockRef>, ListError> {
-    let mut tally = Tally::new(shared.peers.replicas(key.partition));
-    let request = Request::Inventory(key);
-    let voters = tally.replicas.all_voters();
-    let mut answers = quorum::broadcast(shared, &voters, &request, Duration::ZERO);
-    let mut known = Known::default();
-    while !tally.has_majority()? {
-        let (node, answer) = answers.recv().await.ok_or_else(|| tally.error())?;
-        known.record(&mut tally, node, answer);
-    }
-    if known.resolve(entries).is_err()
-        && let Some(content) = committed.filter(|content| content.upload == key.upload)
-    {
-        match Reader::open(shared, key.partition, content).await {
-            Ok(reader) => known.add_committed(reader.manifest()),
-            Err(ReadError::Missing) => {}
-            Err(error) => return Err(WriteError::NoMajority(error.to_string()).into()),
-        }
-    }
-    let mut unknown = match known.resolve(entries) {
-        Ok(blocks) => return Ok(blocks),
-        Err(unknown) => unknown,
+    sources: &BlockSources,
+) -> Result<Vec<Located>, ListError> {
+    let has_all = |own: &Inventory| {
+        entries.iter().all(|entry| match entry {
+            ListEntry::Latest(id) | ListEntry::Uncommitted(id) => own.contains_key(id),
+            ListEntry::Committed(_) => true,
+        })
     };
-    let others = tally.replicas.nodes().split_off(voters.len());
-    let others = quorum::broadcast(shared, &others, &request, Duration::ZERO);
-    let mut late = stream::select_all(
-        [answers, others]
-            .map(|mut answers| stream::poll_fn(move |context| answers.poll_recv(context))),
-    );
-    let deadline = Instant::now() + shared.options.peer_timeout / MINORITY_SHARE;
-    while let Ok(Some((node, answer))) = timeout_at(deadline, late.next()).await {
-        known.record(&mut tally, node, answer);
-        match known.resolve(entries) {
-            Ok(blocks) => return Ok(blocks),
-            Err(id) => unknown = id,
-        }
+    let own = inventory::fetch(shared, key, &has_all).await?;
+    let mut uploaded = if has_all(&own) {
+        BTreeMap::new()
+    } else {
+        staged_elsewhere(shared, key, sources).await?
+    };
+    uploaded.extend(locate(key.upload, own));
+    if let Ok(blocks) = select(entries, &uploaded, &[]) {
+        return Ok(blocks);
     }
-    Err(ListError::UnknownBlock(unknown))
+    let committed = committed_blocks(shared, key, sources).await?;
+    select(entries, &uploaded, &committed).map_err(ListError::UnknownBlock)
 }
 
-impl Known {
-    fn record(&mut self, tally: &mut Tally, node: NodeId, answer: Result<Reply, Refusal>) {
-        let blocks = match answer {
-            Ok(Reply::Blocks(blocks)) => blocks,
-            Ok(_) => return tally.record(node, Err(Refusal::unexpected())),
-            Err(refusal) => return tally.record(node, Err(refusal)),
+/// Returns the block of each entry, or the first id that is unknown.
+fn select(
+    entries: &[ListEntry],
+    uploaded: &BTreeMap<BlockId, Located>,
+    committed: &[Located],
+) -> Result<Vec<Located>, BlockId> {
+    let committed = BTreeMap::from_iter(committed.iter().map(|located| (&located.1.id, located)));
+    let find = |entry: &ListEntry| {
+        let (id, block) = match entry {
+            ListEntry::Latest(id) => (id, uploaded.get(id).or(committed.get(id).copied())),
+            ListEntry::Uncommitted(id) => (id, uploaded.get(id)),
+            ListEntry::Committed(id) => (id, committed.get(id).copied()),
         };
-        tally.record(node, Ok(()));
-        for version in blocks {
-            if self
-                .uploaded
-                .get(&version.1.id)
-                .is_none_or(|known| *known < version)
-            {
-                self.uploaded.insert(version.1.id.clone(), version);
+        block.cloned().ok_or_else(|| id.clone())
+    };
+    entries.iter().map(find).collect()
+}
+
+fn locate(upload: UploadId, inventory: Inventory) -> impl Iterator<Item = (BlockId, Located)> {
+    inventory
+        .into_iter()
+        .map(move |(id, (_, block))| (id, (upload, block)))
+}
+
+/// Returns the newest block of each id among the other uploads.
+async fn staged_elsewhere(
+    shared: &Arc<Shared>,
+    key: UploadKey,
+    sources: &BlockSources,
+) -> Result<BTreeMap<BlockId, Located>, WriteError> {
+    let mut newest: BTreeMap<BlockId, (u64, Located)> = BTreeMap::new();
+    for &upload in &sources.staged {
+        if upload == key.upload {
+            continue;
+        }
+        let other = UploadKey::new(key.partition, upload);
+        for (id, (stamp, block)) in inventory::fetch(shared, other, &|_| false).await? {
+            if newest.get(&id).is_none_or(|(known, _)| *known < stamp) {
+                newest.insert(id, (stamp, (upload, block)));
             }
         }
+        if newest.len() > MAX_STAGED_BLOCKS {
+            return Err(WriteError::TooManyBlocks);
+        }
     }
+    Ok(newest
+        .into_iter()
+        .map(|(id, (_, located))| (id, located))
+        .collect())
+}
 
-    fn add_committed(&mut self, manifest: &Manifest) {
-        let blocks = manifest.blocks().iter();
-        self.committed
-            .extend(blocks.map(|block| (block.id.clone(), block.clone())));
+async fn committed_blocks(
+    shared: &Arc<Shared>,
+    key: UploadKey,
+    sources: &BlockSources,
+) -> Result<Vec<Located>, WriteError> {
+    let Some(content) = sources.committed else {
+        return Ok(Vec::new());
+    };
+    match Reader::open(shared, key.partition, content).await {
+        Ok(reader) => {
+            let blocks = reader.manifest().blocks().iter();
+            Ok(blocks
+                .map(|block| (content.upload, block.clone()))
+                .collect())
+        }
+        Err(ReadError::Missing) => Ok(Vec::new()),
+        Err(error) => Err(WriteError::NoMajority(error.to_string())),
     }
+}
 
-    /// The block of each entry, or the first id that is unknown.
-    fn resolve(&self, entries: &[ListEntry]) -> Result<Vec<BlockRef>, BlockId> {
-        let uploaded = |id: &BlockId| self.uploaded.get(id).map(|(_, block)| block);
-        let find = |entry: &ListEntry| {
-            let (id, block) = match entry {
-                ListEntry::Latest(id) => (id, uploaded(id).or_else(|| self.committed.get(id))),
-                ListEntry::Uncommitted(id) => (id, uploaded(id)),
-                ListEntry::Committed(id) => (id, self.committed.get(id)),
-            };
-            block.cloned().ok_or_else(|| id.clone())
-        };
-        entries.iter().map(find).collect()
+/// Adds blocks of other uploads to `key` on every node that has them. The seal then fetches what a voter lacks, and
+/// fails if a block has been freed meanwhile.
+async fn link(
+    shared: &Arc<Shared>,
+    key: UploadKey,
+    blocks: Vec<Located>,
+    max_bytes: u64,
+) -> Result<(), WriteError> {
+    let mut tally = Tally::new(shared.peers.replicas(key.partition));
+    let request = Request::Link {
+        key,
+        blocks,
+        max_bytes,
+    };
+    let mut answers = quorum::broadcast(shared, &tally.replicas.nodes(), &request, Duration::ZERO);
+    while !tally.has_majority()? {
+        let (node, answer) = answers.recv().await.ok_or_else(|| tally.error())?;
+        tally.record(node, answer.map(drop));
     }
+    let others = async { while answers.recv().await.is_some() {} };
+    let _ = timeout(shared.options.peer_timeout / MINORITY_SHARE, others).await;
+    Ok(())
 }

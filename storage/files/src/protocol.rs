@@ -4,6 +4,7 @@
 //! Write, chunk…, End  ─►   ◄─ Written…, Done          Inventory ─►   ◄─ Working…, Blocks
 //! Seal                ─►   ◄─ Working…, Done          Manifest  ─►   ◄─ Manifest
 //! Read                ─►   ◄─ Chunks, chunk…          Holds     ─►   ◄─ Holds
+//! Link                ─►   ◄─ Working…, Done
 //! ```
 //!
 //! `Refused` may replace any answer. A message is `[version][kind][payload]`: a chunk, or a part of an encoded request
@@ -14,7 +15,7 @@ use std::ops::Range;
 use bincode::{Decode, Encode};
 use bytes::Bytes;
 use futures::StreamExt;
-use roost_model::file::FileContent;
+use roost_model::file::{FileContent, UploadId};
 use roost_model::{PartitionId, codec};
 
 use crate::block::{BlockId, BlockRef, UploadKey};
@@ -62,6 +63,12 @@ pub(crate) enum Request {
         key: UploadKey,
         block: BlockRef,
         index: u64,
+    },
+    /// Add blocks of other uploads to this one, skipping those that are absent. Since level 7.
+    Link {
+        key: UploadKey,
+        blocks: Vec<(UploadId, BlockRef)>,
+        max_bytes: u64,
     },
 }
 

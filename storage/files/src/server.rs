@@ -107,6 +107,15 @@ async fn answer(
             let read = local::chunks(shared, key, &block, indexes).await?;
             return send_chunks(shared, from, pipe, read).await.map(|()| None);
         }
+        Request::Link {
+            key,
+            blocks,
+            max_bytes,
+        } => {
+            let linked = shared.on_disk(move |disk| disk.link_blocks(key, &blocks, max_bytes));
+            with_heartbeat(shared, pipe, linked).await?;
+            Reply::Done
+        }
         Request::Salvage { key, block, index } => {
             let _permit = shared.served_reads.acquire().await;
             let read = shared

@@ -14,6 +14,7 @@ use roost_model::{NodeId, PartitionId};
 use crate::block::{Block, BlockId, Expect, ListEntry, UploadKey};
 use crate::disk::Disk;
 use crate::error::{ListError, ReadError, WriteError};
+use crate::list::{BlockList, BlockSources};
 use crate::options::Options;
 use crate::peers::{Peers, Pipe};
 use crate::read::ByteStream;
@@ -97,8 +98,42 @@ impl FileStore {
         committed: Option<FileContent>,
         max_bytes: u64,
     ) -> Result<FileContent, ListError> {
+        let sources = BlockSources {
+            staged: Vec::new(),
+            committed: committed.filter(|content| content.upload == upload),
+        };
+        self.put_list_from(partition, upload, entries, &sources, max_bytes)
+            .await
+    }
+
+    /// Like [`FileStore::put_list`], but the list may name blocks of other uploads if all nodes have level 7. The
+    /// content does not depend on those uploads afterwards.
+    ///
+    /// # Errors
+    /// [`ListError`].
+    pub async fn put_list_from(
+        &self,
+        partition: PartitionId,
+        upload: UploadId,
+        entries: &[ListEntry],
+        sources: &BlockSources,
+        max_bytes: u64,
+    ) -> Result<FileContent, ListError> {
         let key = UploadKey::new(partition, upload);
-        list::put_list(&self.shared, key, entries, committed, max_bytes).await
+        list::put_list(&self.shared, key, entries, sources, max_bytes).await
+    }
+
+    /// Lists the blocks that [`FileStore::put_list_from`] would find.
+    ///
+    /// # Errors
+    /// [`WriteError`] if no majority answers, the store is busy, or there are too many blocks.
+    pub async fn block_list(
+        &self,
+        partition: PartitionId,
+        upload: UploadId,
+        sources: &BlockSources,
+    ) -> Result<BlockList, WriteError> {
+        list::block_list(&self.shared, UploadKey::new(partition, upload), sources).await
     }
 
     /// Streams a range of a content, from this node's disk where possible, and from any other replica otherwise.

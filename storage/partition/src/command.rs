@@ -142,8 +142,9 @@ impl Command {
             | Self::BuildIndex(_)
             | Self::Renew(_) => Level::FIRST,
             Self::SaveLane(_) | Self::DeleteLane(_) => Level::ROUTES,
+            Self::EntryCommand(op) if **op == EntryCommand::PublishDueWills => Level::HEALTH,
+            Self::FileCommand(op) => op.level(),
             Self::SaveLaneDeadLetters(_)
-            | Self::FileCommand(_)
             | Self::AnnounceStream(_)
             | Self::JobCommand(_)
             | Self::Connect(_)

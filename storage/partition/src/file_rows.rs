@@ -1,11 +1,12 @@
 //! Changes the [rows of files](crate::table::file), and keeps their indexes and counters in step.
 
 use bincode::Decode;
+use roost_model::Timestamp;
 use roost_model::file::{FileName, FileNotification, StoredFile, Upload, UploadId, Uploader};
 
 use crate::error::PartitionError;
 use crate::table::PARTITION;
-use crate::table::file::{self, Counters, Kind};
+use crate::table::file::{self, Counters, Kind, StagedBlocks};
 use crate::transaction::Transaction;
 
 /// The rows of files within one transaction. [`FileRows::save`] writes the counters.
@@ -59,7 +60,7 @@ impl<'t, 'a> FileRows<'t, 'a> {
 
     /// Returns the ids of a device's unfinished uploads.
     pub(crate) fn uploads_of(&self, uploader: &Uploader) -> Result<Vec<UploadId>, PartitionError> {
-        let from = file::device_tail(uploader);
+        let from = file::device_tail(Kind::OfDevice, uploader);
         let rows = self.tx.rows(PARTITION, &from, &file::past_ids(&from));
         rows.map(|row| file::id_of(&row?.0)).collect()
     }
@@ -72,8 +73,63 @@ impl<'t, 'a> FileRows<'t, 'a> {
         Ok(())
     }
 
-    pub(crate) fn remove_upload(&mut self, upload: &Upload) {
+    pub(crate) fn remove_upload(&mut self, upload: &Upload) -> Result<(), PartitionError> {
         self.index_upload(upload, false);
+        let url_expiry = Kind::UrlExpiry.tail(upload.id.as_bytes());
+        if self.get::<Timestamp>(&url_expiry)?.is_some() {
+            self.tx.delete(PARTITION, &url_expiry);
+        }
+        Ok(())
+    }
+
+    /// Postpones an upload's expiry, but not that of its URL.
+    pub(crate) fn extend_upload(
+        &mut self,
+        upload: &mut Upload,
+        expires_at: Timestamp,
+    ) -> Result<(), PartitionError> {
+        let url_expiry = Kind::UrlExpiry.tail(upload.id.as_bytes());
+        if self.get::<Timestamp>(&url_expiry)?.is_none() {
+            self.tx
+                .put(PARTITION, &url_expiry, file::encode(&upload.expires_at));
+        }
+        upload.expires_at = upload.expires_at.max(expires_at);
+        self.put_upload(upload)
+    }
+
+    pub(crate) fn staged(&self, id: UploadId) -> Result<Option<StagedBlocks>, PartitionError> {
+        self.get(&Kind::Staged.tail(id.as_bytes()))
+    }
+
+    /// Returns the staged blocks of a device, for all names.
+    pub(crate) fn staged_of(
+        &self,
+        uploader: &Uploader,
+    ) -> Result<Vec<StagedBlocks>, PartitionError> {
+        let from = file::device_tail(Kind::StagedOfDevice, uploader);
+        let mut found = Vec::new();
+        for row in self.tx.rows(PARTITION, &from, &file::past_ids(&from)) {
+            found.extend(self.staged(file::id_of(&row?.0)?)?);
+        }
+        Ok(found)
+    }
+
+    pub(crate) fn put_staged(&mut self, staged: &StagedBlocks) -> Result<(), PartitionError> {
+        if let Some(before) = self.staged(staged.upload)? {
+            self.index_staged(&before, false);
+        }
+        self.index_staged(staged, true);
+        Ok(())
+    }
+
+    pub(crate) fn remove_staged(&mut self, staged: &StagedBlocks) -> Result<(), PartitionError> {
+        // An open upload keeps its blocks.
+        let has_ended = self
+            .upload(staged.upload)?
+            .is_none_or(|upload| upload.is_finished);
+        self.counters.releases += u64::from(has_ended);
+        self.index_staged(staged, false);
+        Ok(())
     }
 
     /// Adds or replaces a file. Store its upload first: indexing depends on whether that is finished.
@@ -127,9 +183,21 @@ impl<'t, 'a> FileRows<'t, 'a> {
         }
         count(&mut self.counters.totals.open_uploads, 1, is_added);
         if let Some(uploader) = &upload.uploader {
-            let tail = [&file::device_tail(uploader)[..], id].concat();
+            let tail = [&file::device_tail(Kind::OfDevice, uploader)[..], id].concat();
             self.set(&tail, file::encode(&()), is_added);
         }
+    }
+
+    fn index_staged(&mut self, staged: &StagedBlocks, is_added: bool) {
+        let id = staged.upload.as_bytes();
+        self.set(&Kind::Staged.tail(id), file::encode(staged), is_added);
+        let device = file::device_tail(Kind::StagedOfDevice, &staged.uploader);
+        self.set(&[&device[..], id].concat(), file::encode(&()), is_added);
+        self.set(
+            &file::staged_expiry_tail(staged),
+            file::encode(&()),
+            is_added,
+        );
     }
 
     fn index_file(&mut self, stored: &StoredFile, is_added: bool) -> Result<(), PartitionError> {

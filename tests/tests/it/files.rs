@@ -5,6 +5,7 @@ mod clients;
 mod limits;
 mod object_store;
 mod refused;
+mod resume;
 mod sdk;
 
 use base64::Engine as _;

@@ -1,5 +1,7 @@
 //! Starting, writing, committing and finishing uploads.
 
+mod resume;
+
 use std::io;
 use std::time::Duration;
 
@@ -116,9 +118,12 @@ impl HubClient {
             awaits_copy: !settings.object_store.is_empty(),
         };
         let partition = self.home(&Identity::device(device.clone()))?;
-        self.change_files(partition, FileCommand::Finish(finish))
-            .await
-            .map(drop)
+        let command = if self.resumes_uploads() {
+            FileCommand::Report(finish)
+        } else {
+            FileCommand::Finish(finish)
+        };
+        self.change_files(partition, command).await.map(drop)
     }
 
     /// Looks up the upload for `token`. The token of a finished upload still allows reads.
@@ -252,7 +257,9 @@ impl OpenUpload {
         let room = self.room(body.length).await?;
         let expect = self.expect(room, body.md5);
         let block = store.put_block(self.partition, self.upload.id, id, body.bytes, expect);
-        Box::pin(block).await.map_err(|error| room.explain(error))
+        let block = Box::pin(block).await.map_err(|error| room.explain(error))?;
+        Box::pin(self.stage()).await?;
+        Ok(block)
     }
 
     /// Commits the listed blocks as the file's content.
@@ -268,14 +275,14 @@ impl OpenUpload {
         self.check(&headers, condition)?;
         let store = self.hub.context.files.store()?;
         let room = self.room(None).await?;
-        let upload = &self.upload;
+        let sources = Box::pin(self.block_sources()).await?;
         let give_up = Instant::now() + ELECTION_TIMEOUT;
         let content = loop {
-            let listed = store.put_list(
+            let listed = store.put_list_from(
                 self.partition,
-                upload.id,
+                self.upload.id,
                 entries,
-                upload.content,
+                &sources,
                 room.bytes,
             );
             match Box::pin(listed).await {

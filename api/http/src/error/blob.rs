@@ -35,6 +35,7 @@ blob_codes! {
     InvalidHeaderValue 400,
     InvalidInput 400,
     InvalidMd5 400,
+    InvalidQueryParameterValue 400,
     InvalidResourceName 400,
     InvalidXmlDocument 400,
     Md5Mismatch 400,

@@ -26,12 +26,10 @@ pub(crate) async fn download(call: &Call, file: &StoredFile) -> Result<HttpRespo
         return Ok(response.status(StatusCode::NOT_MODIFIED).finish());
     }
     let is_head = call.request.method() == Method::HEAD;
-    let asked = headers.get("x-ms-range").or(headers.get(header::RANGE));
-    let range = match asked.and_then(|value| value.to_str().ok()) {
-        Some(text) if !is_head && conditions::allows_range(headers, file) => {
-            range::parse(text, size)?
-        }
-        _ => None,
+    let range = if conditions::allows_range(headers, file) {
+        range::requested(&call.request, size)?
+    } else {
+        None
     };
     properties::describe(&mut response, &file.headers, range.is_none());
     response.insert_header((header::ACCEPT_RANGES, "bytes"));

@@ -34,21 +34,17 @@ pub(crate) async fn download_link(
         .map(|byte| format!("{byte:02x}"));
     let etag = format!("\"{}\"", digest.concat());
     let size = file.content.size;
-    let text = |name| {
-        call.headers()
-            .get(name)
-            .and_then(|value| value.to_str().ok())
-    };
     let is_head = call.request.method() == Method::HEAD;
-    let asked = text(header::RANGE)
-        .filter(|_| !is_head && text(header::IF_RANGE).is_none_or(|tag| tag == etag));
-    let range = asked
-        .map(|asked| range::parse(asked, size))
-        .transpose()?
-        .flatten();
+    let if_range = call.headers().get(header::IF_RANGE);
+    let range = if if_range.is_none_or(|tag| tag.as_bytes() == etag.as_bytes()) {
+        range::requested(&call.request, size)?
+    } else {
+        None
+    };
     let mut response = HttpResponse::Ok();
     response
         .insert_header((header::ETAG, etag))
+        .insert_header(("x-ms-blob-type", "BlockBlob"))
         .insert_header((header::ACCEPT_RANGES, "bytes"))
         .insert_header((header::CONTENT_TYPE, "application/octet-stream"));
     if let Some(range) = &range {

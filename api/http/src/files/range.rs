@@ -2,11 +2,31 @@
 
 use std::ops::Range;
 
+use actix_web::http::{Method, header};
+use actix_web::{HttpMessage, HttpRequest};
+
 use crate::error::{BlobCode, FileFailure};
+use crate::observe::FileSize;
+
+/// Returns the range of a GET, from `x-ms-range` or else `Range`; `None` for the whole file.
+pub(super) fn requested(
+    request: &HttpRequest,
+    size: u64,
+) -> Result<Option<Range<u64>>, FileFailure> {
+    let headers = request.headers();
+    let asked = headers.get("x-ms-range").or(headers.get(header::RANGE));
+    match asked.and_then(|value| value.to_str().ok()) {
+        Some(text) if request.method() != Method::HEAD => {
+            request.extensions_mut().insert(FileSize(size));
+            parse(text, size)
+        }
+        _ => Ok(None),
+    }
+}
 
 /// Parses a `Range` header for a file of `size` bytes. Returns `None` for the whole file: a server may ignore what it
 /// does not support, such as multiple ranges.
-pub(super) fn parse(header: &str, size: u64) -> Result<Option<Range<u64>>, FileFailure> {
+fn parse(header: &str, size: u64) -> Result<Option<Range<u64>>, FileFailure> {
     let bounds = header
         .trim()
         .strip_prefix("bytes=")

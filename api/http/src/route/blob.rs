@@ -21,6 +21,7 @@ use crate::error::{BLOB_VERSION, BlobCode, FileFailure, REQUEST_ID_HEADER};
 use crate::files::{self, LongBody};
 use crate::offload;
 use crate::respond::Answer;
+use crate::transport::Spelling;
 
 /// 50,000 entries with the longest ids take 5.8 MB.
 const MAX_BLOCK_LIST_BYTES: u64 = 8 << 20;
@@ -29,6 +30,19 @@ const UNSUPPORTED_HEADERS: [&str; 3] = [
     "x-ms-copy-source",
     "x-ms-encryption-key",
     "x-ms-structured-body",
+];
+/// Some firmware reads these headers only in their usual letter case.
+const STANDARD_HEADERS: [&str; 10] = [
+    "Content-Length",
+    "Content-Type",
+    "Content-Range",
+    "Content-MD5",
+    "Accept-Ranges",
+    "ETag",
+    "Last-Modified",
+    "Retry-After",
+    "Connection",
+    "Date",
 ];
 
 /// Writes a file, one of its blocks, or the list that makes blocks a file.
@@ -54,13 +68,15 @@ pub(crate) async fn put(mut call: Call) -> Answer {
     if written.is_err() {
         body.discard().await;
     }
-    answer(written)
+    answer(&call, written)
 }
 
 /// Reads a file or a range of it, with its upload's token or with a policy. A job's link `d/{token}` needs neither.
 #[cfg_attr(test, utoipa::path(get, path = "/files/{path}", tag = "device", operation_id = "getBlob",
     params(("path" = String, Path, description = "The file's name, with slashes"),
         ("sig" = Option<String>, Query, description = "The upload's token"),
+        ("comp" = Option<String>, Query, description = "`blocklist` lists the blocks in XML; only with an upload's token"),
+        ("blocklisttype" = Option<String>, Query, description = "`committed` (the default), `uncommitted` or `all`"),
         ("Range" = Option<String>, Header, description = "One range of bytes; also as `x-ms-range`")),
     responses(
         (status = 200, content((RawBody = "application/octet-stream")), headers(("ETag" = String))),
@@ -68,7 +84,7 @@ pub(crate) async fn put(mut call: Call) -> Answer {
         (status = 304), (status = 400), (status = 401), (status = 403), (status = 404), (status = 412),
         (status = 416), (status = 503))))]
 pub(crate) async fn get(call: Call) -> Answer {
-    answer(read(&call).await)
+    answer(&call, read(&call).await)
 }
 
 /// Reads a file's size, version and properties.
@@ -79,7 +95,7 @@ pub(crate) async fn get(call: Call) -> Answer {
         (status = 200, headers(("ETag" = String), ("Content-Length" = u64))), (status = 304), (status = 400),
         (status = 401), (status = 403), (status = 404), (status = 412), (status = 503))))]
 pub(crate) async fn head(call: Call) -> Answer {
-    answer(read(&call).await)
+    answer(&call, read(&call).await)
 }
 
 /// Deletes a file. This requires a policy: an upload's token cannot delete.
@@ -101,10 +117,11 @@ pub(crate) async fn delete(call: Call) -> Answer {
         files::delete(&call).await?;
         Ok(HttpResponse::Accepted().finish())
     };
-    answer(delete.await)
+    answer(&call, delete.await)
 }
 
-fn answer(result: Result<HttpResponse, FileFailure>) -> Answer {
+fn answer(call: &Call, result: Result<HttpResponse, FileFailure>) -> Answer {
+    Spelling::ask(&call.request, STANDARD_HEADERS.map(str::to_owned).to_vec());
     let mut response = result.map_err(FileFailure::for_blob_client)?;
     let headers = response.headers_mut();
     headers.insert(
@@ -127,7 +144,7 @@ fn operation<'a>(call: &'a Call, known: &[&str]) -> Result<Option<&'a str>, File
         {
             let text = format!(
                 "unsupported operation {name}={value:.64}: the hub has Put Blob, Put Block, Put Block List, Get Blob, \
-                 Get Blob Properties and Delete Blob"
+                 Get Blob Properties, Delete Blob and, with an upload's token, Get Block List"
             );
             return Err(FileFailure::new(BlobCode::UnsupportedQueryParameter, text));
         }
@@ -138,6 +155,9 @@ fn operation<'a>(call: &'a Call, known: &[&str]) -> Result<Option<&'a str>, File
 async fn read(call: &Call) -> Result<HttpResponse, FileFailure> {
     if let Some(token) = files::link_token(&call.request, &call.params) {
         return files::download_link(call, token).await;
+    }
+    if call.principal.is_none() && operation(call, &["blocklist"])?.is_some() {
+        return Box::pin(get_list(call)).await;
     }
     operation(call, &[])?;
     let file = match call.principal {
@@ -157,6 +177,44 @@ async fn read(call: &Call) -> Result<HttpResponse, FileFailure> {
     Ok(response)
 }
 
+/// Answers Get Block List, from which a device learns where to resume.
+async fn get_list(call: &Call) -> Result<HttpResponse, FileFailure> {
+    let upload = token::upload(call).await?;
+    let kind = call
+        .query
+        .get("blocklisttype")?
+        .unwrap_or("committed")
+        .to_ascii_lowercase();
+    if !matches!(kind.as_str(), "committed" | "uncommitted" | "all") {
+        let text =
+            format!("invalid blocklisttype {kind:.64}: must be committed, uncommitted or all");
+        return Err(FileFailure::new(BlobCode::InvalidQueryParameterValue, text));
+    }
+    let blocks = Box::pin(upload.block_list()).await?;
+    let mut response = HttpResponse::Ok();
+    match upload.file() {
+        Some(file) => files::describe_version(&mut response, file),
+        None if blocks.uncommitted.is_empty() => return Err(FileRefusal::NotFound.into()),
+        None => {}
+    }
+    let mut xml = "<?xml version=\"1.0\" encoding=\"utf-8\"?><BlockList>".to_owned();
+    if kind != "uncommitted" {
+        xml.push_str(&block_list::element("CommittedBlocks", &blocks.committed));
+    }
+    if kind != "committed" {
+        xml.push_str(&block_list::element(
+            "UncommittedBlocks",
+            &blocks.uncommitted,
+        ));
+    }
+    xml.push_str("</BlockList>");
+    let size = upload.file().map_or(0, |file| file.content.size);
+    Ok(response
+        .content_type("application/xml")
+        .insert_header(("x-ms-blob-content-length", size))
+        .body(xml))
+}
+
 async fn write(call: &Call, body: &mut LongBody) -> Result<HttpResponse, FileFailure> {
     if call.principal.is_some() {
         let text = "this path is written with an upload's token: a back end stores a file with PUT /admin/files/{name}";
@@ -166,6 +224,16 @@ async fn write(call: &Call, body: &mut LongBody) -> Result<HttpResponse, FileFai
         ));
     }
     let upload = token::upload(call).await?;
+    upload
+        .keep_open(Box::pin(write_to(&upload, call, body)))
+        .await
+}
+
+async fn write_to(
+    upload: &OpenUpload,
+    call: &Call,
+    body: &mut LongBody,
+) -> Result<HttpResponse, FileFailure> {
     let headers = call.headers();
     let operation = operation(call, &["block", "blocklist"])?;
     check_headers(headers)?;
@@ -177,7 +245,7 @@ async fn write(call: &Call, body: &mut LongBody) -> Result<HttpResponse, FileFai
             Box::pin(upload.put_block(id, body.stream(md5))).await?;
         }
         Some(_) => {
-            let file = Box::pin(put_list(&upload, headers, body, md5)).await?;
+            let file = Box::pin(put_list(upload, headers, body, md5)).await?;
             files::describe_version(&mut response, &file);
         }
         None => {

@@ -82,8 +82,8 @@ pub(crate) async fn start(mut call: Call) -> Answer {
     request_body = FileUploadResult,
     responses(
         (status = 204),
-        (status = 400, description = "The upload is unknown (400015), has expired (400016), or has no file although \
-            it is reported as a success", body = ErrorBody),
+        (status = 400, description = "The upload is unknown (400015), has expired (400016), or is reported as a \
+            success although its name has no file", body = ErrorBody),
         (status = 401, body = ErrorBody), (status = 503, body = ErrorBody))))]
 pub(crate) async fn finish(mut call: Call) -> Answer {
     let device = authenticate(&call).await?;

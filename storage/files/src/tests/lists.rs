@@ -1,6 +1,6 @@
 use super::network::{Network, State};
 use super::*;
-use crate::MAX_LIST_BLOCKS;
+use crate::{BlockSources, MAX_LIST_BLOCKS};
 
 #[tokio::test]
 async fn a_block_sent_again_replaces_itself_but_not_a_committed_content() {
@@ -129,4 +129,57 @@ async fn a_list_finds_its_blocks_after_the_partition_has_moved() {
     network.set(1, State::Dead);
     network.set(4, State::Dead);
     assert_reads(&network.store(5), content, &bytes).await;
+}
+
+#[tokio::test]
+async fn a_content_keeps_the_blocks_of_earlier_uploads_after_those_are_freed() {
+    let network = Network::new();
+    let store = network.store(4);
+    network.set(1, State::Dead);
+    for (number, name, text) in [
+        (1, "a", "one "),
+        (2, "b", "stale "),
+        (3, "b", "two "),
+        (4, "c", "three"),
+        (5, "c", "concurrent"),
+    ] {
+        let bytes = body(&text.into());
+        let put = store.put_block(
+            PARTITION,
+            upload(number),
+            id(name),
+            bytes,
+            expect(UNLIMITED, number.into()),
+        );
+        put.await.unwrap();
+    }
+    let sources = BlockSources {
+        staged: [3, 2, 4, 5].map(upload).to_vec(),
+        committed: Some(put_list(&store, &["a"]).await.unwrap()),
+    };
+    network.set(1, State::Up);
+    network.set(2, State::Dead);
+
+    let listed = store
+        .block_list(PARTITION, upload(4), &sources)
+        .await
+        .unwrap();
+    assert_eq!(listed.committed, [(id("a"), 4)]);
+    assert_eq!(listed.uncommitted, [(id("b"), 4), (id("c"), 5)]);
+    let entries = ["a", "b", "c"].map(|name| ListEntry::Latest(id(name)));
+    let content = store
+        .put_list_from(PARTITION, upload(4), &entries, &sources, UNLIMITED)
+        .await
+        .unwrap();
+    for node in [1, 3] {
+        let replica = network.store(node);
+        for number in [1, 2, 3, 5] {
+            replica
+                .remove_upload(PARTITION, upload(number))
+                .await
+                .unwrap();
+        }
+        assert!(replica.holds(PARTITION, content).await);
+        assert_reads(&replica, content, b"one two three").await;
+    }
 }

@@ -11,13 +11,14 @@ mod delete;
 mod expire;
 mod finish;
 mod notification;
+mod resume;
 mod start;
 
 use std::time::Duration;
 
 use bincode::{Decode, Encode};
-use roost_model::file::{FileNotification, FileRefusal, StoredFile, Upload, Uploader};
-use roost_model::{Identity, LockToken, Status};
+use roost_model::file::{FileNotification, FileRefusal, StoredFile, Upload, UploadId, Uploader};
+use roost_model::{Identity, Level, LockToken, Status};
 
 pub use commit::CommitFile;
 pub use copied::MarkFileCopied;
@@ -42,6 +43,22 @@ pub enum FileCommand {
     MarkCopied(MarkFileCopied),
     LockNotification(LockFileNotification),
     SettleNotification(SettleFileNotification),
+    /// Like `Finish`, but also ends an upload that is reported as successful and has written nothing. That succeeds if
+    /// the name has a file, and is otherwise answered with [`FileRefusal::NothingWritten`].
+    Report(FinishUpload),
+    /// Offers an upload's blocks to the device's other uploads of the same name, until the next commit of that name or
+    /// until `retention` after the upload's expiry.
+    Stage {
+        upload: UploadId,
+        retention: Duration,
+    },
+    /// Keeps an upload open for `ttl` from now, and its name's staged blocks for `retention` longer, for a request in
+    /// progress. Its URL expires as before. The outcome is [`FileOutcome::Started`].
+    Extend {
+        upload: UploadId,
+        ttl: Duration,
+        retention: Duration,
+    },
 }
 
 /// The result of a [`FileCommand`]. The order of variants is the encoding: append only.
@@ -81,6 +98,13 @@ impl FileCommand {
             Self::MarkCopied(op) => op.apply(context),
             Self::LockNotification(op) => op.apply(context),
             Self::SettleNotification(op) => op.apply(context),
+            Self::Report(op) => op.apply_report(context),
+            Self::Stage { upload, retention } => resume::stage(context, upload, retention),
+            Self::Extend {
+                upload,
+                ttl,
+                retention,
+            } => resume::extend(context, upload, ttl, retention),
         };
         match outcome {
             Ok(outcome) => Ok(outcome),
@@ -91,7 +115,21 @@ impl FileCommand {
 
     /// Returns whether applying it twice gives the same rows and outcome as applying it once.
     pub fn is_idempotent(&self) -> bool {
-        matches!(self, Self::Start(_) | Self::Commit(_) | Self::Finish(_))
+        matches!(
+            self,
+            Self::Start(_)
+                | Self::Commit(_)
+                | Self::Finish(_)
+                | Self::Report(_)
+                | Self::Stage { .. }
+        )
+    }
+
+    pub(crate) fn level(&self) -> Level {
+        match self {
+            Self::Report(_) | Self::Stage { .. } | Self::Extend { .. } => Level::HEALTH,
+            _ => Level::DOCUMENTS,
+        }
     }
 
     pub(crate) fn size_hint(&self) -> usize {

@@ -7,7 +7,7 @@ use roost_model::{ETag, Timestamp};
 use super::Reader;
 use crate::error::PartitionError;
 use crate::table::PARTITION;
-use crate::table::file::{self, Counters, Kind, NOTIFICATION_WINDOW};
+use crate::table::file::{self, Counters, Kind, NOTIFICATION_WINDOW, StagedBlocks};
 use crate::table::rows::Rows;
 
 /// Change counters that tell a replica when to fetch or delete file content.
@@ -35,6 +35,49 @@ impl Reader {
 
     pub fn upload(&self, id: UploadId) -> Result<Option<Upload>, PartitionError> {
         self.read(|rows, _| get(rows, &Kind::Upload.tail(id.as_bytes())))
+    }
+
+    /// Returns when an upload's URL expires. The upload itself lasts longer if it was extended.
+    pub fn upload_url_expiry(&self, upload: &Upload) -> Result<Timestamp, PartitionError> {
+        let tail = Kind::UrlExpiry.tail(upload.id.as_bytes());
+        let original: Option<Timestamp> = self.read(|rows, _| get(rows, &tail))?;
+        Ok(original.unwrap_or(upload.expires_at))
+    }
+
+    /// Returns whether other uploads may commit the blocks of this one.
+    pub fn has_staged_blocks(&self, id: UploadId) -> Result<bool, PartitionError> {
+        self.read(|rows, _| Ok(staged(rows, id)?.is_some()))
+    }
+
+    /// Returns whether any block of an upload may still be committed. Once false for a started upload, it stays false.
+    pub fn needs_all_blocks(&self, id: UploadId) -> Result<bool, PartitionError> {
+        // In this order, because only an open upload can stage blocks.
+        let is_open = self.upload(id)?.is_some_and(|upload| !upload.is_finished);
+        Ok(is_open || self.has_staged_blocks(id)?)
+    }
+
+    /// Returns the uploads with staged blocks that have the device and the name of this one, which may be among them.
+    pub fn staged_uploads(&self, id: UploadId) -> Result<Vec<UploadId>, PartitionError> {
+        let Some(Upload {
+            name,
+            uploader: Some(uploader),
+            ..
+        }) = self.upload(id)?
+        else {
+            return Ok(Vec::new());
+        };
+        let from = file::device_tail(Kind::StagedOfDevice, &uploader);
+        let to = file::past_ids(&from);
+        self.read(|rows, _| {
+            let mut found = Vec::new();
+            for row in rows.scan(PARTITION, &from, &to) {
+                let other = file::id_of(&row?.0)?;
+                if staged(rows, other)?.is_some_and(|blocks| blocks.name == name) {
+                    found.push(other);
+                }
+            }
+            Ok(found)
+        })
     }
 
     pub fn file(&self, name: &FileName) -> Result<Option<StoredFile>, PartitionError> {
@@ -81,7 +124,7 @@ impl Reader {
         self.read(|rows, _| indexed(rows, Kind::Uncopied, etag, limit))
     }
 
-    /// Returns the first uploads that have expired from `from` to `at`.
+    /// Returns the first uploads that have expired, or whose staged blocks have, from `from` to `at`.
     pub fn expired_uploads(
         &self,
         from: Timestamp,
@@ -116,6 +159,10 @@ impl Reader {
 
 fn counters(rows: &Rows) -> Result<Counters, PartitionError> {
     Ok(get(rows, &Kind::Counters.tail(&[]))?.unwrap_or_default())
+}
+
+fn staged(rows: &Rows, id: UploadId) -> Result<Option<StagedBlocks>, PartitionError> {
+    get(rows, &Kind::Staged.tail(id.as_bytes()))
 }
 
 fn get<T: Decode<()>>(rows: &Rows, tail: &[u8]) -> Result<Option<T>, PartitionError> {

@@ -5,11 +5,15 @@
 //! 5, 1, upload id                               Upload
 //! 5, 2, device id, 0, generation, upload id     nothing: an unfinished upload of a device
 //! 5, 3, expiry, upload id                       nothing
+//! 5, 3, expiry, 0, upload id                    nothing: the expiry of StagedBlocks
 //! 5, 4, name                                    StoredFile
 //! 5, 5, entity tag                              name: files in the order of their commits
 //! 5, 6, upload id                               name: files whose bytes the nodes hold
 //! 5, 7, entity tag                              name: files that an object store would get
 //! 5, 8, number                                  FileNotification
+//! 5, 9, upload id                               StagedBlocks
+//! 5, 10, device id, 0, generation, upload id    nothing: StagedBlocks of a device
+//! 5, 11, upload id                              Timestamp: the expiry of the URL of an extended upload
 //! ```
 //!
 //! Numbers are u64, big-endian.
@@ -39,6 +43,20 @@ pub(crate) enum Kind {
     Local = 6,
     Uncopied = 7,
     Notification = 8,
+    Staged = 9,
+    StagedOfDevice = 10,
+    UrlExpiry = 11,
+}
+
+/// Records that an upload has uncommitted blocks. They are kept as long as this row, which outlives the upload, and the
+/// device's other uploads of the same name may commit them.
+#[derive(Debug, Clone, PartialEq, Eq, Encode, Decode)]
+pub(crate) struct StagedBlocks {
+    pub(crate) upload: UploadId,
+    pub(crate) name: FileName,
+    pub(crate) uploader: Uploader,
+    pub(crate) staged_at: Timestamp,
+    pub(crate) expires_at: Timestamp,
 }
 
 /// The partition's file totals and counters.
@@ -73,14 +91,20 @@ pub(crate) fn name_tail(name: &FileName) -> Vec<u8> {
     Kind::File.tail(name.as_str().as_bytes())
 }
 
-/// Returns the beginning of the tails of a device's unfinished uploads.
-pub(crate) fn device_tail(uploader: &Uploader) -> Vec<u8> {
+/// Returns the beginning of the tails of a device's rows in an index of uploads.
+pub(crate) fn device_tail(index: Kind, uploader: &Uploader) -> Vec<u8> {
     let generation = uploader.generation.get().to_be_bytes();
-    Kind::OfDevice.tail(&[uploader.device.as_str().as_bytes(), &[0], &generation].concat())
+    index.tail(&[uploader.device.as_str().as_bytes(), &[0], &generation].concat())
 }
 
 pub(crate) fn expiry_tail(at: Timestamp, upload: UploadId) -> Vec<u8> {
     Kind::Expiry.tail(&[&at.0.to_be_bytes()[..], upload.as_bytes()].concat())
+}
+
+/// Differs from [`expiry_tail`] even if the upload expires at the same time.
+pub(crate) fn staged_expiry_tail(staged: &StagedBlocks) -> Vec<u8> {
+    let at = staged.expires_at.0.to_be_bytes();
+    Kind::Expiry.tail(&[&at[..], &[0], staged.upload.as_bytes()].concat())
 }
 
 /// Returns the first tail past all that begin with `tail` and end with an upload's id.
@@ -140,13 +164,18 @@ pub(crate) fn check(tail: &[u8], value: &[u8], highest: u64) -> Result<(), Parti
             let upload: Upload = decode(value)?;
             is_name(&upload.name) && tail == Kind::Upload.tail(upload.id.as_bytes())
         }
-        Some(2 | 3) => id_of(tail).is_ok(),
+        Some(2 | 3 | 10) => id_of(tail).is_ok(),
         Some(4) => {
             let file: StoredFile = decode(value)?;
             is_name(&file.name) && tail == name_tail(&file.name)
         }
         Some(5..=7) => is_name(&decode(value)?) && number_of(tail).is_ok(),
         Some(8) => is_name(&decode::<FileNotification>(value)?.name) && number_of(tail)? <= highest,
+        Some(9) => {
+            let staged: StagedBlocks = decode(value)?;
+            is_name(&staged.name) && tail == Kind::Staged.tail(staged.upload.as_bytes())
+        }
+        Some(11) => decode::<Timestamp>(value).is_ok() && id_of(tail).is_ok(),
         _ => false,
     };
     is_sound

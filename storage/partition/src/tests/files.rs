@@ -1,5 +1,7 @@
 //! Uploads, files and their notifications.
 
+mod resume;
+
 use std::time::Duration;
 
 use roost_model::file::{

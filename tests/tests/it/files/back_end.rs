@@ -131,7 +131,8 @@ async fn a_stored_file_is_read_in_ranges_and_under_conditions() {
     ] {
         assert_eq!(expect(request, status).await.text().await.unwrap(), body);
     }
-    expect(get().header("Range", "bytes=10-"), 416).await;
+    let past_end = expect(get().header("Range", "bytes=10-"), 416).await;
+    assert_eq!(header(&past_end, "content-range"), "bytes */10");
 
     let earlier = "Thu, 01 Jan 2015 00:00:00 GMT";
     for method in [Method::GET, Method::PUT, Method::DELETE] {

@@ -129,14 +129,13 @@ async fn the_java_sdk_looks_first_and_repeats_a_put_whose_answer_was_lost() {
 }
 
 #[tokio::test]
-async fn two_uploads_of_one_name_share_no_block_and_the_last_commit_wins() {
+async fn two_uploads_of_one_name_prefer_their_own_blocks_and_the_last_commit_wins() {
     let device = TestDevice::create("files-twice").await;
     let first = Upload::start(owner(0), &device, "log").await;
     let second = Upload::start(owner(1), &device, "log").await;
     expect(first.put_block("a", "first"), 201).await;
     expect(first.put_block("b", " tail"), 201).await;
     expect(second.put_block("a", "second"), 201).await;
-    blob_error(second.put_list(&["a", "b"]), 400, "InvalidBlockList").await;
 
     let written = expect(second.put_list(&["a"]), 201).await;
     assert_stored(&owner(2), "files-twice/log", b"second").await;

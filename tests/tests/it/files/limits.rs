@@ -1,5 +1,8 @@
 //! The limits that a hub's settings and a node's disk put on files.
 
+use std::time::Duration;
+
+use futures::StreamExt as _;
 use roost_chaos::harness::until;
 use roost_model::ErrorCode;
 
@@ -72,6 +75,29 @@ async fn sizes_and_times_are_limited_by_the_settings() {
             .map(ErrorCode::name)
             .contains(&header(&report, "iothub-errorcode"))
     );
+
+    // On a busy machine the URL may expire before the request begins.
+    let slow = until("a slow upload", SOON, || outlast_url(&hub, &device))
+        .await
+        .unwrap();
+    blob_error(slow.put("late"), 403, "AuthorizationFailure").await;
+    assert_stored(&hub.owner(), "camera/slow", b"begun, ended").await;
+}
+
+/// Writes a file in one request that takes longer than a URL's lifetime of a second.
+async fn outlast_url(hub: &OwnHub, device: &TestDevice) -> Result<Upload, reqwest::Error> {
+    let upload = Upload::start(hub.owner(), device, "slow").await;
+    let pieces = futures::stream::iter([(0, b"begun,".to_vec()), (3, b" ended".to_vec())]);
+    let body = pieces.then(|(seconds, piece)| async move {
+        tokio::time::sleep(Duration::from_secs(seconds)).await;
+        std::io::Result::Ok(piece)
+    });
+    upload
+        .put(reqwest::Body::wrap_stream(body))
+        .send()
+        .await?
+        .error_for_status()?;
+    Ok(upload)
 }
 
 #[tokio::test]

@@ -133,6 +133,7 @@ async fn a_wrong_request_changes_nothing() {
     )
     .await;
 
+    let upload = Upload::start(owner(1), &device, "a.txt").await;
     expect(upload.put_list(&["a"]), 201).await;
     assert_stored(&owner(1), "files-wrong/a.txt", b"abc").await;
 }

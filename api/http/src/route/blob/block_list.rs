@@ -1,4 +1,5 @@
 //! Parses block ids, and the XML of Put Block List: `<BlockList><Latest>id</Latest>…</BlockList>`.
+//! Writes that of Get Block List.
 
 use base64::engine::{DecodePaddingMode, GeneralPurpose, GeneralPurposeConfig};
 use base64::{Engine as _, alphabet};
@@ -53,6 +54,17 @@ pub(super) fn parse(xml: &[u8]) -> Result<Vec<ListEntry>, FileFailure> {
         "" => Ok(entries),
         trailing => Err(malformed(trailing)),
     }
+}
+
+/// Writes `CommittedBlocks` or `UncommittedBlocks`, from the ids and sizes of blocks.
+pub(super) fn element(name: &str, blocks: &[(BlockId, u64)]) -> String {
+    let mut xml = format!("<{name}>");
+    xml.extend(blocks.iter().map(|(id, size)| {
+        let id = BASE64.encode(id.as_bytes());
+        format!("<Block><Name>{id}</Name><Size>{size}</Size></Block>")
+    }));
+    xml.extend(["</", name, ">"]);
+    xml
 }
 
 /// Returns the text between the brackets of the next tag. Skips blanks, comments and the XML declaration.

@@ -37,30 +37,41 @@ pub(super) async fn upload(call: &Call) -> Result<OpenUpload, FileFailure> {
     Ok(upload)
 }
 
-/// Returns whether `path` is a plausible encoding of `name`. The token alone decides which file is accessed, so this
-/// only catches a mix-up of tokens. It is loose because clients encode twice, turn blanks into plus signs, cut the name
-/// at a question mark, or repeat the container.
+/// Returns whether `path` is how some client writes `name` in a URL. Clients encode a name any number of times, cut it
+/// at a question mark, merge slashes, or repeat the container. The C SDK encodes each byte as a Latin-1 character.
 fn is_spelling_of(path: &str, name: &str) -> bool {
-    let path = letters_and_digits(path);
-    let paths = [
-        &path[..],
-        path.strip_prefix(CONTAINER.as_bytes()).unwrap_or(&path),
+    let path = decode(path);
+    let in_container = path
+        .strip_prefix(CONTAINER)
+        .and_then(|rest| rest.strip_prefix('/'));
+    let before_query = name.split('?').next().unwrap_or(name);
+    let segments = Vec::from_iter(name.split(['/', '\\']).filter(|part| !part.is_empty()));
+    let spellings = [
+        decode(name),
+        decode(before_query.trim_end_matches('/')),
+        decode(&segments.join("/")),
+        decode(&String::from_iter(name.bytes().map(char::from))),
     ];
-    let names = [name, name.split('?').next().unwrap_or(name)];
-    names
+    spellings
         .iter()
-        .any(|name| paths.contains(&&letters_and_digits(name)[..]))
+        .any(|name| is_same(&path, name) || in_container.is_some_and(|path| is_same(path, name)))
 }
 
-fn letters_and_digits(text: &str) -> Vec<u8> {
+/// Compares decoded names. Form encoding turns a space into a plus sign, and URL parsers a backslash into a slash.
+fn is_same(path: &str, name: &str) -> bool {
+    let mut pairs = path.bytes().zip(name.bytes());
+    path.len() == name.len()
+        && pairs.all(|pair| pair.0 == pair.1 || matches!(pair, (b'+', b' ') | (b'/', b'\\')))
+}
+
+fn decode(text: &str) -> String {
     let mut bytes = text.as_bytes().to_vec();
     for _ in 0..MAX_DECODINGS {
         if bytes.contains(&b'%') {
             bytes = percent_decode(&bytes).collect();
         }
     }
-    bytes.retain(u8::is_ascii_alphanumeric);
-    bytes
+    String::from_utf8_lossy(&bytes).into_owned()
 }
 
 #[cfg(test)]
@@ -74,11 +85,24 @@ mod tests {
             ("d/M%C3%A4rz", "d/März"),
             ("d/100%.txt", "d/100%25.txt"),
             ("d/aA", "d/a%41"),
+            ("d/MÃ¤rz", "d/März"),
+            ("d/logs/a", "d/logs\\a"),
+            ("d/var/log", "d//var/log"),
             ("files/d/a", "d/a"),
             ("files/a", "files/a"),
             ("d/why", "d/why?.txt"),
         ] {
             assert!(is_spelling_of(path, name), "{path} for {name}");
+        }
+        for (path, name) in [
+            ("d/湿度.csv", "d/温度.csv"),
+            ("d/log-11-1.txt", "d/log-1-11.txt"),
+            ("d/a_b", "d/a-b"),
+            ("d/a/b", "d/ab"),
+            ("d/a b", "d/a+b"),
+            ("filesd/a", "d/a"),
+        ] {
+            assert!(!is_spelling_of(path, name), "{path} for {name}");
         }
         for path in ["e/a.txt", "d/b.txt", "d/a.txt.bak", "dd/a.txt", "d"] {
             assert!(!is_spelling_of(path, "d/a.txt"), "{path}");

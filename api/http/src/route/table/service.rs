@@ -101,7 +101,7 @@ routes! {
     PUT    "/files/{path}"                             File           => blob::put
         ["sig" "comp" "blockid"],
     GET    "/files/{path}"                             File           => blob::get
-        ["sig"],
+        ["sig" "comp" "blocklisttype"],
     HEAD   "/files/{path}"                             File           => blob::head
         ["sig"],
     DELETE "/files/{path}"                             File           => blob::delete

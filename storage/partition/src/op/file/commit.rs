@@ -5,6 +5,7 @@ use roost_model::file::{FileCondition, FileContent, FileHeaders, FileRefusal, St
 use roost_model::limits::MAX_FILE_HEADER_BYTES;
 
 use super::notification::notify;
+use super::resume::discard_blocks;
 use super::{FileOutcome, Halt, NotificationLimits, check_uploader};
 use crate::context::Context;
 use crate::file_rows::FileRows;
@@ -49,6 +50,7 @@ impl CommitFile {
 
         (upload.content, upload.is_finished) = (Some(self.content), upload.uploader.is_none());
         rows.put_upload(&upload)?;
+        discard_blocks(&mut rows, &upload)?;
         // The object store will never get the file that is replaced.
         if let Some(replaced) = before.filter(|file| file.withholds_notification) {
             notify(&mut rows, &replaced, context.at, self.notifications)?;

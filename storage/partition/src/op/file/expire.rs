@@ -1,4 +1,4 @@
-//! Deletes expired uploads and notifications.
+//! Deletes expired uploads, staged blocks and notifications.
 
 use bincode::{Decode, Encode};
 use roost_model::file::UploadId;
@@ -22,12 +22,18 @@ impl ExpireUploads {
     pub(super) fn apply(self, context: &mut Context<'_>) -> Result<FileOutcome, Halt> {
         let mut rows = FileRows::open(&mut context.tx)?;
         for id in self.uploads {
+            if let Some(staged) = rows
+                .staged(id)?
+                .filter(|staged| staged.expires_at <= context.at)
+            {
+                rows.remove_staged(&staged)?;
+            }
             let found = rows.upload(id)?;
             let Some(upload) = found.filter(|one| self.is_abort || one.expires_at <= context.at)
             else {
                 continue;
             };
-            rows.remove_upload(&upload);
+            rows.remove_upload(&upload)?;
             if upload.is_finished {
                 continue;
             }

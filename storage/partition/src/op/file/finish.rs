@@ -23,6 +23,38 @@ pub struct FinishUpload {
 }
 
 impl FinishUpload {
+    /// Applies [`FileCommand::Report`](super::FileCommand::Report). SDKs do not repeat a refused report, so the upload
+    /// ends either way.
+    pub(super) fn apply_report(mut self, context: &mut Context<'_>) -> Result<FileOutcome, Halt> {
+        let found = FileRows::open(&mut context.tx)?.upload(self.upload)?;
+        let Some(upload) = found.filter(|upload| self.is_success && upload.content.is_none())
+        else {
+            return self.apply(context);
+        };
+        self.is_success = false;
+        self.clone().apply(context)?;
+
+        let mut rows = FileRows::open(&mut context.tx)?;
+        // A device does not see the file of a back end.
+        let Some(mut file) = rows
+            .file(&upload.name)?
+            .filter(|file| file.device.is_some())
+        else {
+            return Ok(FileOutcome::Refused(FileRefusal::NothingWritten));
+        };
+        // The upload that wrote the file may have been interrupted before its report.
+        if let Some(limits) = self.notifications.filter(|_| !upload.is_finished) {
+            if self.awaits_copy && file.object.is_none() {
+                file.withholds_notification = true;
+                rows.put_file(&file)?;
+            } else {
+                notify(&mut rows, &file, context.at, limits)?;
+            }
+        }
+        rows.save();
+        Ok(FileOutcome::Done)
+    }
+
     pub(super) fn apply(self, context: &mut Context<'_>) -> Result<FileOutcome, Halt> {
         let mut rows = FileRows::open(&mut context.tx)?;
         let found = rows.upload(self.upload)?.filter(|upload| {
@@ -46,7 +78,7 @@ impl FinishUpload {
         let file = rows.file(&upload.name)?;
         match file.filter(|file| file.content.upload == upload.id) {
             Some(mut file) => {
-                file.withholds_notification = limits.is_some() && self.awaits_copy;
+                file.withholds_notification |= limits.is_some() && self.awaits_copy;
                 rows.put_file(&file)?;
                 if let Some(limits) = limits.filter(|_| !self.awaits_copy) {
                     notify(&mut rows, &file, context.at, limits)?;

@@ -1,0 +1,119 @@
+//! Lets an upload outlast its URL, and continue with the blocks of earlier uploads of the same name.
+
+use std::time::Duration;
+
+use roost_files::{BlockList, BlockSources};
+use roost_model::Level;
+use roost_partition::{FileCommand, FileOutcome};
+use tokio::time::{Instant, sleep};
+
+use super::OpenUpload;
+use crate::client::HubClient;
+use crate::client::files::{ELECTION_TIMEOUT, FileError, RETRY_BACKOFF};
+use crate::wire::files::ListStagedUploads;
+
+/// Uncommitted blocks outlive their upload by this multiple of `files.upload_ttl`.
+const RETENTION_FACTOR: u32 = 24;
+/// How long Blob storage keeps uncommitted blocks.
+const MAX_RETENTION: Duration = Duration::from_secs(7 * 24 * 3600);
+/// An upload is extended at most this long before it expires. That leaves time for an election, and for the report.
+const MAX_EXTENSION_MARGIN: Duration = Duration::from_secs(300);
+const MIN_EXTENSION: Duration = Duration::from_secs(30);
+const EXTENSION_RETRY_INTERVAL: Duration = Duration::from_millis(500);
+
+impl HubClient {
+    /// Returns whether all nodes know staged blocks, extensions and reports without data.
+    pub(super) fn resumes_uploads(&self) -> bool {
+        self.context.meta.borrow().level >= Level::HEALTH
+    }
+}
+
+impl OpenUpload {
+    /// Awaits `request`, and keeps the upload from expiring meanwhile. Its URL expires as before.
+    pub async fn keep_open<T>(&self, request: impl Future<Output = T>) -> T {
+        let mut request = Box::pin(request);
+        tokio::select! {
+            biased;
+            result = &mut request => return result,
+            () = Box::pin(self.extend_until_refused()) => {}
+        }
+        request.await
+    }
+
+    /// Lists the blocks that [`OpenUpload::put_list`] may name.
+    ///
+    /// # Errors
+    /// The partition has no leader, or no majority answers.
+    pub async fn block_list(&self) -> Result<BlockList, FileError> {
+        let store = self.hub.context.files.store()?;
+        let sources = self.block_sources().await?;
+        Ok(Box::pin(store.block_list(self.partition, self.upload.id, &sources)).await?)
+    }
+
+    /// Offers this upload's blocks to later ones. This must succeed before a block is acknowledged.
+    pub(super) async fn stage(&self) -> Result<(), FileError> {
+        if self.hub.resumes_uploads() {
+            let stage = FileCommand::Stage {
+                upload: self.upload.id,
+                retention: self.retention(),
+            };
+            self.hub.change_files(self.partition, stage).await?;
+        }
+        Ok(())
+    }
+
+    pub(super) async fn block_sources(&self) -> Result<BlockSources, FileError> {
+        let mut sources = BlockSources::default();
+        if !self.hub.resumes_uploads() {
+            sources.committed = self.upload.content;
+            return Ok(sources);
+        }
+        let local = self.file().filter(|file| file.object.is_none());
+        sources.committed = local.map(|file| file.content).or(self.upload.content);
+        let give_up = Instant::now() + ELECTION_TIMEOUT;
+        sources.staged = loop {
+            match self
+                .hub
+                .ask(self.partition, ListStagedUploads(self.upload.id))
+                .await
+            {
+                Err(error) if error.is_transient() && Instant::now() < give_up => {
+                    sleep(RETRY_BACKOFF).await
+                }
+                staged => break staged?,
+            }
+        };
+        Ok(sources)
+    }
+
+    async fn extend_until_refused(&self) {
+        let mut ttl = self.hub.file_settings().upload_ttl;
+        let mut expires_at = self.upload.expires_at;
+        loop {
+            let left = expires_at.since(self.hub.context.cluster.clock().now());
+            sleep(left.saturating_sub((ttl / 2).min(MAX_EXTENSION_MARGIN))).await;
+            if !self.hub.resumes_uploads() {
+                return;
+            }
+            ttl = ttl.max(MIN_EXTENSION);
+            let extend = FileCommand::Extend {
+                upload: self.upload.id,
+                ttl,
+                retention: self.retention(),
+            };
+            match self.hub.change_files(self.partition, extend).await {
+                Ok(FileOutcome::Started(upload)) => expires_at = upload.expires_at,
+                Err(FileError::Hub(error)) => {
+                    tracing::debug!(upload = %self.upload.id, %error, "cannot extend an upload yet")
+                }
+                _ => return,
+            }
+            sleep(EXTENSION_RETRY_INTERVAL).await;
+        }
+    }
+
+    fn retention(&self) -> Duration {
+        let ttl = self.hub.file_settings().upload_ttl;
+        ttl.saturating_mul(RETENTION_FACTOR).min(MAX_RETENTION)
+    }
+}

@@ -1,0 +1,109 @@
+//! Keeps the work of a slow or interrupted upload: its request in progress, and its uncommitted blocks.
+
+use std::time::Duration;
+
+use roost_model::file::{FileRefusal, Upload, UploadId, Uploader};
+
+use super::{FileOutcome, Halt, check_uploader};
+use crate::context::Context;
+use crate::error::PartitionError;
+use crate::file_rows::FileRows;
+use crate::table::file::StagedBlocks;
+
+/// The maximum number of a device's uploads with staged blocks. Beyond it, the oldest is evicted.
+const MAX_STAGED_UPLOADS: usize = 64;
+
+/// Applies [`FileCommand::Stage`](super::FileCommand::Stage).
+pub(super) fn stage(
+    context: &mut Context<'_>,
+    id: UploadId,
+    retention: Duration,
+) -> Result<FileOutcome, Halt> {
+    let (upload, uploader) = open_upload(context, id)?;
+    let mut rows = FileRows::open(&mut context.tx)?;
+    if rows.staged(id)?.is_some() {
+        return Ok(FileOutcome::Done);
+    }
+    retain_blocks(&mut rows, &upload, retention)?;
+    let others = rows.staged_of(&uploader)?;
+    if others.len() >= MAX_STAGED_UPLOADS
+        && let Some(oldest) = others
+            .iter()
+            .min_by_key(|other| (other.expires_at, other.staged_at))
+    {
+        rows.remove_staged(oldest)?;
+    }
+    rows.put_staged(&StagedBlocks {
+        upload: id,
+        name: upload.name,
+        uploader,
+        staged_at: context.at,
+        expires_at: upload.expires_at.saturating_add(retention),
+    })?;
+    rows.save();
+    Ok(FileOutcome::Done)
+}
+
+/// Applies [`FileCommand::Extend`](super::FileCommand::Extend).
+pub(super) fn extend(
+    context: &mut Context<'_>,
+    id: UploadId,
+    ttl: Duration,
+    retention: Duration,
+) -> Result<FileOutcome, Halt> {
+    let (mut upload, _) = open_upload(context, id)?;
+    let mut rows = FileRows::open(&mut context.tx)?;
+    rows.extend_upload(&mut upload, context.at.saturating_add(ttl))?;
+    retain_blocks(&mut rows, &upload, retention)?;
+    rows.save();
+    Ok(FileOutcome::Started(Box::new(upload)))
+}
+
+/// Discards the staged blocks of an upload's name, as a commit does in Blob storage.
+pub(super) fn discard_blocks(
+    rows: &mut FileRows<'_, '_>,
+    upload: &Upload,
+) -> Result<(), PartitionError> {
+    for staged in staged_for(rows, upload)? {
+        rows.remove_staged(&staged)?;
+    }
+    Ok(())
+}
+
+/// Keeps the staged blocks of an upload's name until `retention` after the upload's expiry.
+fn retain_blocks(
+    rows: &mut FileRows<'_, '_>,
+    upload: &Upload,
+    retention: Duration,
+) -> Result<(), PartitionError> {
+    let expires_at = upload.expires_at.saturating_add(retention);
+    for mut staged in staged_for(rows, upload)? {
+        staged.expires_at = staged.expires_at.max(expires_at);
+        rows.put_staged(&staged)?;
+    }
+    Ok(())
+}
+
+fn staged_for(
+    rows: &FileRows<'_, '_>,
+    upload: &Upload,
+) -> Result<Vec<StagedBlocks>, PartitionError> {
+    let Some(uploader) = &upload.uploader else {
+        return Ok(Vec::new());
+    };
+    let mut found = rows.staged_of(uploader)?;
+    found.retain(|staged| staged.name == upload.name);
+    Ok(found)
+}
+
+/// Returns a device's unfinished upload. It may have expired: its blocks are not freed before its row is removed.
+fn open_upload(context: &mut Context<'_>, id: UploadId) -> Result<(Upload, Uploader), Halt> {
+    let found = FileRows::open(&mut context.tx)?.upload(id)?;
+    let upload = found.ok_or(FileRefusal::UnknownUpload)?;
+    let uploader = upload.uploader.clone().ok_or(FileRefusal::UnknownUpload)?;
+    check_uploader(context, &uploader)?;
+    if upload.is_finished {
+        return Err(FileRefusal::Finished.into());
+    }
+    Ok((upload, uploader))
+}
