@@ -4,7 +4,7 @@ use actix_web::http::StatusCode;
 use actix_web::web::Bytes;
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
-use roost_actors::client::{HubClient, HubError};
+use roost_actors::client::HubClient;
 use roost_admin::{CertificateAuthority as AuthorityDocument, RevocationList};
 use roost_model::{CertificateAuthority, Precondition};
 
@@ -12,6 +12,7 @@ use crate::audit::Record;
 use crate::call::Call;
 #[cfg(test)]
 use crate::dto::{ErrorBody, RawBody};
+use crate::error::ApiError;
 use crate::headers::if_match;
 use crate::respond::Answer;
 use crate::{offload, respond};
@@ -41,6 +42,8 @@ pub(crate) async fn get(call: Call) -> Answer {
 }
 
 /// Registers a CA or replaces its certificate. It is not trusted until possession of its key is proven. Roost's own.
+///
+/// The body may also be the JSON document of a response, in which only `certificate` is writable.
 #[cfg_attr(test, utoipa::path(put, path = "/admin/certificates/{name}", tag = "admin",
     operation_id = "putCertificate",
     params(
@@ -54,10 +57,26 @@ pub(crate) async fn get(call: Call) -> Answer {
         (status = 401, body = ErrorBody), (status = 412, body = ErrorBody),
         (status = 413, body = ErrorBody), (status = 503, body = ErrorBody))))]
 pub(crate) async fn put(call: Call) -> Answer {
-    change(call, |hub, name, file, precondition| async move {
-        hub.put_authority(&name, &file, precondition).await
-    })
-    .await
+    change(call, put_certificate).await
+}
+
+async fn put_certificate(
+    hub: HubClient,
+    name: String,
+    mut file: Bytes,
+    precondition: Precondition,
+) -> Result<CertificateAuthority, ApiError> {
+    let document = serde_json::from_slice::<AuthorityDocument>(&file).ok();
+    if let Some(document) = document {
+        let is_verified = hub.authority(&name).is_ok_and(|stored| stored.verified);
+        if document.is_verified != is_verified {
+            return Err(ApiError::invalid(format!(
+                "isVerified must be {is_verified}: only verification-code and verify change it"
+            )));
+        }
+        file = Bytes::from(document.certificate);
+    }
+    Ok(hub.put_authority(&name, &file, precondition).await?)
 }
 
 /// Deletes a certificate authority; connections of its devices end. Roost's own.
@@ -110,7 +129,7 @@ pub(crate) async fn new_code(call: Call) -> Answer {
         (status = 503, body = ErrorBody))))]
 pub(crate) async fn verify(call: Call) -> Answer {
     change(call, |hub, name, file, precondition| async move {
-        hub.verify_authority(&name, &file, precondition).await
+        Ok(hub.verify_authority(&name, &file, precondition).await?)
     })
     .await
 }
@@ -131,7 +150,7 @@ pub(crate) async fn verify(call: Call) -> Answer {
         (status = 503, body = ErrorBody))))]
 pub(crate) async fn put_crl(call: Call) -> Answer {
     change(call, |hub, name, file, precondition| async move {
-        hub.put_revocation_list(&name, &file, precondition).await
+        Ok(hub.put_revocation_list(&name, &file, precondition).await?)
     })
     .await
 }
@@ -142,14 +161,14 @@ async fn change<F>(
     change: impl FnOnce(HubClient, String, Bytes, Precondition) -> F,
 ) -> Answer
 where
-    F: Future<Output = Result<CertificateAuthority, HubError>> + Send + 'static,
+    F: Future<Output = Result<CertificateAuthority, ApiError>> + Send + 'static,
 {
     let precondition = if_match(call.headers()).unwrap_or(Precondition::None);
     let file = call.body().await?;
     let size = file.len();
     let name = call.params.get("name").to_owned();
     let changed = change(call.hub().clone(), name, file, precondition);
-    let authority = offload::wait(size, async { Ok(changed.await?) }).await?;
+    let authority = offload::wait(size, changed).await?;
     Record::set_details(&call.request, &audit_details(&authority));
     authority_response(&authority)
 }

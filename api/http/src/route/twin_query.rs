@@ -5,6 +5,7 @@ use actix_web::http::header::{self, HeaderMap, HeaderName, HeaderValue};
 use percent_encoding::{AsciiSet, CONTROLS, utf8_percent_encode};
 use roost_actors::QueryExplanation;
 use roost_model::limits::DEFAULT_QUERY_PAGE;
+use roost_model::query::{Query, Select, Source};
 
 use crate::call::Call;
 #[cfg(test)]
@@ -36,7 +37,7 @@ const UNPRINTABLE: &AsciiSet = &CONTROLS.add(b'%');
     responses(
         (status = 200, description = "Rows: twins, or objects with a field for each column that \
             is defined", body = Vec<serde_json::Value>, headers(
-            ("x-ms-item-type" = String, description = "`Twin` for whole twins, else `Raw`"),
+            ("x-ms-item-type" = String, description = "`Twin` for whole twins, `DeviceJob` for whole job records, else `Raw`"),
             ("x-ms-continuation" = String, description = "Only if there is more"),
             ("roost-query-plan" = String,
                 description = "Roost's own: how rows were found, and how many were looked at"))),
@@ -55,7 +56,7 @@ pub(crate) async fn post(mut call: Call) -> Answer {
     let mut response = HttpResponse::Ok();
     response
         .insert_header((header::CONTENT_TYPE, JSON))
-        .insert_header((ITEM_TYPE, item_type(page.twins)))
+        .insert_header((ITEM_TYPE, item_type(page.twins, &query)))
         .insert_header((PLAN, explained(&page.plan)));
     if let Some(token) = page.continuation {
         response.insert_header((CONTINUATION, token));
@@ -66,8 +67,16 @@ pub(crate) async fn post(mut call: Call) -> Answer {
 }
 
 /// Returns the row type. Case matters, because the C# SDK looks the name up in an enumeration.
-fn item_type(twins: bool) -> &'static str {
-    if twins { "Twin" } else { "Raw" }
+fn item_type(twins: bool, query: &str) -> &'static str {
+    let selects_records =
+        |query: Query| query.source == Source::Jobs && query.select == Select::All;
+    if twins {
+        "Twin"
+    } else if Query::parse(query).is_ok_and(selects_records) {
+        "DeviceJob"
+    } else {
+        "Raw"
+    }
 }
 
 /// Returns the requested page size, capped at `limit`.

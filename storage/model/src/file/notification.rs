@@ -43,11 +43,13 @@ impl FileNotification {
             Some(object) => (object.url.clone(), object.key.as_str()),
             None => (self.name.url(hub), self.name.as_str()),
         };
+        // The Java SDK cannot parse this time if it has a fraction of a second.
+        let modified_at = format!("{:.19}Z", self.modified_at.to_iso());
         json!({
             "deviceId": self.device.as_str(),
             "blobUri": uri,
             "blobName": name,
-            "lastUpdatedTime": self.modified_at.to_iso(),
+            "lastUpdatedTime": modified_at,
             "blobSizeInBytes": self.size,
             "enqueuedTimeUtc": self.enqueued_at.to_iso(),
         })
