@@ -1,29 +1,50 @@
 #!/usr/bin/env bash
 # Runs the tests of clients that take too long to install for `make test`.
-# scripts/test-clients.sh [rust] [az]     the Event Hubs client for Rust, the Azure CLI; both by default
+#
+#   scripts/test-clients.sh [--binary FILE] [--address IP] [CLIENT…]
+#
+# A client is a folder in tests/clients with a script `run`, which installs and tests it with the functions of
+# tests/clients/lib.sh. All clients run by default. With --binary, nothing is compiled.
 set -euo pipefail
+
+# The caller's variables could point the commands at a real hub.
+for name in "${!ROOST_@}"; do
+  [[ $name =~ ^ROOST_(CACHE|AZ)$ ]] || unset "$name"
+done
+export HUB_BINARY='' HUB_ADDRESS=127.0.251.1 HUB_PREBUILT=''
+named=()
+while [ $# -gt 0 ]; do
+  case $1 in
+    --binary) HUB_BINARY=$(realpath -e "${2:?--binary needs a file}"); HUB_PREBUILT=yes; shift ;;
+    --address) HUB_ADDRESS=${2:?--address needs a loopback address}; shift ;;
+    *) named+=("$1") ;;
+  esac
+  shift
+done
 cd "$(dirname "$0")/.."
 
-[ $# -gt 0 ] || set -- rust az
-tests=()
-for client; do
-  case $client in
-    rust)
-      target=${ROOST_CACHE:-$HOME/.cache/roost}/rust-client
-      CARGO_PROFILE_DEV_DEBUG=false cargo build --locked --ignore-rust-version \
-        --manifest-path tests/clients/rust/Cargo.toml --target-dir "$target"
-      export ROOST_RUST_CLIENT=$target/debug/roost-rust-client
-      tests+=(amqp::rust_client)
-      ;;
-    az)
-      : "${ROOST_AZ:?must name an az that has the extension azure-iot and its AMQP library}"
-      tests+=(sdk::azure_cli)
-      ;;
-    *)
-      echo "usage: scripts/test-clients.sh [rust] [az]" >&2
-      exit 2
-      ;;
+mapfile -t all < <(printf '%s\n' tests/clients/*/run | cut -d/ -f3)
+for client in "${named[@]}"; do
+  [ -x "tests/clients/$client/run" ] || { echo "error: there is no client $client; choose from: ${all[*]}" >&2; exit 2; }
+done
+if [ -z "$HUB_PREBUILT" ]; then
+  scripts/setup.sh build nodes
+  scripts/build.sh --dev
+  HUB_BINARY=$PWD/roost
+fi
+
+status=0
+summary=()
+for client in "${named[@]:-${all[@]}}"; do
+  echo "== $client"
+  code=0
+  "tests/clients/$client/run" || code=$?
+  case $code in
+    0) summary+=("passed   $client") ;;
+    # A client that cannot be installed is an error only if it was asked for by name.
+    77) summary+=("NOT RUN  $client"); [ ${#named[@]} -eq 0 ] || status=1 ;;
+    *) summary+=("FAILED   $client"); status=1 ;;
   esac
 done
-scripts/setup.sh build nodes
-exec scripts/it.sh it --include-ignored "${tests[@]}"
+printf '%s\n' '' "${summary[@]}"
+exit $status

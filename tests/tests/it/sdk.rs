@@ -1,9 +1,9 @@
-//! The SDKs of PyPI and npm and the Azure CLI, unmodified, against the cluster.
+//! The SDKs of PyPI and npm, unmodified, against the cluster.
 
 mod amqp;
-mod azure_cli;
 mod c2d;
 mod device;
+mod documents;
 mod failover;
 mod method;
 pub(crate) mod node_js;
