@@ -20,6 +20,7 @@ mod export;
 mod files;
 mod hub;
 mod identity;
+mod ignored;
 mod import;
 mod input;
 mod job;

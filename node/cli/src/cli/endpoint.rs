@@ -7,8 +7,9 @@ mod members;
 use clap::{Args, Subcommand, ValueEnum};
 use roost::output::{Paint, say};
 use roost_admin::Endpoint;
-use serde_json::{Value, json};
+use serde_json::{Map, Value, json};
 
+use super::ignored;
 use crate::service::{ServiceClient, TargetArgs, endpoint_named, remove_endpoint};
 use members::Members;
 
@@ -175,8 +176,9 @@ impl EndpointArgs {
             } => {
                 let new = Endpoint {
                     name: endpoint.name.clone(),
-                    settings: members.read()?.into_iter().collect(),
+                    settings: read_settings(&members)?.into_iter().collect(),
                 };
+                ignored::endpoint_settings(&new);
                 let client = endpoint.client()?;
                 client
                     .change_routing(|all| {
@@ -192,7 +194,15 @@ impl EndpointArgs {
                 remove,
                 members,
             } => {
-                let mut changes = members.read()?;
+                let mut changes = read_settings(&members)?;
+                if let Some(field) = remove
+                    .iter()
+                    .find(|field| changes.contains_key(field.as_str()))
+                {
+                    anyhow::bail!(
+                        "{field} is both set and named in --remove; give only one of them"
+                    );
+                }
                 changes.extend(remove.into_iter().map(|member| (member, Value::Null)));
                 anyhow::ensure!(
                     !changes.is_empty(),
@@ -218,6 +228,12 @@ impl EndpointArgs {
         say!("{} {}", Paint::stdout().good(done), endpoint.name);
         Ok(())
     }
+}
+
+fn read_settings(members: &Members) -> anyhow::Result<Map<String, Value>> {
+    let headers = members.header.iter().filter_map(|one| one.split_once(':'));
+    ignored::repeated_names("--header", headers.map(|(name, _)| name.trim()));
+    members.read()
 }
 
 impl OneOrAll {
@@ -259,6 +275,7 @@ impl Named {
             for (member, value) in changes.as_object().into_iter().flatten() {
                 endpoint.settings.insert(member.clone(), value.clone());
             }
+            ignored::endpoint_settings(endpoint);
             Ok(())
         });
         changed.await

@@ -9,7 +9,7 @@ use roost_admin::{Route, Routing};
 use roost_model::routing::{Condition, FALLBACK_NAME, RouteSource};
 use serde_json::Value;
 
-use super::input;
+use super::{ignored, input};
 use crate::service::{ServiceClient, TargetArgs, route_position};
 
 const EXAMPLES: &str = "\
@@ -227,14 +227,21 @@ fn check_condition(text: &str) -> anyhow::Result<()> {
 /// Replaces the routing, and prints what that removed.
 async fn import(client: &ServiceClient, file: &str) -> anyhow::Result<()> {
     let mut document = input::json("the routing", file)?;
-    if let Some(inner) = routing_within(&serde_json::from_str(document.get())?)? {
+    ignored::repeated_keys("the routing", &document);
+    let whole: Value = serde_json::from_str(document.get())?;
+    if let Some(inner) = routing_within(&whole)? {
+        refuse_parts_outside(&whole)?;
         document = serde_json::value::to_raw_value(inner)?;
     }
     let before = names(&client.routing().await?);
     let saved = client
         .send_json(reqwest::Method::PUT, &["admin", "routing"], &document)
         .await?;
-    let after = names(&saved.json().await?);
+    let saved: Routing = saved.json().await?;
+    for endpoint in saved.endpoints.values().flatten() {
+        ignored::endpoint_settings(endpoint);
+    }
+    let after = names(&saved);
     for name in before
         .iter()
         .filter(|name| !after.iter().any(|kept| kept.eq_ignore_ascii_case(name)))
@@ -290,6 +297,21 @@ fn routing_within(document: &Value) -> anyhow::Result<Option<&Value>> {
     }
 }
 
+/// Refuses a description of a hub that has parts of a routing beside its `routing`, where they would be lost.
+fn refuse_parts_outside(document: &Value) -> anyhow::Result<()> {
+    let resources = document["resources"].as_array().into_iter().flatten();
+    let properties = resources.map(|resource| &resource["properties"]);
+    let hubs = properties.filter(|properties| properties.get("routing").is_some());
+    for object in hubs.chain([document, &document["properties"]]) {
+        for part in ["endpoints", "routes", "fallbackRoute", "enrichments"] {
+            if !object[part].is_null() {
+                bail!("`{part}` is outside `routing`, and must be moved into it");
+            }
+        }
+    }
+    Ok(())
+}
+
 async fn list(client: &ServiceClient, json: bool) -> anyhow::Result<()> {
     let routing = client.routing().await?;
     let routes = Vec::from_iter(routing.all_routes());
@@ -309,4 +331,21 @@ async fn list(client: &ServiceClient, json: bool) -> anyhow::Result<()> {
     }
     tell!("{table}");
     Ok(())
+}
+
+#[cfg(test)]
+mod tests {
+    use serde_json::json;
+
+    use super::*;
+
+    #[test]
+    fn routes_beside_the_routing_are_refused() {
+        let hub = json!({"properties": {"routing": {}, "routes": []}});
+        for document in [&hub["properties"], &hub, &json!({"resources": [hub]})] {
+            let refused = refuse_parts_outside(document).unwrap_err().to_string();
+            assert!(refused.starts_with("`routes` is outside"), "{refused}");
+        }
+        refuse_parts_outside(&json!({"routing": {"routes": []}})).unwrap();
+    }
 }

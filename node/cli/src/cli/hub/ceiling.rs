@@ -7,6 +7,7 @@ use roost_admin::{Ceiling, CeilingChanges, Ceilings};
 use roost_model::HubName;
 
 use super::set::assignment;
+use crate::cli::ignored;
 use crate::service::{Received, ServiceClient, TargetArgs};
 
 const EXAMPLES: &str = "\
@@ -40,6 +41,8 @@ pub(super) struct CeilingArgs {
 
 impl CeilingArgs {
     pub(super) async fn execute(self) -> anyhow::Result<()> {
+        let names = self.assignments.iter().map(|(name, _)| name.as_str());
+        ignored::repeated_names("the setting", names);
         let client = ServiceClient::new(&self.target.resolve_cluster()?)?;
         let path = ["admin", "hubs", self.name.as_str(), "ceilings"];
         let assignments = self.assignments.into_iter();

@@ -9,6 +9,7 @@ use roost_model::{HubName, duration};
 use serde_json::{Map, Value};
 
 use super::{notation, read_settings};
+use crate::cli::ignored;
 use crate::service::{ServiceClient, TargetArgs};
 
 /// Change settings of the hub atomically
@@ -24,6 +25,8 @@ pub(super) struct SetArgs {
 
 impl SetArgs {
     pub(super) async fn execute(self) -> anyhow::Result<()> {
+        let names = self.assignments.iter().map(|(name, _)| name.as_str());
+        ignored::repeated_names("the setting", names);
         let target = self.target.resolve()?;
         let client = ServiceClient::new(&target)?;
         let before = settings::each(&read_settings(&client).await?);

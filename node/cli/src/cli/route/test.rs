@@ -8,7 +8,7 @@ use roost_model::routing::RouteSource;
 use serde_json::{Value, json};
 
 use super::check_condition;
-use crate::cli::input;
+use crate::cli::{ignored, input};
 use crate::service::{Received, ServiceClient, TargetArgs, route_position};
 
 /// Test routes on a stored event or a sample message; nothing is sent
@@ -100,17 +100,32 @@ impl TestArgs {
         if made_up.iter().all(|part| part.is_none()) {
             return Ok(json!({"event": self.event.as_deref().unwrap_or("latest")}));
         }
-        let read = |option, given: &Option<String>| {
+        let read = |option: &str, given: &Option<String>| {
             given
                 .as_deref()
-                .map(|given| input::json(option, given))
+                .map(|given| {
+                    input::json(option, given).inspect(|json| ignored::repeated_keys(option, json))
+                })
                 .transpose()
         };
         let defaults = json!({"contentType": "application/json", "contentEncoding": "utf-8"});
         let system = read("--system-properties", &self.system_properties)?;
+        let twin = read("--twin", &self.twin)?;
+        let fields = twin.as_deref().and_then(input::fields).unwrap_or_default();
+        // A twin that the hub has printed has many other fields.
+        if !fields.contains_key("deviceId") {
+            for name in fields
+                .keys()
+                .filter(|name| !matches!(name.as_str(), "tags" | "properties"))
+            {
+                input::warn(&format!(
+                    "--twin has {name}, but conditions read only tags and properties"
+                ));
+            }
+        }
         Ok(json!({
             "routingSource": self.source_type,
-            "twin": read("--twin", &self.twin)?,
+            "twin": twin,
             "message": {
                 "body": self.body,
                 "appProperties": read("--app-properties", &self.app_properties)?,

@@ -1,0 +1,123 @@
+//! Warnings about input that is accepted but has no effect. They name fields, never values, which may be secrets.
+
+use std::collections::BTreeSet;
+
+use reqwest::Url;
+use roost_admin::Endpoint;
+use roost_model::twin::Object;
+use serde_json::Value;
+use serde_json::value::RawValue;
+
+use super::input::warn;
+
+/// Warns of each name that occurs more than once, ignoring case. `what` is their kind, such as `the setting`.
+pub(super) fn repeated_names<'a>(what: &str, names: impl Iterator<Item = &'a str>) {
+    let mut seen = BTreeSet::new();
+    for name in names.filter(|name| !seen.insert(name.to_ascii_lowercase())) {
+        warn(&format!(
+            "{what} {name} is repeated; only one value is used"
+        ));
+    }
+}
+
+/// Warns if an object has a key twice, at any depth.
+pub(super) fn repeated_keys(what: &str, json: &RawValue) {
+    if let Some(cause) = repeated_key(json.get()) {
+        warn(&format!("in {what}, {cause}"));
+    }
+}
+
+fn repeated_key(json: &str) -> Option<String> {
+    let cause = serde_json::from_str::<Object>(json).err()?.to_string();
+    cause.starts_with("key ").then_some(cause)
+}
+
+/// Warns of the settings that an endpoint's kind allows, but its URL leaves unused.
+pub(super) fn endpoint_settings(endpoint: &Endpoint) {
+    for unused in unused_settings(endpoint) {
+        warn(&format!("endpoint {}: {unused}", endpoint.name));
+    }
+}
+
+fn unused_settings(endpoint: &Endpoint) -> Vec<String> {
+    let text = |name: &str| endpoint.settings.get(name).and_then(Value::as_str);
+    let first_url = text("url").and_then(|urls| urls.split(',').next());
+    let Some(url) = first_url.and_then(|url| Url::parse(url).ok()) else {
+        return Vec::new();
+    };
+    let scheme = url.scheme();
+    let candidates: &[&str] = match scheme {
+        "hub" | "folder" => &[
+            "username",
+            "password",
+            "region",
+            "serviceUrl",
+            "credentials",
+            "query",
+        ],
+        "s3" => &["credentials", "query"],
+        "gs" => &["username", "password", "region", "query"],
+        "kafka" | "kafkas" | "nats" | "tls" => &["path", "query"],
+        "mqtt" | "mqtts" => &["path"],
+        _ => &[],
+    };
+    let mut unused = Vec::new();
+    for &name in candidates {
+        let (is_given, place) = match name {
+            "path" => (url.path().len() > 1, "the URL's "),
+            "query" => (url.query().is_some(), "the URL's "),
+            _ => (text(name).is_some(), ""),
+        };
+        if is_given {
+            unused.push(format!("{place}{name} has no effect with {scheme}://"));
+        }
+    }
+    for (name, in_url) in [
+        ("username", url.username()),
+        ("password", url.password().unwrap_or_default()),
+    ] {
+        if !in_url.is_empty() && text(name).is_some_and(|given| given != in_url) {
+            unused.push(format!("{name} is replaced by the one in the URL"));
+        }
+    }
+    unused
+}
+
+#[cfg(test)]
+mod tests {
+    use serde_json::json;
+
+    use super::*;
+
+    #[test]
+    fn settings_that_a_url_leaves_unused_are_named() {
+        for (url, field, expected) in [
+            ("s3://bucket/a", "region", ""),
+            ("https://server/a?b=c", "token", ""),
+            ("kafka://one:9092,kafka://two:9092", "topic", ""),
+            ("hub://a", "region", "region has no effect with hub://"),
+            (
+                "mqtt://server/a",
+                "topic",
+                "the URL's path has no effect with mqtt://",
+            ),
+            (
+                "amqp://me@server",
+                "username",
+                "username is replaced by the one in the URL",
+            ),
+        ] {
+            let endpoint: Endpoint =
+                serde_json::from_value(json!({"name": "e", "url": url, field: "x"})).unwrap();
+            assert_eq!(unused_settings(&endpoint).join("; "), expected);
+        }
+    }
+
+    #[test]
+    fn a_repeated_key_is_found_at_any_depth() {
+        let cause = repeated_key(r#"{"a":[{"b":1,"b":2}]}"#).unwrap();
+        assert!(cause.contains("`b` occurs twice"), "{cause}");
+        assert_eq!(repeated_key(r#"{"a":{"a":1}}"#), None);
+        assert_eq!(repeated_key(r#""secret""#), None);
+    }
+}
