@@ -61,7 +61,7 @@ async fn sweep(hub: &Edge) -> Result<(), Refusal> {
             sweep_entries(hub, partition, kind).await?;
         }
     }
-    Ok(())
+    Box::pin(kept::sweep(hub)).await
 }
 
 async fn sweep_entries(hub: &Edge, partition: PartitionId, kind: &Expiring) -> Result<(), Refusal> {

@@ -2,6 +2,7 @@
 
 mod password;
 mod publish;
+mod receipt;
 
 use bincode::{Decode, Encode};
 
@@ -9,6 +10,7 @@ pub use self::password::{InvalidPasswordHash, PasswordHash};
 pub use self::publish::{
     Publish, TOPIC_PROPERTY, will_delay, will_is_delayed, will_to_publish, will_to_publish_at,
 };
+pub use self::receipt::{request_receipt, split_receipt};
 use crate::event::Record;
 use crate::id::DeviceId;
 use crate::key::KeyFingerprint;

@@ -21,6 +21,8 @@ const CORRELATION_DATA: &str = "mqtt-correlation-data";
 const WILL_DELAYED: &str = "mqtt-will-delayed";
 /// A will's expiry interval in seconds. No user property has this name, because MQTT strings cannot contain NUL.
 const WILL_LIFETIME: &str = "\0lifetime";
+/// The property that the broker adds to a message that it has also queued as a command.
+const COMMAND: &str = "mqtt-command";
 const RESERVED: [&str; 6] = [
     TOPIC_PROPERTY,
     QOS,
@@ -119,9 +121,10 @@ impl Publish {
         event
     }
 
-    /// Returns the total length of the topic, payload and properties, which is less than that of the client's packet.
+    /// Returns the total length of the client's topic, payload and properties, which is less than that of its packet.
     pub fn size(&self) -> usize {
         let properties = self.user_properties.iter();
+        let properties = properties.filter(|(name, _)| name != COMMAND);
         let properties: usize = properties
             .map(|(name, value)| name.len() + value.len())
             .sum();

@@ -90,6 +90,8 @@ fn compare(place: &str, then: &Value, now: &Value, lost: &mut Vec<String>) {
             }
         }
         (then, now) if then == now => {}
+        // Earlier releases showed a job with a later start as queued.
+        (then, now) if then == "queued" && now == "scheduled" => {}
         // Defaults that the hub never changed may rise.
         (then, now)
             if RAISED.iter().any(|name| place.ends_with(name)) && now.as_u64() > then.as_u64() => {}
