@@ -163,7 +163,8 @@ impl HubClient {
         ))
     }
 
-    fn now(&self) -> Timestamp {
+    /// Returns the current time on this node's clock.
+    pub fn now(&self) -> Timestamp {
         self.context.cluster.clock().now()
     }
 }

@@ -2,7 +2,7 @@
 //! 503001 when the partition has no leader. Before the cluster's upgrade is finished there are no entries.
 
 use roost_model::kv::{Entry, Key, Keyspace, Transaction};
-use roost_model::{DeviceId, ETag, ErrorCode, PartitionId, partition_of};
+use roost_model::{DeviceId, ETag, ErrorCode, Level, PartitionId, partition_of};
 use roost_partition::EntryCommand;
 
 use super::HubClient;
@@ -10,6 +10,11 @@ use crate::wire::entries::{CountEntries, ListEntries, ReadEntries, WriteEntries}
 use crate::wire::error::HubError;
 
 impl HubClient {
+    /// Returns the cluster's level, which decides the layouts that may be stored.
+    pub fn level(&self) -> Level {
+        self.context.meta.borrow().level
+    }
+
     /// All partitions of the hub.
     pub fn partitions(&self) -> impl Iterator<Item = PartitionId> + use<> {
         self.all_partitions()

@@ -212,6 +212,13 @@ impl Edge {
         devices.note_claim(identity, refusal.code(), &refusal.to_string());
     }
 
+    /// Records that a message for a device was dropped, in its connection diagnostics and the feed.
+    pub fn note_undelivered(&self, identity: &Identity, refusal: &Refusal) {
+        let kind = TroubleKind::MessageRefused;
+        let devices = &self.scope.devices;
+        devices.note_refusal(identity, kind, refusal.code(), &refusal.to_string(), None);
+    }
+
     /// Attaches the log's tracking id to the identity's last refusal with this code.
     pub fn name_refusal(&self, identity: &Identity, code: ErrorCode, tracking_id: &str) {
         self.scope.devices.name_refusal(identity, code, tracking_id);

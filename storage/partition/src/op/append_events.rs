@@ -4,7 +4,7 @@ use bincode::de::{Decode, Decoder};
 use bincode::enc::{Encode, Encoder};
 use bincode::error::{DecodeError, EncodeError};
 use bytes::Bytes;
-use roost_model::plain::Publish;
+use roost_model::plain::{Publish, split_receipt};
 use roost_model::{BatchError, ConnectionEpoch, Record, SequenceNumber};
 
 use crate::context::{Context, Stop};
@@ -14,7 +14,7 @@ use crate::sessions::{Sessions, Verdict};
 use crate::table::{self, SESSION};
 
 /// Events from many senders, in each sender's order. The replicated bytes are stored verbatim, minus any duplicate or
-/// refused records.
+/// refused records and any requests for a receipt.
 ///
 /// Never refused as a whole.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -52,6 +52,9 @@ impl AppendEvents {
             let lock = context.sessions;
             let mut sessions = lock.write();
             while let Some(record) = Record::split(&mut rest).map_err(PartitionError::from)? {
+                let length = record.raw().len();
+                let (receipt, stripped) = split_receipt(&record).unzip();
+                let record = stripped.unwrap_or(record);
                 let verdict = if record.epoch() == ConnectionEpoch(0) {
                     admit_without_session(&record, context)?
                 } else {
@@ -63,7 +66,10 @@ impl AppendEvents {
                 } else {
                     verdict
                 };
-                filter.push(record.raw(), verdict == Verdict::Store);
+                filter.push(record.raw(), length, verdict == Verdict::Store);
+                if let Some(key) = receipt.filter(|_| verdict == Verdict::Store) {
+                    context.put_entry(&key, &());
+                }
                 match verdict {
                     Verdict::Store => {}
                     Verdict::Duplicate => context.tally.duplicate(),
@@ -126,27 +132,29 @@ fn admit_without_session(
     })
 }
 
-/// Collects the records to store, copying only once one is dropped.
+/// Collects the records to store, copying only once one is dropped or shortened.
 struct RecordFilter<'a> {
     all: &'a [u8],
     /// Bytes looked at so far.
     passed: usize,
-    /// The accepted records; `None` until one is dropped.
+    /// The accepted records; `None` until one is dropped or shortened.
     kept: Option<Vec<u8>>,
     stored: u32,
 }
 
 impl RecordFilter<'_> {
-    fn push(&mut self, record: &[u8], store: bool) {
+    /// Adds a record that has `length` bytes in the input.
+    fn push(&mut self, record: &[u8], length: usize, store: bool) {
+        if self.kept.is_none() && (!store || record.len() != length) {
+            self.kept = Some(self.all.get(..self.passed).unwrap_or_default().to_vec());
+        }
         if store {
             self.stored += 1;
             if let Some(kept) = &mut self.kept {
                 kept.extend_from_slice(record);
             }
-        } else if self.kept.is_none() {
-            self.kept = Some(self.all.get(..self.passed).unwrap_or_default().to_vec());
         }
-        self.passed += record.len();
+        self.passed += length;
     }
 
     fn records(&self) -> &[u8] {

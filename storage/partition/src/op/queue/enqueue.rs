@@ -4,8 +4,8 @@ use std::time::Duration;
 
 use roost_model::queue::Lock;
 use roost_model::{
-    Acknowledge, ConnectionEpoch, Event, Identity, LockToken, QueuedMessage, SystemProperty,
-    Timestamp,
+    Acknowledge, ConnectionEpoch, DeadLetterReason, Event, Identity, Level, LockToken,
+    QueuedMessage, SystemProperty, Timestamp,
 };
 
 use crate::context::queue::Queue;
@@ -27,7 +27,8 @@ pub struct EnqueueMessage {
     size: u32,
     acknowledge: Acknowledge,
     message_id: Option<String>,
-    /// The sender's expiry time. A time in the past is valid: the message expires immediately.
+    /// The sender's expiry time. A time in the past is valid: the message expires immediately. With time 0, a
+    /// plain MQTT publish that finds the queue full becomes a dead letter.
     pub expires_at: Option<Timestamp>,
     pub limits: QueueLimits,
     /// Locks the message in the same write, if this session is still current. Only for a session that has received all
@@ -95,6 +96,16 @@ impl EnqueueMessage {
         }
     }
 
+    fn is_dead_letter(&self, level: Level) -> bool {
+        level >= Level::HEALTH
+            && self.expires_at == Some(Timestamp(0))
+            && queue::decode_content(&self.content.clone().into()).is_ok_and(|content| {
+                content
+                    .system_property(SystemProperty::MqttDelivery)
+                    .is_some()
+            })
+    }
+
     pub(crate) fn apply(self, context: &mut Context<'_>) -> Result<Enqueued, Stop> {
         let record = context.existing(&self.identity)?;
         let limits = &self.limits;
@@ -109,7 +120,8 @@ impl EnqueueMessage {
             Some(asked) => asked.max(context.at),
         };
         let mut queue = Queue::open(context, &self.identity)?;
-        if queue.header.depth >= limits.messages {
+        let is_full = queue.header.depth >= limits.messages;
+        if is_full && !self.is_dead_letter(context.level) {
             return Err(Rejection::QueueFull.into());
         }
         let sequence = context.row.next_message();
@@ -133,6 +145,10 @@ impl EnqueueMessage {
         let tail = queue::content_tail(&queue.key, sequence);
         context.tx.put_unread(QUEUE, &tail, &self.content);
         queue.insert(context, sequence, &message);
+        if is_full {
+            let reason = DeadLetterReason::Expired;
+            queue.move_to_dead_letters(context, sequence, message.clone(), reason, limits)?;
+        }
         let depth = queue.header.depth;
         queue.close(context);
         context.tally.enqueued();
