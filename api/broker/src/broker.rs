@@ -2,6 +2,7 @@
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
+use std::time::Duration;
 
 use parking_lot::Mutex;
 use roost_edge::{Edge, Refusal};
@@ -46,10 +47,26 @@ impl Broker {
     /// 401003 and 404001 for an unknown identity or a wrong credential; 401002 and 403012 for a client that may not
     /// connect in this way; 400004 for an invalid will or client id; 403002 past a limit; 503001 without a leader.
     pub async fn connect(&self, request: ConnectRequest) -> Result<Box<Connection>, Refusal> {
+        self.connect_with_will_expiry(request, None).await
+    }
+
+    /// Like [`Self::connect`], with the Message Expiry Interval of the will.
+    ///
+    /// # Errors
+    /// As [`Self::connect`].
+    pub async fn connect_with_will_expiry(
+        &self,
+        request: ConnectRequest,
+        will_expiry: Option<Duration>,
+    ) -> Result<Box<Connection>, Refusal> {
         let (edge, device) = select_hub(&self.edge, &request)?;
         let hub = self.hub(edge);
         let client = hub.edge.client().clone();
-        task::run(&client, Box::pin(Connection::open(hub, device, request))).await
+        task::run(
+            &client,
+            Box::pin(Connection::open(hub, device, request, will_expiry)),
+        )
+        .await
     }
 
     fn hub(&self, edge: Edge) -> Arc<Hub> {

@@ -1,58 +1,21 @@
 //! Commands: messages with a topic in a device's cloud-to-device queue.
 
-use std::collections::VecDeque;
-use std::sync::Arc;
+mod enqueue;
+mod inbox;
+mod tag;
 
-use roost_actors::{HubClient, MessageDraft};
-use roost_edge::{ReceivedMessage, Refusal};
+use roost_actors::HubClient;
+use roost_edge::Refusal;
 use roost_model::plain::{Publish, TOPIC_PROPERTY};
-use roost_model::{Acknowledge, DeviceId, ErrorCode, Event, Identity, LockToken, Timestamp};
+use roost_model::{DeviceId, ErrorCode, Event, Identity};
 
+pub(crate) use self::enqueue::enqueue_commands;
+pub(crate) use self::inbox::{Command, Commands, MAX_HELD};
+pub(crate) use self::tag::Tag;
 use crate::filter::{check_topic, excerpt};
 use crate::hub::Settings;
 use crate::message::to_publish;
 use crate::profile::{Rights, get_profile};
-
-/// The number of locks to remember for deduplication, because a new leader resends in-flight messages.
-const REMEMBERED_LOCKS: usize = 128;
-
-/// The commands that a connection has received.
-#[derive(Debug, Default)]
-pub(crate) struct Commands {
-    seen: VecDeque<LockToken>,
-    /// Commands that no filter matches yet, in queue order.
-    held: Vec<ReceivedMessage>,
-}
-
-impl Commands {
-    /// Records a delivery and returns `true` if its lock is new. Drops any held copy with an expired lock.
-    pub(crate) fn is_new(&mut self, command: &ReceivedMessage) -> bool {
-        if self.seen.contains(&command.lock) {
-            return false;
-        }
-        if self.seen.len() == REMEMBERED_LOCKS {
-            let oldest = self.seen.pop_front();
-            self.held.retain(|held| Some(held.lock) != oldest);
-        }
-        self.seen.push_back(command.lock);
-        self.held.retain(|held| held.sequence != command.sequence);
-        true
-    }
-
-    pub(crate) fn hold(&mut self, command: ReceivedMessage, now: Timestamp) {
-        self.held.retain(|held| held.expires_at > now);
-        let index = self
-            .held
-            .partition_point(|held| held.sequence < command.sequence);
-        self.held.insert(index, command);
-    }
-
-    pub(crate) fn take_held(&mut self, now: Timestamp) -> Vec<ReceivedMessage> {
-        let mut held = std::mem::take(&mut self.held);
-        held.retain(|held| held.expires_at > now);
-        held
-    }
-}
 
 /// Checks a cloud-to-device message with the property `mqtt-topic` against the profile of its device. Other messages,
 /// and those to devices without a profile, pass.
@@ -139,33 +102,4 @@ pub(crate) fn queueing_devices<'a>(
         let commands = active.profile.commands.iter();
         commands.filter_map(move |command| Some((name.as_str(), command.capture(topic)?.device?)))
     })
-}
-
-/// Puts a publish into the queues of the devices for which it is a command.
-pub(crate) async fn enqueue_commands(
-    client: HubClient,
-    settings: Arc<Settings>,
-    sender: Identity,
-    publish: Publish,
-) -> Result<(), Refusal> {
-    let mut candidates: Vec<_> = queueing_devices(&settings, &publish.topic).collect();
-    candidates.sort_unstable();
-    candidates.dedup();
-    for (profile, device) in candidates {
-        let Ok(target) = DeviceId::parse(device).map(Identity::device) else {
-            continue;
-        };
-        if target == sender
-            || profile_of(&client, &target.device).await?.as_deref() != Some(profile)
-        {
-            continue;
-        }
-        let draft = MessageDraft {
-            content: publish.clone().into_event(),
-            acknowledge: Acknowledge::None,
-            expires_at: None,
-        };
-        client.enqueue(&target, draft).await?;
-    }
-    Ok(())
 }

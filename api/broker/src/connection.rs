@@ -1,35 +1,44 @@
 //! One connected client.
 
+mod acknowledge;
 mod children;
+mod commands;
 mod deliver;
 mod mapping;
 mod open;
+mod outgoing;
 mod publish;
 mod replay;
 mod request;
+mod resume;
 mod save;
 mod subscribe;
+mod unreleased;
+mod window;
 
-use std::collections::{BTreeSet, VecDeque};
+use std::collections::VecDeque;
 use std::sync::Arc;
 use std::time::Duration;
 
 use futures::future::{join, join_all};
 use roost_actors::TroubleKind;
 use roost_edge::{Departure, Refusal, Session};
-use roost_model::{Channels, Identity, PartitionId, Timestamp};
+use roost_model::{Channels, Identity, Timestamp};
 use tokio::sync::mpsc;
 use tokio::time::timeout;
 use tokio_util::sync::CancellationToken;
 
 use self::children::Children;
-pub use self::deliver::{Acknowledgement, Outgoing};
 use self::mapping::OpenMethods;
+pub use self::outgoing::{Acknowledgement, Handshake, Outgoing};
 pub use self::publish::Receipt;
 use self::replay::Replay;
 pub(crate) use self::request::select_hub;
 pub use self::request::{ConnectRequest, Transport, Will};
+use self::resume::Backlog;
 use self::save::Saver;
+use self::unreleased::Unreleased;
+use self::window::Window;
 use crate::command::Commands;
 use crate::hub::Hub;
 use crate::metrics;
@@ -49,10 +58,19 @@ pub struct Connection {
     rights: Arc<Rights>,
     /// Cancelled when the settings no longer allow the connection.
     revoked: CancellationToken,
+    /// Zero from level 7 on, where the partition delays the will.
     will_delay: Duration,
     is_resumed: bool,
     saver: Option<Box<Saver>>,
+    /// `None` below level 7, and if the profile keeps no sessions.
+    session_id: Option<u64>,
+    /// `None` once a resumed session has caught up.
+    backlog: Option<Box<Backlog>>,
+    unreleased: Unreleased,
 
+    /// The memory that the subscriptions are charged for.
+    subscription_bytes: usize,
+    /// Sorted by filter.
     subscriptions: Vec<Subscription>,
     /// None before the first subscription.
     subscriber: Option<Subscriber>,
@@ -66,8 +84,7 @@ pub struct Connection {
     replays: VecDeque<Replay>,
     /// Whether the last call of [`Connection::try_next`] may have left messages.
     may_have_more: bool,
-    /// The events that hold back the cursors of a kept `stream` session.
-    unacknowledged: BTreeSet<(PartitionId, u64)>,
+    window: Window,
     commands: Commands,
     methods: OpenMethods,
     /// The version of the desired properties that was sent last.
@@ -120,7 +137,9 @@ impl Connection {
     /// Changes the expiry of a kept session, as a DISCONNECT packet may.
     pub fn set_session_expiry(&mut self, expiry: Duration) {
         let longest = self.hub.settings().mqtt.max_session_expiry_seconds;
-        if let Some(saver) = &mut self.saver {
+        if self.is_kept()
+            && let Some(saver) = &mut self.saver
+        {
             saver.kept.expiry = expiry.min(Duration::from_secs(longest.into()));
         }
     }
@@ -132,7 +151,13 @@ impl Connection {
 
     /// Returns the hub's maximum message size, in bytes.
     pub fn max_message_bytes(&self) -> usize {
-        self.hub.edge.limits().max_message_bytes
+        self.session.max_message_bytes()
+    }
+
+    /// Returns whether the profile wants refused publishes acknowledged and dropped, where the protocol has no other
+    /// response than to close the connection.
+    pub fn drops_refused(&self) -> bool {
+        self.profile.drops_denied()
     }
 
     /// Counts and logs a refused publish, and records it for the device's diagnostics.
@@ -149,7 +174,7 @@ impl Connection {
         note_refusal(&self.session, kind, refusal);
     }
 
-    /// Makes [`Self::close`] publish the will without delay.
+    /// Makes [`Self::close`] publish the will at once, if this node would have to wait out its delay.
     pub fn cancel_will_delay(&mut self) {
         self.will_delay = Duration::ZERO;
     }
@@ -158,6 +183,7 @@ impl Connection {
     pub async fn close(mut self: Box<Self>, departure: Departure) {
         let client = self.hub.edge.client().clone();
         let closing = client.spawn(async move {
+            self.flush_commands().await;
             let delay = self.will_delay.min(self.session_expiry());
             let session = Arc::clone(&self.session);
             let is_delayed = departure == Departure::Lost && !delay.is_zero();
@@ -179,7 +205,7 @@ impl Connection {
 
     /// Saves the session and leaves the shared subscriptions.
     async fn suspend(&mut self) {
-        let saved = self.save(false);
+        let saved = self.save(false).await;
         let expiry = self.session_expiry();
         let members = self
             .shared
@@ -191,7 +217,8 @@ impl Connection {
                 .map(|member| member.membership.leave(expiry))
                 .collect::<Vec<_>>(),
         );
-        if let (Err(error), _) = join(saved, left).await {
+        left.await;
+        if let Err(error) = saved {
             let hub = self.hub_label();
             let id = self.identity();
             tracing::info!(hub, %id, "cannot save the session; messages may be delivered again: {error}");

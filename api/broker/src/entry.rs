@@ -4,12 +4,16 @@ use bincode::{Decode, Encode};
 use roost_actors::HubClient;
 use roost_edge::Refusal;
 use roost_model::kv::{Key, Keyspace, Transaction};
-use roost_model::{ETag, ErrorCode, Identity, PartitionId, codec};
+use roost_model::{ETag, ErrorCode, Identity, Level, PartitionId, codec};
 
-/// The format version of all values that this crate stores.
+/// The format version of the values that this crate stores, unless they have their own.
 const VERSION: u8 = 1;
 /// Maximum number of compare-and-set attempts. Each conflict means that another writer made progress.
 const MAX_CONFLICTS: usize = 100;
+const PAGE_ENTRIES: usize = 1000;
+
+/// A new value, or `None` to delete the entry, and a result for the caller.
+type Change<R> = Result<(Option<Vec<u8>>, R), Refusal>;
 
 #[derive(Debug)]
 pub(crate) struct StoredEntry {
@@ -51,14 +55,23 @@ impl StoredEntry {
         &self,
         change: impl Fn(Option<T>) -> Result<(Option<T>, R), Refusal>,
     ) -> Result<R, Refusal> {
+        let updated = self.update_bytes(|before| {
+            let (after, result) = change(before.map(decode::<T>).transpose()?)?;
+            Ok((after.map(|value| encode(&value)), result))
+        });
+        Ok(updated.await?.1)
+    }
+
+    /// Like [`Self::update`], for encoded values. Also returns the entry's version.
+    pub(crate) async fn update_bytes<R>(
+        &self,
+        change: impl Fn(Option<&[u8]>) -> Change<R>,
+    ) -> Result<(Option<ETag>, R), Refusal> {
         for _ in 0..MAX_CONFLICTS {
             let (etag, before) = self.read_bytes().await?.unzip();
-            let (after, result) = {
-                let (after, result) = change(before.as_deref().map(decode).transpose()?)?;
-                (after.map(|value| codec::encode(VERSION, &value)), result)
-            };
+            let (after, result) = change(before.as_deref())?;
             if after == before {
-                return Ok(result);
+                return Ok((etag, result));
             }
             let transaction = Transaction::default().expect(self.key.clone(), etag);
             let transaction = match after {
@@ -66,7 +79,7 @@ impl StoredEntry {
                 None => transaction.delete(self.key.clone()),
             };
             match self.client.commit(self.partition, transaction).await {
-                Ok(_) => return Ok(result),
+                Ok(etag) => return Ok((Some(etag), result)),
                 Err(error) if error.code() == ErrorCode::PreconditionFailed => {}
                 Err(error) => return Err(error.into()),
             }
@@ -75,7 +88,21 @@ impl StoredEntry {
         Err(Refusal::new(ErrorCode::ServiceUnavailable, reason))
     }
 
-    async fn read_bytes(&self) -> Result<Option<(ETag, Vec<u8>)>, Refusal> {
+    /// Writes a value if `guard`, an entry of the same partition, has the version `etag`.
+    pub(crate) async fn put_if<T: Encode>(
+        &self,
+        value: &T,
+        guard: &Self,
+        etag: ETag,
+    ) -> Result<(), Refusal> {
+        let transaction = Transaction::default()
+            .expect(guard.key.clone(), Some(etag))
+            .put(self.key.clone(), encode(value));
+        self.client.commit(self.partition, transaction).await?;
+        Ok(())
+    }
+
+    pub(crate) async fn read_bytes(&self) -> Result<Option<(ETag, Vec<u8>)>, Refusal> {
         let entries = self
             .client
             .read_entries(self.partition, vec![self.key.clone()])
@@ -88,8 +115,51 @@ impl StoredEntry {
     }
 }
 
+/// Returns whether the cluster is at level 7, where sessions keep their messages in flight.
+pub(crate) fn is_upgraded(client: &HubClient) -> bool {
+    client.level() >= Level::HEALTH
+}
+
+/// Returns the entries whose keys start with `prefix`: the rest of each key, and its value.
+pub(crate) async fn list_all(
+    client: &HubClient,
+    partition: PartitionId,
+    keyspace: Keyspace,
+    prefix: &str,
+) -> Result<Vec<(String, Vec<u8>)>, Refusal> {
+    let mut all = Vec::new();
+    let mut after = None::<Vec<u8>>;
+    loop {
+        let page = client
+            .list_entries(
+                partition,
+                keyspace,
+                prefix.as_bytes(),
+                after.as_deref(),
+                PAGE_ENTRIES,
+            )
+            .await?;
+        if page.is_empty() {
+            return Ok(all);
+        }
+        for entry in page {
+            let name = entry.key.bytes.get(prefix.len()..).unwrap_or_default();
+            all.push((String::from_utf8_lossy(name).into_owned(), entry.value));
+            after = Some(entry.key.bytes);
+        }
+    }
+}
+
+pub(crate) fn encode(value: &impl Encode) -> Vec<u8> {
+    codec::encode(VERSION, value)
+}
+
 pub(crate) fn decode<T: Decode<()>>(bytes: &[u8]) -> Result<T, Refusal> {
-    codec::decode(VERSION, bytes)
+    decode_version(VERSION, bytes)
+}
+
+pub(crate) fn decode_version<T: Decode<()>>(version: u8, bytes: &[u8]) -> Result<T, Refusal> {
+    codec::decode(version, bytes)
         .map(|(_, value)| value)
         .map_err(|error| {
             Refusal::new(

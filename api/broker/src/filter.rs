@@ -103,7 +103,7 @@ impl Filter {
     }
 
     /// Returns the filter that matches exactly the topics which both match, or `None` if there is no such topic.
-    pub(crate) fn intersect(&self, other: &Self) -> Option<Self> {
+    pub fn intersect(&self, other: &Self) -> Option<Self> {
         if self.excludes_system_topic(&other.0) || other.excludes_system_topic(&self.0) {
             return None;
         }
@@ -131,7 +131,7 @@ impl Filter {
     }
 
     /// Returns whether this filter matches every topic that `other` matches.
-    pub(crate) fn covers(&self, other: &Self) -> bool {
+    pub fn covers(&self, other: &Self) -> bool {
         self.intersect(other).as_ref() == Some(other)
     }
 
@@ -154,6 +154,55 @@ impl fmt::Display for Filter {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.write_str(&self.0)
     }
+}
+
+impl AsRef<str> for Filter {
+    fn as_ref(&self) -> &str {
+        &self.0
+    }
+}
+
+/// Visits the filters that match a topic. They must be sorted and distinct; the search is logarithmic in their number.
+pub(crate) fn visit_matching<T: AsRef<str>>(sorted: &[T], topic: &str, visit: &mut impl FnMut(&T)) {
+    visit_from(sorted, 0, Some(topic), visit);
+}
+
+/// Matches the remaining levels of a topic against filters whose first `offset` bytes are the same whole levels.
+fn visit_from<T: AsRef<str>>(
+    sorted: &[T],
+    offset: usize,
+    topic: Option<&str>,
+    visit: &mut impl FnMut(&T),
+) {
+    let wildcards_match = offset > 0 || topic.is_none_or(|topic| !topic.starts_with('$'));
+    if wildcards_match && let Some(filter) = narrow(sorted, offset, "#").first() {
+        visit(filter);
+    }
+    let Some(topic) = topic.filter(|_| !sorted.is_empty()) else {
+        return;
+    };
+    let (level, rest) = topic
+        .split_once('/')
+        .map_or((topic, None), |(level, rest)| (level, Some(rest)));
+    for name in wildcards_match.then_some("+").into_iter().chain([level]) {
+        let named = narrow(sorted, offset, name);
+        let end = offset + name.len();
+        if let Some(filter) = named.first()
+            && rest.is_none()
+            && filter.as_ref().len() == end
+        {
+            visit(filter);
+        }
+        visit_from(narrow(named, end, "/"), end + 1, rest, visit);
+    }
+}
+
+/// Returns the filters that continue with `text` at `offset`.
+fn narrow<'a, T: AsRef<str>>(sorted: &'a [T], offset: usize, text: &str) -> &'a [T] {
+    let start = sorted.partition_point(|filter| filter.as_ref()[offset..].cmp(text).is_lt());
+    let count =
+        sorted[start..].partition_point(|filter| filter.as_ref()[offset..].starts_with(text));
+    &sorted[start..start + count]
 }
 
 #[cfg(test)]
@@ -221,6 +270,22 @@ pub(crate) mod tests {
                     );
                 }
             }
+        }
+    }
+
+    #[test]
+    fn a_search_finds_exactly_the_matching_filters() {
+        let mut filters = all_filters();
+        filters.extend(["a!", "ab/#", "a-/a"].map(|text| Filter::parse(text).unwrap()));
+        filters.sort_unstable();
+        for topic in all_topics() {
+            let mut found = Vec::new();
+            visit_matching(&filters, &topic, &mut |filter: &Filter| {
+                found.push(filter.clone())
+            });
+            found.sort_unstable();
+            let expected = filters.iter().filter(|filter| filter.matches(&topic));
+            assert_eq!(found, Vec::from_iter(expected.cloned()), "{topic}");
         }
     }
 

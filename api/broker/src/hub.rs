@@ -2,10 +2,12 @@
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
+use std::time::Duration;
 
 use parking_lot::Mutex;
 use roost_edge::{Edge, Refusal};
-use roost_model::document::MqttSettings;
+use roost_model::Level;
+use roost_model::document::{MqttLimits, MqttSettings};
 use tokio::sync::Semaphore;
 use tokio_util::sync::CancellationToken;
 
@@ -24,8 +26,11 @@ pub(crate) struct Hub {
 /// The hub's settings and profiles at one revision.
 #[derive(Debug, Default)]
 pub(crate) struct Settings {
-    revision: Option<u64>,
+    revision: Option<(u64, Level)>,
     pub(crate) mqtt: MqttSettings,
+    pub(crate) limits: MqttLimits,
+    /// How long events are kept.
+    pub(crate) retention: Duration,
     pub(crate) profiles: BTreeMap<String, ActiveProfile>,
     /// The names of the profiles that queue commands.
     pub(crate) queueing: Vec<String>,
@@ -35,7 +40,7 @@ pub(crate) struct Settings {
 #[derive(Debug, Clone)]
 pub(crate) struct ActiveProfile {
     pub(crate) profile: Arc<Profile>,
-    /// Cancelled when the profile changes.
+    /// Cancelled when the profile's rules change.
     pub(crate) revoked: CancellationToken,
     /// Also cancelled when the hub stops allowing plaintext.
     pub(crate) plaintext_revoked: CancellationToken,
@@ -59,17 +64,18 @@ impl Hub {
     pub(crate) fn refresh(&self) -> Result<Arc<Settings>, Refusal> {
         let mut current = self.settings.lock();
         let client = self.edge.client();
-        let revision = Some(client.revision());
+        let revision = Some((client.revision(), client.level()));
         if revision == current.revision {
             return Ok(Arc::clone(&current));
         }
         let mqtt = client.mqtt_settings();
+        let retention = client.configuration()?.0.retention.age;
         let mut profiles = BTreeMap::new();
         let mut before = current.profiles.clone();
         for named in list_profiles(client)? {
             let is_unchanged = before
                 .get(&named.name)
-                .is_some_and(|old| old.profile == named.profile);
+                .is_some_and(|old| old.profile.has_same_rules(&named.profile));
             let kept = is_unchanged.then(|| before.remove(&named.name)).flatten();
             let mut active = kept.unwrap_or_else(|| ActiveProfile::new(named.profile));
             if !mqtt.plaintext {
@@ -89,6 +95,8 @@ impl Hub {
         *current = Arc::new(Settings {
             revision,
             mqtt,
+            limits: client.mqtt_limits(),
+            retention,
             profiles,
             queueing,
         });

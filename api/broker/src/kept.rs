@@ -1,152 +1,238 @@
-//! Sessions that outlive their connection: one entry each, in the partition of their device.
+//! Sessions that outlive their connection, stored in the partition of their device.
 
 mod quota;
+mod rows;
+mod stored;
 
 use std::time::Duration;
 
-use bincode::{Decode, Encode};
-use roost_edge::{Edge, Refusal};
-use roost_model::{Identity, Timestamp};
+use futures::FutureExt as _;
+use roost_edge::{Edge, Refusal, Session};
+use roost_model::{ETag, ErrorCode, Identity, Timestamp};
+use tokio::time::{Instant, sleep};
 
-use crate::entry::{self, StoredEntry};
-use crate::shared;
-use crate::subscription::SubscriptionOptions;
+pub(crate) use self::rows::ReceiptRow;
+use self::stored::{Extension, Fence};
+pub(crate) use self::stored::{
+    KeptDelivery, KeptReplay, KeptSubscription, Location, Progress, Stored,
+};
+use crate::entry::{StoredEntry, is_upgraded};
+use crate::{shared, task};
 
 /// A connected session is saved this often at least, so that the entry of one whose node has died expires.
 pub(crate) const HEARTBEAT_INTERVAL: Duration = Duration::from_secs(30 * 60);
-
-/// The stored form of a session.
-#[derive(Debug, Clone, PartialEq, Eq, Encode, Decode)]
-struct Stored {
-    /// The epoch of the connection that wrote it, and the number of that write. Older writes are dropped.
-    fence: (u64, u64),
-    expires_at: Timestamp,
-    state: SessionState,
-}
-
-/// The state from which a session resumes.
-#[derive(Debug, Clone, Default, PartialEq, Eq, Encode, Decode)]
-pub(crate) struct SessionState {
-    pub(crate) subscriptions: Vec<KeptSubscription>,
-    /// For each partition, the first event that is not acknowledged. Empty unless the profile says `stream`.
-    pub(crate) cursors: Vec<u64>,
-}
-
-#[derive(Debug, Clone, PartialEq, Eq, Encode, Decode)]
-pub(crate) struct KeptSubscription {
-    /// As the client wrote it.
-    pub(crate) filter: String,
-    pub(crate) options: SubscriptionOptions,
-    /// The offsets at which the subscription began. Empty once the session's cursors have passed them.
-    pub(crate) from: Vec<u64>,
-}
+/// How long a connection waits for its predecessor's last save, which never comes after a crash.
+const HANDOVER_TIMEOUT: Duration = Duration::from_secs(3);
+const HANDOVER_BACKOFF: Duration = Duration::from_millis(10);
 
 /// A connection's handle to its stored session.
 #[derive(Debug)]
 pub(crate) struct KeptSession {
     edge: Edge,
     identity: Identity,
-    fence: (u64, u64),
+    fence: Fence,
+    connected_at: Timestamp,
+    /// The session's id; `None` below level 7.
+    pub(crate) id: Option<u64>,
     /// How long the session outlives the connection; zero if it does not.
     pub(crate) expiry: Duration,
     pub(crate) is_stream: bool,
 }
 
 impl KeptSession {
-    pub(crate) fn new(
-        edge: Edge,
-        identity: Identity,
-        epoch: u64,
-        expiry: Duration,
-        is_stream: bool,
-    ) -> Self {
+    pub(crate) fn new(edge: Edge, session: &Session, expiry: Duration, is_stream: bool) -> Self {
+        let epoch = session.epoch().get();
         Self {
-            edge,
-            identity,
+            identity: session.identity().clone(),
             fence: (epoch, 0),
+            connected_at: edge.now(),
+            id: is_upgraded(edge.client()).then_some(epoch),
             expiry,
             is_stream,
+            edge,
         }
     }
 
-    /// Takes the stored session over, or discards it. Returns its state if it is resumed.
+    /// Returns whether the session has an entry while it is connected. The publishers of commands need the filters of
+    /// every `queue` session.
+    pub(crate) fn is_stored(&self) -> bool {
+        !self.expiry.is_zero() || (!self.is_stream && self.id.is_some())
+    }
+
+    /// Returns the number of the latest save that was started.
+    pub(crate) fn last_save(&self) -> u64 {
+        self.fence.1
+    }
+
+    /// Takes the stored session over, or discards it. Returns it if it is resumed.
     ///
     /// # Errors
     /// 403002 when the hub has reached its limit of `stream` sessions.
     pub(crate) async fn claim(
-        &self,
+        &mut self,
+        session: &Session,
         clean_start: bool,
         max_streams: usize,
-    ) -> Result<Option<SessionState>, Refusal> {
-        let edge = &self.edge;
+    ) -> Result<Option<Stored>, Refusal> {
         let is_kept = !self.expiry.is_zero();
         if is_kept && self.is_stream {
-            quota::acquire(edge, &self.identity, max_streams).await?;
+            Box::pin(quota::acquire(&self.edge, &self.identity, max_streams)).await?;
         }
-        let entry = StoredEntry::of_session(edge.client(), &self.identity);
-        let claimed = entry.update(|before: Option<Stored>| {
-            let resumes = !clean_start
-                && before
-                    .as_ref()
-                    .is_some_and(|stored| stored.expires_at > edge.now());
-            let before = before.map(|stored| stored.state);
-            let stored = is_kept.then(|| Stored {
-                fence: self.fence,
-                expires_at: self.expires_at(true),
-                state: before.clone().filter(|_| resumes).unwrap_or_default(),
-            });
-            Ok((stored, (before, resumes)))
+        if !clean_start {
+            self.await_handover().await?;
+        }
+        let entry = StoredEntry::of_session(self.edge.client(), &self.identity);
+        let claimed = entry.update_bytes(|before| {
+            if let Some(reason) = session.closed().now_or_never() {
+                return Err(Refusal::from(reason));
+            }
+            let before = before.map(Stored::from_bytes).transpose()?;
+            let resumed = before
+                .clone()
+                .filter(|stored| !clean_start && self.can_resume(stored));
+            let resumes = resumed.is_some();
+            let after = self
+                .is_stored()
+                .then(|| self.claimed(resumed.unwrap_or_default()).to_bytes());
+            Ok((after, (before, resumes)))
         });
-        let (before, resumes) = claimed.await?;
-        if before.is_some() && !is_kept && self.is_stream {
-            quota::release(edge, &self.identity).await?;
+        let (_, (Some(mut before), resumes)) = claimed.await? else {
+            return Ok(None);
+        };
+        if !is_kept && self.is_stream {
+            quota::release(&self.edge, &self.identity).await?;
         }
-        if resumes {
-            return Ok(before);
+        if !resumes {
+            for kept in &before.subscriptions {
+                if kept.filter.starts_with("$share/") {
+                    shared::forget(&self.edge, &kept.filter, &self.identity, self.fence.0).await?;
+                }
+            }
+            return Ok(None);
         }
-        let filters = before
-            .iter()
-            .flat_map(|state| &state.subscriptions)
-            .map(|kept| kept.filter.as_str());
-        let names: Vec<&str> = filters
-            .filter(|filter| filter.starts_with("$share/"))
-            .collect();
-        for name in names {
-            shared::forget(edge, name, &self.identity, self.fence.0).await?;
+        if let Some(id) = before.id() {
+            self.id = Some(id);
+            let entry = rows::progress_entry(self.edge.client(), &self.identity, id);
+            if let Some(progress) = entry.read::<Progress>().await?
+                && progress.fence > before.progress.fence
+            {
+                before.progress = progress;
+            }
         }
-        Ok(None)
+        Ok(Some(before))
     }
 
-    /// Stores the state, unless a later write or a newer connection comes first. A session whose expiry has become
-    /// zero is deleted.
+    fn can_resume(&self, stored: &Stored) -> bool {
+        stored.is_persistent() && stored.expires_at > self.edge.now()
+    }
+
+    /// Waits for the previous connection to save its unacknowledged messages.
+    async fn await_handover(&self) -> Result<(), Refusal> {
+        let started_at = Instant::now();
+        loop {
+            let stored = Stored::read(self.edge.client(), &self.identity).await?;
+            let is_in_use = stored.is_some_and(|stored| {
+                let is_idle =
+                    stored.subscriptions.is_empty() && stored.progress.deliveries.is_empty();
+                self.can_resume(&stored) && stored.is_connected() && !is_idle
+            });
+            let waited = started_at.elapsed();
+            if !is_in_use || waited >= HANDOVER_TIMEOUT {
+                return Ok(());
+            }
+            sleep(waited.max(HANDOVER_BACKOFF).min(HANDOVER_TIMEOUT - waited)).await;
+        }
+    }
+
+    fn claimed(&self, mut stored: Stored) -> Stored {
+        stored.fence = self.fence;
+        stored.expires_at = self.expires_at(true);
+        match &mut stored.extension {
+            Some(extension) => {
+                extension.is_connected = true;
+                extension.is_persistent = !self.expiry.is_zero();
+            }
+            None => stored.extension = self.extension(Vec::new(), true),
+        }
+        stored
+    }
+
+    fn extension(&self, rights: Vec<String>, is_connected: bool) -> Option<Extension> {
+        Some(Extension {
+            id: self.id?,
+            is_persistent: !self.expiry.is_zero(),
+            is_connected,
+            rights,
+            rights_at: self.connected_at,
+        })
+    }
+
+    /// Stores the whole session, unless a later save comes first, and returns the entry's version. A session that has
+    /// ended is deleted.
+    ///
+    /// # Errors
+    /// 400027 if the entry no longer belongs to this connection.
     pub(crate) fn save(
         &mut self,
-        state: SessionState,
+        subscriptions: Vec<KeptSubscription>,
+        rights: Vec<String>,
+        progress: Progress,
         is_connected: bool,
-    ) -> impl Future<Output = Result<(), Refusal>> + Send + use<> {
+    ) -> impl Future<Output = Result<Option<ETag>, Refusal>> + Send + use<> {
         self.fence.1 += 1;
         let edge = self.edge.clone();
         let identity = self.identity.clone();
         let fence = self.fence;
-        let releases = self.expiry.is_zero() && self.is_stream;
-        let stored = (!self.expiry.is_zero()).then(|| Stored {
+        let has_ended = self.expiry.is_zero() && !is_connected;
+        let releases = has_ended && self.is_stream;
+        let stored = Stored {
             fence,
             expires_at: self.expires_at(is_connected),
-            state,
-        });
+            subscriptions,
+            progress: Progress { fence, ..progress },
+            extension: self.extension(rights, is_connected),
+        };
         async move {
             let entry = StoredEntry::of_session(edge.client(), &identity);
-            let saved = entry.update(|before: Option<Stored>| match before {
-                Some(before) if before.fence.0 == fence.0 && before.fence.1 < fence.1 => {
-                    Ok((stored.clone(), true))
+            let saved = entry.update_bytes(|bytes| {
+                let before = bytes.map(Stored::from_bytes).transpose()?;
+                match before.filter(|before| before.fence.0 == fence.0) {
+                    Some(before) if before.fence < fence => {
+                        Ok(((!has_ended).then(|| stored.to_bytes()), ()))
+                    }
+                    Some(_) => Ok((bytes.map(<[u8]>::to_vec), ())),
+                    None => Err(Refusal::new(
+                        ErrorCode::ConnectionForcefullyClosedOnNewConnection,
+                        "another connection has taken over the session",
+                    )),
                 }
-                other => Ok((other, false)),
             });
-            if saved.await? && releases {
+            let (etag, ()) = saved.await?;
+            if releases {
                 quota::release(&edge, &identity).await?;
             }
-            Ok(())
+            Ok(etag)
         }
+    }
+
+    /// Starts to store only the progress of session `id`. That fails unless the main entry still has the version `etag`.
+    pub(crate) fn save_progress(
+        &mut self,
+        id: u64,
+        etag: ETag,
+        mut progress: Progress,
+    ) -> task::Task<Result<Option<ETag>, Refusal>> {
+        self.fence.1 += 1;
+        progress.fence = self.fence;
+        let client = self.edge.client();
+        let main = StoredEntry::of_session(client, &self.identity);
+        let entry = rows::progress_entry(client, &self.identity, id);
+        task::spawn(client, async move {
+            entry
+                .put_if(&progress, &main, etag)
+                .await
+                .map(|()| Some(etag))
+        })
     }
 
     fn expires_at(&self, is_connected: bool) -> Timestamp {
@@ -161,5 +247,16 @@ impl KeptSession {
 
 /// Returns `true` if `value` encodes an expired session.
 pub(crate) fn is_expired(value: &[u8], now: Timestamp) -> bool {
-    entry::decode::<Stored>(value).is_ok_and(|stored| stored.expires_at <= now)
+    Stored::from_bytes(value).is_ok_and(|stored| stored.expires_at <= now)
+}
+
+/// Deletes the remaining entries of sessions that have ended.
+pub(crate) async fn sweep(edge: &Edge) -> Result<(), Refusal> {
+    if !is_upgraded(edge.client()) {
+        return Ok(());
+    }
+    for partition in edge.client().partitions() {
+        rows::sweep(edge.client(), partition).await?;
+    }
+    quota::sweep(edge).await
 }

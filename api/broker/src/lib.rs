@@ -13,6 +13,8 @@
 //! | `filter`, `template`, `trie` | topic filters, and their index |
 //! | `profile` | profiles: parsing, rights, storage |
 //! | `login` | a device's profile and passwords |
+//! | `user_name` | user names that are not valid device ids |
+//! | `grant` | when a device's rights last changed |
 //! | `broker`, `hub` | the state of a node, and of one hub at that node |
 //! | `connection` | one client: connect, publish, subscribe, deliver, children |
 //! | `tail` | the readers of the log, and each subscriber's feed |
@@ -26,6 +28,7 @@ mod command;
 mod connection;
 mod entry;
 mod filter;
+mod grant;
 mod hub;
 mod kept;
 mod login;
@@ -40,11 +43,12 @@ mod tail;
 mod task;
 mod template;
 mod trie;
+mod user_name;
 
 pub use self::broker::Broker;
 pub use self::command::check_command;
 pub use self::connection::{
-    Acknowledgement, ConnectRequest, Connection, Outgoing, Receipt, Transport, Will,
+    Acknowledgement, ConnectRequest, Connection, Handshake, Outgoing, Receipt, Transport, Will,
 };
 pub use self::filter::{Filter, InvalidTopic, check_topic};
 pub use self::login::{LoginChange, change_login, hash_password, read_logins};
@@ -55,3 +59,4 @@ pub use self::profile::{
 };
 pub use self::retained::{RetainedMessage, RetainedScan, delete_retained};
 pub use self::subscription::{RetainHandling, SubscriptionOptions};
+pub use self::user_name::device_of_user;

@@ -7,6 +7,8 @@ use roost_model::{Event, Identity, MessageSource, PartitionId, SystemProperty, T
 
 use crate::profile::{HUB_EVENTS_LEVEL, TELEMETRY_LEVEL};
 
+/// The property that links the event of a command to its queued copy. Clients can neither set nor see it.
+pub(crate) const COMMAND_PROPERTY: &str = "mqtt-command";
 /// Bytes that a queued message takes beside its content.
 const OVERHEAD_BYTES: usize = 256;
 /// Bytes of the longest string in a packet (MQTT 5.0, 1.5.4).
@@ -17,8 +19,11 @@ const MAX_STRING_BYTES: usize = 65_535;
 pub(crate) struct Message {
     pub(crate) partition: PartitionId,
     pub(crate) sequence: u64,
+    pub(crate) enqueued_at: Timestamp,
     pub(crate) sender: Identity,
     pub(crate) publish: Publish,
+    /// The values of [`COMMAND_PROPERTY`].
+    pub(crate) tags: Vec<String>,
 }
 
 impl Message {
@@ -26,15 +31,20 @@ impl Message {
     pub(crate) fn of(partition: PartitionId, event: &StoredEvent) -> Option<Self> {
         let record = &event.record;
         let sender = record.identity().ok()?;
-        let publish = match Publish::of(record) {
-            Some(publish) => publish,
-            None => to_publish(hub_topic(record.source(), &sender), record.event().ok()?),
+        let (tags, publish) = match Publish::of(record) {
+            Some(mut publish) => (take_tags(&mut publish), publish),
+            None => (
+                Vec::new(),
+                to_publish(hub_topic(record.source(), &sender), record.event().ok()?),
+            ),
         };
         Some(Self {
             partition,
             sequence: event.sequence.get(),
+            enqueued_at: event.enqueued_at,
             sender,
             publish,
+            tags,
         })
     }
 
@@ -45,19 +55,31 @@ impl Message {
     }
 
     pub(crate) fn size(&self) -> usize {
-        let publish = &self.publish;
-        let properties = publish
-            .user_properties
-            .iter()
-            .map(|(name, value)| name.len() + value.len());
-        OVERHEAD_BYTES
-            + publish.topic.len()
-            + publish.payload.len()
-            + properties.sum::<usize>()
-            + publish.correlation_data.as_ref().map_or(0, Bytes::len)
-            + publish.response_topic.as_ref().map_or(0, String::len)
-            + publish.content_type.as_ref().map_or(0, String::len)
+        size_of_publish(&self.publish)
     }
+}
+
+/// Returns the approximate memory of a queued message, in bytes.
+pub(crate) fn size_of_publish(publish: &Publish) -> usize {
+    let properties = publish
+        .user_properties
+        .iter()
+        .map(|(name, value)| name.len() + value.len());
+    OVERHEAD_BYTES
+        + publish.topic.len()
+        + publish.payload.len()
+        + properties.sum::<usize>()
+        + publish.correlation_data.as_ref().map_or(0, Bytes::len)
+        + publish.response_topic.as_ref().map_or(0, String::len)
+        + publish.content_type.as_ref().map_or(0, String::len)
+}
+
+/// Removes the values of [`COMMAND_PROPERTY`] from a message, and returns them.
+pub(crate) fn take_tags(publish: &mut Publish) -> Vec<String> {
+    let tags = publish
+        .user_properties
+        .extract_if(.., |(name, _)| name.as_str() == COMMAND_PROPERTY);
+    tags.map(|(_, value)| value).collect()
 }
 
 pub(crate) fn is_expired(publish: &Publish, now: Timestamp) -> bool {

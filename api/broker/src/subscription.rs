@@ -13,7 +13,7 @@ const SHARE_PREFIX: &str = "$share/";
 /// The options of a subscription (MQTT 5.0, 3.8.3.1).
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Encode, Decode)]
 pub struct SubscriptionOptions {
-    /// 0, 1 or 2; 2 is granted as 1.
+    /// 0, 1 or 2. A shared subscription is granted 1 at most.
     pub qos: u8,
     /// The connection's own messages are not delivered.
     pub no_local: bool,
@@ -53,6 +53,41 @@ impl Subscription {
     }
 }
 
+impl AsRef<str> for Subscription {
+    fn as_ref(&self) -> &str {
+        self.filter.as_str()
+    }
+}
+
+/// Returns whether an event lies before `ends`. Every event lies before an empty slice.
+pub(crate) fn is_before(ends: &[u64], partition: PartitionId, sequence: u64) -> bool {
+    ends.get(usize::from(partition.get()))
+        .is_none_or(|end| sequence < *end)
+}
+
+/// Limits stored cursors to the ends of the partitions, which can be lower after a restore.
+pub(crate) fn clamp(cursors: &[u64], ends: &[u64]) -> Cursors {
+    cursors
+        .iter()
+        .zip(ends)
+        .map(|(cursor, end)| *cursor.min(end))
+        .collect()
+}
+
+/// Combines the matching subscriptions that have the same identifier, or none, and sorts the result by QoS.
+pub(crate) fn merge_by_identifier(matching: &mut Vec<SubscriptionOptions>) {
+    matching.sort_unstable_by_key(|options| options.identifier);
+    matching.dedup_by(|next, kept| {
+        let is_same = next.identifier == kept.identifier;
+        if is_same {
+            kept.qos = kept.qos.max(next.qos);
+            kept.retain_as_published |= next.retain_as_published;
+        }
+        is_same
+    });
+    matching.sort_by_key(|options| options.qos);
+}
+
 /// Splits what a client wrote into a share name, if it has one, and a filter.
 pub(crate) fn parse_filter(text: &str) -> Result<(Option<&str>, Filter), Refusal> {
     let invalid = |problem: String| {
@@ -71,4 +106,29 @@ pub(crate) fn parse_filter(text: &str) -> Result<(Option<&str>, Filter), Refusal
     };
     let filter = Filter::parse(filter).map_err(|error| invalid(error.to_string()))?;
     Ok((share, filter))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn overlapping_filters_get_one_packet_per_identifier() {
+        let options = |identifier, qos| SubscriptionOptions {
+            identifier,
+            qos,
+            ..SubscriptionOptions::default()
+        };
+        let mut matching = vec![
+            options(None, 0),
+            options(Some(7), 1),
+            options(None, 2),
+            options(Some(8), 0),
+        ];
+        merge_by_identifier(&mut matching);
+        assert_eq!(
+            matching,
+            [options(Some(8), 0), options(Some(7), 1), options(None, 2)]
+        );
+    }
 }

@@ -15,11 +15,11 @@ use std::time::Duration;
 
 use futures::future::try_join_all;
 use parking_lot::Mutex;
-use roost_actors::{EventPage, HubClient, HubError, ReadFrom};
+use roost_actors::{EventFollower, EventPage, HubClient, HubError, ReadFrom};
 use roost_edge::Refusal;
 use roost_model::{PartitionId, SequenceNumber};
 use tokio::sync::Semaphore;
-use tokio::time::{sleep, timeout};
+use tokio::time::timeout;
 
 use self::feed::Feed;
 pub(crate) use self::subscriber::Subscriber;
@@ -29,12 +29,11 @@ use crate::task;
 use crate::trie::Trie;
 
 /// Maximum number of events per read.
-pub(crate) const PAGE_EVENTS: usize = 512;
+const PAGE_EVENTS: usize = 512;
 /// Events that are dispatched under one lock.
 const DISPATCH_EVENTS: usize = 32;
 /// How long one read waits for events.
 pub(crate) const POLL_TIMEOUT: Duration = Duration::from_secs(5);
-pub(crate) const READ_BACKOFF: Duration = Duration::from_millis(200);
 /// How long to wait for a leader before reading a partition's end offset from any replica.
 const BARRIER_TIMEOUT: Duration = Duration::from_secs(2);
 
@@ -108,12 +107,12 @@ impl Tails {
 
     /// Reads a partition for as long as there are subscribers.
     async fn follow(self: Arc<Self>, partition: PartitionId, mut next: u64) {
+        let mut follower = follower_from(&self.client, partition, next);
         while self.is_needed(partition) {
-            match read_page(&self.client, partition, next, POLL_TIMEOUT).await {
+            match follower.next_page(POLL_TIMEOUT).await {
                 Ok(page) => next = self.dispatch(partition, next, &page),
                 Err(error) => {
                     tracing::debug!(%partition, %error, "cannot read events for subscribers");
-                    sleep(READ_BACKOFF).await;
                 }
             }
             tokio::task::yield_now().await;
@@ -171,26 +170,21 @@ impl Tails {
     }
 }
 
-/// Reads the events from a sequence number on, at any replica.
-pub(crate) async fn read_page(
+pub(crate) fn follower_from(
     client: &HubClient,
     partition: PartitionId,
     from: u64,
-    wait: Duration,
-) -> Result<EventPage, HubError> {
-    let from = ReadFrom::Sequence(SequenceNumber(from));
-    client
-        .follow_events(partition, from, PAGE_EVENTS, wait)
-        .await
+) -> EventFollower {
+    client.follower(
+        partition,
+        ReadFrom::Sequence(SequenceNumber(from)),
+        PAGE_EVENTS,
+    )
 }
 
 /// Returns whether retention has removed events between `from` and the page.
 pub(crate) fn has_gap(page: &EventPage, from: u64) -> bool {
-    page.events
-        .first()
-        .map_or(page.next, |event| event.sequence)
-        .get()
-        > from
+    page.start().get() > from
 }
 
 async fn end_of(client: &HubClient, partition: PartitionId) -> Result<u64, HubError> {

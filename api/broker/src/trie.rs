@@ -1,80 +1,84 @@
 //! An index from topic filters to their subscribers.
 
 use std::collections::BTreeMap;
+use std::ops::Bound;
 
 use crate::filter::Filter;
 
-/// One level of the index. Wildcards are children like any other: no topic has such a level.
+/// A trie of levels, stored as a sorted map in which a node is the range of filters with a common prefix. Its memory is
+/// therefore proportional to the filters' text, however many levels they have.
 #[derive(Debug)]
 pub(crate) struct Trie<T> {
-    children: BTreeMap<Box<str>, Box<Trie<T>>>,
-    subscribers: BTreeMap<u64, T>,
+    filters: BTreeMap<Box<str>, BTreeMap<u64, T>>,
 }
 
 impl<T> Default for Trie<T> {
     fn default() -> Self {
         Self {
-            children: BTreeMap::new(),
-            subscribers: BTreeMap::new(),
+            filters: BTreeMap::new(),
         }
     }
 }
 
 impl<T> Trie<T> {
     pub(crate) fn insert(&mut self, filter: &Filter, id: u64, subscriber: T) {
-        let mut node = self;
-        for level in filter.levels() {
-            node = node.children.entry(level.into()).or_default();
-        }
-        node.subscribers.insert(id, subscriber);
+        let subscribers = self.filters.entry(filter.as_str().into()).or_default();
+        subscribers.insert(id, subscriber);
     }
 
     pub(crate) fn remove(&mut self, filter: &Filter, id: u64) {
-        self.remove_below(filter.levels(), id);
-    }
-
-    fn remove_below(&mut self, mut levels: std::str::Split<'_, char>, id: u64) {
-        let Some(level) = levels.next() else {
-            self.subscribers.remove(&id);
-            return;
-        };
-        if let Some(child) = self.children.get_mut(level) {
-            child.remove_below(levels, id);
-            if child.is_empty() {
-                self.children.remove(level);
+        if let Some(subscribers) = self.filters.get_mut(filter.as_str()) {
+            subscribers.remove(&id);
+            if subscribers.is_empty() {
+                self.filters.remove(filter.as_str());
             }
         }
     }
 
-    fn is_empty(&self) -> bool {
-        self.children.is_empty() && self.subscribers.is_empty()
-    }
-
     /// Calls `visit` once for each matching filter of each subscriber.
     pub(crate) fn visit(&self, topic: &str, visit: &mut impl FnMut(&T)) {
-        self.visit_below(topic.split('/'), !topic.starts_with('$'), visit);
+        let mut prefix = String::with_capacity(topic.len() + 2);
+        self.visit_below(&mut prefix, topic, visit);
     }
 
-    fn visit_below(
-        &self,
-        mut levels: std::str::Split<'_, char>,
-        wildcards_match: bool,
-        visit: &mut impl FnMut(&T),
-    ) {
-        let wildcard = |name: &str| self.children.get(name).filter(|_| wildcards_match);
-        if let Some(rest) = wildcard("#") {
-            rest.subscribers.values().for_each(&mut *visit);
-        }
-        let Some(level) = levels.next() else {
-            self.subscribers.values().for_each(visit);
-            return;
+    /// Visits the filters that begin with `prefix`, which is empty or ends with `/`, and whose remainder matches `topic`.
+    fn visit_below(&self, prefix: &mut String, topic: &str, visit: &mut impl FnMut(&T)) {
+        let length = prefix.len();
+        let (level, rest) = match topic.split_once('/') {
+            Some((level, rest)) => (level, Some(rest)),
+            None => (topic, None),
         };
-        for child in [wildcard("+"), self.children.get(level)]
-            .into_iter()
-            .flatten()
-        {
-            child.visit_below(levels.clone(), true, visit);
+        let is_system_topic = length == 0 && topic.starts_with('$');
+        let wildcards: &[&str] = if is_system_topic { &[] } else { &["#", "+"] };
+        for name in wildcards.iter().copied().chain([level]) {
+            prefix.truncate(length);
+            prefix.push_str(name);
+            if name == "#" {
+                self.visit_filter(prefix, visit);
+            } else if let Some(rest) = rest {
+                prefix.push('/');
+                if self.has_prefix(prefix) {
+                    self.visit_below(prefix, rest, visit);
+                }
+            } else {
+                self.visit_filter(prefix, visit);
+                // `a/#` also matches `a`.
+                prefix.push_str("/#");
+                self.visit_filter(prefix, visit);
+            }
         }
+    }
+
+    fn visit_filter(&self, filter: &str, visit: &mut impl FnMut(&T)) {
+        if let Some(subscribers) = self.filters.get(filter) {
+            subscribers.values().for_each(visit);
+        }
+    }
+
+    fn has_prefix(&self, prefix: &str) -> bool {
+        let bounds = (Bound::Included(prefix), Bound::Unbounded);
+        let first = self.filters.range::<str, _>(bounds).next();
+        first.is_some_and(|(filter, _)| filter.starts_with(prefix))
     }
 }
 
@@ -100,6 +104,6 @@ mod tests {
         for (id, filter) in filters.iter().enumerate() {
             trie.remove(filter, id as u64);
         }
-        assert!(trie.is_empty());
+        assert!(trie.filters.is_empty());
     }
 }

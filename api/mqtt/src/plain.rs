@@ -139,7 +139,9 @@ async fn attach(
     };
     let connected = timeout(
         Millis::from(worker.handshake_timeout),
-        worker.broker.connect(request),
+        worker
+            .broker
+            .connect_with_will_expiry(request, connect.will_expiry),
     )
     .await;
     connected.map_err(|()| unavailable("the hub did not answer in time"))?

@@ -2,6 +2,7 @@
 //! subscription miss nothing, also when their own node crashes.
 
 use std::collections::{BTreeMap, BTreeSet};
+use std::num::NonZeroU16;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
@@ -9,7 +10,8 @@ use std::time::Duration;
 use parking_lot::Mutex;
 use roost_actors::IdentityDraft;
 use roost_broker::{
-    Broker, ConnectRequest, Connection, LoginChange, SubscriptionOptions, change_login,
+    Broker, ConnectRequest, Connection, Handshake, LoginChange, Outgoing, SubscriptionOptions,
+    change_login,
 };
 use roost_cluster::blocking::InPlace;
 use roost_edge::Edge;
@@ -192,4 +194,109 @@ fn story(seed: u64) {
 #[test]
 fn subscribers_miss_nothing_while_nodes_crash() {
     (1..=2).for_each(story);
+}
+
+async fn next_message(connection: &mut Connection) -> Outgoing {
+    loop {
+        if let Some(outgoing) = connection.try_next().unwrap() {
+            return outgoing;
+        }
+        connection.wait(true).await.unwrap();
+    }
+}
+
+async fn next_handshake(connection: &mut Connection) -> Handshake {
+    loop {
+        if let Some(handshake) = connection.next_handshake() {
+            return handshake;
+        }
+        connection.wait(false).await.unwrap();
+    }
+}
+
+fn packet_id(number: u16) -> NonZeroU16 {
+    NonZeroU16::new(number).unwrap()
+}
+
+/// Publishes a number with QoS 2 and that packet identifier, and receives it.
+async fn echo(connection: &mut Connection, number: u16) {
+    let publish = Publish {
+        topic: "load/echo".to_owned(),
+        qos: 2,
+        payload: number.to_string().into(),
+        ..Publish::default()
+    };
+    let receipt = Box::pin(connection.publish_packet(publish, Some(packet_id(number)))).await;
+    receipt.unwrap().await.unwrap();
+    let outgoing = next_message(connection).await;
+    assert_eq!(outgoing.publish().payload, number.to_string());
+    assert_eq!(
+        (outgoing.qos, outgoing.packet_id),
+        (2, Some(packet_id(number)))
+    );
+}
+
+/// Takes message 1 past PUBREL in both directions, and leaves message 2 before it.
+async fn begin_handshakes(broker: Broker) {
+    let mut connection = connect(&broker, APP, "kept", true).await;
+    let options = SubscriptionOptions {
+        qos: 2,
+        ..SubscriptionOptions::default()
+    };
+    Box::pin(connection.subscribe(vec![(FILTER.to_owned(), options)]))
+        .await
+        .unwrap();
+    echo(&mut connection, 1).await;
+    echo(&mut connection, 2).await;
+    assert!(connection.release(packet_id(1)));
+    assert_eq!(
+        next_handshake(&mut connection).await,
+        Handshake::Complete(packet_id(1))
+    );
+    connection.mark_received(packet_id(1));
+    assert_eq!(
+        next_handshake(&mut connection).await,
+        Handshake::Release(packet_id(1))
+    );
+}
+
+async fn resume_handshakes(broker: Broker) {
+    let mut connection = connect(&broker, APP, "kept", true).await;
+    assert!(!connection.is_unreleased(packet_id(1)));
+    assert!(connection.is_unreleased(packet_id(2)));
+    assert_eq!(
+        connection.next_handshake(),
+        Some(Handshake::Release(packet_id(1)))
+    );
+    let resent = next_message(&mut connection).await;
+    assert_eq!(resent.publish().payload, "2");
+    assert_eq!(
+        (resent.packet_id, resent.is_duplicate),
+        (Some(packet_id(2)), true)
+    );
+    echo(&mut connection, 3).await;
+}
+
+fn run_at(world: &mut World, node: u64, work: impl Future<Output = ()> + Send + 'static) {
+    let finished = done(&world.nodes[&NodeId(node)], work);
+    assert!(
+        world
+            .run_until(LIMIT, |_| finished.lock().is_some())
+            .unwrap()
+    );
+}
+
+#[test]
+fn qos_2_handshakes_continue_at_another_node_after_a_crash() {
+    let _in_place = InPlace::enter();
+    let mut world = formed(1, "plain-qos-2");
+    pass(&mut world, 10_000);
+    let edge = world.nodes[&NodeId(1)].services().unwrap().edge.pinned();
+    run_at(&mut world, 1, register(edge));
+    let broker = start_broker(&world, 2);
+    run_at(&mut world, 2, begin_handshakes(broker));
+    world.crash(NodeId(2), Loss::Unsynced).unwrap();
+    pass(&mut world, 10_000);
+    let broker = start_broker(&world, 3);
+    run_at(&mut world, 3, resume_handshakes(broker));
 }

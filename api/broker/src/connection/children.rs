@@ -84,10 +84,11 @@ impl Children {
 }
 
 impl Connection {
-    /// Returns the session of the child that a topic names, or `None` if no device has that name.
+    /// Returns the session of the child that a topic names, or `None` if the gateway has no child of that name.
     ///
     /// # Errors
-    /// 401002 for a device that is not this gateway's child or is disabled, 403002 past the limit on children.
+    /// 401002 for a disabled child and, with `createChildren`, for that of another gateway;
+    /// 403002 past the limit on children.
     pub(super) async fn child_session(
         &mut self,
         name: &str,
@@ -118,20 +119,21 @@ impl Connection {
                 self.map_outbound(vec![Identity::device(id)], &[]).await?;
                 Ok(Some(session))
             }
-            Err(refusal) => match refusal.code() {
-                ErrorCode::DeviceNotFound => {
-                    if children.unknown.len() >= MAX_UNKNOWN_CHILDREN {
-                        children.unknown.clear();
-                    }
-                    children.unknown.insert(id, Instant::now());
-                    Ok(None)
+            Err(refusal) => {
+                let checked = Box::pin(check_unrelated(
+                    edge.clone(),
+                    own.clone(),
+                    id.clone(),
+                    self.profile.create_children,
+                    refusal,
+                ));
+                task::run(edge.client(), checked).await?;
+                if children.unknown.len() >= MAX_UNKNOWN_CHILDREN {
+                    children.unknown.clear();
                 }
-                ErrorCode::IotHubUnauthorized | ErrorCode::DeviceDisabled => Err(Refusal::new(
-                    ErrorCode::IotHubUnauthorizedAccess,
-                    refusal.to_string(),
-                )),
-                _ => Err(refusal),
-            },
+                children.unknown.insert(id, Instant::now());
+                Ok(None)
+            }
         }
     }
 
@@ -167,6 +169,40 @@ impl Connection {
         }
         Ok(())
     }
+}
+
+/// Checks that an attach was refused because `id` is no child of the gateway, which then keeps the message.
+async fn check_unrelated(
+    edge: Edge,
+    gateway: DeviceId,
+    id: DeviceId,
+    creates_children: bool,
+    refusal: Refusal,
+) -> Result<(), Refusal> {
+    match refusal.code() {
+        ErrorCode::DeviceNotFound => return Ok(()),
+        ErrorCode::IotHubUnauthorized | ErrorCode::DeviceDisabled => {}
+        _ => return Err(refusal),
+    }
+    let client = edge.client();
+    let parents = client
+        .identity(&Identity::device(id))
+        .await?
+        .record
+        .parent_scopes;
+    let scope = client
+        .identity(&Identity::device(gateway))
+        .await?
+        .record
+        .device_scope;
+    let is_own = scope.is_some_and(|scope| parents.contains(&scope));
+    if is_own || (creates_children && !parents.is_empty()) {
+        return Err(Refusal::new(
+            ErrorCode::IotHubUnauthorizedAccess,
+            refusal.to_string(),
+        ));
+    }
+    Ok(())
 }
 
 async fn list_children(edge: Edge, gateway: DeviceId) -> Result<Vec<DeviceId>, Refusal> {

@@ -2,73 +2,40 @@
 
 use std::future::{pending, ready};
 use std::sync::Arc;
+use std::time::Duration;
 
-use roost_edge::{Delivery, ReceivedMessage, Refusal};
+use roost_edge::{Delivery, Refusal};
 use roost_model::plain::Publish;
-use roost_model::{Identity, LockToken, PartitionId, Settlement};
-use tokio::time::sleep_until;
+use roost_model::{Identity, Settlement};
+use tokio::time::{sleep, sleep_until};
 
 use super::Connection;
+use super::outgoing::{Content, Outgoing, Source};
 use super::publish::profile_changed;
-use crate::command::command_message;
+use super::save::Saved;
+use crate::command::Tag;
+use crate::filter::visit_matching;
+use crate::kept::Location;
 use crate::message::{Message, is_expired};
-use crate::shared::{SharedMessage, Ticket};
-use crate::subscription::{Subscription, SubscriptionOptions};
+use crate::retained::RetainedMessage;
+use crate::shared::SharedMessage;
+use crate::subscription::{Subscription, SubscriptionOptions, merge_by_identifier};
+use crate::task;
 
-/// A message for the client.
-#[derive(Debug)]
-pub struct Outgoing {
-    content: Content,
-    /// 0 or 1.
-    pub qos: u8,
-    pub retain: bool,
-    /// The identifiers of the matching subscriptions.
-    pub identifiers: Vec<u32>,
-    /// For [`Connection::acknowledge`]: after the client's PUBACK, or after the write if the QoS is 0.
-    pub acknowledgement: Acknowledgement,
-}
-
-#[derive(Debug)]
-enum Content {
-    Logged(Arc<Message>),
-    Direct(Box<Publish>),
-}
-
-/// A handle with which a delivered message is acknowledged or rejected.
-#[derive(Debug)]
-pub struct Acknowledgement(Source);
-
-#[derive(Debug)]
-enum Source {
-    Untracked,
-    Event(PartitionId, u64),
-    Command(LockToken),
-    Shared(Ticket),
-}
+/// How often to check whether the tails have reached a barrier. They signal only matching events.
+const BARRIER_POLL: Duration = Duration::from_millis(10);
+/// The number of subscriptions without wildcards whose retained messages are read concurrently.
+const REPLAY_CONCURRENCY: usize = 8;
 
 /// The reason [`Connection::wait`] woke up.
 enum Wakeup {
     Feed,
     SaveDue,
+    Saved(Saved),
+    ReceiptsDeleted(usize),
     Delivery(Identity, Delivery),
-    Retained(Option<Result<Box<Publish>, Refusal>>),
+    Retained(Option<Result<Box<RetainedMessage>, Refusal>>),
     Shared(SharedMessage),
-}
-
-impl Outgoing {
-    /// Returns the message. Its QoS and retain flag are the publisher's.
-    pub fn publish(&self) -> &Publish {
-        self.content.publish()
-    }
-}
-
-impl Content {
-    fn publish(&self) -> &Publish {
-        match self {
-            Self::Logged(message) => &message.publish,
-            Self::Direct(publish) => publish,
-        }
-    }
 }
 
 /// Waits for the future, or forever if there is none.
@@ -80,18 +47,48 @@ async fn optional<T>(future: Option<impl Future<Output = T>>) -> T {
 }
 
 impl Connection {
-    /// Resolves when [`Self::try_next`] may have a message. While `accepts` is false it takes no messages from the hub.
-    /// Cancel-safe.
+    /// Resolves when [`Self::try_next`] or [`Self::next_handshake`] may have a packet. While `accepts` is false it
+    /// takes no messages from the hub. Cancel-safe.
     ///
     /// # Errors
     /// The connection must end: 400027 after a takeover, 401003, 403012 and 404001 after a revocation, 503001 when the
     /// node stops or has lost the cluster.
     pub async fn wait(&mut self, accepts: bool) -> Result<(), Refusal> {
-        let takes = accepts && self.ready.is_empty();
+        if self.saver.as_ref().is_some_and(|saver| saver.is_urgent()) {
+            self.start_save();
+        }
+        self.delete_receipts();
+        let wakeup = self.next_wakeup(accepts).await?;
+        self.may_have_more = true;
+        match wakeup {
+            Wakeup::Feed => {}
+            Wakeup::SaveDue => self.start_save(),
+            Wakeup::Saved(saved) => self.on_saved(saved)?,
+            Wakeup::ReceiptsDeleted(count) => self.unreleased.on_deleted(count),
+            Wakeup::Delivery(target, delivery) => self.on_delivery(&target, delivery),
+            Wakeup::Retained(retained) => self.on_retained(retained.transpose()?),
+            Wakeup::Shared(message) => self.on_shared(message),
+        }
+        Ok(())
+    }
+
+    async fn next_wakeup(&mut self, accepts: bool) -> Result<Wakeup, Refusal> {
+        let takes = accepts && self.ready.is_empty() && self.window.has_room();
         let edge = &self.hub.edge;
         let rights = &self.rights;
-        let is_live = self.replays.is_empty();
-        let due_at = self.saver.as_ref().map(|saver| saver.due_at);
+        let is_replaying = self.replays.front().is_some_and(|replay| replay.is_due);
+        let polls = !is_replaying && (self.backlog.is_some() || !self.replays.is_empty());
+        let due_at = self
+            .saver
+            .as_ref()
+            .filter(|saver| saver.running.is_none())
+            .map(|saver| saver.due_at);
+        let saving = self
+            .saver
+            .as_mut()
+            .and_then(|saver| saver.running.as_mut())
+            .map(|(_, saving)| saving);
+        let deleting = self.unreleased.deleting.as_mut();
         let children = self
             .children
             .as_mut()
@@ -109,6 +106,8 @@ impl Connection {
             biased;
             reason = self.session.closed() => return Err(reason.into()),
             () = self.revoked.cancelled() => return Err(profile_changed()),
+            saved = optional(saving) => Wakeup::Saved(saved.map_err(|_| task::stopping())?),
+            count = optional(deleting) => Wakeup::ReceiptsDeleted(count.map_err(|_| task::stopping())?),
             () = optional(due_at.map(|at| Box::pin(sleep_until(at)))) => Wakeup::SaveDue,
             delivery = self.session.next_delivery(), if takes => {
                 Wakeup::Delivery(self.session.identity().clone(), delivery)
@@ -117,78 +116,104 @@ impl Connection {
                 let (id, delivery) = *child;
                 Wakeup::Delivery(Identity::device(id), delivery)
             }
-            retained = optional(retained), if takes => Wakeup::Retained(retained),
+            retained = optional(retained), if takes && is_replaying => Wakeup::Retained(retained),
             Some(message) = optional(shared), if takes => Wakeup::Shared(message),
             () = ready(()), if accepts && self.may_have_more => Wakeup::Feed,
-            () = optional(arrived), if takes && is_live => Wakeup::Feed,
+            () = optional(arrived), if takes && !is_replaying => Wakeup::Feed,
+            () = optional(polls.then(|| Box::pin(sleep(BARRIER_POLL)))), if takes => Wakeup::Feed,
         };
-        self.may_have_more = true;
-        match wakeup {
-            Wakeup::Feed => {}
-            Wakeup::SaveDue => self.save_if_due(),
-            Wakeup::Delivery(target, delivery) => self.on_delivery(&target, delivery),
-            Wakeup::Retained(retained) => self.on_retained(retained.transpose()?),
-            Wakeup::Shared(message) => self.on_shared(message),
-        }
-        Ok(())
+        Ok(wakeup)
     }
 
-    /// Returns the next message, if one is ready.
+    /// Returns the next message, if one is ready and the client has room for it.
     ///
     /// # Errors
     /// The connection must end: 403002 for a subscriber that is too slow.
     pub fn try_next(&mut self) -> Result<Option<Outgoing>, Refusal> {
-        loop {
+        let saved = self.last_durable_save();
+        if let Some(outgoing) = self.window.pop_staged(saved) {
+            return Ok(Some(outgoing));
+        }
+        while self.window.has_room() {
             if let Some(outgoing) = self.ready.pop_front() {
-                self.ready.shrink_to(self.ready.len() * 4);
-                return Ok(Some(outgoing));
-            }
-            let subscriber = self.subscriber.as_ref().filter(|_| self.replays.is_empty());
-            if let Some(message) = subscriber
-                .map(|subscriber| subscriber.pop())
-                .transpose()?
-                .flatten()
-            {
-                if let Some(outgoing) = self.match_event(message) {
+                self.mark_changed();
+                let needs_save = outgoing.qos == 2 && !outgoing.is_duplicate;
+                let save = if needs_save { self.require_save() } else { 0 };
+                if let Some(outgoing) = self.window.admit(outgoing, save) {
                     return Ok(Some(outgoing));
                 }
-            } else if let Some(message) = self
-                .shared
-                .as_mut()
-                .and_then(|shared| shared.messages.try_recv().ok())
-            {
-                self.on_shared(message);
-            } else {
-                self.may_have_more = false;
-                return Ok(None);
+            } else if !self.refill()? {
+                self.ready.shrink_to_fit();
+                self.window.shrink();
+                break;
+            }
+        }
+        self.may_have_more = false;
+        Ok(None)
+    }
+
+    /// Takes one step towards the next message. Returns `false` if there is nothing to do.
+    fn refill(&mut self) -> Result<bool, Refusal> {
+        // Retained messages follow the events from before their subscription, and precede all later ones.
+        let message = match (&self.subscriber, self.replays.front()) {
+            (Some(subscriber), None) => subscriber.pop(&[])?,
+            (Some(subscriber), Some(replay)) if !replay.is_due => subscriber.pop(&replay.ends)?,
+            _ => None,
+        };
+        let ends_backlog = self.backlog.as_ref().is_some_and(|backlog| {
+            message
+                .as_ref()
+                .is_none_or(|message| !backlog.contains(message))
+                && self.has_read(&backlog.ends)
+        });
+        if ends_backlog {
+            self.backlog = None;
+            self.release_commands();
+        }
+        if let Some(message) = message {
+            self.on_event(&message);
+            return Ok(true);
+        }
+        self.start_replay();
+        if let Some(message) = self
+            .shared
+            .as_mut()
+            .and_then(|shared| shared.messages.try_recv().ok())
+        {
+            self.on_shared(message);
+            return Ok(true);
+        }
+        Ok(ends_backlog)
+    }
+
+    fn has_read(&self, ends: &[u64]) -> bool {
+        self.subscriber.as_ref().is_none_or(|subscriber| {
+            subscriber
+                .cursors()
+                .iter()
+                .zip(ends)
+                .all(|(cursor, end)| cursor >= end)
+        })
+    }
+
+    /// Starts the next replay, if the events from before its subscription have been sent.
+    fn start_replay(&mut self) {
+        if self
+            .replays
+            .front()
+            .is_none_or(|replay| replay.is_due || !self.has_read(&replay.ends))
+        {
+            return;
+        }
+        for (index, replay) in self.replays.iter_mut().take(REPLAY_CONCURRENCY).enumerate() {
+            replay.is_due = index == 0;
+            if !replay.filter.as_str().contains(['+', '#']) {
+                replay.start(&self.hub.edge, &self.rights);
             }
         }
     }
 
-    /// Marks a message as delivered.
-    pub fn acknowledge(&mut self, acknowledgement: Acknowledgement) {
-        self.settle(acknowledgement, Settlement::Complete);
-    }
-
-    /// Discards a message that cannot be sent to the client. A command is dead-lettered.
-    pub fn reject(&mut self, acknowledgement: Acknowledgement) {
-        self.settle(acknowledgement, Settlement::Reject);
-    }
-
-    fn settle(&mut self, acknowledgement: Acknowledgement, how: Settlement) {
-        match acknowledgement.0 {
-            Source::Untracked => {}
-            Source::Event(partition, sequence) => {
-                self.unacknowledged.remove(&(partition, sequence));
-            }
-            Source::Command(lock) => self.session.settle(lock, how),
-            Source::Shared(ticket) => ticket.complete(),
-        }
-    }
-
-    fn match_event(&mut self, message: Arc<Message>) -> Option<Outgoing> {
-        let partition = message.partition;
-        let sequence = message.sequence;
+    fn on_event(&mut self, message: &Arc<Message>) {
         let publish = &message.publish;
         let sender = &message.sender;
         let is_own = sender == self.identity();
@@ -199,94 +224,132 @@ impl Connection {
                     .as_ref()
                     .is_some_and(|children| children.attached.contains_key(&sender.device)));
         let device = self.identity().device.as_str();
-        let is_queued = !is_own
+        let tag = message
+            .tags
+            .iter()
+            .filter_map(|tag| Tag::parse(tag))
+            .find(|tag| tag.device == device && Some(tag.session) == self.session_id);
+        let command = tag.and_then(|tag| tag.number);
+        let comes_from_queue = tag.is_none()
+            && !is_own
             && publish.qos > 0
             && self
                 .profile
                 .commands
                 .iter()
-                .any(|command| command.capture_for(device, &publish.topic).is_some());
-        if is_queued || (publish.expires_at.is_some() && is_expired(publish, self.now())) {
-            return None;
+                .any(|template| template.capture_for(device, &publish.topic).is_some());
+        let backlog = self
+            .backlog
+            .as_ref()
+            .filter(|backlog| backlog.contains(message));
+        if comes_from_queue || backlog.is_some_and(|backlog| !backlog.allows(message, command)) {
+            return;
         }
-        let matching = self.matching(&publish.topic).filter(|subscription| {
-            subscription.precedes(partition, sequence)
+        let takes_qos0 = backlog.is_none()
+            || (self.profile.queues_qos0() && (self.can_share() || tag.is_some()));
+        let is_current = publish.expires_at.is_none() || !is_expired(publish, self.now());
+        let matching = self.matching(&publish.topic, |subscription| {
+            is_current
+                && subscription.precedes(message.partition, message.sequence)
                 && !(is_local && subscription.options.no_local)
+                && (takes_qos0 || self.delivery_qos(subscription.options, publish) > 0)
         });
-        let matching = matching.map(|subscription| subscription.options);
-        let mut outgoing = self.address(Content::Logged(Arc::clone(&message)), matching)?;
-        if self.is_kept_stream() {
-            self.unacknowledged.insert((partition, sequence));
-            outgoing.acknowledgement = Acknowledgement(Source::Event(partition, sequence));
+        if self.backlog.is_some() {
+            self.release_commands_until(message.enqueued_at);
         }
-        Some(outgoing)
-    }
-
-    fn matching<'a>(&'a self, topic: &'a str) -> impl Iterator<Item = &'a Subscription> {
-        self.subscriptions
-            .iter()
-            .filter(move |subscription| subscription.filter.matches(topic))
-    }
-
-    /// Builds one outgoing message for all matching subscriptions. Returns `None` if there are none or the client may
-    /// not receive the topic.
-    fn address(
-        &self,
-        content: Content,
-        matching: impl Iterator<Item = SubscriptionOptions>,
-    ) -> Option<Outgoing> {
-        let mut granted = None;
-        let mut keeps_retain = false;
-        let mut identifiers = Vec::new();
-        for options in matching {
-            granted = granted.max(Some(options.qos));
-            keeps_retain |= options.retain_as_published;
-            identifiers.extend(options.identifier);
-        }
-        let granted = granted?;
-        let publish = content.publish();
-        if !self.rights.may_receive(&publish.topic) {
-            return None;
-        }
-        Some(Outgoing {
-            qos: if self.profile.upgrade_qos {
-                granted
-            } else {
-                granted.min(publish.qos)
-            },
-            retain: keeps_retain && publish.retain,
-            identifiers,
-            acknowledgement: Acknowledgement(Source::Untracked),
-            content,
-        })
-    }
-
-    /// Sends a message that is not in the log. Returns `false` if no subscription matches.
-    pub(super) fn send_direct(&mut self, publish: Publish) -> bool {
-        let matching: Vec<_> = self
-            .matching(&publish.topic)
-            .map(|subscription| subscription.options)
-            .collect();
-        let Some(outgoing) = self.address(Content::Direct(Box::new(publish)), matching.into_iter())
-        else {
-            return false;
-        };
-        self.ready.push_back(outgoing);
-        self.may_have_more = true;
-        true
-    }
-
-    fn on_retained(&mut self, retained: Option<Box<Publish>>) {
-        let (Some(publish), Some(replay)) = (retained, self.replays.front()) else {
-            self.replays.pop_front();
-            self.replays.shrink_to(self.replays.len());
+        let location = Location::Event(message.partition, message.sequence);
+        let last = self.address(
+            &Content::Logged(Arc::clone(message)),
+            Some(location),
+            matching,
+        );
+        let Some(sequence) = command else {
             return;
         };
-        if let Some(mut outgoing) =
-            self.address(Content::Direct(publish), [replay.options].into_iter())
-        {
-            outgoing.retain = true;
+        match last {
+            Some(last) => {
+                last.acknowledgement.0 = Source::Command(sequence);
+                self.commands.mark_sent(sequence);
+            }
+            None => self.settle_command(sequence, Settlement::Reject),
+        }
+    }
+
+    /// Returns the options of the subscriptions that match a topic and satisfy `applies`.
+    pub(super) fn matching(
+        &self,
+        topic: &str,
+        applies: impl Fn(&Subscription) -> bool,
+    ) -> Vec<SubscriptionOptions> {
+        let mut matching = Vec::new();
+        visit_matching(
+            &self.subscriptions,
+            topic,
+            &mut |subscription: &Subscription| {
+                if applies(subscription) {
+                    matching.push(subscription.options);
+                }
+            },
+        );
+        matching
+    }
+
+    fn delivery_qos(&self, options: SubscriptionOptions, publish: &Publish) -> u8 {
+        if self.profile.upgrade_qos {
+            options.qos
+        } else {
+            options.qos.min(publish.qos)
+        }
+    }
+
+    /// Queues one packet for each subscription identifier, and returns the last, which has the highest QoS. Returns
+    /// `None` if nothing matches or the client may not receive the topic.
+    pub(super) fn address(
+        &mut self,
+        content: &Content,
+        location: Option<Location>,
+        mut matching: Vec<SubscriptionOptions>,
+    ) -> Option<&mut Outgoing> {
+        let publish = content.publish();
+        if matching.is_empty() || !self.rights.may_receive(&publish.topic) {
+            return None;
+        }
+        merge_by_identifier(&mut matching);
+        // QoS 2 requires a message that a resumed session can read again.
+        let max_qos = if location.is_some() { 2 } else { 1 };
+        for options in matching {
+            let qos = self.delivery_qos(options, publish).min(max_qos);
+            let mut outgoing = Outgoing::new(content.clone(), location.clone(), qos);
+            outgoing.retain = options.retain_as_published && publish.retain;
+            outgoing.identifiers.extend(options.identifier);
             self.ready.push_back(outgoing);
+        }
+        self.may_have_more = true;
+        self.ready.back_mut()
+    }
+
+    /// Sends a message that is not stored. Returns `false` if no subscription matches.
+    pub(super) fn send_direct(&mut self, publish: Publish) -> bool {
+        let matching = self.matching(&publish.topic, |_| true);
+        self.address(&Content::Direct(Arc::new(publish)), None, matching)
+            .is_some()
+    }
+
+    fn on_retained(&mut self, retained: Option<Box<RetainedMessage>>) {
+        let (Some(retained), Some(replay)) = (retained, self.replays.front_mut()) else {
+            self.replays.pop_front();
+            if self.replays.is_empty() {
+                self.replays.shrink_to_fit();
+            }
+            return;
+        };
+        let topic = retained.publish.topic.clone();
+        replay.after = Some(topic.clone());
+        let matching = vec![replay.options];
+        let location = Location::Retained(retained.partition, retained.sequence, topic);
+        let content = Content::Direct(Arc::new(retained.publish));
+        if let Some(outgoing) = self.address(&content, Some(location), matching) {
+            outgoing.retain = true;
         }
     }
 
@@ -299,53 +362,24 @@ impl Connection {
         if ticket.is_void() {
             return;
         }
-        let members = self.shared.iter().flat_map(|shared| &shared.members);
-        let options = members
-            .filter(|member| member.name == name)
-            .map(|member| member.options);
         let is_current = !is_expired(&message.publish, self.now());
-        let outgoing = self.address(Content::Logged(Arc::from(message)), options);
-        match outgoing.filter(|_| is_current) {
-            Some(mut outgoing) => {
-                outgoing.acknowledgement = Acknowledgement(Source::Shared(ticket));
-                self.ready.push_back(outgoing);
-            }
+        let members = self.shared.iter().flat_map(|shared| &shared.members);
+        let matching = members
+            .filter(|member| is_current && member.name == name)
+            .map(|member| member.options)
+            .collect();
+        match self.address(&Content::Logged(Arc::from(message)), None, matching) {
+            Some(outgoing) => outgoing.acknowledgement.0 = Source::Shared(ticket),
             None => ticket.complete(),
         }
     }
 
     fn on_delivery(&mut self, target: &Identity, delivery: Delivery) {
         match delivery {
-            Delivery::Message(command) if self.commands.is_new(&command) => {
-                self.on_command(*command)
-            }
+            Delivery::Message(command) => self.on_command(*command),
             Delivery::Method(request) => self.on_method(target, request),
             Delivery::Desired { version, patch } => self.on_desired(target, version, patch),
-            Delivery::Message(_) | Delivery::Stream(_) => {}
-        }
-    }
-
-    /// Sends a command, or holds it until a filter matches.
-    fn on_command(&mut self, command: ReceivedMessage) {
-        let publish = command_message(command.content.clone());
-        let publish = publish.filter(|publish| {
-            self.rights.may_receive(&publish.topic) && !is_expired(publish, self.now())
-        });
-        let Some(publish) = publish else {
-            // It has expired, or was queued before the device got this profile.
-            return self.session.settle(command.lock, Settlement::Reject);
-        };
-        if !self.send_direct(publish) {
-            self.commands.hold(command, self.session.now());
-        } else if let Some(outgoing) = self.ready.back_mut() {
-            outgoing.acknowledgement = Acknowledgement(Source::Command(command.lock));
-        }
-    }
-
-    /// Tries the held commands again, after the subscriptions have changed.
-    pub(super) fn release_commands(&mut self) {
-        for command in self.commands.take_held(self.session.now()) {
-            self.on_command(command);
+            Delivery::Stream(_) => {}
         }
     }
 }

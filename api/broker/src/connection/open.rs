@@ -1,25 +1,31 @@
 //! Authenticates a client and attaches its session.
 
-use std::collections::{BTreeSet, VecDeque};
+use std::collections::VecDeque;
 use std::sync::Arc;
 use std::time::Duration;
 
 use percent_encoding::{AsciiSet, NON_ALPHANUMERIC, utf8_percent_encode};
 use roost_edge::{Departure, PlainOptions, Refusal, Secret, Session};
-use roost_model::{Channels, DeviceId, ErrorCode, Event, Identity, ModuleId};
+use roost_model::plain::Publish;
+use roost_model::{Channels, DeviceId, ErrorCode, Identity, ModuleId};
 use tokio_util::sync::CancellationToken;
 
 use super::children::Children;
 use super::mapping::OpenMethods;
 use super::publish::check_topic_name;
 use super::save::Saver;
+use super::unreleased::Unreleased;
+use super::window::Window;
 use super::{ConnectRequest, Connection, Transport, Will};
 use crate::command::{Commands, queueing_devices};
+use crate::entry::is_upgraded;
 use crate::filter::excerpt;
 use crate::hub::{Hub, Settings};
 use crate::kept::KeptSession;
 use crate::login::make_gateway;
+use crate::message::take_tags;
 use crate::profile::{Offline, Profile, Rights};
+use crate::user_name::resolve_wildcards;
 
 const ESCAPED_IN_MODULE_ID: &AsciiSet = &NON_ALPHANUMERIC.remove(b'-').remove(b'.').remove(b'_');
 
@@ -33,47 +39,53 @@ impl Connection {
         hub: Arc<Hub>,
         device: DeviceId,
         mut request: ConnectRequest,
+        will_expiry: Option<Duration>,
     ) -> Result<Box<Self>, Refusal> {
         let edge = &hub.edge;
+        let device = resolve_wildcards(edge.client(), device).await?;
         let identity = Identity::device(device.clone());
         let note = |refusal: &Refusal| edge.note_claim(&identity, refusal);
         let is_plaintext = request.transport == Transport::Plaintext;
-        if is_plaintext && !hub.refresh()?.mqtt.plaintext {
-            let refusal = denied(
-                "the hub does not allow MQTT without TLS: use port 8883, or set mqtt.plaintext",
-            );
-            note(&refusal);
-            return Err(refusal);
+        if is_plaintext {
+            check_plaintext(&hub).inspect_err(note)?;
         }
         let secret = secret(&mut request).inspect_err(note)?;
         let authenticated = edge.authenticate(device.clone(), secret).await?;
 
         let settings = hub.refresh()?;
-        let name = authenticated.profile();
-        let active = settings.profiles.get(name);
+        let name = authenticated.profile().to_owned();
+        let active = settings.profiles.get(&name);
         let active =
             active.ok_or_else(|| denied(format!("the device's profile {name:?} does not exist")));
         let active = active.inspect_err(note)?;
-        let rights = Rights::new(&active.profile, &device).inspect_err(note)?;
+        let rights =
+            Rights::of_client(&active.profile, &device, &request.client_id).inspect_err(note)?;
         let longest = Duration::from_secs(settings.mqtt.max_session_expiry_seconds.into());
         let expiry = match active.profile.offline {
             Offline::None => Duration::ZERO,
             Offline::Queue | Offline::Stream => request.session_expiry.min(longest),
         };
-        let will_delay = request
+        let mut will_delay = request
             .will
             .as_ref()
             .map_or(Duration::ZERO, |will| will.delay.min(expiry));
         let will = request
             .will
-            .map(|will| will_event(will, !will_delay.is_zero(), &rights, &settings));
+            .map(|will| check_will(will, &rights, &settings));
+        let will = will.transpose().inspect_err(note)?.map(|will| {
+            if is_upgraded(edge.client()) {
+                will.into_timed_will(std::mem::take(&mut will_delay), will_expiry)
+            } else {
+                will.into_will(!will_delay.is_zero())
+            }
+        });
         let module = active
             .profile
             .many_connections
             .then(|| module_id(&request.client_id));
         let options = PlainOptions {
             client_id: module.transpose().inspect_err(note)?,
-            will: will.transpose().inspect_err(note)?,
+            will,
             peer: request.peer,
             websocket: request.transport == Transport::WebSocket,
             clean_start: request.clean_start,
@@ -91,10 +103,8 @@ impl Connection {
         };
         let mut connection = Self::new(&hub, session, &active.profile, rights, revoked);
         connection.will_delay = will_delay;
-        if let Err(refusal) = connection
-            .claim_session(request.clean_start, expiry, &settings)
-            .await
-        {
+        let claimed = connection.claim_session(request.clean_start, expiry, &name);
+        if let Err(refusal) = Box::pin(claimed).await {
             note(&refusal);
             connection.session.detach(Departure::Clean).await;
             return Err(refusal);
@@ -118,6 +128,10 @@ impl Connection {
             will_delay: Duration::ZERO,
             is_resumed: false,
             saver: None,
+            session_id: None,
+            backlog: None,
+            unreleased: Unreleased::default(),
+            subscription_bytes: 0,
             subscriptions: Vec::new(),
             subscriber: None,
             shared: None,
@@ -125,7 +139,7 @@ impl Connection {
             ready: VecDeque::new(),
             replays: VecDeque::new(),
             may_have_more: true,
-            unacknowledged: BTreeSet::new(),
+            window: Window::default(),
             commands: Commands::default(),
             methods: OpenMethods::default(),
             desired_version: 0,
@@ -137,32 +151,33 @@ impl Connection {
         &mut self,
         clean_start: bool,
         expiry: Duration,
-        settings: &Settings,
+        profile: &str,
     ) -> Result<(), Refusal> {
         if self.profile.offline == Offline::None {
             return Ok(());
         }
         let edge = self.hub.edge.clone();
-        let identity = self.identity().clone();
-        let kept = KeptSession::new(
-            edge,
-            identity,
-            self.session.epoch().get(),
-            expiry,
-            self.can_share(),
-        );
-        let state = kept
-            .claim(clean_start, settings.mqtt.max_stream_sessions as usize)
-            .await?;
-        if !expiry.is_zero() {
+        let max_streams = self.hub.settings().mqtt.max_stream_sessions as usize;
+        let mut kept = KeptSession::new(edge, &self.session, expiry, self.can_share());
+        let stored = Box::pin(kept.claim(&self.session, clean_start, max_streams)).await?;
+        self.session_id = kept.id;
+        if kept.is_stored() {
             self.saver = Some(Saver::new(kept));
         }
-        if let Some(state) = state {
-            self.is_resumed = true;
-            self.resume(state).await?;
+        if let Some(stored) = stored {
+            Box::pin(self.resume(stored, profile)).await?;
         }
         Ok(())
     }
+}
+
+fn check_plaintext(hub: &Hub) -> Result<(), Refusal> {
+    if hub.refresh()?.mqtt.plaintext {
+        return Ok(());
+    }
+    Err(denied(
+        "the hub does not allow MQTT without TLS: use port 8883, or set mqtt.plaintext",
+    ))
 }
 
 /// Takes the request's credential. A password has precedence over a certificate.
@@ -192,13 +207,9 @@ fn module_id(client_id: &str) -> Result<ModuleId, Refusal> {
     })
 }
 
-fn will_event(
-    will: Will,
-    is_delayed: bool,
-    rights: &Rights,
-    settings: &Settings,
-) -> Result<Event, Refusal> {
+fn check_will(will: Will, rights: &Rights, settings: &Settings) -> Result<Publish, Refusal> {
     let mut publish = will.publish;
+    take_tags(&mut publish);
     check_topic_name(&publish.topic, settings)
         .and_then(|()| rights.check_publish(&publish.topic))
         .map_err(|refusal| {
@@ -208,5 +219,5 @@ fn will_event(
         // Wills are never queued as commands. With QoS 0, a connected device receives the will from the log.
         publish.qos = 0;
     }
-    Ok(publish.into_will(is_delayed))
+    Ok(publish)
 }

@@ -1,5 +1,6 @@
 //! A client's publish.
 
+use std::num::NonZeroU16;
 use std::pin::Pin;
 use std::sync::Arc;
 use std::task::{Context, Poll, ready};
@@ -14,6 +15,7 @@ use super::Connection;
 use crate::command::{enqueue_commands, queueing_devices};
 use crate::filter::{check_topic, excerpt};
 use crate::hub::Settings;
+use crate::message::take_tags;
 use crate::task;
 
 /// Resolves when a publish is durable, and is in the twins that its topic maps to.
@@ -29,16 +31,30 @@ impl Connection {
     /// Queues a publish after the earlier ones. Waits while the hub's queue is full.
     ///
     /// # Errors
-    /// 400004 for an invalid topic, 401002 outside the rights, 413001 for a message that is too large, 403002, 403004
+    /// 400004 for an invalid topic, 401002 outside the rights, 413001 for a message that is too large, 403002
     /// and 429001 past a limit; the reason of the close when the session is over.
     pub async fn publish(&mut self, publish: Publish) -> Result<Receipt, Refusal> {
+        self.publish_packet(publish, None).await
+    }
+
+    /// Like [`Self::publish`]. With QoS 2, the packet identifier [is unreleased](Self::is_unreleased) until
+    /// [`Self::release`] or, after a refusal, [`Self::forget_unreleased`].
+    ///
+    /// # Errors
+    /// As [`Self::publish`].
+    pub async fn publish_packet(
+        &mut self,
+        mut publish: Publish,
+        packet_id: Option<NonZeroU16>,
+    ) -> Result<Receipt, Refusal> {
+        take_tags(&mut publish);
         let settings = self.hub.settings();
         self.check_profile()?;
         check_topic_name(&publish.topic, &settings)?;
         self.rights.check_publish(&publish.topic)?;
         let topic: Box<str> = excerpt(&publish.topic).into();
         let retain = publish.retain;
-        let queued = self.queue(publish, &settings).await;
+        let queued = self.queue(publish, packet_id, &settings).await;
         let (stored, reports) = queued.map_err(|refusal| with_topic(&topic, &refusal))?;
         Ok(Receipt {
             stored,
@@ -49,7 +65,8 @@ impl Connection {
 
     async fn queue(
         &mut self,
-        publish: Publish,
+        mut publish: Publish,
+        packet_id: Option<NonZeroU16>,
         settings: &Arc<Settings>,
     ) -> Result<(roost_edge::Receipt, Vec<JoinHandle<()>>), Refusal> {
         let profile = Arc::clone(&self.profile);
@@ -67,11 +84,19 @@ impl Connection {
         let is_command =
             publish.qos > 0 && queueing_devices(settings, &publish.topic).next().is_some();
         if is_command {
-            let client = self.hub.edge.client();
+            let edge = &self.hub.edge;
             let from = sender.identity().clone();
-            let enqueued =
-                enqueue_commands(client.clone(), Arc::clone(settings), from, publish.clone());
-            task::run(client, Box::pin(enqueued)).await?;
+            let enqueued = Box::pin(enqueue_commands(
+                edge.clone(),
+                Arc::clone(settings),
+                from,
+                publish.clone(),
+            ));
+            let enqueued = task::run(edge.client(), enqueued).await?;
+            for refusal in &enqueued.refusals {
+                self.note_refused_message(refusal);
+            }
+            publish.user_properties.extend(enqueued.tags);
         }
         let is_mapped = self.methods.awaits(&publish.topic)
             || profile
@@ -79,7 +104,12 @@ impl Connection {
                 .iter()
                 .any(|reported| reported.topic.capture(&publish.topic).is_some());
         let mapped = is_mapped.then(|| publish.clone());
-        let stored = sender.send(publish.into_event()).await?;
+        let unreleased = packet_id.filter(|_| publish.qos == 2);
+        let mut event = publish.into_event();
+        if let Some(id) = unreleased {
+            self.track_unreleased(id, sender.identity(), &mut event);
+        }
+        let stored = sender.send(event).await?;
         let Some(publish) = mapped else {
             return Ok((stored, Vec::new()));
         };

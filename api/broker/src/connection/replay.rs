@@ -3,27 +3,32 @@
 use std::sync::Arc;
 
 use roost_edge::{Edge, Refusal};
-use roost_model::plain::Publish;
 use tokio::sync::mpsc;
 
 use crate::filter::Filter;
+use crate::kept::KeptReplay;
+use crate::message::take_tags;
 use crate::profile::Rights;
-use crate::retained::RetainedScan;
-use crate::subscription::{Cursors, SubscriptionOptions};
+use crate::retained::{RetainedMessage, RetainedScan};
+use crate::subscription::{Cursors, SubscriptionOptions, is_before};
 use crate::task::{self, Task};
 
 /// Retained messages that are read ahead of the connection.
-const READ_AHEAD: usize = 16;
+const READ_AHEAD: usize = 4;
 
-type Item = Result<Box<Publish>, Refusal>;
+type Item = Result<Box<RetainedMessage>, Refusal>;
 
-/// A lazy scan of retained messages, started by the first call to [`Replay::next`].
+/// A lazy scan of retained messages.
 #[derive(Debug)]
 pub(super) struct Replay {
     pub(super) filter: Filter,
     pub(super) options: SubscriptionOptions,
     /// Rows from here on were written after the subscription, and reach it as live messages.
-    ends: Cursors,
+    pub(super) ends: Cursors,
+    /// The topic that was sent last.
+    pub(super) after: Option<String>,
+    /// Whether all events before `ends` have been sent.
+    pub(super) is_due: bool,
     reading: Option<(mpsc::Receiver<Item>, Task)>,
 }
 
@@ -33,33 +38,59 @@ impl Replay {
             filter,
             options,
             ends,
+            after: None,
+            is_due: false,
             reading: None,
         }
     }
 
     /// Returns the next retained message, or `None` after the last. Cancel-safe.
     pub(super) async fn next(&mut self, edge: &Edge, rights: &Rights) -> Option<Item> {
+        self.start(edge, rights).recv().await
+    }
+
+    /// Returns what a kept session stores, unless the messages have QoS 0.
+    pub(super) fn to_kept(&self) -> Option<KeptReplay> {
+        (self.options.qos > 0).then(|| KeptReplay {
+            filter: self.filter.to_string(),
+            ends: self.ends.to_vec(),
+            after: self.after.clone(),
+        })
+    }
+
+    /// Starts the scan, unless it is running.
+    pub(super) fn start(&mut self, edge: &Edge, rights: &Rights) -> &mut mpsc::Receiver<Item> {
         let (messages, _) = self.reading.get_or_insert_with(|| {
             let (sender, messages) = mpsc::channel(READ_AHEAD);
             let scan = RetainedScan::of_filters(edge.clone(), rights.restrict(&self.filter), None);
             (
                 messages,
-                task::spawn(edge.client(), read(scan, Arc::clone(&self.ends), sender)),
+                task::spawn(
+                    edge.client(),
+                    read(scan, Arc::clone(&self.ends), self.after.clone(), sender),
+                ),
             )
         });
-        messages.recv().await
+        messages
     }
 }
 
-async fn read(mut scan: RetainedScan, ends: Cursors, sender: mpsc::Sender<Item>) {
+async fn read(
+    mut scan: RetainedScan,
+    ends: Cursors,
+    after: Option<String>,
+    sender: mpsc::Sender<Item>,
+) {
     while let Some(retained) = scan.next().await.transpose() {
         let item = match retained {
-            Ok(retained) => {
-                let end = ends.get(usize::from(retained.partition.get()));
-                if end.is_some_and(|end| retained.sequence >= *end) {
+            Ok(mut retained) => {
+                if !is_before(&ends, retained.partition, retained.sequence)
+                    || Some(&retained.publish.topic) <= after.as_ref()
+                {
                     continue;
                 }
-                Ok(Box::new(retained.publish))
+                take_tags(&mut retained.publish);
+                Ok(Box::new(retained))
             }
             Err(refusal) => Err(refusal),
         };

@@ -8,6 +8,7 @@ use roost_model::plain::Publish;
 use roost_model::{CertificateChain, CertificateFacts, DeviceId, ErrorCode};
 
 use crate::filter::excerpt;
+use crate::user_name::device_of_user;
 
 /// A CONNECT packet, and what is known of its connection.
 #[derive(Clone, Default)]
@@ -79,12 +80,14 @@ pub(crate) fn select_hub(
             .and_then(|host| edge.named(host).ok());
         (by_sni.unwrap_or_else(|| edge.pinned()), name.as_str())
     });
-    let device = DeviceId::parse(device).map_err(|error| {
-        unknown(format!(
-            "the user name {:?} is no device id: {error}",
-            excerpt(device)
-        ))
-    })?;
+    let device = DeviceId::parse(device)
+        .or_else(|_| device_of_user(device))
+        .map_err(|error| {
+            unknown(format!(
+                "the user name {:?} is no device id: {error}",
+                excerpt(device)
+            ))
+        })?;
     Ok((hub, device))
 }
 

@@ -3,104 +3,227 @@
 use std::time::Duration;
 
 use roost_edge::Refusal;
-use tokio::task::JoinHandle;
+use roost_model::{ETag, ErrorCode};
 use tokio::time::Instant;
 
 use super::Connection;
-use crate::kept::{HEARTBEAT_INTERVAL, KeptSession, KeptSubscription, SessionState};
-use crate::task;
+use super::outgoing::Outgoing;
+use super::replay::Replay;
+use crate::filter::Filter;
+use crate::kept::{HEARTBEAT_INTERVAL, KeptSession, KeptSubscription, Progress};
+use crate::task::{self, Task};
 
-/// How often the cursors of a `stream` session are saved if they have moved.
-const CURSOR_SAVE_INTERVAL: Duration = Duration::from_secs(1);
+/// How soon a session is saved after a message was sent or acknowledged.
+const SAVE_DELAY: Duration = Duration::from_secs(1);
+const RETRY_DELAY: Duration = Duration::from_millis(250);
+
+/// The result of a save: the version of the session's main entry.
+pub(super) type Saved = Result<Option<ETag>, Refusal>;
 
 #[derive(Debug)]
 pub(super) struct Saver {
     pub(super) kept: KeptSession,
-    /// When [`Connection::save_if_due`] has something to check.
+    /// When the next save starts, unless a packet needs one earlier.
     pub(super) due_at: Instant,
-    saved_at: Instant,
-    saved_cursors: Vec<u64>,
-    in_flight: Option<JoinHandle<Result<(), Refusal>>>,
+    /// The number of the running save, and its task.
+    pub(super) running: Option<(u64, Task<Saved>)>,
+    /// When the main entry was last written.
+    renewed_at: Instant,
+    /// `None` if the next save has to write the main entry.
+    etag: Option<ETag>,
+    /// The number of the latest save that has succeeded.
+    durable: u64,
+    /// The number of the latest save that a packet waits for.
+    required: u64,
+    has_changed: bool,
+    has_failed: bool,
 }
 
 impl Saver {
     pub(super) fn new(kept: KeptSession) -> Box<Self> {
         Box::new(Self {
             kept,
-            due_at: Instant::now() + CURSOR_SAVE_INTERVAL,
-            saved_at: Instant::now(),
-            saved_cursors: Vec::new(),
-            in_flight: None,
+            due_at: Instant::now() + HEARTBEAT_INTERVAL / 2,
+            running: None,
+            renewed_at: Instant::now(),
+            etag: None,
+            durable: 0,
+            required: 0,
+            has_changed: false,
+            has_failed: false,
         })
+    }
+
+    /// Returns whether a packet waits for a save that can start now.
+    pub(super) fn is_urgent(&self) -> bool {
+        self.required > self.durable && self.running.is_none() && !self.has_failed
     }
 }
 
 impl Connection {
-    pub(super) fn is_kept_stream(&self) -> bool {
-        self.saver
+    /// Returns whether the session outlives the connection.
+    pub(super) fn is_kept(&self) -> bool {
+        !self.session_expiry().is_zero()
+    }
+
+    /// Returns whether the session continues in the log where its connection has stopped.
+    pub(super) fn keeps_cursors(&self) -> bool {
+        self.is_kept() && (self.can_share() || self.session_id.is_some())
+    }
+
+    /// Schedules a save.
+    pub(super) fn mark_changed(&mut self) {
+        if self.keeps_cursors()
+            && let Some(saver) = &mut self.saver
+            && !saver.has_changed
+        {
+            saver.has_changed = true;
+            saver.due_at = saver.due_at.min(Instant::now() + SAVE_DELAY);
+        }
+    }
+
+    /// Requests an immediate save and returns its number, or 0 if the session is not kept.
+    pub(super) fn require_save(&mut self) -> u64 {
+        let is_kept = self.is_kept();
+        let Some(saver) = self.saver.as_mut().filter(|_| is_kept) else {
+            return 0;
+        };
+        saver.required = saver.kept.last_save() + 1;
+        saver.required
+    }
+
+    pub(super) fn last_durable_save(&self) -> u64 {
+        self.saver.as_ref().map_or(0, |saver| saver.durable)
+    }
+
+    /// Stores the whole session, if it has an entry.
+    pub(super) async fn save(&mut self, is_connected: bool) -> Result<(), Refusal> {
+        let Some(saving) = self.save_all(is_connected) else {
+            return Ok(());
+        };
+        let etag = saving.await.map_err(|_| task::stopping())??;
+        if let Some(saver) = &mut self.saver {
+            saver.durable = saver.kept.last_save();
+            saver.etag = etag;
+        }
+        Ok(())
+    }
+
+    /// Starts a save in the background. Most write only the progress.
+    pub(super) fn start_save(&mut self) {
+        let saver = self
+            .saver
             .as_ref()
-            .is_some_and(|saver| saver.kept.is_stream)
-    }
-
-    /// Stores the session, if it is kept.
-    pub(super) fn save(
-        &mut self,
-        is_connected: bool,
-    ) -> impl Future<Output = Result<(), Refusal>> + use<> {
-        let state = self.saver.is_some().then(|| self.state());
-        let saver = self.saver.as_mut().zip(state);
-        let saving = saver.map(|(saver, state)| {
-            task::run(
-                self.hub.edge.client(),
-                Box::pin(saver.kept.save(state, is_connected)),
-            )
-        });
-        async move {
-            match saving {
-                Some(saving) => saving.await,
-                None => Ok(()),
+            .filter(|saver| saver.renewed_at.elapsed() < HEARTBEAT_INTERVAL / 2);
+        let saving = match self.session_id.zip(saver.and_then(|saver| saver.etag)) {
+            Some((id, etag)) => {
+                let progress = self.progress();
+                self.saver
+                    .as_mut()
+                    .map(|saver| saver.kept.save_progress(id, etag, progress))
             }
+            None => self.save_all(true),
+        };
+        if let (Some(saver), Some(saving)) = (&mut self.saver, saving) {
+            saver.running = Some((saver.kept.last_save(), saving));
+            saver.has_changed = false;
+            saver.due_at = saver.renewed_at + HEARTBEAT_INTERVAL / 2;
         }
     }
 
-    /// Starts a save if the cursors have moved or the heartbeat is due. A failed save is not retried, because the next
-    /// one supersedes it.
-    pub(super) fn save_if_due(&mut self) {
-        let state = self.state();
+    /// Handles the result of the running save. A failed one is retried.
+    pub(super) fn on_saved(&mut self, saved: Saved) -> Result<(), Refusal> {
         let Some(saver) = &mut self.saver else {
-            return;
+            return Ok(());
         };
-        let interval = if saver.kept.is_stream {
-            CURSOR_SAVE_INTERVAL
-        } else {
-            HEARTBEAT_INTERVAL / 4
+        let Some((number, _)) = saver.running.take() else {
+            return Ok(());
         };
-        saver.due_at = Instant::now() + interval;
-        let is_due = state.cursors != saver.saved_cursors
-            || saver.saved_at.elapsed() >= HEARTBEAT_INTERVAL / 2;
-        if is_due && saver.in_flight.as_ref().is_none_or(JoinHandle::is_finished) {
-            saver.saved_at = Instant::now();
-            saver.saved_cursors.clone_from(&state.cursors);
-            saver.in_flight = Some(self.hub.edge.client().spawn(saver.kept.save(state, true)));
+        let had_failed = std::mem::take(&mut saver.has_failed);
+        match saved {
+            _ if number < saver.durable => {}
+            Ok(etag) => {
+                saver.durable = number;
+                saver.etag = etag;
+            }
+            Err(error) if error.code() == ErrorCode::ConnectionForcefullyClosedOnNewConnection => {
+                return Err(error);
+            }
+            Err(error) => {
+                if !had_failed {
+                    let hub = self.session.hub_label();
+                    let id = self.session.identity();
+                    tracing::info!(hub, %id, "cannot save the session; retrying: {error}");
+                }
+                // The failed write may still be applied. A new version of the main entry fences it.
+                saver.etag = None;
+                saver.has_failed = true;
+                saver.due_at = Instant::now() + RETRY_DELAY;
+            }
+        }
+        Ok(())
+    }
+
+    fn save_all(&mut self, is_connected: bool) -> Option<Task<Saved>> {
+        let progress = self.saver.is_some().then(|| self.progress())?;
+        let subscriptions = self.kept_subscriptions(&progress.cursors);
+        let rights = self.receivable_filters();
+        let saver = self.saver.as_mut()?;
+        saver.renewed_at = Instant::now();
+        let saving = saver
+            .kept
+            .save(subscriptions, rights, progress, is_connected);
+        Some(task::spawn(self.hub.edge.client(), Box::pin(saving)))
+    }
+
+    /// Returns the rights that can apply to the subscriptions.
+    pub(super) fn receivable_filters(&self) -> Vec<String> {
+        let everything = Filter::parse("#").ok();
+        let filters = self
+            .subscriptions
+            .iter()
+            .map(|subscription| &subscription.filter);
+        // `#` does not match these.
+        let system = filters.filter(|filter| filter.as_str().starts_with('$'));
+        let rights = everything
+            .iter()
+            .chain(system)
+            .flat_map(|filter| self.rights.restrict(filter));
+        rights.map(|filter| filter.to_string()).collect()
+    }
+
+    fn progress(&self) -> Progress {
+        if !self.keeps_cursors() {
+            return Progress::default();
+        }
+        let mut deliveries = self.window.to_kept();
+        deliveries.extend(self.ready.iter().filter_map(Outgoing::to_kept));
+        Progress {
+            cursors: self
+                .subscriber
+                .as_ref()
+                .map(|subscriber| subscriber.cursors())
+                .unwrap_or_default(),
+            deliveries,
+            replays: self.replays.iter().filter_map(Replay::to_kept).collect(),
+            completed_commands: self.commands.completed(),
+            earlier_rights: self
+                .backlog
+                .as_ref()
+                .map(|backlog| backlog.kept_rights())
+                .unwrap_or_default(),
+            ..Progress::default()
         }
     }
 
-    fn state(&self) -> SessionState {
-        let subscriber = self.subscriber.as_ref().filter(|_| self.is_kept_stream());
-        let mut cursors = subscriber
-            .map(|subscriber| subscriber.cursors())
-            .unwrap_or_default();
-        for (partition, sequence) in &self.unacknowledged {
-            if let Some(cursor) = cursors.get_mut(usize::from(partition.get())) {
-                *cursor = (*cursor).min(*sequence);
-            }
-        }
+    fn kept_subscriptions(&self, cursors: &[u64]) -> Vec<KeptSubscription> {
         let own = self.subscriptions.iter().map(|subscription| {
+            // Below level 7 the stored cursors are rewound to the unacknowledged events.
             let lies_ahead = subscription
                 .from
                 .iter()
-                .zip(&cursors)
-                .any(|(from, cursor)| from > cursor);
+                .zip(cursors)
+                .any(|(from, cursor)| from > cursor || self.session_id.is_none());
             KeptSubscription {
                 filter: subscription.filter.to_string(),
                 options: subscription.options,
@@ -117,10 +240,6 @@ impl Connection {
             options: member.options,
             from: Vec::new(),
         });
-        let subscriptions = own.chain(shared).collect();
-        SessionState {
-            subscriptions,
-            cursors,
-        }
+        own.chain(shared).collect()
     }
 }

@@ -1,5 +1,6 @@
 //! SUBSCRIBE and UNSUBSCRIBE, and the subscriptions of a resumed session.
 
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -11,10 +12,10 @@ use super::publish::check_length;
 use super::replay::Replay;
 use super::{Connection, SharedSubscription, SharedSubscriptions};
 use crate::filter::{Filter, excerpt};
-use crate::kept::SessionState;
+use crate::kept::KeptSubscription;
 use crate::shared::{Join, Membership};
 use crate::subscription::{
-    Cursors, RetainHandling, Subscription, SubscriptionOptions, parse_filter,
+    Cursors, RetainHandling, Subscription, SubscriptionOptions, clamp, parse_filter,
 };
 use crate::tail::Subscriber;
 use crate::task;
@@ -23,6 +24,10 @@ use crate::task;
 const MAX_SHARED_SUBSCRIPTIONS: usize = 16;
 /// Messages of shared subscriptions that wait for the connection.
 const SHARED_QUEUE: usize = 32;
+/// The bytes that a filter is charged beside its text.
+const FILTER_OVERHEAD_BYTES: usize = 256;
+/// The number of filters that are checked before other connections get a turn.
+const FILTERS_PER_TURN: usize = 512;
 
 /// A filter that has passed its checks.
 struct Granted {
@@ -32,10 +37,29 @@ struct Granted {
     options: SubscriptionOptions,
 }
 
+/// The distinct filters of one request that have passed their checks.
+#[derive(Default)]
+struct Grants {
+    list: Vec<Granted>,
+    /// Indexes into `list`, by the client's text.
+    indexes: BTreeMap<String, usize>,
+    /// The number of new subscriptions, how many of them are shared, and their charge.
+    added: usize,
+    added_shared: usize,
+    added_bytes: usize,
+}
+
+impl Grants {
+    fn unshared_filters(&self) -> Vec<Filter> {
+        let unshared = self.list.iter().filter(|grant| grant.shared_name.is_none());
+        unshared.map(|grant| grant.filter.clone()).collect()
+    }
+}
+
 impl Connection {
     /// Adds or replaces subscriptions. Every message that is published after this returns reaches them. Returns the
     /// granted QoS of each, or its refusal: 401002 outside the rights, 403002 past a limit, 400003 for a shared
-    /// subscription that the profile does not allow.
+    /// subscription that the profile does not allow. Only the first refusal has a reason.
     ///
     /// # Errors
     /// The connection must end: 400004 for an invalid filter, 503001 without a leader.
@@ -43,38 +67,44 @@ impl Connection {
         &mut self,
         requests: Vec<(String, SubscriptionOptions)>,
     ) -> Result<Vec<Result<u8, Refusal>>, Refusal> {
-        let mut granted = Vec::new();
+        let mut grants = Grants::default();
         let mut results = Vec::with_capacity(requests.len());
+        let mut has_refused = false;
         for (text, options) in requests {
-            match self.grant(&text, options, &granted) {
-                Ok(grant) => {
-                    results.push(Ok(grant.options.qos));
-                    granted.push(grant);
-                }
+            results.push(match self.grant(&text, options, &mut grants) {
+                Ok(qos) => Ok(qos),
                 Err(invalid) if invalid.code() == ErrorCode::ArgumentInvalid => {
                     return Err(invalid);
                 }
+                Err(refusal) if has_refused => Err(Refusal::new(refusal.code(), "")),
                 Err(refusal) => {
+                    has_refused = true;
                     self.note_refused_request(&refusal);
-                    results.push(Err(refusal));
+                    Err(refusal)
                 }
+            });
+            if results.len().is_multiple_of(FILTERS_PER_TURN) {
+                tokio::task::yield_now().await;
             }
         }
-        if granted.is_empty() {
+        if grants.list.is_empty() {
             return Ok(results);
         }
-        let filters = granted.iter().filter(|grant| grant.shared_name.is_none());
-        let filters: Vec<Filter> = filters.map(|grant| grant.filter.clone()).collect();
+        let filters = grants.unshared_filters();
         self.update_filters(&filters);
         let ends = self.hub.tails.barrier().await?;
-        for grant in granted {
-            match grant.shared_name.clone() {
-                Some(name) => self.join(name, grant, &ends).await?,
-                None => self.add(grant, &ends),
+        self.add(&grants, &ends);
+        for grant in grants.list {
+            if let Some(name) = grant.shared_name.clone() {
+                self.join(name, grant, &ends).await?;
             }
         }
         self.update_channels(&filters).await?;
         self.save(true).await?;
+        if self.merges_commands() && !self.commands.is_loaded {
+            self.load_commands(&[]).await?;
+            self.release_commands();
+        }
         Ok(results)
     }
 
@@ -84,19 +114,20 @@ impl Connection {
     /// As [`Self::subscribe`].
     pub async fn unsubscribe(&mut self, filters: Vec<String>) -> Result<Vec<bool>, Refusal> {
         let mut existed = Vec::with_capacity(filters.len());
+        let mut removed = BTreeSet::new();
         for text in filters {
             let (share, filter) = parse_filter(&text)?;
             if share.is_some() {
                 existed.push(self.leave(&text).await);
                 continue;
             }
-            let before = self.subscriptions.len();
-            self.subscriptions
-                .retain(|subscription| subscription.filter != filter);
-            self.replays.retain(|replay| replay.filter != filter);
-            existed.push(self.subscriptions.len() < before);
+            existed.push(self.find_subscription(&text).is_some() && removed.insert(filter));
         }
         if existed.contains(&true) {
+            self.subscriptions
+                .retain(|subscription| !removed.contains(&subscription.filter));
+            self.replays
+                .retain(|replay| !removed.contains(&replay.filter));
             self.update_filters(&[]);
             self.update_channels(&[]).await?;
             self.save(true).await?;
@@ -104,66 +135,78 @@ impl Connection {
         Ok(existed)
     }
 
-    /// Restores the subscriptions of a kept session that the profile still allows.
-    pub(super) async fn resume(&mut self, state: SessionState) -> Result<(), Refusal> {
-        if state.subscriptions.is_empty() {
-            return Ok(());
-        }
-        let mut granted = Vec::new();
+    /// Restores the subscriptions of a kept session that the profile still allows. Returns the ends of the partitions.
+    pub(super) async fn resume_subscriptions(
+        &mut self,
+        subscriptions: Vec<KeptSubscription>,
+        cursors: &[u64],
+    ) -> Result<Cursors, Refusal> {
+        let mut grants = Grants::default();
         let mut beginnings = Vec::new();
-        for kept in state.subscriptions {
-            match self.grant(&kept.filter, kept.options, &granted) {
-                Ok(grant) => {
-                    granted.push(grant);
-                    beginnings.push(kept.from);
-                }
-                Err(refusal) => self.note_refused_request(&refusal),
+        let mut refused = None;
+        for kept in subscriptions {
+            match self.grant(&kept.filter, kept.options, &mut grants) {
+                Ok(_) => beginnings.push(kept.from),
+                Err(refusal) => refused = Some(refusal),
             }
         }
-        let filters = granted.iter().filter(|grant| grant.shared_name.is_none());
-        let filters: Vec<Filter> = filters.map(|grant| grant.filter.clone()).collect();
-        let rewinds = self.can_share() && !state.cursors.is_empty() && !filters.is_empty();
+        if let Some(refusal) = &refused {
+            self.note_refused_request(refusal);
+        }
+        if grants.list.is_empty() {
+            return Ok(Cursors::default());
+        }
+        self.subscription_bytes = grants.added_bytes;
+        let filters = grants.unshared_filters();
+        let rewinds = !cursors.is_empty() && !filters.is_empty();
         if rewinds {
             self.subscriber = Some(Subscriber::new(&self.hub.tails, true));
         } else {
             self.update_filters(&filters);
         }
         let ends = self.hub.tails.barrier().await?;
-        // A restored partition can end before a restored cursor.
-        let clamp = |cursors: &[u64]| -> Cursors {
-            cursors
-                .iter()
-                .zip(ends.iter())
-                .map(|(cursor, end)| *cursor.min(end))
-                .collect()
-        };
         if let Some(subscriber) = self.subscriber.as_ref().filter(|_| rewinds) {
-            subscriber.resume(&clamp(&state.cursors), self.restricted(filters.iter()));
+            let restricted = filters
+                .iter()
+                .flat_map(|filter| self.rights.restrict(filter));
+            subscriber.resume(&clamp(cursors, &ends), restricted.collect());
         }
-        for (grant, from) in granted.into_iter().zip(beginnings) {
+        for (grant, from) in grants.list.into_iter().zip(beginnings) {
             match grant.shared_name.clone() {
                 Some(name) => self.join(name, grant, &ends).await?,
                 None => self.subscriptions.push(Subscription {
                     filter: grant.filter,
                     options: grant.options,
                     from: if rewinds {
-                        clamp(&from)
+                        clamp(&from, &ends)
                     } else {
                         Arc::clone(&ends)
                     },
                 }),
             }
         }
-        self.update_channels(&[]).await
+        self.sort_subscriptions();
+        Ok(ends)
     }
 
-    /// Checks one filter. `pending` are the filters before it in the same request.
+    pub(super) fn find_subscription(&self, filter: &str) -> Option<usize> {
+        self.subscriptions
+            .binary_search_by(|subscription| subscription.filter.as_str().cmp(filter))
+            .ok()
+    }
+
+    fn sort_subscriptions(&mut self) {
+        self.subscriptions
+            .sort_by(|one, another| one.filter.cmp(&another.filter));
+    }
+
+    /// Checks one filter and adds it to `grants`. Returns the granted QoS.
     fn grant(
         &self,
         text: &str,
         mut options: SubscriptionOptions,
-        pending: &[Granted],
-    ) -> Result<Granted, Refusal> {
+        grants: &mut Grants,
+    ) -> Result<u8, Refusal> {
         let (share, filter) = parse_filter(text)?;
         let settings = self.hub.settings();
         check_length(text, &settings)?;
@@ -182,78 +225,113 @@ impl Connection {
                 "a shared filter must lie within one template of the profile's \"subscribe\"";
             return refuse(ErrorCode::IotHubUnauthorizedAccess, problem);
         }
-        if self.rights.restrict(&filter).is_empty() {
+        let restricted = self.rights.restrict(&filter);
+        if restricted.is_empty() {
             let problem = "no template in the profile's \"subscribe\" overlaps it";
             return refuse(ErrorCode::IotHubUnauthorizedAccess, problem);
         }
+        // QoS 2 requires that a message stays with its session, and that a kept session can store it.
+        if share.is_some() || (self.is_kept() && self.session_id.is_none()) {
+            options.qos = options.qos.min(1);
+        }
+        if let Some(&index) = grants.indexes.get(text) {
+            grants.list[index].options = options;
+            return Ok(options.qos);
+        }
+        if let Err(problem) =
+            self.reserve(text, share.is_some(), charge(&filter, &restricted), grants)
+        {
+            return refuse(ErrorCode::IotHubQuotaExceeded, &problem);
+        }
+        grants.indexes.insert(text.to_owned(), grants.list.len());
+        grants.list.push(Granted {
+            filter,
+            shared_name: share.map(|_| text.into()),
+            options,
+        });
+        Ok(options.qos)
+    }
+
+    /// Counts a new subscription against the connection's limits, or describes the limit that it exceeds.
+    fn reserve(
+        &self,
+        text: &str,
+        is_shared: bool,
+        bytes: usize,
+        grants: &mut Grants,
+    ) -> Result<(), String> {
         let members = self
             .shared
             .as_ref()
             .map_or(&[][..], |shared| &shared.members[..]);
-        let exists = |name: &str| {
-            members.iter().any(|member| *member.name == *name)
-                || self
-                    .subscriptions
-                    .iter()
-                    .any(|subscription| subscription.filter.as_str() == name)
-        };
-        if !exists(text) {
-            let added = pending.iter().filter(|grant| {
-                !exists(
-                    grant
-                        .shared_name
-                        .as_deref()
-                        .unwrap_or(grant.filter.as_str()),
-                )
-            });
-            let limit = settings.mqtt.max_subscriptions as usize;
-            if self.subscriptions.len() + members.len() + added.clone().count() >= limit {
-                let problem =
-                    format!("a connection may have {limit} subscriptions (mqtt.max_subscriptions)");
-                return refuse(ErrorCode::IotHubQuotaExceeded, &problem);
-            }
-            let shared = members.len() + added.filter(|grant| grant.shared_name.is_some()).count();
-            if share.is_some() && shared >= MAX_SHARED_SUBSCRIPTIONS {
-                let problem = format!(
-                    "a connection may have {MAX_SHARED_SUBSCRIPTIONS} shared subscriptions"
-                );
-                return refuse(ErrorCode::IotHubQuotaExceeded, &problem);
-            }
+        if self.find_subscription(text).is_some()
+            || members.iter().any(|member| *member.name == *text)
+        {
+            return Ok(());
         }
-        options.qos = options.qos.min(1);
-        Ok(Granted {
-            filter,
-            shared_name: share.map(|_| text.into()),
-            options,
-        })
+        let settings = self.hub.settings();
+        let limit = settings.mqtt.max_subscriptions as usize;
+        if self.subscriptions.len() + members.len() + grants.added >= limit {
+            return Err(format!(
+                "a connection may have {limit} subscriptions (mqtt.max_subscriptions)"
+            ));
+        }
+        if is_shared && members.len() + grants.added_shared >= MAX_SHARED_SUBSCRIPTIONS {
+            return Err(format!(
+                "a connection may have {MAX_SHARED_SUBSCRIPTIONS} shared subscriptions"
+            ));
+        }
+        let limit = settings.limits.max_subscription_bytes as usize;
+        if self.subscription_bytes + grants.added_bytes + bytes > limit {
+            return Err(format!(
+                "a connection's subscriptions may take {limit} bytes (mqtt.max_subscription_bytes)"
+            ));
+        }
+        grants.added += 1;
+        grants.added_shared += usize::from(is_shared);
+        grants.added_bytes += bytes;
+        Ok(())
     }
 
-    fn add(&mut self, grant: Granted, ends: &Cursors) {
-        let Granted {
-            filter, options, ..
-        } = grant;
-        let known = self
-            .subscriptions
-            .iter_mut()
-            .find(|subscription| subscription.filter == filter);
-        let replays = match options.retain_handling {
-            RetainHandling::Always => true,
-            RetainHandling::IfNew => known.is_none(),
-            RetainHandling::Never => false,
-        };
-        match known {
-            Some(known) => known.options = options,
-            None => self.subscriptions.push(Subscription {
-                filter: filter.clone(),
-                options,
-                from: Arc::clone(ends),
-            }),
+    /// Adds or replaces the subscriptions that are not shared.
+    fn add(&mut self, grants: &Grants, ends: &Cursors) {
+        self.replays.retain(|replay| {
+            let index = grants.indexes.get(replay.filter.as_str());
+            index.is_none_or(|index| {
+                grants.list[*index].options.retain_handling != RetainHandling::Always
+            })
+        });
+        let mut added = Vec::new();
+        for grant in grants
+            .list
+            .iter()
+            .filter(|grant| grant.shared_name.is_none())
+        {
+            let options = grant.options;
+            let known = self.find_subscription(grant.filter.as_str());
+            match known {
+                Some(index) => self.subscriptions[index].options = options,
+                None => added.push(Subscription {
+                    filter: grant.filter.clone(),
+                    options,
+                    from: Arc::clone(ends),
+                }),
+            }
+            let replays = match options.retain_handling {
+                RetainHandling::Always => true,
+                RetainHandling::IfNew => known.is_none(),
+                RetainHandling::Never => false,
+            };
+            if replays {
+                self.replays.push_back(Replay::new(
+                    grant.filter.clone(),
+                    options,
+                    Arc::clone(ends),
+                ));
+            }
         }
-        if replays {
-            self.replays.retain(|replay| replay.filter != filter);
-            self.replays
-                .push_back(Replay::new(filter, options, Arc::clone(ends)));
-        }
+        self.subscriptions.append(&mut added);
+        self.sort_subscriptions();
     }
 
     async fn join(
@@ -319,30 +397,34 @@ impl Connection {
 
     /// Enters the subscriptions, and the filters that are being `added`, into the trie.
     fn update_filters(&mut self, added: &[Filter]) {
-        let filters = self
+        let known = self
             .subscriptions
             .iter()
             .map(|subscription| &subscription.filter);
-        let filters = self.restricted(filters.chain(added));
+        let added = added
+            .iter()
+            .filter(|filter| self.find_subscription(filter.as_str()).is_none());
+        let mut filters = Vec::new();
+        let mut bytes = 0;
+        for filter in known.chain(added) {
+            let restricted = self.rights.restrict(filter);
+            bytes += charge(filter, &restricted);
+            filters.extend(restricted);
+        }
+        self.subscription_bytes = bytes;
         if filters.is_empty() {
             self.subscriber = None;
             return;
         }
-        let is_durable = self.is_kept_stream();
+        let is_durable = self.keeps_cursors();
         let subscriber = self
             .subscriber
             .get_or_insert_with(|| Subscriber::new(&self.hub.tails, is_durable));
         subscriber.set_filters(filters);
     }
 
-    fn restricted<'a>(&self, filters: impl Iterator<Item = &'a Filter>) -> Vec<Filter> {
-        filters
-            .flat_map(|filter| self.rights.restrict(filter))
-            .collect()
-    }
-
     /// Brings commands, methods and desired properties in line with the subscriptions.
-    async fn update_channels(&mut self, new_filters: &[Filter]) -> Result<(), Refusal> {
+    pub(super) async fn update_channels(&mut self, new_filters: &[Filter]) -> Result<(), Refusal> {
         self.may_have_more = true;
         let mut targets = vec![self.identity().clone()];
         if self.profile.delivers_to_children() {
@@ -357,4 +439,10 @@ impl Connection {
         self.release_commands();
         Ok(())
     }
+}
+
+/// Returns the bytes that count against `mqtt.max_subscription_bytes`, given a filter's parts within the rights.
+fn charge(filter: &Filter, restricted: &[Filter]) -> usize {
+    let size = |filter: &Filter| filter.as_str().len() + FILTER_OVERHEAD_BYTES;
+    restricted.iter().map(size).sum::<usize>().max(size(filter))
 }

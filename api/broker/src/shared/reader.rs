@@ -7,12 +7,12 @@ use std::time::Duration;
 use parking_lot::Mutex;
 use roost_actors::HubClient;
 use roost_model::PartitionId;
-use tokio::time::{Instant, sleep};
+use tokio::time::Instant;
 
 use super::Join;
 use super::group::Report;
 use crate::message::Message;
-use crate::tail::{POLL_TIMEOUT, READ_BACKOFF, has_gap, read_page};
+use crate::tail::{POLL_TIMEOUT, follower_from, has_gap};
 use crate::task::{self, Task};
 
 /// How long a member that gives a partition up waits for outstanding acknowledgements.
@@ -124,9 +124,9 @@ async fn read(
     if let Ok(info) = client.partition_info(partition).await {
         next = next.min(info.next_sequence.get());
     }
+    let mut follower = follower_from(&client, partition, next);
     loop {
-        let Ok(page) = read_page(&client, partition, next, POLL_TIMEOUT).await else {
-            sleep(READ_BACKOFF).await;
+        let Ok(page) = follower.next_page(POLL_TIMEOUT).await else {
             continue;
         };
         if has_gap(&page, next) {

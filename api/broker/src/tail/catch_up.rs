@@ -1,15 +1,17 @@
-//! Reads the log for a subscriber that has fallen behind, until it can rejoin the tails.
+//! Reads the log for a subscriber that has fallen behind, until it can rejoin the tails. The partition that is
+//! furthest behind in time is read first.
 
 use std::sync::Arc;
 use std::time::Duration;
 
 use roost_actors::EventPage;
 use roost_edge::Refusal;
-use roost_model::{ErrorCode, PartitionId};
+use roost_model::{ErrorCode, PartitionId, Timestamp};
 use tokio::time::sleep;
 
 use super::feed::Feed;
-use super::{READ_BACKOFF, Tails, has_gap, read_page};
+use super::{Tails, follower_from, has_gap};
+use crate::filter::{Filter, visit_matching};
 use crate::message::Message;
 use crate::metrics;
 
@@ -38,15 +40,15 @@ pub(super) fn start(tails: &Arc<Tails>, feed: &Arc<Feed>) {
 }
 
 async fn catch_up(tails: &Tails, feed: &Feed) {
-    let mut previous = None;
-    while let Some((partition, cursor)) = next_turn(feed, previous).await {
-        previous = Some(partition);
-        let page = match read_page(&tails.client, partition, cursor, Duration::ZERO).await {
-            Ok(page) => page,
-            Err(error) => {
-                tracing::debug!(%partition, %error, "cannot read events for a subscriber");
-                sleep(READ_BACKOFF).await;
-                continue;
+    while let Some((partition, cursor)) = next_turn(feed).await {
+        let mut follower = follower_from(&tails.client, partition, cursor);
+        let page = loop {
+            match follower.next_page(Duration::ZERO).await {
+                Ok(page) => break page,
+                Err(_) if feed.state.lock().failure.is_some() => return,
+                Err(error) => {
+                    tracing::debug!(%partition, %error, "cannot read events for a subscriber");
+                }
             }
         };
         if has_gap(&page, cursor) {
@@ -58,7 +60,7 @@ async fn catch_up(tails: &Tails, feed: &Feed) {
         if append(tails, feed, partition, cursor, &page) {
             return;
         }
-        if page.events.is_empty() {
+        if page.events.is_empty() && feed.state.lock().behind.contains_key(&partition) {
             // The replica that answered is behind the one that the tail has read.
             sleep(Duration::from_millis(5)).await;
         }
@@ -66,21 +68,16 @@ async fn catch_up(tails: &Tails, feed: &Feed) {
     }
 }
 
-/// Waits for room in the feed, and picks the partition after `previous`. Returns `None` when the feed has ended.
-async fn next_turn(feed: &Feed, previous: Option<PartitionId>) -> Option<(PartitionId, u64)> {
+/// Waits until the feed needs a page. Returns `None` when the feed has ended.
+async fn next_turn(feed: &Feed) -> Option<(PartitionId, u64)> {
     loop {
         {
             let state = feed.state.lock();
             if state.failure.is_some() {
                 return None;
             }
-            if state.has_room() {
-                let later = state
-                    .behind
-                    .iter()
-                    .find(|(partition, _)| Some(**partition) > previous);
-                let (partition, cursor) = later.or(state.behind.first_key_value())?;
-                return Some((*partition, *cursor));
+            if let Some(next) = state.next_read() {
+                return Some(next);
             }
         }
         feed.drained.notified().await;
@@ -101,9 +98,11 @@ fn append(
         .iter()
         .filter_map(|event| Message::of(partition, event));
     let wanted = messages.filter(|message| {
-        filters
-            .iter()
-            .any(|filter| filter.matches(&message.publish.topic))
+        let mut is_wanted = false;
+        visit_matching(&filters[..], &message.publish.topic, &mut |_: &Filter| {
+            is_wanted = true
+        });
+        is_wanted
     });
     let wanted: Vec<_> = wanted.map(|message| Arc::new(message.detached())).collect();
     let next = page.next.get().max(cursor);
@@ -113,6 +112,11 @@ fn append(
     for message in wanted {
         state.push(message);
     }
+    let time = page
+        .events
+        .last()
+        .map_or(Timestamp(0), |event| event.enqueued_at);
+    state.advance(partition, next, time);
     feed.arrived.notify_one();
     if hub
         .positions
@@ -120,7 +124,6 @@ fn append(
         .is_some_and(|tail| *tail <= next)
     {
         state.behind.remove(&partition);
-        state.floors.insert(partition, next);
     } else {
         state.behind.insert(partition, next);
     }

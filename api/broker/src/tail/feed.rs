@@ -1,15 +1,16 @@
-//! The messages that wait for one subscriber.
+//! The messages that wait for one subscriber, merged by enqueued time.
 
 use std::collections::{BTreeMap, VecDeque};
 use std::sync::Arc;
 
 use parking_lot::Mutex;
 use roost_edge::Refusal;
-use roost_model::PartitionId;
+use roost_model::{PartitionId, Timestamp};
 use tokio::sync::Notify;
 
 use crate::filter::Filter;
 use crate::message::Message;
+use crate::subscription::is_before;
 
 /// Queue size in bytes at which a subscriber switches to reading the log from its own cursor.
 const MAX_QUEUED_BYTES: usize = 1 << 20;
@@ -17,7 +18,7 @@ const MAX_QUEUED_BYTES: usize = 1 << 20;
 /// A bounded queue. What does not fit stays in the log, and is read again from a cursor in `behind`.
 #[derive(Debug)]
 pub(super) struct Feed {
-    /// A kept `stream` session: it needs no permit to fall behind, and goes on after a gap.
+    /// A kept session: it needs no permit to fall behind, and goes on after a gap.
     pub(super) is_durable: bool,
     pub(super) state: Mutex<FeedState>,
     pub(super) arrived: Notify,
@@ -28,12 +29,15 @@ pub(super) struct Feed {
 pub(super) struct FeedState {
     /// The subscriber's filters within its rights, sorted.
     pub(super) filters: Arc<[Filter]>,
-    pub(super) queue: VecDeque<Arc<Message>>,
+    /// Sorted by time, and within a partition by offset.
+    pub(super) queue: VecDeque<(Timestamp, Arc<Message>)>,
     bytes: usize,
     /// The partitions that the subscriber reads by itself, each with its next event.
     pub(super) behind: BTreeMap<PartitionId, u64>,
-    /// The first event of each partition that a tail may add.
-    pub(super) floors: BTreeMap<PartitionId, u64>,
+    /// For each partition, the first event that a tail may add, and a watermark: no unread event is older.
+    positions: BTreeMap<PartitionId, (u64, Timestamp)>,
+    /// The partition that has to be read before the subscriber can continue.
+    awaited: Option<PartitionId>,
     /// Why the feed has ended.
     pub(super) failure: Option<Refusal>,
 }
@@ -57,9 +61,9 @@ impl Feed {
             return false;
         }
         if state.bytes >= MAX_QUEUED_BYTES {
+            state.advance(partition, sequence, message.enqueued_at);
             return state.fall_behind(partition, sequence);
         }
-        state.floors.insert(partition, sequence + 1);
         if state.queue.is_empty() {
             self.arrived.notify_one();
         }
@@ -72,10 +76,25 @@ impl Feed {
         self.state.lock().fall_behind(partition, sequence)
     }
 
-    pub(super) fn pop(&self) -> Result<Option<Arc<Message>>, Refusal> {
+    /// Returns the oldest message before `ends`, unless a partition that is behind may have an older one.
+    pub(super) fn pop(&self, ends: &[u64]) -> Result<Option<Arc<Message>>, Refusal> {
         let mut state = self.state.lock();
-        let Some(message) = state.queue.pop_front() else {
-            state.queue.shrink_to(4);
+        let slowest = state.slowest(ends);
+        let index = state
+            .queue
+            .iter()
+            .position(|(_, message)| is_before(ends, message.partition, message.sequence));
+        let index = index.filter(|index| {
+            slowest.is_none_or(|(watermark, _)| state.queue[*index].0 <= watermark)
+        });
+        let Some((_, message)) = index.and_then(|index| state.queue.remove(index)) else {
+            if state.queue.is_empty() {
+                state.queue.shrink_to(4);
+            }
+            state.awaited = slowest.map(|(_, partition)| partition);
+            if slowest.is_some() {
+                self.drained.notify_one();
+            }
             return state.failure.clone().map_or(Ok(None), Err);
         };
         state.bytes -= message.size();
@@ -94,16 +113,53 @@ impl Feed {
 
 impl FeedState {
     pub(super) fn push(&mut self, message: Arc<Message>) {
+        let time = self.advance(message.partition, message.sequence + 1, message.enqueued_at);
         self.bytes += message.size();
-        self.queue.push_back(message);
+        let index = self.queue.partition_point(|(queued, _)| *queued <= time);
+        self.queue.insert(index, (time, message));
     }
 
-    pub(super) fn has_room(&self) -> bool {
-        self.bytes < MAX_QUEUED_BYTES / 2
+    /// Records that a partition has been read up to `next` and `time`. Returns its watermark, which never decreases.
+    pub(super) fn advance(
+        &mut self,
+        partition: PartitionId,
+        next: u64,
+        time: Timestamp,
+    ) -> Timestamp {
+        self.awaited.take_if(|awaited| *awaited == partition);
+        let position = self.positions.entry(partition).or_default();
+        *position = (next, position.1.max(time));
+        position.1
+    }
+
+    /// Returns the partition and offset that the catch-up task should read now, if any.
+    pub(super) fn next_read(&self) -> Option<(PartitionId, u64)> {
+        let ahead = self.slowest(&[]).filter(|_| self.has_room());
+        let partition = self.awaited.or(ahead.map(|(_, partition)| partition))?;
+        Some((partition, *self.behind.get(&partition)?))
     }
 
     pub(super) fn floor(&self, partition: PartitionId) -> u64 {
-        self.floors.get(&partition).copied().unwrap_or_default()
+        self.position(partition).0
+    }
+
+    fn position(&self, partition: PartitionId) -> (u64, Timestamp) {
+        self.positions.get(&partition).copied().unwrap_or_default()
+    }
+
+    /// Returns the lowest watermark among the partitions that are behind and have unread events before `ends`.
+    fn slowest(&self, ends: &[u64]) -> Option<(Timestamp, PartitionId)> {
+        let unread = self
+            .behind
+            .iter()
+            .filter(|(partition, cursor)| is_before(ends, **partition, **cursor));
+        unread
+            .map(|(partition, _)| (self.position(*partition).1, *partition))
+            .min()
+    }
+
+    fn has_room(&self) -> bool {
+        self.bytes < MAX_QUEUED_BYTES / 2
     }
 
     fn fall_behind(&mut self, partition: PartitionId, sequence: u64) -> bool {
@@ -111,5 +167,54 @@ impl FeedState {
         let cursor = sequence.max(self.floor(partition));
         self.behind.entry(partition).or_insert(cursor);
         was_live
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use roost_model::plain::Publish;
+
+    use super::*;
+
+    fn message(partition: u16, sequence: u64, time: u64) -> Arc<Message> {
+        Arc::new(Message {
+            partition: PartitionId(partition),
+            sequence,
+            enqueued_at: Timestamp(time),
+            sender: "sender".parse().unwrap(),
+            publish: Publish::default(),
+            tags: Vec::new(),
+        })
+    }
+
+    fn times(feed: &Feed, ends: &[u64]) -> Vec<u64> {
+        std::iter::from_fn(|| feed.pop(ends).unwrap())
+            .map(|message| message.enqueued_at.0)
+            .collect()
+    }
+
+    #[test]
+    fn a_message_waits_for_the_older_ones_of_a_partition_that_is_behind() {
+        let feed = Feed::new(true);
+        feed.fall_behind(PartitionId(1), 0);
+        feed.offer(&message(0, 0, 10));
+        feed.offer(&message(0, 1, 30));
+        assert!(times(&feed, &[]).is_empty());
+        assert_eq!(feed.state.lock().next_read(), Some((PartitionId(1), 0)));
+
+        feed.state.lock().push(message(1, 0, 20));
+        assert_eq!(times(&feed, &[]), [10, 20]);
+        feed.state.lock().behind.clear();
+        assert_eq!(times(&feed, &[]), [30]);
+    }
+
+    #[test]
+    fn a_partition_keeps_its_order_and_a_barrier_holds_back_later_events() {
+        let feed = Feed::new(false);
+        for (partition, sequence, time) in [(0, 0, 20), (0, 1, 15), (1, 0, 10)] {
+            feed.offer(&message(partition, sequence, time));
+        }
+        assert_eq!(times(&feed, &[2, 0]), [20, 15]);
+        assert_eq!(times(&feed, &[]), [10]);
     }
 }

@@ -20,7 +20,7 @@ pub(crate) struct Subscriber {
 }
 
 impl Subscriber {
-    /// A subscriber without filters. `is_durable` is for kept `stream` sessions.
+    /// A subscriber without filters. `is_durable` is for kept sessions.
     pub(crate) fn new(tails: &Arc<Tails>, is_durable: bool) -> Self {
         let feed = Arc::new(Feed::new(is_durable));
         let mut state = tails.state.lock();
@@ -71,12 +71,12 @@ impl Subscriber {
         }
     }
 
-    /// Returns the next message, if one waits.
+    /// Returns the next message before `ends`, if one waits. An empty slice sets no limit.
     ///
     /// # Errors
     /// 403002 when the subscriber was too slow, after the messages that were queued.
-    pub(crate) fn pop(&self) -> Result<Option<Arc<Message>>, Refusal> {
-        self.feed.pop()
+    pub(crate) fn pop(&self, ends: &[u64]) -> Result<Option<Arc<Message>>, Refusal> {
+        self.feed.pop(ends)
     }
 
     /// Resolves when [`Self::pop`] may have something new. Cancel-safe.
@@ -94,7 +94,7 @@ impl Subscriber {
         };
         let mut cursors: Vec<u64> = hub.positions.iter().map(unread).collect();
         drop(hub);
-        for message in &state.queue {
+        for (_, message) in &state.queue {
             if let Some(cursor) = cursors.get_mut(usize::from(message.partition.get())) {
                 *cursor = message.sequence.min(*cursor);
             }

@@ -45,7 +45,9 @@ pub(super) enum Incoming {
     Publish(Box<Inbound>),
     /// A piece of a payload.
     Progress,
+    /// The end of a delivery: PUBACK, PUBCOMP, or a PUBREC with an error.
     PublishAck(NonZeroU16),
+    PublishReceived(NonZeroU16),
     PublishRelease(NonZeroU16),
     Subscribe(NonZeroU16, Vec<(String, SubscriptionOptions)>),
     Unsubscribe(NonZeroU16, Vec<String>),
@@ -63,6 +65,9 @@ pub(super) struct Connect {
     pub(super) receive_max: Option<NonZeroU16>,
     pub(super) max_packet_size: Option<NonZeroU32>,
     pub(super) has_auth_method: bool,
+    /// Whether the Session Expiry Interval is above 0.
+    pub(super) wants_session: bool,
+    pub(super) will_expiry: Option<Duration>,
 }
 
 /// A PUBLISH packet.
@@ -152,7 +157,10 @@ impl Codec {
         };
         Ok(match packet {
             v3::Packet::Connect(connect) => Incoming::Connect(connect_v3(*connect)),
-            v3::Packet::PublishAck { packet_id } => Incoming::PublishAck(packet_id),
+            v3::Packet::PublishAck { packet_id } | v3::Packet::PublishComplete { packet_id } => {
+                Incoming::PublishAck(packet_id)
+            }
+            v3::Packet::PublishReceived { packet_id } => Incoming::PublishReceived(packet_id),
             v3::Packet::PublishRelease { packet_id } => Incoming::PublishRelease(packet_id),
             v3::Packet::Subscribe {
                 packet_id,
@@ -193,6 +201,13 @@ impl Codec {
         Ok(match packet {
             v5::Packet::Connect(connect) => Incoming::Connect(connect_v5(*connect)?),
             v5::Packet::PublishAck(ack) => Incoming::PublishAck(ack.packet_id),
+            v5::Packet::PublishReceived(ack) => match ack.reason_code {
+                v5::PublishAckReason::Success | v5::PublishAckReason::NoMatchingSubscribers => {
+                    Incoming::PublishReceived(ack.packet_id)
+                }
+                _ => Incoming::PublishAck(ack.packet_id),
+            },
+            v5::Packet::PublishComplete(ack) => Incoming::PublishAck(ack.packet_id),
             v5::Packet::PublishRelease(release) => Incoming::PublishRelease(release.packet_id),
             v5::Packet::Subscribe(subscribe) => subscribe_v5(&subscribe)?,
             v5::Packet::Unsubscribe(packet) => Incoming::Unsubscribe(
@@ -360,6 +375,8 @@ fn connect_v3(packet: v3::Connect) -> Box<Connect> {
         receive_max: None,
         max_packet_size: None,
         has_auth_method: false,
+        wants_session: !packet.clean_session,
+        will_expiry: None,
     })
 }
 
@@ -378,10 +395,16 @@ fn connect_v5(packet: v5::Connect) -> Result<Box<Connect>, Ending> {
         receive_max: packet.receive_max,
         max_packet_size: packet.max_packet_size,
         has_auth_method: packet.auth_method.is_some(),
+        wants_session: packet.session_expiry_interval_secs > 0,
+        will_expiry: packet
+            .last_will
+            .as_ref()
+            .and_then(|will| will.message_expiry_interval)
+            .filter(|interval| *interval > 0)
+            .map(seconds),
     }))
 }
 
-/// Converts a will. It is encoded now and published at an unknown time, so its expiry interval is not kept.
 fn will_v5(will: &v5::LastWill) -> Result<Will, Ending> {
     Ok(Will {
         publish: Publish {

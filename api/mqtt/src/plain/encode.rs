@@ -133,6 +133,19 @@ impl Codec {
         });
     }
 
+    /// Sends a PUBREL.
+    pub(super) fn release(&self, io: &IoRef, packet_id: NonZeroU16) {
+        let v3 = || v3::Packet::PublishRelease { packet_id };
+        self.send(io, v3, || {
+            v5::Packet::PublishRelease(v5::PublishAck2 {
+                packet_id,
+                reason_code: v5::PublishAck2Reason::Success,
+                properties: Vec::new(),
+                reason_string: None,
+            })
+        });
+    }
+
     /// Sends a PUBCOMP.
     pub(super) fn complete(&self, io: &IoRef, packet_id: NonZeroU16, is_known: bool) {
         self.send(
@@ -170,7 +183,8 @@ impl Codec {
         self.send(io, v3, || {
             let code = |result: &Result<u8, Refusal>| match result.as_ref().map_err(Refusal::code) {
                 Ok(0) => v5::SubscribeAckReason::GrantedQos0,
-                Ok(_) => v5::SubscribeAckReason::GrantedQos1,
+                Ok(1) => v5::SubscribeAckReason::GrantedQos1,
+                Ok(_) => v5::SubscribeAckReason::GrantedQos2,
                 Err(ErrorCode::IotHubQuotaExceeded) => v5::SubscribeAckReason::QuotaExceeded,
                 Err(ErrorCode::InvalidOperation) => {
                     v5::SubscribeAckReason::SharedSubscriptionNotSupported
@@ -233,7 +247,6 @@ impl Codec {
         &self,
         io: &IoRef,
         outgoing: &Outgoing,
-        packet_id: Option<NonZeroU16>,
         now: impl FnOnce() -> Timestamp,
     ) -> Result<(), EncodeError> {
         let message = outgoing.publish();
@@ -241,12 +254,13 @@ impl Codec {
         let payload = Some(Bytes::copy_from_slice(&message.payload));
         let qos = qos(outgoing.qos);
         let retain = outgoing.retain;
+        let packet_id = outgoing.packet_id;
         let payload_size = message.payload.len() as u32;
         let codec = match &self.wire {
             Wire::V5(codec) => codec,
             Wire::V3(codec) => {
                 let packet = v3::Publish {
-                    dup: false,
+                    dup: outgoing.is_duplicate,
                     retain,
                     qos,
                     topic,
@@ -282,7 +296,7 @@ impl Codec {
                 .collect(),
         };
         let packet = v5::Publish {
-            dup: false,
+            dup: outgoing.is_duplicate,
             retain,
             qos,
             packet_id,
@@ -295,10 +309,10 @@ impl Codec {
 }
 
 fn qos(level: u8) -> QoS {
-    if level == 0 {
-        QoS::AtMostOnce
-    } else {
-        QoS::AtLeastOnce
+    match level {
+        0 => QoS::AtMostOnce,
+        1 => QoS::AtLeastOnce,
+        _ => QoS::ExactlyOnce,
     }
 }
 

@@ -3,7 +3,7 @@
 mod publish;
 
 use std::cell::Cell;
-use std::collections::{BTreeMap, BTreeSet, VecDeque};
+use std::collections::{BTreeMap, VecDeque};
 use std::future::poll_fn;
 use std::io::ErrorKind;
 use std::num::NonZeroU16;
@@ -14,7 +14,7 @@ use std::time::Duration;
 
 use ntex::io::{IoBoxed, IoRef, RecvError};
 use ntex_mqtt::v5::codec::DisconnectReasonCode as Code;
-use roost_broker::{Acknowledgement, Connection, SubscriptionOptions};
+use roost_broker::{Connection, Handshake, SubscriptionOptions};
 use roost_edge::{Departure, Refusal};
 use roost_model::ErrorCode;
 use tokio::sync::Notify;
@@ -25,14 +25,12 @@ use super::decode::{Codec, Connect, Incoming};
 use super::ending::Ending;
 use crate::connection::{Served, Worker, release_write_pages};
 
-/// Maximum number of unacknowledged QoS 1 messages, unless the client sets a lower limit.
-const MAX_IN_FLIGHT: u16 = 256;
 /// Maximum number of publishes, of any QoS, that wait to be stored.
 const MAX_PENDING: usize = 2048;
+/// The size of their payloads at which reading pauses.
+const MAX_PENDING_BYTES: usize = 1 << 20;
 /// Messages that are written before the socket is read again.
 const WRITE_BATCH: usize = 64;
-/// Maximum number of filters per packet. They are checked on a thread that serves other devices.
-const MAX_FILTERS: usize = 512;
 
 /// How long writes may stay blocked before the client is disconnected.
 const WRITE_TIMEOUT: Duration = Duration::from_secs(60);
@@ -51,12 +49,10 @@ pub(super) struct Link {
     pending: VecDeque<Pending>,
     /// How many of them have a packet id.
     unanswered: usize,
-    /// The packet ids of QoS 2 that wait for PUBREL.
-    unreleased: BTreeSet<NonZeroU16>,
+    pending_bytes: usize,
     aliases: BTreeMap<NonZeroU16, String>,
-    in_flight: VecDeque<(NonZeroU16, Acknowledgement)>,
-    max_in_flight: usize,
-    last_packet_id: NonZeroU16,
+    /// Whether CONNECT has asked for a session that outlives the connection.
+    wants_session: bool,
 }
 
 /// The worker's view of the connection.
@@ -91,11 +87,11 @@ impl Link {
         peer: Rc<str>,
         io: IoBoxed,
         codec: Codec,
-        connection: Box<Connection>,
+        mut connection: Box<Connection>,
         connect: &Connect,
     ) -> Box<Self> {
         let keep_alive = NonZeroU16::new(connect.keep_alive).unwrap_or(NonZeroU16::MAX);
-        let receive_max = connect.receive_max.map_or(MAX_IN_FLIGHT, NonZeroU16::get);
+        connection.set_receive_maximum(connect.receive_max);
         Box::new(Self {
             handle: Rc::new(Handle {
                 io: io.get_ref(),
@@ -111,11 +107,9 @@ impl Link {
             heard_at: Instant::now(),
             pending: VecDeque::new(),
             unanswered: 0,
-            unreleased: BTreeSet::new(),
+            pending_bytes: 0,
             aliases: BTreeMap::new(),
-            in_flight: VecDeque::new(),
-            max_in_flight: receive_max.min(MAX_IN_FLIGHT).into(),
-            last_packet_id: NonZeroU16::MAX,
+            wants_session: connect.wants_session,
         })
     }
 
@@ -129,17 +123,26 @@ impl Link {
 
     async fn serve(&mut self) -> Result<std::convert::Infallible, Ending> {
         let mut idle = pin!(sleep_until(self.heard_at + self.idle_timeout));
-        let mut is_blocked = false;
+        let mut write_deadline = None;
+        let mut unread = 0;
         loop {
+            if !self.io.is_wr_backpressure() {
+                write_deadline = None;
+            }
+            self.write_handshakes();
             self.write_messages()?;
-            let was_blocked = std::mem::replace(&mut is_blocked, self.io.is_wr_backpressure());
-            if is_blocked && !was_blocked {
-                idle.as_mut().reset(Instant::now() + WRITE_TIMEOUT);
+            if write_deadline.is_none() && self.io.is_wr_backpressure() {
+                let deadline = Instant::now() + WRITE_TIMEOUT;
+                write_deadline = Some(deadline);
+                unread = 0;
+                idle.as_mut()
+                    .reset(deadline.min(self.heard_at + self.idle_timeout));
             }
             let accepts = self.can_send();
             // With the window full the socket is not read, and the client slows down.
             let reads = self.unanswered < usize::from(self.worker.max_receive)
-                && self.pending.len() < MAX_PENDING;
+                && self.pending.len() < MAX_PENDING
+                && self.pending_bytes < MAX_PENDING_BYTES;
             let io = &self.io;
             let codec = &self.codec;
             let pending = &mut self.pending;
@@ -147,7 +150,7 @@ impl Link {
                 biased;
                 stored = poll_fn(|context| poll_oldest(pending, context)) => Step::Stored(stored),
                 () = self.handle.stop.notified() => return Err(Ending::Stopping),
-                received = poll_fn(|context| poll_socket(io, codec, context)), if reads => Step::Received(received?),
+                received = poll_fn(|context| poll_socket(io, codec, &mut unread, context)), if reads => Step::Received(received?),
                 woken = self.connection.wait(accepts) => woken.map(|()| Step::Woken)?,
                 () = &mut idle, if reads => Step::IdleTimeout,
             };
@@ -155,21 +158,28 @@ impl Link {
                 Step::Stored(stored) => self.answer_oldest(stored)?,
                 Step::Received(packet) => {
                     self.heard_at = Instant::now();
-                    if std::mem::take(&mut is_blocked) {
-                        idle.as_mut().reset(self.heard_at + self.idle_timeout);
-                    }
                     self.handle.is_active.set(true);
                     self.on_packet(packet).await?;
                 }
-                Step::IdleTimeout if self.io.is_wr_backpressure() => {
-                    return Err(Ending::WriteTimeout);
-                }
-                Step::IdleTimeout if self.heard_at.elapsed() >= self.idle_timeout => {
-                    return Err(Ending::KeepAlive);
-                }
-                Step::IdleTimeout => idle.as_mut().reset(self.heard_at + self.idle_timeout),
+                Step::IdleTimeout => idle.as_mut().reset(self.next_deadline(write_deadline)?),
                 Step::Woken => {}
             }
+        }
+    }
+
+    /// Returns the earlier of the keep-alive deadline and that of a blocked write, or fails if one has passed.
+    fn next_deadline(&mut self, write_deadline: Option<Instant>) -> Result<Instant, Ending> {
+        let now = Instant::now();
+        if write_deadline.is_some() && self.io.is_rd_backpressure() {
+            // The read buffer is full, so silence cannot be detected.
+            self.heard_at = now;
+        }
+        let keep_alive = self.heard_at + self.idle_timeout;
+        match write_deadline {
+            _ if keep_alive <= now => Err(Ending::KeepAlive),
+            Some(deadline) if deadline <= now => Err(Ending::WriteTimeout),
+            Some(deadline) => Ok(deadline.min(keep_alive)),
+            None => Ok(keep_alive),
         }
     }
 
@@ -183,21 +193,11 @@ impl Link {
                 return Box::pin(self.on_unsubscribe(id, filters)).await;
             }
             Incoming::Progress => {}
-            Incoming::PublishAck(id) => {
-                let index = self.in_flight.iter().position(|(sent, _)| *sent == id);
-                if let Some((_, acknowledgement)) =
-                    index.and_then(|index| self.in_flight.remove(index))
-                {
-                    self.connection.acknowledge(acknowledgement);
-                }
-            }
-            Incoming::PublishRelease(id) => {
-                self.codec
-                    .complete(&self.io, id, self.unreleased.remove(&id))
-            }
+            Incoming::PublishAck(id) => self.connection.acknowledge_packet(id),
+            Incoming::PublishReceived(id) => self.connection.mark_received(id),
+            Incoming::PublishRelease(id) => return self.on_release(id).await,
             Incoming::Ping => {
                 self.pending.shrink_to_fit();
-                self.in_flight.shrink_to_fit();
                 self.codec.pong(&self.io);
             }
             Incoming::Connect(_) => return Err(Ending::protocol_error("a second CONNECT packet")),
@@ -206,6 +206,11 @@ impl Link {
                 session_expiry,
             } => {
                 if let Some(expiry) = session_expiry {
+                    if !self.wants_session && !expiry.is_zero() {
+                        let reason =
+                            "DISCONNECT cannot set a session expiry if that of CONNECT was 0";
+                        return Err(Ending::protocol_error(reason));
+                    }
                     self.connection.set_session_expiry(expiry);
                 }
                 return Err(Ending::Disconnected { publishes_will });
@@ -219,7 +224,6 @@ impl Link {
         id: NonZeroU16,
         filters: Vec<(String, SubscriptionOptions)>,
     ) -> Result<(), Ending> {
-        check_filter_count(filters.len())?;
         // Finish earlier publishes first, so that the subscription sees their retained messages.
         self.answer_all().await?;
         let results = self
@@ -235,7 +239,6 @@ impl Link {
     }
 
     async fn on_unsubscribe(&mut self, id: NonZeroU16, filters: Vec<String>) -> Result<(), Ending> {
-        check_filter_count(filters.len())?;
         let existed = self
             .connection
             .unsubscribe(filters)
@@ -246,9 +249,17 @@ impl Link {
     }
 
     fn can_send(&self) -> bool {
-        self.in_flight.len() < self.max_in_flight
-            && self.io.is_active()
-            && !self.io.is_wr_backpressure()
+        self.io.is_active() && !self.io.is_wr_backpressure()
+    }
+
+    fn write_handshakes(&mut self) {
+        while let Some(handshake) = self.connection.next_handshake() {
+            match handshake {
+                Handshake::Release(id) => self.codec.release(&self.io, id),
+                Handshake::Complete(id) => self.codec.complete(&self.io, id, true),
+                _ => {}
+            }
+        }
     }
 
     fn write_messages(&mut self) -> Result<(), Ending> {
@@ -266,10 +277,9 @@ impl Link {
                 self.connection.check()?;
                 self.handle.is_active.set(true);
             }
-            let packet_id = (outgoing.qos > 0).then(|| self.next_packet_id());
             if let Err(error) = self
                 .codec
-                .publish(&self.io, &outgoing, packet_id, || self.connection.now())
+                .publish(&self.io, &outgoing, || self.connection.now())
             {
                 // The message counts as sent (MQTT 5.0, 3.1.2.11.4).
                 let topic: String = outgoing.publish().topic.chars().take(200).collect();
@@ -281,26 +291,12 @@ impl Link {
                 self.connection.reject(outgoing.acknowledgement);
                 continue;
             }
-            self.worker.metrics.delivered(packet_id.is_some());
-            match packet_id {
-                Some(id) => self.in_flight.push_back((id, outgoing.acknowledgement)),
-                None => self.connection.acknowledge(outgoing.acknowledgement),
+            self.worker.metrics.delivered(outgoing.qos > 0);
+            if outgoing.qos == 0 {
+                self.connection.acknowledge(outgoing.acknowledgement);
             }
         }
         Ok(())
-    }
-
-    fn next_packet_id(&mut self) -> NonZeroU16 {
-        loop {
-            let id = self
-                .last_packet_id
-                .checked_add(1)
-                .unwrap_or(NonZeroU16::MIN);
-            self.last_packet_id = id;
-            if self.in_flight.iter().all(|(sent, _)| *sent != id) {
-                return id;
-            }
-        }
     }
 
     async fn finish(mut self: Box<Self>, ending: Ending) {
@@ -333,14 +329,20 @@ impl Link {
     }
 }
 
-/// Polls for the next packet. Reading pauses under write back-pressure, whose end is reported as progress.
+/// Polls for the next packet. Decoding pauses under write back-pressure. Its end is reported as progress, and so is
+/// input beyond the `unread` bytes, which shows that the client is alive.
 fn poll_socket(
     io: &IoBoxed,
     codec: &Codec,
+    unread: &mut usize,
     context: &mut Context<'_>,
 ) -> Poll<Result<Incoming, Ending>> {
     Poll::Ready(match ready!(io.poll_recv(codec, context)) {
         Ok(packet) => Ok(packet),
+        Err(RecvError::WriteBackpressure) if io.read_dst_size() > *unread => {
+            *unread = io.read_dst_size();
+            Ok(Incoming::Progress)
+        }
         Err(RecvError::WriteBackpressure) => match ready!(io.poll_flush(context, false)) {
             Ok(()) => Ok(Incoming::Progress),
             Err(_) => Err(Ending::PeerGone),
@@ -352,14 +354,6 @@ fn poll_socket(
         }
         Err(RecvError::PeerGone(_)) => Err(Ending::PeerGone),
     })
-}
-
-fn check_filter_count(count: usize) -> Result<(), Ending> {
-    if count <= MAX_FILTERS {
-        return Ok(());
-    }
-    let reason = format!("a packet has {count} filters; at most {MAX_FILTERS} are allowed");
-    Err(Ending::Violation(Code::QuotaExceeded, reason))
 }
 
 fn filter_ending(refusal: Refusal) -> Ending {

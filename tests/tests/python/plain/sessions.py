@@ -90,14 +90,17 @@ def commands_wait_in_the_queue_of_a_sleeping_device(hub):
     app.publish("sleep/sleeper/set", "awake")
     device.expect("sleep/sleeper/set", "awake")
     until("the acknowledgement", lambda: hub.rest("GET", "/devices/sleeper")["cloudToDeviceMessageCount"] == 0)
-    app.publish("sleep/sleeper/news", "not twice")
+    app.publish("sleep/sleeper/news", "not twice", qos=0)
     device.expect("sleep/sleeper/news", "not twice")
     device.close()
-    app.publish("sleep/sleeper/news", "missed")
+    app.publish("sleep/sleeper/news", "missed", qos=0)
+    app.publish("sleep/sleeper/news", "kept")
     app.publish("sleep/sleeper/set", "asleep")
     device = hub.client(name, node=2, version=3, client_id="s", clean=False)
     assert device.present
-    device.expect("sleep/sleeper/set", "asleep")
+    # "awake" comes again if a stalled node has not saved its acknowledgement in time.
+    payloads = (message.payload for message in (device.next() for _ in range(3)) if message.payload != b"awake")
+    equal([next(payloads), next(payloads)], [b"kept", b"asleep"])
 
 
 def a_command_waits_for_a_matching_filter(hub):

@@ -26,7 +26,7 @@ pub(super) struct Pending {
 enum Outcome {
     Queued(Receipt, usize),
     Refused(Refusal),
-    /// A message of QoS 2 that this connection has stored already.
+    /// A message of QoS 2 that the session has stored already.
     Repeated,
 }
 
@@ -37,20 +37,27 @@ impl Link {
         let qos = inbound.publish.qos;
         let bytes = inbound.payload_bytes;
         let limit = self.codec.max_message_bytes();
-        let outcome = if qos == 2 && packet_id.is_some_and(|id| !self.unreleased.insert(id)) {
+        let outcome = if qos == 2 && packet_id.is_some_and(|id| self.connection.is_unreleased(id)) {
             Outcome::Repeated
         } else if bytes > limit {
             let topic: String = inbound.publish.topic.chars().take(200).collect();
             let reason = format!(
-                "cannot publish to {topic:?}: the message has {bytes} bytes; at most {limit} are allowed"
+                "cannot publish to {topic:?}: the message has {bytes} bytes; at most {limit} are allowed (mqtt.max_message_bytes)"
             );
             Outcome::Refused(Refusal::new(ErrorCode::MessageTooLarge, reason))
         } else {
             inbound.publish.expires_at = inbound
                 .lifetime
                 .map(|lifetime| self.connection.now().saturating_add(lifetime));
-            match self.connection.publish(inbound.publish).await {
-                Ok(receipt) => Outcome::Queued(receipt, bytes),
+            match self
+                .connection
+                .publish_packet(inbound.publish, packet_id)
+                .await
+            {
+                Ok(receipt) => {
+                    self.pending_bytes += bytes;
+                    Outcome::Queued(receipt, bytes)
+                }
                 Err(refusal) => Outcome::Refused(refusal),
             }
         };
@@ -65,6 +72,21 @@ impl Link {
         if is_fatal {
             // Acknowledge earlier messages and read no later ones.
             self.answer_all().await?;
+        }
+        Ok(())
+    }
+
+    pub(super) async fn on_release(&mut self, id: NonZeroU16) -> Result<(), Ending> {
+        if self
+            .pending
+            .iter()
+            .any(|pending| pending.packet_id == Some(id))
+        {
+            // The client has not waited for PUBREC.
+            self.answer_all().await?;
+        }
+        if !self.connection.release(id) {
+            self.codec.complete(&self.io, id, false);
         }
         Ok(())
     }
@@ -88,14 +110,17 @@ impl Link {
         Ok(())
     }
 
-    /// Returns whether the connection stays after a refused publish. MQTT 3.1.1 can refuse QoS 1 and 2 only by closing.
+    /// Returns whether the connection stays after a refused publish. MQTT 3.1.1 can refuse QoS 1 and 2 only by closing,
+    /// unless the profile wants them dropped. A throttled message is never dropped, because a retry succeeds.
     fn survives(&self, refusal: &Refusal, qos: u8) -> bool {
         let is_v5 = self.codec.is_v5();
+        let drops = qos == 0 || self.connection.drops_refused();
         match (refusal.code(), disconnect_code(refusal)) {
-            (ErrorCode::IotHubUnauthorizedAccess, _) | (_, Code::QuotaExceeded) => {
+            (ErrorCode::ThrottlingException | ErrorCode::DeviceThrottlingLimitExceeded, _) => {
                 is_v5 || qos == 0
             }
-            (_, Code::PacketTooLarge) => !is_v5 && qos == 0,
+            (ErrorCode::IotHubUnauthorizedAccess, _) | (_, Code::QuotaExceeded) => is_v5 || drops,
+            (_, Code::PacketTooLarge) => !is_v5 && drops,
             _ => false,
         }
     }
@@ -110,6 +135,9 @@ impl Link {
             return Ok(());
         };
         self.unanswered -= usize::from(packet_id.is_some());
+        if let Outcome::Queued(_, bytes) = &outcome {
+            self.pending_bytes -= *bytes;
+        }
         match (&stored, outcome) {
             (Ok(()), Outcome::Queued(_, bytes)) => self.worker.metrics.accepted(qos > 0, bytes),
             (Ok(()), _) => {}
@@ -120,7 +148,9 @@ impl Link {
                 if !self.survives(refusal, qos) {
                     return Err(Ending::Refused(disconnect_code(refusal), refusal.clone()));
                 }
-                self.unreleased.retain(|id| Some(*id) != packet_id);
+                if let Some(id) = packet_id.filter(|_| qos == 2) {
+                    self.connection.forget_unreleased(id);
+                }
             }
         }
         if let Some(id) = packet_id {

@@ -1,0 +1,163 @@
+//! Queues a publish for the devices for which it is a command.
+
+use std::sync::Arc;
+
+use roost_actors::MessageDraft;
+use roost_edge::{Edge, Refusal};
+use roost_model::plain::Publish;
+use roost_model::{Acknowledge, DeviceId, ErrorCode, Identity, Timestamp};
+
+use super::tag::Tag;
+use super::{profile_of, queueing_devices};
+use crate::entry::is_upgraded;
+use crate::filter::{Filter, excerpt};
+use crate::hub::Settings;
+use crate::kept::Stored;
+use crate::message::COMMAND_PROPERTY;
+use crate::profile::Profile;
+
+/// The result of [`enqueue_commands`].
+#[derive(Debug, Default)]
+pub(crate) struct Enqueued {
+    /// The properties to add to the event.
+    pub(crate) tags: Vec<(String, String)>,
+    /// Why devices will not get the command. These do not fail the publish.
+    pub(crate) refusals: Vec<Refusal>,
+}
+
+/// Puts a publish into the queues of the devices for which it is a command.
+///
+/// # Errors
+/// 503001 without a leader.
+pub(crate) async fn enqueue_commands(
+    edge: Edge,
+    settings: Arc<Settings>,
+    sender: Identity,
+    publish: Publish,
+) -> Result<Enqueued, Refusal> {
+    let mut candidates: Vec<_> = queueing_devices(&settings, &publish.topic).collect();
+    candidates.sort_unstable();
+    candidates.dedup();
+    let mut enqueued = Enqueued::default();
+    for (name, device) in candidates {
+        let target = DeviceId::parse(device).map(Identity::device);
+        let (Ok(target), Some(active)) = (target, settings.profiles.get(name)) else {
+            continue;
+        };
+        if target == sender
+            || profile_of(edge.client(), &target.device).await?.as_deref() != Some(name)
+        {
+            continue;
+        }
+        match Box::pin(enqueue_for(&edge, &active.profile, &target, &publish)).await {
+            Ok(tag) => enqueued.tags.extend(tag.map(property)),
+            Err(refusal) if refusal.is_transient() && !is_throttled(&refusal) => {
+                return Err(refusal);
+            }
+            Err(refusal) => {
+                let topic = excerpt(&publish.topic);
+                let reason =
+                    format!("cannot queue the message on {topic:?} for {target}: {refusal}");
+                let refusal = Refusal::new(refusal.code(), reason);
+                edge.note_undelivered(&target, &refusal);
+                enqueued.refusals.push(refusal);
+            }
+        }
+    }
+    Ok(enqueued)
+}
+
+/// Returns the event's tag, if the device's session is to read the command from the log.
+async fn enqueue_for<'a>(
+    edge: &Edge,
+    profile: &Profile,
+    target: &'a Identity,
+    publish: &Publish,
+) -> Result<Option<Tag<'a>>, Refusal> {
+    let stored = Stored::read(edge.client(), target).await?;
+    let stored =
+        stored.filter(|stored| stored.expires_at > edge.now() && !stored.subscriptions.is_empty());
+    let Some(stored) = stored else {
+        if profile.queues_without_session() || !is_upgraded(edge.client()) {
+            enqueue(edge, target, publish, None, true).await?;
+        }
+        return Ok(None);
+    };
+    let Some(qos) = granted_qos(&stored, &publish.topic) else {
+        return Ok(None);
+    };
+    let Some(session) = stored.id() else {
+        enqueue(edge, target, publish, None, true).await?;
+        return Ok(None);
+    };
+    let mut tag = Tag {
+        session,
+        number: None,
+        device: target.device.as_str(),
+    };
+    let may_wait = stored.is_persistent() || profile.queues_without_session();
+    if may_wait && (qos > 0 || profile.queues_qos0()) {
+        let is_away = !stored.is_connected();
+        match enqueue(edge, target, publish, Some(tag), is_away).await {
+            Ok(sequence) => tag.number = Some(sequence),
+            Err(refusal) if is_away && is_full(&refusal) => return Err(refusal),
+            // The session still reads the command from the log.
+            Err(_) => {}
+        }
+    }
+    Ok(Some(tag))
+}
+
+/// Queues a copy and returns its sequence number. If `is_away`, a copy that does not fit becomes a dead letter.
+async fn enqueue(
+    edge: &Edge,
+    target: &Identity,
+    publish: &Publish,
+    tag: Option<Tag<'_>>,
+    is_away: bool,
+) -> Result<u64, Refusal> {
+    let client = edge.client();
+    let draft = |publish: Publish, expires_at: Option<Timestamp>| MessageDraft {
+        content: publish.into_event(),
+        acknowledge: Acknowledge::None,
+        expires_at,
+    };
+    let mut copy = publish.clone();
+    let number = Some(edge.now().0);
+    copy.user_properties
+        .extend(tag.map(|tag| property(Tag { number, ..tag })));
+    let refusal = match client.enqueue(target, draft(copy, None)).await {
+        Ok(enqueued) => return Ok(enqueued.sequence),
+        Err(error) => Refusal::from(error),
+    };
+    if is_away && is_full(&refusal) && is_upgraded(client) {
+        // A publish with this expiry needs no room. The refusal is recorded even if its dead letter is not.
+        let _ = client
+            .enqueue(target, draft(publish.clone(), Some(Timestamp(0))))
+            .await;
+    }
+    Err(refusal)
+}
+
+fn granted_qos(stored: &Stored, topic: &str) -> Option<u8> {
+    let matching = stored
+        .subscriptions
+        .iter()
+        .filter(|kept| Filter::parse(&kept.filter).is_ok_and(|filter| filter.matches(topic)));
+    matching.map(|kept| kept.options.qos).max()
+}
+
+fn property(tag: Tag<'_>) -> (String, String) {
+    (COMMAND_PROPERTY.to_owned(), tag.to_string())
+}
+
+fn is_full(refusal: &Refusal) -> bool {
+    refusal.code() == ErrorCode::DeviceMaximumQueueDepthExceeded
+}
+
+fn is_throttled(refusal: &Refusal) -> bool {
+    matches!(
+        refusal.code(),
+        ErrorCode::ThrottlingException | ErrorCode::DeviceThrottlingLimitExceeded
+    )
+}

@@ -1,0 +1,118 @@
+//! The packets that a connection hands to its protocol.
+
+use std::num::NonZeroU16;
+use std::sync::Arc;
+
+use roost_model::plain::Publish;
+
+use crate::kept::{KeptDelivery, Location};
+use crate::message::Message;
+use crate::shared::Ticket;
+
+/// A message for the client.
+#[derive(Debug)]
+pub struct Outgoing {
+    content: Content,
+    /// `None` if a resumed session does not send it again.
+    location: Option<Location>,
+    /// 0, 1 or 2.
+    pub qos: u8,
+    pub retain: bool,
+    /// The identifier of the matching subscription, if it has one.
+    pub identifiers: Vec<u32>,
+    /// `None` with QoS 0.
+    pub packet_id: Option<NonZeroU16>,
+    /// Whether an earlier connection may have sent it.
+    pub is_duplicate: bool,
+    /// For [`Connection::acknowledge`](super::Connection::acknowledge), once the delivery is complete.
+    pub acknowledgement: Acknowledgement,
+}
+
+/// A packet of the QoS 2 handshake that is ready to be sent.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+#[non_exhaustive]
+pub enum Handshake {
+    /// PUBREL.
+    Release(NonZeroU16),
+    /// PUBCOMP.
+    Complete(NonZeroU16),
+}
+
+#[derive(Debug, Clone)]
+pub(super) enum Content {
+    Logged(Arc<Message>),
+    Direct(Arc<Publish>),
+}
+
+/// A handle with which a delivered message is acknowledged or rejected.
+#[derive(Debug)]
+pub struct Acknowledgement(pub(super) Source);
+
+#[derive(Debug)]
+pub(super) enum Source {
+    Untracked,
+    /// The window has the source.
+    Packet(NonZeroU16),
+    Command(u64),
+    Shared(Ticket),
+}
+
+impl Outgoing {
+    pub(super) fn new(content: Content, location: Option<Location>, qos: u8) -> Self {
+        Self {
+            content,
+            location,
+            qos,
+            retain: false,
+            identifiers: Vec::new(),
+            packet_id: None,
+            is_duplicate: false,
+            acknowledgement: Acknowledgement(Source::Untracked),
+        }
+    }
+
+    pub(super) fn resumed(content: Content, kept: KeptDelivery) -> Self {
+        Self {
+            content,
+            location: Some(kept.location),
+            qos: kept.qos,
+            retain: kept.retain,
+            identifiers: Vec::from_iter(kept.identifier),
+            packet_id: kept.packet_id,
+            is_duplicate: kept.packet_id.is_some(),
+            acknowledgement: Acknowledgement(
+                kept.command.map_or(Source::Untracked, Source::Command),
+            ),
+        }
+    }
+
+    /// Returns the message. Its QoS and retain flag are the publisher's.
+    pub fn publish(&self) -> &Publish {
+        self.content.publish()
+    }
+
+    /// Returns what a kept session stores of this message.
+    pub(super) fn to_kept(&self) -> Option<KeptDelivery> {
+        Some(KeptDelivery {
+            location: self.location.clone().filter(|_| self.qos > 0)?,
+            packet_id: self.packet_id,
+            qos: self.qos,
+            retain: self.retain,
+            identifier: self.identifiers.first().copied(),
+            command: match self.acknowledgement.0 {
+                Source::Command(sequence) => Some(sequence),
+                _ => None,
+            },
+            is_received: false,
+        })
+    }
+}
+
+impl Content {
+    pub(super) fn publish(&self) -> &Publish {
+        match self {
+            Self::Logged(message) => &message.publish,
+            Self::Direct(publish) => publish,
+        }
+    }
+}

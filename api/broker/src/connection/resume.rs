@@ -1,0 +1,212 @@
+//! Resumes a kept session.
+
+use std::collections::BTreeSet;
+use std::sync::Arc;
+use std::time::Duration;
+
+use futures::{StreamExt as _, stream};
+use roost_actors::ReadFrom;
+use roost_edge::{Edge, Refusal};
+use roost_model::{SequenceNumber, Timestamp};
+
+use super::Connection;
+use super::outgoing::{Content, Outgoing};
+use super::replay::Replay;
+use crate::filter::Filter;
+use crate::grant;
+use crate::kept::{KeptDelivery, Location, Stored};
+use crate::message::{Message, take_tags};
+use crate::retained::RetainedScan;
+use crate::subscription::{Cursors, clamp, is_before};
+
+/// Maximum number of unacknowledged messages that are read concurrently.
+const READ_CONCURRENCY: usize = 32;
+
+/// The events that were stored before a session resumed.
+#[derive(Debug)]
+pub(super) struct Backlog {
+    pub(super) ends: Cursors,
+    /// The commands among them that were still in the device's queue.
+    commands: BTreeSet<u64>,
+    /// The session's earlier rights, each with the time at which they were replaced, oldest first.
+    rights: Vec<(Vec<Filter>, Timestamp)>,
+}
+
+impl Backlog {
+    pub(super) fn contains(&self, message: &Message) -> bool {
+        is_before(&self.ends, message.partition, message.sequence)
+    }
+
+    /// Returns whether the session had the right to a message when it was published, and its queued copy still waits.
+    pub(super) fn allows(&self, message: &Message, command: Option<u64>) -> bool {
+        let topic = &message.publish.topic;
+        let rights = self
+            .rights
+            .iter()
+            .find(|(_, until)| message.enqueued_at <= *until);
+        rights.is_none_or(|(filters, _)| filters.iter().any(|filter| filter.matches(topic)))
+            && command.is_none_or(|sequence| self.commands.contains(&sequence))
+    }
+
+    pub(super) fn kept_rights(&self) -> Vec<(Vec<String>, Timestamp)> {
+        self.rights
+            .iter()
+            .map(|(filters, until)| (filters.iter().map(Filter::to_string).collect(), *until))
+            .collect()
+    }
+}
+
+impl Connection {
+    /// Restores what the profile still allows of a kept session. Must run on the hub's runtime.
+    pub(super) async fn resume(&mut self, stored: Stored, profile: &str) -> Result<(), Refusal> {
+        self.is_resumed = true;
+        if let Some(session) = stored.id() {
+            self.load_unreleased(session).await?;
+        }
+        let mut progress = stored.progress;
+        let ends =
+            Box::pin(self.resume_subscriptions(stored.subscriptions, &progress.cursors)).await?;
+        for kept in progress.replays {
+            if let Some(index) = self.find_subscription(&kept.filter) {
+                let subscription = &self.subscriptions[index];
+                let mut replay = Replay::new(
+                    subscription.filter.clone(),
+                    subscription.options,
+                    clamp(&kept.ends, &ends),
+                );
+                replay.after = kept.after;
+                self.replays.push_back(replay);
+            }
+        }
+        if let Some(before) = stored.extension
+            && !before.rights.is_empty()
+            && before.rights != self.receivable_filters()
+        {
+            let changed_at =
+                grant::changed_at(self.hub.edge.client(), &self.identity().device, profile).await?;
+            let until = changed_at
+                .filter(|at| *at >= before.rights_at)
+                .unwrap_or_else(|| self.now());
+            progress.earlier_rights.push((before.rights, until));
+        }
+        let has_commands = self.merges_commands()
+            || !progress.completed_commands.is_empty()
+            || progress
+                .deliveries
+                .iter()
+                .any(|kept| kept.command.is_some());
+        let commands = if has_commands {
+            self.load_commands(&progress.completed_commands).await?
+        } else {
+            BTreeSet::new()
+        };
+        let rights = progress
+            .earlier_rights
+            .into_iter()
+            .map(parse_rights)
+            .collect();
+        if self.subscriber.is_some() {
+            self.backlog = Some(Box::new(Backlog {
+                ends,
+                commands,
+                rights,
+            }));
+        }
+        self.resume_deliveries(progress.deliveries).await?;
+        Box::pin(self.update_channels(&[])).await?;
+        if progress.cursors.is_empty() && self.keeps_cursors() && self.subscriber.is_some() {
+            // A session from before level 7 needs cursors now, because publishers rely on it to read the log.
+            self.save(true).await?;
+        }
+        Ok(())
+    }
+
+    /// Queues the unacknowledged messages before all others (MQTT 5.0, 4.4).
+    async fn resume_deliveries(&mut self, deliveries: Vec<KeptDelivery>) -> Result<(), Refusal> {
+        let mut reads = Vec::new();
+        for kept in deliveries {
+            if kept.is_received {
+                self.window.release(kept, 0);
+            } else {
+                reads.push(kept);
+            }
+        }
+        let edge = self.hub.edge.clone();
+        let mut reads = stream::iter(reads)
+            .map(move |kept: KeptDelivery| {
+                let edge = edge.clone();
+                async move { (Box::pin(read(edge, kept.location.clone())).await, kept) }
+            })
+            .buffered(READ_CONCURRENCY)
+            .boxed();
+        while let Some((content, kept)) = reads.next().await {
+            let content = match &kept.location {
+                Location::Queue(sequence) => self
+                    .commands
+                    .held
+                    .get(sequence)
+                    .map(|held| Content::Direct(Arc::clone(&held.publish))),
+                _ => content?,
+            };
+            match content.filter(|content| self.rights.may_receive(&content.publish().topic)) {
+                Some(content) => {
+                    if let Some(sequence) = kept.command {
+                        self.commands.mark_sent(sequence);
+                    }
+                    self.ready.push_back(Outgoing::resumed(content, kept));
+                }
+                // The message is gone, but the client may still hold its packet identifier.
+                None if kept.qos == 2 => self.window.release(kept, 0),
+                None => {}
+            }
+        }
+        Ok(())
+    }
+}
+
+fn parse_rights((filters, until): (Vec<String>, Timestamp)) -> (Vec<Filter>, Timestamp) {
+    (
+        filters
+            .iter()
+            .filter_map(|text| Filter::parse(text).ok())
+            .collect(),
+        until,
+    )
+}
+
+/// Reads a message from the log or, if retention has removed it, from its retained row.
+async fn read(edge: Edge, location: Location) -> Result<Option<Content>, Refusal> {
+    let (partition, sequence, topic) = match location {
+        Location::Event(partition, sequence) => (partition, sequence, None),
+        Location::Retained(partition, sequence, topic) => (partition, sequence, Some(topic)),
+        Location::Queue(_) => return Ok(None),
+    };
+    let from = ReadFrom::Sequence(SequenceNumber(sequence));
+    let events = match edge
+        .client()
+        .read_events(partition, from, 1, Duration::ZERO)
+        .await
+        .map_err(Refusal::from)
+    {
+        Ok(page) => page.events,
+        Err(refusal) if refusal.is_transient() => return Err(refusal),
+        // A restored partition can end before the event.
+        Err(_) => Vec::new(),
+    };
+    if let Some(event) = events
+        .first()
+        .filter(|event| event.sequence.get() == sequence)
+    {
+        let message = Message::of(partition, event);
+        return Ok(message.map(|message| Content::Logged(Arc::new(message.detached()))));
+    }
+    let Some(filter) = topic.and_then(|topic| Filter::parse(&topic).ok()) else {
+        return Ok(None);
+    };
+    let retained = RetainedScan::new(edge, filter, None).next().await?;
+    let retained = retained.filter(|row| (row.partition, row.sequence) == (partition, sequence));
+    Ok(retained.map(|mut row| {
+        take_tags(&mut row.publish);
+        Content::Direct(Arc::new(row.publish))
+    }))
+}

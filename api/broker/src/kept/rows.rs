@@ -1,0 +1,116 @@
+//! The entries of a session beside its main one. Their keys are `identity, 0, session id, 0, name`.
+
+use std::num::NonZeroU16;
+
+use roost_actors::HubClient;
+use roost_edge::Refusal;
+use roost_model::kv::{Key, Keyspace, Transaction};
+use roost_model::{Identity, PartitionId};
+
+use super::stored::Stored;
+use crate::entry::{StoredEntry, list_all};
+
+const SWEEP_ENTRIES: usize = 256;
+
+/// The entry which records that a QoS 2 publish is stored. It is in the partition of the event. Keys are never reused,
+/// so a late deletion cannot affect a later publish with the same packet identifier.
+#[derive(Debug, Clone, Copy)]
+pub(crate) struct ReceiptRow {
+    pub(crate) partition: PartitionId,
+    pub(crate) packet_id: NonZeroU16,
+    pub(crate) epoch: u64,
+    pub(crate) number: u64,
+}
+
+impl ReceiptRow {
+    pub(crate) fn key(&self, identity: &Identity, session: u64) -> String {
+        format!(
+            "{}{}.{}.{}",
+            receipt_prefix(identity, session),
+            self.packet_id,
+            self.epoch,
+            self.number
+        )
+    }
+
+    /// Returns a session's receipts in one partition.
+    pub(crate) async fn list(
+        client: &HubClient,
+        partition: PartitionId,
+        identity: &Identity,
+        session: u64,
+    ) -> Result<Vec<Self>, Refusal> {
+        let prefix = receipt_prefix(identity, session);
+        let entries = list_all(client, partition, Keyspace::SessionProgress, &prefix).await?;
+        Ok(entries
+            .iter()
+            .filter_map(|(name, _)| Self::parse(partition, name))
+            .collect())
+    }
+
+    fn parse(partition: PartitionId, name: &str) -> Option<Self> {
+        let mut parts = name.split('.');
+        Some(Self {
+            partition,
+            packet_id: parts.next()?.parse().ok()?,
+            epoch: parts.next()?.parse().ok()?,
+            number: parts.next()?.parse().ok()?,
+        })
+    }
+}
+
+fn receipt_prefix(identity: &Identity, session: u64) -> String {
+    format!("{identity}\0{session}\0receipt.")
+}
+
+pub(super) fn progress_entry(client: &HubClient, identity: &Identity, session: u64) -> StoredEntry {
+    let key = Key::new(
+        Keyspace::SessionProgress,
+        format!("{identity}\0{session}\0progress"),
+    );
+    StoredEntry::named(client, identity.device.as_str(), key)
+}
+
+fn owner_of(key: &Key) -> Option<(Identity, u64)> {
+    let mut parts = std::str::from_utf8(&key.bytes).ok()?.split('\0');
+    Some((parts.next()?.parse().ok()?, parts.next()?.parse().ok()?))
+}
+
+/// Deletes the entries of sessions that no longer exist.
+pub(super) async fn sweep(client: &HubClient, partition: PartitionId) -> Result<(), Refusal> {
+    let mut after = None::<Vec<u8>>;
+    let mut owner = None;
+    let mut exists = true;
+    loop {
+        let entries = client
+            .list_entries(
+                partition,
+                Keyspace::SessionProgress,
+                &[],
+                after.as_deref(),
+                SWEEP_ENTRIES,
+            )
+            .await?;
+        let Some(last) = entries.last() else {
+            return Ok(());
+        };
+        after = Some(last.key.bytes.clone());
+        let mut removal = Transaction::default();
+        for entry in entries {
+            let previous = std::mem::replace(&mut owner, owner_of(&entry.key));
+            let Some((identity, session)) = &owner else {
+                continue;
+            };
+            if owner != previous {
+                let stored = Stored::read(client, identity).await?;
+                exists = stored.is_some_and(|stored| stored.id() == Some(*session));
+            }
+            if !exists {
+                removal = removal.delete(entry.key);
+            }
+        }
+        if !removal.writes.is_empty() {
+            client.commit(partition, removal).await?;
+        }
+    }
+}

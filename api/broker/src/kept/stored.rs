@@ -1,0 +1,183 @@
+//! The stored form of a session.
+
+use std::num::NonZeroU16;
+
+use bincode::{Decode, Encode};
+use roost_actors::HubClient;
+use roost_edge::Refusal;
+use roost_model::{Identity, PartitionId, Timestamp, codec};
+
+use crate::entry::{self, StoredEntry};
+use crate::subscription::SubscriptionOptions;
+
+/// The layout with an [`Extension`], since level 7.
+const EXTENDED_VERSION: u8 = 2;
+
+/// The epoch of the connection that wrote a value, and the number of that write.
+pub(super) type Fence = (u64, u64);
+
+#[derive(Debug, Clone, Default, PartialEq, Eq, Encode, Decode)]
+pub(crate) struct Stored {
+    pub(super) fence: Fence,
+    pub(crate) expires_at: Timestamp,
+    pub(crate) subscriptions: Vec<KeptSubscription>,
+    pub(crate) progress: Progress,
+    /// `None` below level 7, where only the cursors of `progress` are stored.
+    pub(crate) extension: Option<Extension>,
+}
+
+#[derive(Debug, Clone, Default, PartialEq, Eq, Encode, Decode)]
+pub(crate) struct Extension {
+    /// The epoch of the session's first connection.
+    pub(crate) id: u64,
+    /// `false` if the entry only shows a connection's filters to the publishers of commands.
+    pub(crate) is_persistent: bool,
+    pub(crate) is_connected: bool,
+    /// The filters that the session was allowed to receive at `rights_at`.
+    pub(crate) rights: Vec<String>,
+    pub(crate) rights_at: Timestamp,
+}
+
+#[derive(Debug, Clone, PartialEq, Eq, Encode, Decode)]
+pub(crate) struct KeptSubscription {
+    /// As the client wrote it.
+    pub(crate) filter: String,
+    pub(crate) options: SubscriptionOptions,
+    /// The offsets at which the subscription began. Empty once the session's cursors have passed them.
+    pub(crate) from: Vec<u64>,
+}
+
+/// The part of a session that changes with its messages.
+#[derive(Debug, Clone, Default, PartialEq, Eq, Encode, Decode)]
+pub(crate) struct Progress {
+    /// When this snapshot was taken.
+    pub(crate) fence: (u64, u64),
+    /// For each partition, the first event that is neither acknowledged nor in `deliveries`.
+    pub(crate) cursors: Vec<u64>,
+    /// In the order of sending.
+    pub(crate) deliveries: Vec<KeptDelivery>,
+    pub(crate) replays: Vec<KeptReplay>,
+    /// Acknowledged commands that may still be in the device's queue.
+    pub(crate) completed_commands: Vec<u64>,
+    /// Earlier rights that apply to the backlog, each with the time at which they were replaced.
+    pub(crate) earlier_rights: Vec<(Vec<String>, Timestamp)>,
+}
+
+/// A message of QoS 1 or 2 whose delivery is not complete.
+#[derive(Debug, Clone, PartialEq, Eq, Encode, Decode)]
+pub(crate) struct KeptDelivery {
+    pub(crate) location: Location,
+    /// `None` if it has not been sent.
+    pub(crate) packet_id: Option<NonZeroU16>,
+    pub(crate) qos: u8,
+    pub(crate) retain: bool,
+    pub(crate) identifier: Option<u32>,
+    /// The queued command that its acknowledgement completes.
+    pub(crate) command: Option<u64>,
+    /// Whether the client has sent PUBREC.
+    pub(crate) is_received: bool,
+}
+
+/// Where a message can be read again. The order of variants is the encoding: append only.
+#[derive(Debug, Clone, PartialEq, Eq, Encode, Decode)]
+pub(crate) enum Location {
+    Event(PartitionId, u64),
+    /// An event, and the topic whose retained row outlives it.
+    Retained(PartitionId, u64, String),
+    /// A sequence number in the device's queue.
+    Queue(u64),
+}
+
+/// The retained messages that a subscription has yet to get.
+#[derive(Debug, Clone, PartialEq, Eq, Encode, Decode)]
+pub(crate) struct KeptReplay {
+    pub(crate) filter: String,
+    pub(crate) ends: Vec<u64>,
+    pub(crate) after: Option<String>,
+}
+
+impl Stored {
+    /// Reads a session, which may have expired.
+    pub(crate) async fn read(
+        client: &HubClient,
+        identity: &Identity,
+    ) -> Result<Option<Self>, Refusal> {
+        let found = StoredEntry::of_session(client, identity)
+            .read_bytes()
+            .await?;
+        found.map(|(_, bytes)| Self::from_bytes(&bytes)).transpose()
+    }
+
+    pub(crate) fn id(&self) -> Option<u64> {
+        self.extension.as_ref().map(|extension| extension.id)
+    }
+
+    pub(crate) fn is_persistent(&self) -> bool {
+        self.extension
+            .as_ref()
+            .is_none_or(|extension| extension.is_persistent)
+    }
+
+    pub(crate) fn is_connected(&self) -> bool {
+        self.extension
+            .as_ref()
+            .is_some_and(|extension| extension.is_connected)
+    }
+
+    pub(super) fn from_bytes(bytes: &[u8]) -> Result<Self, Refusal> {
+        if codec::version(bytes) == Some(EXTENDED_VERSION) {
+            return entry::decode_version(EXTENDED_VERSION, bytes);
+        }
+        let (fence, expires_at, subscriptions, cursors) = entry::decode(bytes)?;
+        let progress = Progress {
+            cursors,
+            ..Progress::default()
+        };
+        Ok(Self {
+            fence,
+            expires_at,
+            subscriptions,
+            progress,
+            extension: None,
+        })
+    }
+
+    pub(super) fn to_bytes(&self) -> Vec<u8> {
+        if self.extension.is_some() {
+            return codec::encode(EXTENDED_VERSION, self);
+        }
+        let mut cursors = self.progress.cursors.clone();
+        for delivery in &self.progress.deliveries {
+            if let Location::Event(partition, sequence) = delivery.location
+                && let Some(cursor) = cursors.get_mut(usize::from(partition.get()))
+            {
+                *cursor = sequence.min(*cursor);
+            }
+        }
+        entry::encode(&(self.fence, self.expires_at, &self.subscriptions, cursors))
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn the_first_layout_is_read_and_rewinds_to_unacknowledged_events() {
+        let mut stored = Stored::from_bytes(&[1, 3, 4, 99, 0, 2, 10, 20]).unwrap();
+        assert_eq!(stored.progress.cursors, [10, 20]);
+        stored.progress.deliveries.push(KeptDelivery {
+            location: Location::Event(PartitionId(1), 15),
+            packet_id: NonZeroU16::new(7),
+            qos: 1,
+            retain: false,
+            identifier: None,
+            command: None,
+            is_received: false,
+        });
+        assert_eq!(stored.to_bytes(), [1, 3, 4, 99, 0, 2, 10, 15]);
+
+        stored.extension = Some(Extension::default());
+        assert_eq!(Stored::from_bytes(&stored.to_bytes()), Ok(stored));
+    }
+}
