@@ -7,6 +7,7 @@
 //! | `rules` | decides the next step of one target |
 //! | `conditions` | evaluates `succeedWhen` and `failWhen` |
 //! | `conflicts` | lets the newer of two jobs win a twin path |
+//! | `order` | decides which job is newer |
 //! | `soak` | fails targets that regress after their success |
 //! | `selection` | finds a job's targets |
 //! | `call` | calls a method once |
@@ -17,6 +18,7 @@ mod conditions;
 mod conflicts;
 pub(super) mod coordinator;
 mod links;
+mod order;
 mod rules;
 pub(super) mod runner;
 mod selection;
@@ -35,6 +37,7 @@ use tokio::sync::{Notify, watch};
 use self::conflicts::Conflicts;
 use super::twin::notify::notify_desired;
 use super::{Leadership, ServeAtLeader};
+use crate::node::jobs::targets_ended;
 use crate::wire::error::{Refused, damaged};
 use crate::wire::jobs::{
     CatalogAnswer, ChangeCatalog, JobView, ListJobFiles, ListJobs, ListTransfers, ReadJob,
@@ -68,7 +71,18 @@ impl Leadership {
     /// Proposes a batch and notifies devices of new desired properties. Returns whether each step was applied.
     pub(super) async fn propose_batch(&self, command: JobCommand) -> Result<Vec<bool>, Refused> {
         let _turn = self.state.jobs.turn.lock().await;
-        let JobOutcome::Changed { taken, desired } = self.propose(command).await? else {
+        let job = match &command {
+            JobCommand::AddTargets(add) => Some(add.id.clone()),
+            JobCommand::Step(step) => Some(step.id.clone()),
+            _ => None,
+        };
+        let counts = || Some(self.reader().job_share(job.as_ref()?).ok()??.counts);
+        let before = counts();
+        let outcome = self.propose(command).await?;
+        if let Some((before, after)) = before.zip(counts()) {
+            targets_ended(&self.context.hub, before, after);
+        }
+        let JobOutcome::Changed { taken, desired } = outcome else {
             return Ok(Vec::new());
         };
         for (identity, change) in desired {

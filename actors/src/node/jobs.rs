@@ -10,7 +10,7 @@ use roost_model::document::{
     StoredDocument,
 };
 use roost_model::job::{Job, JobCounts, JobId, JobSpec, JobTargets};
-use roost_model::{Level, PartitionId, UnitId, partition_of};
+use roost_model::{Level, PartitionId, Timestamp, UnitId, partition_of};
 use tokio::time::Instant;
 
 use super::Context;
@@ -112,12 +112,23 @@ pub(crate) fn targets_in(targets: &JobTargets, partition: PartitionId, count: u1
     }
 }
 
-/// Returns a partition's copy of a job's spec. Its start time orders conflicting jobs, so it is never earlier than
-/// the job's creation.
+/// Returns the time that decides which of two conflicting jobs is newer.
+///
+/// A scheduled rollout must not undo a fix that was created while it waited. Other jobs count from their start, so
+/// that a schedule of settings can be created in any order.
+pub(crate) fn ordering_time(job: &Job, spec: &JobSpec) -> Timestamp {
+    if spec.rollout.is_some() {
+        job.created_at
+    } else {
+        spec.start_at.max(job.created_at)
+    }
+}
+
+/// Returns a partition's copy of a job's spec. Its start time is the job's [`ordering_time`].
 pub(crate) fn share_spec(job: &Job, spec: &JobSpec, partition: PartitionId, count: u16) -> JobSpec {
     JobSpec {
         targets: targets_in(&spec.targets, partition, count),
-        start_at: spec.start_at.max(job.created_at),
+        start_at: ordering_time(job, spec),
         ..spec.clone()
     }
 }

@@ -7,6 +7,7 @@
 mod commands;
 mod document;
 mod fleet;
+mod jobs;
 mod offered;
 mod stored;
 

@@ -1,10 +1,13 @@
 //! Evaluates a rollout's `succeedWhen` and `failWhen` for one target.
 
-use roost_model::job::{Rollout, TargetError, TargetFault, TargetRecord, TargetState};
-use roost_model::query::{Lookup, Program, Source};
+use std::collections::BTreeSet;
+
+use roost_model::job::{JobKind, JobSpec, TargetError, TargetFault, TargetRecord, TargetState};
+use roost_model::query::{Lookup, Program};
 use roost_model::twin::ValueRef;
 use roost_model::{ErrorCode, Timestamp};
 use roost_partition::TwinRow;
+use serde_json::Value;
 
 use crate::wire::error::Refused;
 
@@ -12,16 +15,29 @@ use crate::wire::error::Refused;
 pub(super) struct Conditions {
     succeed_when: Option<Program>,
     fail_when: Option<Program>,
+    /// The scalars in the job's desired properties or payload, as text.
+    sent: BTreeSet<String>,
+    /// Whether `succeedWhen` reads desired properties, which the job's own update may change.
+    depends_on_update: bool,
 }
 
 impl Conditions {
-    pub(super) fn new(rollout: &Rollout, source: Source) -> Result<Self, Refused> {
+    pub(super) fn new(spec: &JobSpec) -> Result<Self, Refused> {
+        let rollout = spec.rollout.clone().unwrap_or_default();
         let [succeed_when, fail_when] = rollout
-            .conditions(source)
+            .conditions(spec.source)
             .map_err(|error| Refused::rejected(ErrorCode::ArgumentInvalid, error.0))?;
+        let template: Value = serde_json::from_str(spec.action.template()).unwrap_or_default();
+        let depends_on_update = spec.action.kind() == JobKind::UpdateTwin
+            && succeed_when
+                .iter()
+                .flat_map(Program::lookups)
+                .any(|lookup| matches!(lookup, Lookup::Desired(_)));
         Ok(Self {
             succeed_when,
             fail_when,
+            sent: scalars(&template).into_iter().collect(),
+            depends_on_update,
         })
     }
 
@@ -54,18 +70,78 @@ impl Conditions {
         if !self.meets_succeed_when(twin) {
             return false;
         }
+        let latest = self
+            .lookups()
+            .filter_map(|lookup| reported_at(twin, lookup))
+            .max();
+        let has_started = record.started_at.is_some();
+        let is_fresh = has_started && latest >= record.started_at;
         if self
             .fail_when
             .as_ref()
-            .is_none_or(|condition| !twin.matches(condition))
+            .is_some_and(|condition| twin.matches(condition))
         {
-            return true;
+            return is_fresh && self.failure(record, twin).is_none();
         }
-        let lookups = self.succeed_when.iter().flat_map(Program::lookups);
-        let latest = lookups.filter_map(|lookup| reported_at(twin, lookup)).max();
-        record.started_at.is_some()
-            && latest >= record.started_at
-            && self.failure(record, twin).is_none()
+        if has_started {
+            return is_fresh || self.reports_any(twin, is_version);
+        }
+        // A number may be a build or a result code. It counts unless an older job has left other desired values.
+        self.reports_any(twin, |value| {
+            !self.depends_on_update && (is_version(value) || value.is_number())
+        })
+    }
+
+    /// Returns whether a target that meets `succeedWhen` before its start has nothing left to report.
+    pub(super) fn is_up_to_date(&self, twin: &TwinRow<'_>) -> bool {
+        !self.depends_on_update && self.reports_any(twin, is_version)
+    }
+
+    /// Returns whether a reported scalar that `succeedWhen` reads is sent by the job or satisfies `predicate`, or
+    /// there is no such scalar. Other values, such as `done`, may be left from another rollout.
+    fn reports_any(&self, twin: &TwinRow<'_>, predicate: impl Fn(&Value) -> bool) -> bool {
+        let values = Vec::from_iter(
+            self.lookups()
+                .filter_map(|lookup| reported_scalar(twin, lookup)),
+        );
+        values.is_empty()
+            || values.iter().any(|value| {
+                predicate(value) || scalars(value).iter().any(|text| self.sent.contains(text))
+            })
+    }
+
+    fn lookups(&self) -> impl Iterator<Item = &Lookup> {
+        self.succeed_when.iter().flat_map(Program::lookups)
+    }
+}
+
+/// Returns whether the value is a string with a digit, as versions and digests are.
+fn is_version(value: &Value) -> bool {
+    value
+        .as_str()
+        .is_some_and(|text| text.bytes().any(|byte| byte.is_ascii_digit()))
+}
+
+fn scalars(value: &Value) -> Vec<String> {
+    match value {
+        Value::Object(fields) => fields.values().flat_map(scalars).collect(),
+        Value::Array(values) => values.iter().flat_map(scalars).collect(),
+        Value::String(text) => vec![text.clone()],
+        other => vec![other.to_string()],
+    }
+}
+
+fn reported_scalar(twin: &TwinRow<'_>, lookup: &Lookup) -> Option<Value> {
+    let Lookup::Reported(path) = lookup else {
+        return None;
+    };
+    match twin
+        .twin()
+        .reported
+        .lookup(path.iter().map(String::as_str))?
+    {
+        ValueRef::Object(_) | ValueRef::Array(_) => None,
+        scalar => serde_json::to_value(scalar).ok(),
     }
 }
 

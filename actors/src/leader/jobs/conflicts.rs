@@ -1,17 +1,18 @@
 //! Resolves conflicts between jobs that write the same twin path: the newer job wins.
 //!
-//! Jobs are ordered by start time, then by number. The other jobs' records show which twins they have reached, so
-//! nothing extra is stored, and a job without conflicts costs no extra read per target.
+//! The other jobs' records show which twins they have reached, so nothing extra is stored, and a job without
+//! conflicts costs no extra read per target.
 
 use std::collections::BTreeSet;
 use std::sync::Arc;
 
-use roost_model::Timestamp;
 use roost_model::job::{
     JobAction, JobId, JobShare, JobSpec, Rollout, ShareMode, TargetFault, TargetRecord,
     TargetState, TwinWrites,
 };
 use roost_partition::{PartitionError, Reader, TwinRow};
+
+use super::order::Order;
 
 /// The jobs in a partition whose twin updates conflict with that of one job.
 #[derive(Debug, Clone)]
@@ -30,7 +31,6 @@ pub(super) struct Conflicts {
 struct Writer {
     id: JobId,
     number: u64,
-    start_at: Timestamp,
     writes: TwinWrites,
     rollout: Rollout,
 }
@@ -66,6 +66,9 @@ impl Conflicts {
         if own.writes.is_empty() {
             return Ok(next);
         }
+        let Some((own_order, _)) = Order::of_share(reader, &own.id)? else {
+            return Ok(next);
+        };
         let shares = reader.job_shares()?;
         next.compared = shares.iter().map(|share| share.number).collect();
         next.newer.retain(|job| next.compared.contains(&job.number));
@@ -74,13 +77,13 @@ impl Conflicts {
             .iter()
             .filter(|share| !self.compared.contains(&share.number))
         {
-            let other = reader
-                .job_share_spec(&share.id)?
-                .map(|spec| Writer::new(share, &spec));
-            let Some(other) = other.filter(|other| own.writes.conflicts_with(&other.writes)) else {
+            let other = Order::of_share(reader, &share.id)?
+                .map(|(order, spec)| (order, Writer::new(share, &spec)))
+                .filter(|(_, other)| own.writes.conflicts_with(&other.writes));
+            let Some((order, other)) = other else {
                 continue;
             };
-            if (other.start_at, other.number) > (own.start_at, own.number) {
+            if order > own_order {
                 next.newer.push(Arc::new(other));
             } else if self.is_exclusive_with(&other) {
                 next.older.push(Arc::new(other));
@@ -144,7 +147,6 @@ impl Writer {
         Self {
             id: share.id.clone(),
             number: share.number,
-            start_at: spec.start_at,
             writes: TwinWrites::of(&spec.action),
             rollout: spec.rollout.clone().unwrap_or_default(),
         }

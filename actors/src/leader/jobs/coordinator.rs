@@ -4,12 +4,13 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
 use futures::future::{join_all, try_join_all};
+use roost_model::PartitionId;
 use roost_model::document::JobSettings;
-use roost_model::job::{Job, JobSpec, ShareReport, TwinWrites};
-use roost_model::{PartitionId, Timestamp};
-use roost_partition::{CatalogCommand, DirectShare, DropShare, JobCommand, PartitionError, Reader};
+use roost_model::job::{Job, JobSpec, ShareReport};
+use roost_partition::{CatalogCommand, DirectShare, DropShare, JobCommand, Reader};
 use tokio::time::Instant;
 
+use super::order::expired_jobs;
 use crate::ask;
 use crate::leader::Leadership;
 use crate::node::jobs::{CATALOG, retried, rollout_halted, set_active, share_spec};
@@ -21,8 +22,6 @@ const ROUND_INTERVAL: Duration = Duration::from_millis(200);
 const HISTORY_INTERVAL: Duration = Duration::from_secs(5);
 const SYNC_TIMEOUT: Duration = Duration::from_secs(2);
 const FORGOTTEN_PER_ROUND: usize = 64;
-/// The limit on jobs that outlive the history retention because they supersede an active job.
-const MAX_SUPERSEDING_JOBS: usize = 256;
 
 /// The coordinator's state. Its gauges are zeroed on drop, because the next coordinator reports the same jobs.
 struct Coordinator {
@@ -199,7 +198,7 @@ impl Coordinator {
         let old = leadership
             .read(move |reader| Ok((expired_jobs(reader, before)?, reader.transfer_jobs()?)));
         let (jobs, transfers) = old.await?;
-        for Job { id, number, .. } in jobs {
+        for Job { id, number, .. } in jobs.into_iter().take(FORGOTTEN_PER_ROUND) {
             if self.specs.values().any(|spec| retried(spec) == Some(&id)) {
                 continue;
             }
@@ -267,43 +266,6 @@ impl Coordinator {
         }
         self.published = label;
     }
-}
-
-/// Returns jobs that ended before `time`, except those whose records keep an older active job from overwriting twins.
-fn expired_jobs(reader: &Reader, time: Timestamp) -> Result<Vec<Job>, PartitionError> {
-    let ended = reader.jobs_ended_before(time, MAX_SUPERSEDING_JOBS + 1)?;
-    if ended.is_empty() {
-        return Ok(ended);
-    }
-    let order_and_writes = |job: &Job| {
-        let spec = reader.job_spec(&job.id)?;
-        Ok::<_, PartitionError>(spec.map(|spec| {
-            let order = (spec.start_at.max(job.created_at), job.number);
-            (order, TwinWrites::of(&spec.action))
-        }))
-    };
-    let mut active = Vec::new();
-    for job in reader.active_jobs()? {
-        active.extend(order_and_writes(&job)?);
-    }
-    let mut expired = Vec::new();
-    let mut superseding = Vec::new();
-    for job in ended {
-        let supersedes = order_and_writes(&job)?.is_some_and(|(order, writes)| {
-            active
-                .iter()
-                .any(|(other, theirs)| *other < order && writes.conflicts_with(theirs))
-        });
-        if supersedes {
-            superseding.push(job);
-        } else {
-            expired.push(job);
-        }
-    }
-    let excess = superseding.len().saturating_sub(MAX_SUPERSEDING_JOBS);
-    expired.extend(superseding.into_iter().take(excess));
-    expired.truncate(FORGOTTEN_PER_ROUND);
-    Ok(expired)
 }
 
 impl Drop for Coordinator {

@@ -75,7 +75,7 @@ enum Obstacle {
 impl Rules {
     pub(super) fn new(spec: JobSpec) -> Result<Self, Refused> {
         let rollout = spec.rollout.clone().unwrap_or_default();
-        let conditions = Conditions::new(&rollout, spec.source)?;
+        let conditions = Conditions::new(&spec)?;
         Ok(Self {
             selection: Selection::new(spec.targets.clone(), spec.source)?,
             spec,
@@ -305,8 +305,8 @@ impl Rules {
         let own =
             (!self.spec.files.is_empty()).then(|| self.with_links(action, moment, target.record));
         let desired = patch(own.as_deref(), &moment.limits).map_err(Obstacle::Never)?;
-        // An outdated target already runs what the job asks for, so it has nothing to report.
-        let awaits_report = self.rollout.succeed_when.is_some() && !target.is_outdated;
+        let is_up_to_date = target.is_outdated && self.conditions.is_up_to_date(twin);
+        let awaits_report = self.rollout.succeed_when.is_some() && !is_up_to_date;
         let timeout = awaits_report.then(|| self.rollout.timeout());
         Ok(Decision::Start(
             StepAction::Patch { desired, timeout },

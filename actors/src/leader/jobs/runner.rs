@@ -27,7 +27,6 @@ use super::conflicts::Conflicts;
 use super::rules::Rules;
 use super::soak::{WATCHER_IDLE_TIMEOUT, drop_idle_watchers};
 use crate::leader::Leadership;
-use crate::node::jobs::targets_ended;
 use crate::wire::error::{Refused, damaged};
 
 const IDLE_INTERVAL: Duration = Duration::from_millis(100);
@@ -179,11 +178,6 @@ impl Runner {
         let Some(share) = share.filter(|share| share.number == self.share.number) else {
             return Ok(false);
         };
-        targets_ended(
-            &self.leadership.context.hub,
-            self.share.counts,
-            share.counts,
-        );
         if share.directive.mode != self.share.directive.mode {
             self.running.is_wanted = true;
             if !share.directive.mode.is_open() {

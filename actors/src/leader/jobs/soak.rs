@@ -67,9 +67,10 @@ impl Watcher {
         let spec = reader.job_share_spec(&share.id).map_err(damaged)?;
         let spec = spec.ok_or(Refused::Unknown)?;
         let rollout = spec.rollout.clone().unwrap_or_default();
-        let is_needed = rollout.succeed_when.is_some() && rollout.waves.len() > 1;
+        let is_needed =
+            rollout.succeed_when.is_some() && (rollout.waves.len() > 1 || rollout.soak_seconds > 0);
         Ok(Self {
-            conditions: Conditions::new(&rollout, spec.source)?,
+            conditions: Conditions::new(&spec)?,
             conflicts: Arc::new(Conflicts::new(share, &spec)),
             rollout,
             feed: is_needed.then(|| reader.follow_changes(false)),

@@ -34,9 +34,9 @@ pub(in crate::mixed) async fn schedule(
         number += 1;
         let path = format!("/jobs/v2/mixed-{number}");
         let begun = Instant::now();
-        // A shifted clock must not end it.
+        // A shifted clock must not end it. All jobs write the same value, so that none supersedes another.
         let job = json!({"type": "scheduleUpdateTwin", "queryCondition": CONDITION, "maxExecutionTimeInSeconds": u32::MAX,
-            "updateTwin": {"properties": {"desired": {"job": number}}},
+            "updateTwin": {"properties": {"desired": {"job": true}}},
             "rollout": (number % 2 == 0).then(|| json!({"waves": ["5", "100%"]}))});
         let outcome = back_end
             .send_request(|node| node.authorized(Method::PUT, &path).json(&job))

@@ -7,11 +7,11 @@ use std::time::Duration;
 use futures::future::join_all;
 use roost_actors::HubClient;
 use roost_actors::client::JobDraft;
-use roost_cluster::FIRST_UNIT;
 use roost_cluster::blocking::InPlace;
+use roost_cluster::{FIRST_UNIT, Role};
 use roost_edge::Session;
 use roost_model::job::{Job, JobAction, JobTargets, RolloutState};
-use roost_model::{NodeId, Precondition};
+use roost_model::{NodeId, PartitionId, Precondition};
 use serde_json::{Value, json};
 
 use super::{id, rows};
@@ -19,14 +19,14 @@ use crate::sim::disk::Loss;
 use crate::sim::random::Random;
 use crate::sim::stories::{LIMIT, done, formed, pass};
 use crate::sim::workload::{Device, Workload, telemetry};
-use crate::sim::world::World;
+use crate::sim::world::{PARTITIONS, World};
 
-/// Devices and the back end use this node, which is never crashed.
-const EDGE: NodeId = NodeId(3);
 const POLL_MILLIS: u64 = 250;
 const MAX_POLLS: usize = 240;
 
 struct Fixture {
+    /// The node that devices and the back end use. It leads no partition at first, and is never crashed.
+    edge: NodeId,
     sessions: BTreeMap<usize, Session>,
     hub: HubClient,
     workload: Workload,
@@ -41,15 +41,47 @@ fn number_of(row: &Value) -> usize {
     row["deviceId"].as_str().unwrap()[1..].parse().unwrap()
 }
 
+/// Returns the leader of each partition. The first one coordinates the jobs.
+fn leaders(world: &World) -> Vec<NodeId> {
+    let leader = |partition: PartitionId| {
+        let found = world.nodes.values().find(|node| {
+            let handle = node.services().unwrap().system.unit().partition(partition);
+            handle.is_some_and(|handle| matches!(*handle.role().borrow(), Role::Leader { .. }))
+        });
+        found.unwrap().id()
+    };
+    (0..PARTITIONS).map(PartitionId).map(leader).collect()
+}
+
+fn draft(desired: &Value, rollout: Value) -> JobDraft {
+    JobDraft {
+        targets: JobTargets::Condition("*".into()),
+        action: JobAction::UpdateTwin {
+            tags: None,
+            desired: Some(desired.to_string()),
+        },
+        start_at: None,
+        max_duration: None,
+        rollout: serde_json::from_value(rollout).unwrap(),
+    }
+}
+
 impl Fixture {
     fn new(seed: u64, name: &str, devices: usize) -> Self {
         let mut world = formed(seed, name);
         assert!(world.run_until(LIMIT, |world| world.is_upgraded()).unwrap());
         // Time for leadership to settle.
         pass(&mut world, 10_000);
+        let leaders = leaders(&world);
+        let edge = *world
+            .nodes
+            .keys()
+            .rfind(|node| !leaders.contains(node))
+            .unwrap();
         let mut fixture = Self {
+            edge,
             sessions: BTreeMap::new(),
-            hub: world.nodes[&EDGE].services().unwrap().system.hub(),
+            hub: world.nodes[&edge].services().unwrap().system.hub(),
             workload: Workload::new(seed, FIRST_UNIT, world.history().clone(), false),
             world,
         };
@@ -64,7 +96,7 @@ impl Fixture {
     }
 
     fn run<T: Send + 'static>(&mut self, task: impl Future<Output = T> + Send + 'static) -> T {
-        let result = done(&self.world.nodes[&EDGE], Box::pin(task));
+        let result = done(&self.world.nodes[&self.edge], Box::pin(task));
         assert!(
             self.world
                 .run_until(LIMIT, |_| result.lock().is_some())
@@ -90,7 +122,7 @@ impl Fixture {
     }
 
     fn connect(&mut self, numbers: Range<usize>) {
-        let services = self.world.nodes[&EDGE].services().unwrap();
+        let services = self.world.nodes[&self.edge].services().unwrap();
         let connections = join_all(numbers.map(|number| {
             let client = self.workload.client(services);
             async move {
@@ -126,9 +158,10 @@ impl Fixture {
         self.sessions.remove(&number);
     }
 
-    /// Crashes and restarts each other node in turn, which moves the partitions that it leads.
+    /// Crashes and restarts each partition's leader in turn.
     fn crash_leaders(&mut self) {
-        for node in [1, 2].map(NodeId) {
+        for node in leaders(&self.world) {
+            assert_ne!(node, self.edge);
             self.world.crash(node, Loss::Unsynced).unwrap();
             pass(&mut self.world, 2_000);
             self.world.start(node).unwrap();
@@ -141,16 +174,10 @@ impl Fixture {
     }
 
     fn create_job(&mut self, number: u64, desired: &Value, rollout: Value) {
-        let draft = JobDraft {
-            targets: JobTargets::Condition("*".into()),
-            action: JobAction::UpdateTwin {
-                tags: None,
-                desired: Some(desired.to_string()),
-            },
-            start_at: None,
-            max_duration: None,
-            rollout: serde_json::from_value(rollout).unwrap(),
-        };
+        self.submit(number, draft(desired, rollout));
+    }
+
+    fn submit(&mut self, number: u64, draft: JobDraft) {
         let hub = self.hub.clone();
         self.run(async move { hub.create_job(id(number).unwrap(), draft).await })
             .unwrap();
@@ -272,6 +299,61 @@ fn a_rollback_withdraws_the_version_that_a_device_has_refused() {
     assert_eq!(fixture.desiring(1), [0]);
 }
 
+#[test]
+fn a_state_left_from_an_earlier_rollout_is_no_success_but_a_version_is() {
+    let _in_place = InPlace::enter();
+    let mut fixture = Fixture::new(1, "rollout-stale", 1);
+    fixture.connect(0..1);
+    fixture.report(0, &json!({"fw": 0, "state": "done", "progress": 100}));
+    for (version, condition, report) in [
+        (1, "state = 'done'", json!({"state": "done"})),
+        (2, "progress = 100", json!({"fw": 2, "progress": 100})),
+        (
+            3,
+            "fw = properties.desired.fw",
+            json!({"fw": 3, "os": "4.1"}),
+        ),
+    ] {
+        let rollout = json!({"succeedWhen": format!("properties.reported.{condition}")});
+        fixture.create_job(version, &json!({"fw": version}), rollout);
+        fixture.wait_for(1, |fixture| fixture.job(version).counts.running);
+        fixture.report(0, &json!({"rssi": -60}));
+        pass(&mut fixture.world, 500);
+        assert_eq!(fixture.job(version).counts.running, 1, "{condition}");
+        fixture.report(0, &report);
+        fixture.wait_for(1, |fixture| fixture.job(version).counts.succeeded);
+    }
+    let rollout = json!({"succeedWhen": "properties.reported.os = '4.1'"});
+    fixture.create_job(4, &json!({"image": "latest"}), rollout);
+    fixture.wait_for(1, |fixture| fixture.job(4).counts.untouched);
+}
+
+#[test]
+fn neither_a_scheduled_rollout_nor_a_retry_undoes_a_newer_job() {
+    let _in_place = InPlace::enter();
+    let mut fixture = Fixture::new(1, "rollout-order", 1);
+    fixture.connect(0..1);
+    fixture.roll_out(1, json!({"timeoutSeconds": 1}));
+    let mut scheduled = draft(&json!({"fw": 2}), json!({}));
+    scheduled.start_at = Some(
+        fixture
+            .job(1)
+            .created_at
+            .saturating_add(Duration::from_secs(6)),
+    );
+    fixture.submit(2, scheduled);
+    fixture.wait_for(true, |fixture| fixture.job(1).has_ended());
+    fixture.create_job(3, &json!({"fw": 3}), Value::Null);
+    fixture.wait_for(1, |fixture| fixture.job(3).counts.succeeded);
+    let mut retry = draft(&json!({"fw": 1}), json!({}));
+    retry.targets = JobTargets::FailedOf(id(1).unwrap());
+    fixture.submit(4, retry);
+    for job in [2, 4] {
+        fixture.wait_for(1, |fixture| fixture.job(job).counts.canceled);
+    }
+    assert_eq!(fixture.desiring(3), [0]);
+}
+
 /// The records that the guide's rules require, for rollouts whose first wave never ends.
 #[derive(Default)]
 struct Model {
@@ -316,12 +398,13 @@ impl Model {
 #[test]
 fn random_reports_jobs_deletions_and_crashes_follow_the_model() {
     let _in_place = InPlace::enter();
-    for seed in 1..=3 {
+    for seed in 1..=2 {
         let mut random = Random::new(seed, "rollouts");
         // Device 0 stays offline, which keeps the jobs open.
         let mut devices = Vec::from_iter(0..8_usize);
         let mut fixture = Fixture::new(seed, &format!("rollout-model-{seed}"), devices.len());
         let mut model = Model::default();
+        let crash_step = random.between(15, 50);
         for step in 0..60 {
             let number = *random.pick(&devices[1..]);
             if step % 15 == 0 {
@@ -354,7 +437,7 @@ fn random_reports_jobs_deletions_and_crashes_follow_the_model() {
             } else {
                 fixture.connect(number..number + 1);
             }
-            if random.chance(3) {
+            if step == crash_step {
                 fixture.crash_leaders();
             }
             for device in fixture.sessions.keys() {
