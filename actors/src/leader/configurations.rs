@@ -3,13 +3,17 @@
 //! Every change of configurations or leader triggers a scan of all twins. Twins that change in between arrive through
 //! the change feed and take priority. A twin is not written if its matching configurations are unchanged;
 //! then only their statuses follow its values.
+//!
+//! A removal also deletes the objects that it leaves empty, so it is conditional on the version that was read, and is
+//! computed again after a concurrent write. Other patches merge with such a write, and cannot be starved by it.
 
+use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
 
 use roost_model::document::{AppliedConfiguration, ConfigurationStatus, Deployment, Layering};
-use roost_model::twin::{Object, TwinUpdate};
-use roost_model::{ETag, Generation, Identity, Level, Limits, Patch};
+use roost_model::twin::{Object, TwinUpdate, Value};
+use roost_model::{ETag, Generation, Identity, Level, Limits, Patch, identity_key};
 use roost_partition::{
     DeployModules, JobCommand, Reader, ReconcileTwins, ReconciledTwin, RegistryLimits, TwinRow,
 };
@@ -34,7 +38,7 @@ const BATCH_BYTES: usize = 256 << 10;
 #[derive(Debug, PartialEq)]
 struct Inputs {
     etags: Vec<ETag>,
-    /// Whether all nodes understand the paths of deployments, and overwritten configurations.
+    /// Whether all nodes understand the paths of deployments, overwritten configurations and conditional updates.
     tracks_values: bool,
     limits: Limits,
 }
@@ -54,7 +58,12 @@ struct Update {
     generation: Generation,
     result: (Patch, Vec<AppliedConfiguration>),
     deployment: Option<DeployModules>,
+    /// The versions of desired properties from which removals were computed.
+    expected: Vec<(Identity, u64)>,
 }
+
+/// Changed twins, and whether each has only changed its reported properties.
+type Changes = BTreeMap<Identity, bool>;
 
 /// Duty: reconciles twins while the hub has configurations, or twins still record one.
 pub(super) async fn reconcile_configurations(leadership: Leadership) {
@@ -105,7 +114,8 @@ async fn reconcile(leadership: &Leadership) -> Result<bool, Refused> {
     });
     let mut cursor = Some(Vec::new());
     let mut is_pass_wanted = false;
-    while cursor.is_some() || !inputs.etags.is_empty() {
+    let mut conflicts: Vec<Identity> = Vec::new();
+    while cursor.is_some() || !conflicts.is_empty() || !inputs.etags.is_empty() {
         if meta.has_changed().unwrap_or(false)
             && read_inputs(leadership, &meta.borrow_and_update().clone()) != inputs
         {
@@ -116,7 +126,8 @@ async fn reconcile(leadership: &Leadership) -> Result<bool, Refused> {
             cursor = Some(Vec::new());
         }
         // Take two pages, because the feed also reports the twins that the last page updated.
-        let changed = reconciler.with_devices(feed.take(2 * PAGE_TWINS));
+        let mut changed = reconciler.with_devices(feed.take_classified(2 * PAGE_TWINS));
+        changed.extend(conflicts.drain(..).map(|identity| (identity, false)));
         let begun = Instant::now();
         if changed.is_empty() && cursor.is_none() {
             sleep(IDLE_INTERVAL).await;
@@ -132,7 +143,7 @@ async fn reconcile(leadership: &Leadership) -> Result<bool, Refused> {
             // Throttle a scan that finds no work, as after a leader change, when devices need the CPU more.
             sleep(begun.elapsed()).await;
         }
-        reconciler.log(leadership, revision, updates).await?;
+        conflicts = reconciler.log(leadership, revision, updates).await?;
     }
     Ok(false)
 }
@@ -148,13 +159,15 @@ fn read_inputs(leadership: &Leadership, meta: &roost_cluster::MetaState) -> Inpu
 
 impl Reconciler {
     /// Adds the devices of changed modules, because the statuses of deployments depend on the modules' twins.
-    fn with_devices(&self, mut changed: Vec<Identity>) -> Vec<Identity> {
+    fn with_devices(&self, mut changed: Changes) -> Changes {
         if self.tracks_values && !self.layering.deployments.is_empty() {
-            let modules = changed.iter().filter(|one| one.is_module());
-            let devices = Vec::from_iter(modules.map(|one| Identity::device(one.device.clone())));
+            let modules = changed
+                .iter()
+                .filter(|(one, is_report)| one.is_module() && !**is_report);
+            let devices = Vec::from_iter(
+                modules.map(|(one, _)| (Identity::device(one.device.clone()), false)),
+            );
             changed.extend(devices);
-            changed.sort_unstable();
-            changed.dedup();
         }
         changed
     }
@@ -163,32 +176,39 @@ impl Reconciler {
     fn find_updates(
         &self,
         reader: &Reader,
-        changed: &[Identity],
+        changed: &Changes,
         after: Option<Vec<u8>>,
     ) -> Result<(Vec<Update>, Option<Vec<u8>>), roost_partition::PartitionError> {
-        let updates = reader.map_twins(changed, |_, row| self.update_of(reader, row?))?;
+        let identities = Vec::from_iter(changed.keys().cloned());
+        let updates = reader.map_twins(&identities, |index, row| {
+            // A scan skips the changed twins, so they get the full comparison here.
+            let is_report = after.is_none() && changed[&identities[index]];
+            self.update_of(reader, row?, is_report)
+        })?;
         let mut updates = Vec::from_iter(updates.into_iter().flatten());
         let Some(after) = after else {
             return Ok((updates, None));
         };
-        // `changed` is sorted.
         let look = |row: &TwinRow<'_>| {
-            changed
-                .binary_search(row.identity())
-                .err()
-                .and_then(|_| self.update_of(reader, row))
+            if changed.contains_key(row.identity()) {
+                return None;
+            }
+            self.update_of(reader, row, false)
         };
         let (page, cursor) = reader.scan_twins(&after, PAGE_TWINS, look)?;
         updates.extend(page);
         Ok((updates, cursor))
     }
 
-    fn update_of(&self, reader: &Reader, row: &TwinRow<'_>) -> Option<Update> {
+    /// `is_report` means that no desired properties have changed, so that only the conditions need evaluating.
+    fn update_of(&self, reader: &Reader, row: &TwinRow<'_>, is_report: bool) -> Option<Update> {
         let before = row.configurations();
         let (deployed, configured): (Vec<_>, Vec<_>) =
             before.iter().cloned().partition(|one| one.is_deployment);
-        let (change, mut after) = self.configure(row, configured);
-        let (deployment, statuses) = self.deploy(reader, row, deployed)?;
+        let mut expected = Vec::new();
+        let (change, mut after) = self.configure(row, configured, is_report, &mut expected);
+        let (deployment, statuses) =
+            self.deploy(reader, row, deployed, is_report, &mut expected)?;
         after.extend(statuses);
         if change.is_none() && deployment.is_none() && after == before {
             return None;
@@ -201,6 +221,7 @@ impl Reconciler {
                 after,
             ),
             deployment,
+            expected,
         })
     }
 
@@ -209,13 +230,15 @@ impl Reconciler {
         &self,
         row: &TwinRow<'_>,
         mut before: Vec<AppliedConfiguration>,
+        is_report: bool,
+        expected: &mut Vec<(Identity, u64)>,
     ) -> (Option<Patch>, Vec<AppliedConfiguration>) {
         let layers = self.layering.layers.iter();
         let matches = Vec::from_iter(
             layers.filter(|layer| layer.condition.as_ref().is_some_and(|one| row.matches(one))),
         );
         if Layering::is_settled(&matches, &before) {
-            if self.tracks_values {
+            if self.tracks_values && !is_report {
                 Layering::refresh(&matches, &mut before, row.twin().desired);
             }
             return (None, before);
@@ -225,6 +248,9 @@ impl Reconciler {
             .reconcile(&matches, &before, row.twin().desired);
         if change.is_empty() {
             return (None, after);
+        }
+        if has_removal(&change) {
+            expected.push((row.identity().clone(), row.twin().desired_version));
         }
         let fits = |patch: &Patch| {
             TwinUpdate::check_merge(row.twin(), None, Some(patch), (&self.limits).into()).is_ok()
@@ -241,6 +267,8 @@ impl Reconciler {
         reader: &Reader,
         row: &TwinRow<'_>,
         before: Vec<AppliedConfiguration>,
+        is_report: bool,
+        expected: &mut Vec<(Identity, u64)>,
     ) -> Option<(Option<DeployModules>, Vec<AppliedConfiguration>)> {
         let matches = deployments::matching(&self.layering, row);
         let mut after = Deployment::statuses(&matches);
@@ -249,6 +277,10 @@ impl Reconciler {
         if withdrawn.is_empty() && deployments::is_settled(&before, &after) {
             if !self.tracks_values || matches.is_empty() {
                 return Some((None, after));
+            }
+            let instance = |one: &AppliedConfiguration| one.instance;
+            if is_report && before.iter().map(instance).eq(after.iter().map(instance)) {
+                return Some((None, before));
             }
             Deployment::record_paths(&matches, &before, &mut after);
             let repair = deployments::refresh(
@@ -260,6 +292,10 @@ impl Reconciler {
                 self.registry,
             );
             return Some((repair.map_err(damaged).ok()?, after));
+        }
+        if !withdrawn.is_empty() {
+            let versions = deployments::desired_versions(reader, row.identity());
+            expected.extend(versions.map_err(damaged).ok()?);
         }
         let content = Deployment::combine(&matches);
         let planned = deployments::plan(
@@ -287,16 +323,19 @@ impl Reconciler {
         Some((planned.ok(), after))
     }
 
+    /// Proposes the updates. Returns the twins that were skipped because of a concurrent write.
     async fn log(
         &self,
         leadership: &Leadership,
         revision: u64,
         updates: Vec<Update>,
-    ) -> Result<(), Refused> {
+    ) -> Result<Vec<Identity>, Refused> {
+        let mut conflicts = Vec::new();
         let mut updates = updates.into_iter().peekable();
         while updates.peek().is_some() {
             let mut results = Vec::new();
             let mut twins = Vec::new();
+            let mut expected = Vec::new();
             let mut bytes = 0;
             while let Some(update) =
                 updates.next_if(|_| twins.len() < BATCH_TWINS && bytes < BATCH_BYTES)
@@ -310,6 +349,12 @@ impl Reconciler {
                 let known = results.iter().position(|result| *result == update.result);
                 let result = known.unwrap_or(results.len()) as u32;
                 results.extend(known.is_none().then_some(update.result));
+                bytes += update
+                    .expected
+                    .iter()
+                    .map(|(one, _)| identity_key(one).len())
+                    .sum::<usize>();
+                expected.push(update.expected);
                 twins.push(ReconciledTwin {
                     identity: update.identity,
                     generation: update.generation,
@@ -317,20 +362,39 @@ impl Reconciler {
                     deployment: update.deployment,
                 });
             }
-            let count = twins.len();
+            let identities = Vec::from_iter(twins.iter().map(|twin| twin.identity.clone()));
             let limits = (&self.limits).into();
-            leadership
-                .propose_batch(JobCommand::Reconcile(ReconcileTwins {
-                    revision,
-                    results,
-                    twins,
-                    limits,
-                }))
-                .await?;
+            let batch = ReconcileTwins {
+                revision,
+                results,
+                twins,
+                limits,
+            };
+            let command = if self.tracks_values && expected.iter().any(|one| !one.is_empty()) {
+                JobCommand::ReconcileIfUnchanged(batch, expected)
+            } else {
+                JobCommand::Reconcile(batch)
+            };
+            let taken = leadership.propose_batch(command).await?;
+            let mut count = identities.len();
+            for (identity, is_taken) in identities.into_iter().zip(taken) {
+                if !is_taken {
+                    conflicts.push(identity);
+                    count -= 1;
+                }
+            }
             twins_reconciled(&leadership.context.hub, count);
         }
-        Ok(())
+        Ok(conflicts)
     }
+}
+
+fn has_removal(patch: &Object) -> bool {
+    patch.0.values().any(|value| match value {
+        Value::Null => true,
+        Value::Object(inner) => has_removal(inner),
+        _ => false,
+    })
 }
 
 impl ServeAtLeader for CountConfigurations {

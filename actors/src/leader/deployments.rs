@@ -82,6 +82,19 @@ pub(super) fn refresh(
     }))
 }
 
+/// Returns the version of the desired properties of each module of a device.
+pub(super) fn desired_versions(
+    reader: &Reader,
+    device: &Identity,
+) -> Result<Vec<(Identity, u64)>, PartitionError> {
+    let mut versions = Vec::new();
+    for module in reader.modules(&device.device)? {
+        let version = reader.twin(&module.identity)?.view().desired_version;
+        versions.push((module.identity, version));
+    }
+    Ok(versions)
+}
+
 /// Builds the command that applies `content` to a device's modules, and removes the values of the `withdrawn`
 /// deployments. The inner error means that it does not fit.
 pub(super) fn plan(

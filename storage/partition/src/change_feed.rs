@@ -2,7 +2,7 @@
 //!
 //! The feed is not persisted. A consumer starts with a full scan, and rescans if it falls too far behind.
 
-use std::collections::BTreeSet;
+use std::collections::BTreeMap;
 use std::sync::{Arc, Weak};
 
 use parking_lot::Mutex;
@@ -16,6 +16,8 @@ const MAX_WAITING: usize = 65_536;
 pub(crate) enum Change {
     /// It was created, or its twin or record changed.
     Document,
+    /// Only its reported properties changed.
+    Report,
     /// It has connected or subscribed.
     Session,
 }
@@ -27,7 +29,8 @@ pub struct ChangeFeed(Arc<Mutex<Waiting>>);
 #[derive(Debug, Default)]
 struct Waiting {
     with_sessions: bool,
-    identities: BTreeSet<Identity>,
+    /// Whether each has only changed its reported properties.
+    identities: BTreeMap<Identity, bool>,
     has_overflowed: bool,
 }
 
@@ -38,6 +41,11 @@ pub(crate) struct ChangeFeeds(Mutex<Vec<Weak<Mutex<Waiting>>>>);
 impl ChangeFeed {
     /// Removes and returns up to `limit` identities, whose changes are already visible to readers.
     pub fn take(&self, limit: usize) -> Vec<Identity> {
+        self.take_classified(limit).into_keys().collect()
+    }
+
+    /// Like [`ChangeFeed::take`], and maps each identity to whether only its reported properties have changed.
+    pub fn take_classified(&self, limit: usize) -> BTreeMap<Identity, bool> {
         let mut waiting = self.0.lock();
         std::iter::from_fn(|| waiting.identities.pop_first())
             .take(limit)
@@ -70,14 +78,14 @@ impl ChangeFeeds {
                 return false;
             };
             let waiting = &mut *feed.lock();
-            let wanted = changes
-                .iter()
-                .filter(|(_, change)| waiting.with_sessions || *change == Change::Document);
-            waiting
-                .identities
-                .extend(wanted.map(|(identity, _)| identity.clone()));
+            for (identity, change) in changes {
+                if waiting.with_sessions || *change != Change::Session {
+                    let is_report = waiting.identities.entry(identity.clone()).or_insert(true);
+                    *is_report &= *change == Change::Report;
+                }
+            }
             if waiting.identities.len() > MAX_WAITING {
-                (waiting.identities, waiting.has_overflowed) = (BTreeSet::new(), true);
+                (waiting.identities, waiting.has_overflowed) = (BTreeMap::new(), true);
             }
             true
         });

@@ -24,7 +24,7 @@ pub use answer::{GroupRow, QueryFailure, QueryPart, QueryRow, QueryRun, QuerySli
 pub use plan::QueryPlan;
 pub use twin_row::TwinRow;
 
-use std::cell::RefCell;
+use std::cell::{OnceCell, RefCell};
 use std::ops::ControlFlow;
 
 use parking_lot::RwLock;
@@ -49,6 +49,8 @@ pub(crate) struct RowSource<'a> {
     sessions: &'a RwLock<Sessions>,
     /// Whether the rows are the records of jobs, not twins.
     has_records: bool,
+    /// Whether any twin of the partition has a configuration.
+    has_configurations: OnceCell<bool>,
     /// The first error from reading a row's facts.
     first_error: RefCell<Option<PartitionError>>,
 }
@@ -130,6 +132,7 @@ fn run_slice(
         prefix: rows.prefix,
         sessions,
         has_records: program.source == Source::Jobs,
+        has_configurations: OnceCell::new(),
         first_error: RefCell::default(),
     };
     let catalog = Catalog::read_at(&view, rows.prefix)?;

@@ -3,6 +3,7 @@
 use roost_model::{Channel, Identity, Twin, TwinRef, identity_key};
 
 use super::Context;
+use crate::change_feed::Change;
 use crate::desired_change::DesiredChange;
 use crate::desired_change_buffer::BufferedChange;
 use crate::error::PartitionError;
@@ -21,12 +22,22 @@ impl Context<'_> {
         identity: &Identity,
         twin: &Twin,
     ) -> Result<(), PartitionError> {
+        self.put_twin_as(identity, twin, Change::Document)
+    }
+
+    /// Stores a twin, and tells the change feeds what kind of change that is.
+    pub(crate) fn put_twin_as(
+        &mut self,
+        identity: &Identity,
+        twin: &Twin,
+        change: Change,
+    ) -> Result<(), PartitionError> {
         if let Some(bytes) = twin.bytes() {
             let key = identity_key(identity);
             self.announce_digital_twin(identity, &twin.view())?;
             self.reindex(&key, &twin.view())?;
             self.tx.put(TWIN, &key, bytes.clone());
-            self.note_change(identity);
+            self.changes.push((identity.clone(), change));
         }
         Ok(())
     }

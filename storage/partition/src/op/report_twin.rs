@@ -4,6 +4,7 @@ use roost_model::twin::{ChangeNotice, Patch, SectionChange, TwinLimits, TwinUpda
 use roost_model::{ConnectionEpoch, Identity, identity_key};
 
 use super::update_twin::stop;
+use crate::change_feed::Change;
 use crate::context::{Context, Stop};
 use crate::rejection::Rejection;
 use crate::table;
@@ -59,7 +60,7 @@ impl ReportTwin {
             at: context.at,
         };
         context.announce_twin_change(&record, false, &notice)?;
-        context.put_twin(&self.identity, &twin)?;
+        context.put_twin_as(&self.identity, &twin, Change::Report)?;
         Ok(new.reported_version)
     }
 }

@@ -2,6 +2,7 @@
 
 use std::borrow::Cow;
 use std::cell::OnceCell;
+use std::ops::ControlFlow;
 
 use roost_model::document::AppliedConfiguration;
 use roost_model::job::TargetRecord;
@@ -112,6 +113,9 @@ impl<'a> Row<'a> {
     pub(super) fn json_at(&self, names: &[String]) -> Option<&Json> {
         let all = self.json.get_or_init(|| {
             let mut statuses = Vec::new();
+            if !self.may_have_configurations() {
+                return AppliedConfiguration::twin_field(statuses);
+            }
             // Deployments are recorded with the device.
             if let Some(module) = self.module {
                 statuses = self.configurations_of(self.device.as_bytes());
@@ -126,6 +130,24 @@ impl<'a> Row<'a> {
     /// Returns the configurations that matched at the last reconciliation. On error, sets `first_error`.
     pub(super) fn configurations(&self) -> Vec<AppliedConfiguration> {
         self.configurations_of(self.key)
+    }
+
+    /// Returns `false` if no twin of the partition has a configuration, which saves a query one read for each row.
+    fn may_have_configurations(&self) -> bool {
+        let source = self.source;
+        *source.has_configurations.get_or_init(|| {
+            let counts = job::Kind::Counts.all();
+            let from = source.prefix.key(&counts.start);
+            let to = source.prefix.key(&counts.end);
+            let mut is_found = false;
+            let scanned = source
+                .view
+                .scan::<PartitionError>(PARTITION, &from, &to, |_, _| {
+                    is_found = true;
+                    Ok(ControlFlow::Break(()))
+                });
+            is_found || scanned.is_err()
+        })
     }
 
     fn configurations_of(&self, identity: &[u8]) -> Vec<AppliedConfiguration> {

@@ -1,6 +1,6 @@
 //! Twin access for evaluating the conditions of jobs and configurations on the leader.
 
-use std::cell::{Cell, RefCell};
+use std::cell::{Cell, OnceCell, RefCell};
 use std::ops::ControlFlow;
 
 use roost_model::document::AppliedConfiguration;
@@ -193,6 +193,7 @@ impl Reader {
                 prefix: rows.prefix,
                 sessions: &self.shared.sessions,
                 has_records: false,
+                has_configurations: OnceCell::new(),
                 first_error: RefCell::default(),
             };
             let result = read(&source);

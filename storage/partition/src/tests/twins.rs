@@ -1,11 +1,12 @@
 use roost_model::kv::{MoveLock, Transaction};
 use roost_model::twin::{Object, SectionChange, TwinLimits, TwinUpdate};
-use roost_model::{ConnectionEpoch, ETag, ErrorCode, Precondition, Status, TwinSection};
+use roost_model::{ConnectionEpoch, ETag, ErrorCode, Level, Precondition, Status, TwinSection};
 
 use super::support::{Replica, create, id, merge, patch, report, update, update_twin};
 use crate::{
-    Command, DeleteIdentity, DesiredChange, EntryCommand, ImportedTwin, Outcome, PutIdentity,
-    PutMode, Rejection, ReportTwin, UpdateIdentity, UpdateTwin,
+    Command, DeleteIdentity, DesiredChange, EntryCommand, ImportedTwin, JobCommand, Outcome,
+    PutIdentity, PutMode, ReconcileTwins, ReconciledTwin, Rejection, ReportTwin, UpdateIdentity,
+    UpdateTwin,
 };
 
 fn json(replica: &Replica, name: &str, section: TwinSection) -> String {
@@ -290,4 +291,45 @@ fn a_move_lock_refuses_changes_of_twins_and_modules_until_the_device_is_enabled(
     replica.run(delete("dev"));
     assert_eq!(replica.reader().entry(&lock.key).unwrap(), None);
     replica.assert_sound();
+}
+
+#[test]
+fn a_computed_removal_is_skipped_after_a_concurrent_write() {
+    let mut replica = Replica::new();
+    replica.level = Level::HEALTH;
+    let generation = replica.create("dev").generation;
+    let removal = |version: u64| {
+        let reconcile = ReconcileTwins {
+            revision: 1,
+            results: vec![(patch(r#"{"a":null}"#), Vec::new())],
+            twins: vec![ReconciledTwin {
+                identity: id("dev"),
+                generation,
+                result: 0,
+                deployment: None,
+            }],
+            limits: update_twin("dev").limits,
+        };
+        JobCommand::ReconcileIfUnchanged(reconcile, vec![vec![(id("dev"), version)]])
+    };
+    let read = replica.desire("dev", r#"{"a":{"x":1}}"#).twin;
+    let written = replica.desire("dev", r#"{"a":{"y":2}}"#).twin;
+    for (twin, left) in [(read, r#"{"a":{"x":1,"y":2}}"#), (written, "{}")] {
+        replica.run(removal(twin.view().desired_version));
+        assert_eq!(json(&replica, "dev", TwinSection::Desired), left);
+    }
+}
+
+#[test]
+fn a_change_feed_distinguishes_reports_from_other_changes() {
+    let mut replica = Replica::new();
+    replica.create("dev");
+    replica.attach("dev");
+    let epoch = replica.reader().session(&id("dev")).unwrap().epoch;
+    let feed = replica.reader().follow_changes(false);
+    replica.desire("dev", r#"{"a":1}"#);
+    replica.run(report("dev", epoch, r#"{"a":1}"#));
+    assert!(!feed.take_classified(1)[&id("dev")]);
+    replica.run(report("dev", epoch, r#"{"a":2}"#));
+    assert!(feed.take_classified(1)[&id("dev")]);
 }

@@ -34,8 +34,20 @@ pub struct ReconciledTwin {
 
 impl ReconcileTwins {
     pub(super) fn apply(self, context: &mut Context<'_>) -> Result<JobOutcome, PartitionError> {
+        self.apply_if_unchanged(&[], context)
+    }
+
+    /// Skips each twin whose entry in `expected` has an outdated version of desired properties. The outcome's `taken`
+    /// says for each entry whether it was current.
+    pub(super) fn apply_if_unchanged(
+        self,
+        expected: &[Vec<(Identity, u64)>],
+        context: &mut Context<'_>,
+    ) -> Result<JobOutcome, PartitionError> {
         context.put_job_row(&Kind::Revision.tail(&[]), &self.revision);
         let mut desired = Vec::new();
+        let mut taken = Vec::new();
+        let mut expected = expected.iter();
         for ReconciledTwin {
             identity,
             generation,
@@ -43,6 +55,16 @@ impl ReconcileTwins {
             deployment,
         } in self.twins
         {
+            if let Some(versions) = expected.next() {
+                let mut is_current = true;
+                for (owner, version) in versions {
+                    is_current &= context.twin(owner)?.view().desired_version == *version;
+                }
+                taken.push(is_current);
+                if !is_current {
+                    continue;
+                }
+            }
             let is_same = context
                 .identity(&identity)?
                 .is_some_and(|found| found.generation == generation);
@@ -76,9 +98,6 @@ impl ReconcileTwins {
                 Err(Stop::Failed(error)) => return Err(error),
             }
         }
-        Ok(JobOutcome::Changed {
-            taken: Vec::new(),
-            desired,
-        })
+        Ok(JobOutcome::Changed { taken, desired })
     }
 }
