@@ -1,6 +1,7 @@
 //! Reads the documents of an enrollment file, with the field checks of a registry import.
 
 use roost_admin::provisioning::{Attestation, Enrollment, X509Attestation};
+use serde::de::DeserializeOwned;
 use serde_json::Value;
 
 use crate::json::UnknownFields;
@@ -12,23 +13,14 @@ const WHAT: &str = "the enrollment";
 /// # Errors
 /// Returns a message that names the field, if it is malformed or repeated, or if the service API would ignore its value.
 pub fn read_enrollment(text: &str) -> Result<Enrollment, String> {
-    let read = |unknown: UnknownFields, text: &str| {
-        unknown
-            .read::<Enrollment>(WHAT, text)
-            .map_err(|error| error.text().to_owned())
-    };
-    let mut enrollment = read(UnknownFields::Ignore, text)?;
+    let mut enrollment: Enrollment = UnknownFields::Ignore
+        .read(WHAT, text)
+        .map_err(|error| error.text().to_owned())?;
     enrollment.registration_state = None;
     if let Some(attestation) = &enrollment.attestation {
         check_attestation(attestation)?;
     }
-    // Azure's tools print read-only state, and empty fields of features that are not in use. Neither is a loss.
-    let mut content: Value = serde_json::from_str(text).map_err(|error| error.to_string())?;
-    if let Some(fields) = content.as_object_mut() {
-        fields.retain(|name, _| !name.eq_ignore_ascii_case("registrationState"));
-    }
-    remove_empty_fields(&mut content);
-    read(UnknownFields::Refuse, &content.to_string())?;
+    check_fields::<Enrollment>(text)?;
     enrollment.registration_id.take_if(|id| id.is_empty());
     enrollment.enrollment_group_id.take_if(|id| id.is_empty());
     match (&enrollment.registration_id, &enrollment.enrollment_group_id) {
@@ -38,6 +30,14 @@ pub fn read_enrollment(text: &str) -> Result<Enrollment, String> {
         )),
         _ => Ok(enrollment),
     }
+}
+
+/// Fails with a message about the first field of `text` whose value a `T` would lose.
+pub(crate) fn check_fields<T: DeserializeOwned>(text: &str) -> Result<(), String> {
+    let mut content: Value = serde_json::from_str(text).map_err(|error| error.to_string())?;
+    remove_unused_fields(&mut content);
+    let read = UnknownFields::Refuse.read::<T>(WHAT, &content.to_string());
+    read.map(drop).map_err(|error| error.text().to_owned())
 }
 
 /// Refuses credentials that the attestation's type does not use.
@@ -65,11 +65,16 @@ fn check_attestation(attestation: &Attestation) -> Result<(), String> {
     Err(problem.to_owned())
 }
 
-fn remove_empty_fields(value: &mut Value) {
+/// Removes what Azure's tools print without need: read-only state, and empty fields of features that are not in use.
+fn remove_unused_fields(value: &mut Value) {
+    if let Some(items) = value.as_array_mut() {
+        items.iter_mut().for_each(remove_unused_fields);
+    }
     let Some(fields) = value.as_object_mut() else {
         return;
     };
-    fields.values_mut().for_each(remove_empty_fields);
+    fields.retain(|name, _| !name.eq_ignore_ascii_case("registrationState"));
+    fields.values_mut().for_each(remove_unused_fields);
     fields.retain(|_, value| match value {
         Value::Null => false,
         Value::String(text) => !text.is_empty(),
@@ -92,6 +97,14 @@ mod tests {
         let enrollment = read(r#""ProvisioningStatus":"disabled","deviceID":"b""#).unwrap();
         assert_eq!(enrollment.provisioning_status.as_deref(), Some("disabled"));
         assert_eq!(enrollment.device_id.as_deref(), Some("b"));
+    }
+
+    #[test]
+    fn a_bulk_operation_is_checked_like_its_enrollments() {
+        let check = check_fields::<roost_admin::provisioning::BulkEnrollmentOperation>;
+        check(r#"{"enrollments":[{"trustBundleId":null,"registrationState":{"x":1}}]}"#).unwrap();
+        let message = check(r#"{"enrollments":[{"status":"disabled"}]}"#).unwrap_err();
+        assert!(message.contains("`enrollments[0].status`"), "{message}");
     }
 
     #[test]

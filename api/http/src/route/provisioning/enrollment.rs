@@ -5,6 +5,7 @@ use actix_web::http::StatusCode;
 use roost_admin::provisioning::{Attestation, BulkEnrollmentResult, EnrollmentQuery};
 use roost_admin::provisioning::{BulkEnrollmentOperation, Enrollment};
 use roost_provisioning::EnrollmentKind;
+use serde::de::DeserializeOwned;
 use serde_json::Value;
 
 use super::{page, paging, precondition, query_text, service};
@@ -12,6 +13,10 @@ use crate::audit::{ChangedItem, Effect, Record};
 use crate::call::Call;
 #[cfg(test)]
 use crate::dto::ErrorBody;
+use crate::enrollment_file::check_fields;
+use crate::error::ApiError;
+use crate::json::{self, UnknownFields};
+use crate::offload;
 use crate::respond::{self, Answer};
 
 /// Lists individual enrollments.
@@ -109,7 +114,7 @@ pub(super) async fn serve_query(mut call: Call, kind: EnrollmentKind) -> Answer 
 }
 
 pub(super) async fn serve_bulk(mut call: Call, kind: EnrollmentKind) -> Answer {
-    let operation: BulkEnrollmentOperation = call.json().await?;
+    let operation: BulkEnrollmentOperation = read_body(&mut call).await?;
     let lists = operation
         .enrollments
         .iter()
@@ -167,7 +172,7 @@ fn requested_items(operation: &BulkEnrollmentOperation, kind: EnrollmentKind) ->
 }
 
 pub(super) async fn serve_put(mut call: Call, kind: EnrollmentKind) -> Answer {
-    let document: Enrollment = call.json().await?;
+    let document: Enrollment = read_body(&mut call).await?;
     let id = call.params.get("id");
     let precondition = precondition(&call);
     tagged(
@@ -175,6 +180,26 @@ pub(super) async fn serve_put(mut call: Call, kind: EnrollmentKind) -> Answer {
             .put_enrollment_json(kind, id, document, precondition)
             .await?,
     )
+}
+
+/// Parses the body. Unknown fields are ignored, as in DPS, but the first that has a value is logged as a warning.
+async fn read_body<T: DeserializeOwned + Send + 'static>(call: &mut Call) -> Result<T, ApiError> {
+    let body = call.json_body().await?;
+    let size = body.len();
+    let parse = move || -> Result<_, ApiError> {
+        let text = json::text(&body)?;
+        let document: T = UnknownFields::Ignore.read("the body", &text)?;
+        Ok((document, check_fields::<T>(&text)))
+    };
+    let (document, checked) = offload::run(size, parse).await?;
+    if let Err(problem) = checked {
+        tracing::warn!(
+            path = call.request.path(),
+            ?problem,
+            "a field of an enrollment is ignored"
+        );
+    }
+    Ok(document)
 }
 
 pub(super) fn tagged(enrollment: &Value) -> Answer {

@@ -146,7 +146,7 @@ impl Table {
         if !names
             .iter()
             .filter_map(place)
-            .any(|(_, place)| *matches!(*place, ["id" | "registrationId" | "enrollmentGroupId"]))
+            .any(|(_, place)| matches!(*place, ["id" | "registrationId" | "enrollmentGroupId"]))
         {
             return Ok(None);
         }
