@@ -83,6 +83,16 @@ const stories = {
       await overAmqp(hub, upstream, `${identity};edge-one`);
     }
     assert.strictEqual(await upstream.put('edge-one-off'), 403);
+
+    // The runtime requires both thumbprints.
+    const thumbprint = 'AB'.repeat(32);
+    for (const given of ['primaryThumbprint', 'secondaryThumbprint']) {
+      await hub.change('edge-one-leaf', { authentication: { type: 'selfSigned', x509Thumbprint: { [given]: thumbprint } } });
+      for (const { body } of [await one({ targetDeviceId: 'edge-one-leaf' }), await get('devicesAndModulesInDeviceScope?deviceCount=10')]) {
+        const { authentication } = body.devices.find(({ deviceId }) => deviceId === 'edge-one-leaf');
+        assert.deepStrictEqual(Object.values(authentication.x509Thumbprint), [thumbprint, thumbprint]);
+      }
+    }
   },
 
   async nested(hub) {
@@ -120,6 +130,14 @@ const stories = {
     }
     assert.strictEqual((await top.ask('POST', 'deleteModuleOnBehalfOf', { authChain, moduleId: 'filter' })).status, 204);
     assert.strictEqual((await read()).status, 404);
+
+    // The top gateway reaches the deepest device that can be created.
+    let lowest = child.device;
+    const below = () => ({ capabilities: { iotEdge: true }, parentScopes: [lowest.deviceScope] });
+    for (let above = 2; above <= 8; above++) lowest = await hub.call('PUT', `/devices/edge-deep-${above}`, below());
+    const deepest = await top.ask('POST', 'getDeviceAndModuleOnBehalfOf', { targetDeviceId: 'edge-deep-8', authChain: 'edge-top' });
+    assert.deepStrictEqual(scopeOf(deepest), ['edge-deep-8']);
+    assert.strictEqual((await hub.request('PUT', '/devices/edge-deep-9', hub.token, below())).body.errorCode, 400028);
   },
 
   async strangers(hub) {

@@ -125,7 +125,6 @@ mod tests {
             None
         );
     }
-    use crate::codec;
 
     #[test]
     fn a_chain_has_one_to_ten_certificates() {

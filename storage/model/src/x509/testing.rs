@@ -47,7 +47,16 @@ impl Ca {
     }
 
     pub(super) fn intermediate(&self, name: &str) -> Self {
+        self.intermediate_with(name, |_| {})
+    }
+
+    pub(super) fn intermediate_with(
+        &self,
+        name: &str,
+        change: impl FnOnce(&mut CertificateParams),
+    ) -> Self {
         let mut params = authority(name);
+        change(&mut params);
         params.serial_number = Some(SerialNumber::from(INTERMEDIATE_SERIAL));
         let key = KeyPair::generate().unwrap();
         let certificate = params.signed_by(&key, &self.issuer).unwrap();

@@ -305,3 +305,23 @@ fn a_revoked_intermediate_is_refused_even_if_registered() {
     ));
     assert!(!after.holds(&trusted.grant));
 }
+
+#[test]
+fn a_stored_intermediate_counts_only_until_it_expires() {
+    let ca = Ca::new("root");
+    let old = ca.intermediate_with("line", |params| {
+        params.not_after = date_time_ymd(2027, 2, 1)
+    });
+    let leaf = old.issue("dev1");
+    let stored = old.chain(leaf.clone()).encode_intermediates().unwrap();
+    let verify = |sent: &CertificateChain, now: Timestamp| {
+        store(&ca).verify(&sent.with_intermediates(&stored).unwrap(), "dev1", now)
+    };
+    let alone = CertificateChain::from_der(vec![leaf]).unwrap();
+    let later = NOW.saturating_add(YEAR / 2);
+    assert!(verify(&alone, NOW).unwrap().expires_at < later);
+    assert!(verify(&alone, later).is_err());
+    // It does not keep out a device that sends a renewed chain.
+    let renewed = ca.intermediate("line");
+    verify(&renewed.chain(renewed.issue("dev1")), later).unwrap();
+}
