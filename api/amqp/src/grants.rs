@@ -13,12 +13,21 @@ use roost_model::{CertificateChain, ErrorCode, Identity, Permissions, SasToken, 
 
 pub(crate) use audience::on_behalf_of;
 use endpoint_tokens::EndpointTokens;
+pub(crate) use endpoint_tokens::Signer;
 pub(crate) use policy_tokens::PolicyToken;
 use policy_tokens::PolicyTokens;
 pub(crate) use renewals::Renewals;
 
 /// The permission that every service link needs.
 const NEEDED: Permissions = Permissions::SERVICE_CONNECT;
+
+/// The result of verifying a device's token.
+#[derive(Debug)]
+pub(crate) struct Verified {
+    pub(crate) expires_at: Timestamp,
+    /// Set if the token, or the device's session, is limited to endpoints.
+    pub(crate) signer: Option<Signer>,
+}
 
 /// Tokens and certificates of one connection.
 #[derive(Debug, Default)]
@@ -222,17 +231,16 @@ impl Grants {
     }
 
     /// Stores a verified device token.
-    pub(crate) fn keep_device(&mut self, identity: Identity, token: String, expires_at: Timestamp) {
-        if is_for_endpoint(&token) {
-            return self.endpoints.insert(identity, token, expires_at);
-        }
-        // A session that is limited to endpoints gains all of them.
-        if self.endpoints.contains(&identity) {
+    pub(crate) fn keep_device(&mut self, identity: Identity, token: String, verified: Verified) {
+        let Verified { expires_at, signer } = verified;
+        if let Some(signer) = signer {
             self.endpoints
-                .insert(identity.clone(), token.clone(), expires_at);
+                .insert(identity.clone(), token.clone(), expires_at, signer);
         }
-        let token = DeviceToken { token, expires_at };
-        self.devices.insert(identity, token);
+        if !is_for_endpoint(&token) {
+            self.devices
+                .insert(identity, DeviceToken { token, expires_at });
+        }
     }
 
     /// Verifies and stores a policy token, replacing any older one of the same scope.
@@ -360,7 +368,7 @@ impl Grants {
     /// Removes expired tokens.
     pub(crate) fn forget_expired(&mut self, now: Timestamp) {
         self.devices.retain(|_, token| token.expires_at > now);
-        self.endpoints.forget_invalid(now);
+        self.endpoints.forget_expired(now);
         self.policies.forget_expired(now);
     }
 }
@@ -427,7 +435,14 @@ mod tests {
     fn a_token_is_renewed_where_there_is_no_room_for_another() {
         let mut grants = Grants::default();
         let [one, other] = ["one", "other"].map(|name| name.parse::<Identity>().unwrap());
-        grants.keep_device(one.clone(), String::new(), Timestamp(10));
+        grants.keep_device(
+            one.clone(),
+            String::new(),
+            Verified {
+                expires_at: Timestamp(10),
+                signer: None,
+            },
+        );
         assert!(grants.has_room(&Subject::Device(one.into()), 1));
         let other = Subject::Device(other.into());
         assert!(!grants.has_room(&other, 1));

@@ -13,7 +13,7 @@ use crate::backlog::Held;
 use crate::codec::Value;
 use crate::codec::message::{Body, Message};
 use crate::engine::Delivery;
-use crate::grants::{Bearer, Scope, Subject, is_for_endpoint, on_behalf_of};
+use crate::grants::{Bearer, Scope, Signer, Subject, Verified, is_for_endpoint, on_behalf_of};
 use crate::link::Service;
 use crate::link::device::Device;
 use crate::request::{ReplyTo, property};
@@ -27,8 +27,8 @@ const RETRY_INTERVAL: Duration = Duration::from_millis(250);
 /// gateway's other devices are not blocked.
 pub(super) const MAX_WAITING_TOKENS: usize = 16;
 
-/// An identity that a token may be for, and its session on the connection.
-pub(super) type Candidate = (Identity, Option<Arc<Session>>);
+/// An identity that a token may be for, the session that it renews, and the signer that it must have.
+pub(super) type Candidate = (Identity, Option<Arc<Session>>, Option<Signer>);
 
 impl Connection {
     /// Handles a `put-token` request. It is settled before the response is sent, as uamqp requires.
@@ -113,15 +113,20 @@ impl Connection {
                 .get(&identity)
                 .filter(|device| self.renews_session(&identity, device, token));
             let session = device.and_then(|device| device.session.clone());
-            (identity, session)
+            let signer = self.link_signer(&identity).cloned();
+            (identity, session, signer)
         };
         (candidate(first), second.map(candidate))
+    }
+
+    fn link_signer(&self, identity: &Identity) -> Option<&Signer> {
+        self.devices.get(identity)?.link_signer.as_ref()
     }
 
     /// Returns whether `token` replaces the credential of a device's session. A token for an endpoint must neither
     /// prolong wider access, nor shorten that of another token.
     fn renews_session(&self, identity: &Identity, device: &Device, token: &str) -> bool {
-        if !device.needs_link_tokens {
+        if device.link_signer.is_none() {
             return !is_for_endpoint(token);
         }
         SasToken::parse(token).is_ok_and(|token| {
@@ -145,20 +150,19 @@ impl Connection {
         accepted: i32,
         identity: Identity,
         token: String,
-        result: Result<Timestamp, Refusal>,
+        result: Result<Verified, Refusal>,
     ) {
         self.record_failure(&identity, &result);
-        let kept = result.and_then(|expires_at| {
+        let kept = result.and_then(|verified| {
             // Other tokens may have been added during verification.
             self.check_room(&Subject::Device(identity.clone().into()))?;
+            if let Some(signer) = &verified.signer {
+                check_signer(signer, self.link_signer(&identity))?;
+            }
             if !is_for_endpoint(&token) {
                 self.unfollow_renewals(&identity);
             }
-            self.grants.keep_device(identity.clone(), token, expires_at);
-            if let Some(device) = self.devices.get_mut(&identity) {
-                device.has_several_tokens |=
-                    device.session.is_none() || self.grants.endpoints.all(&identity).len() > 1;
-            }
+            self.grants.keep_device(identity, token, verified);
             self.unproven_since = None;
             Ok(())
         });
@@ -166,7 +170,7 @@ impl Connection {
     }
 
     /// Records in the feed that a device's token or password was refused, if it was.
-    pub(super) fn record_failure(&self, identity: &Identity, result: &Result<Timestamp, Refusal>) {
+    pub(super) fn record_failure(&self, identity: &Identity, result: &Result<Verified, Refusal>) {
         if let Err(refusal) = result {
             self.edge
                 .record_failed_authentication(identity, self.protocol, &self.peer, refusal);
@@ -221,17 +225,18 @@ pub(super) async fn proved(
     (first, second): (Candidate, Option<Candidate>),
     token: &str,
     until: Instant,
-) -> (Identity, Result<Timestamp, Refusal>) {
-    let (identity, session) = first;
-    let refusal = match verify_with_retry(edge, &identity, session, token, until).await {
+) -> (Identity, Result<Verified, Refusal>) {
+    let identity = first.0.clone();
+    let refusal = match verify(edge, first, token, until).await {
         Err(refusal) if !refusal.is_transient() => refusal,
         result => return (identity, result),
     };
-    let Some((other, session)) = second else {
+    let Some(second) = second else {
         return (identity, Err(refusal));
     };
-    match verify_with_retry(edge, &other, session, token, until).await {
-        Ok(expires_at) => (other, Ok(expires_at)),
+    let other = second.0.clone();
+    match verify(edge, second, token, until).await {
+        Ok(verified) => (other, Ok(verified)),
         // The signature matches only the second identity.
         Err(next) if is_unauthorized(&refusal) && !is_unauthorized(&next) => (other, Err(next)),
         Err(_) => (identity, Err(refusal)),
@@ -241,6 +246,42 @@ pub(super) async fn proved(
 /// Returns `true` for the generic authentication failure. Specific reasons are disclosed only for authentic tokens.
 fn is_unauthorized(refusal: &Refusal) -> bool {
     refusal.code() == ErrorCode::IotHubUnauthorized
+}
+
+/// Verifies a token for one identity, and renews its session unless that needs another signer.
+async fn verify(
+    edge: &Edge,
+    (identity, session, required): Candidate,
+    token: &str,
+    until: Instant,
+) -> Result<Verified, Refusal> {
+    if required.is_none() && !is_for_endpoint(token) {
+        let expires_at = verify_with_retry(edge, &identity, session, token, until).await?;
+        return Ok(Verified {
+            expires_at,
+            signer: None,
+        });
+    }
+    let expires_at = verify_with_retry(edge, &identity, None, token, until).await?;
+    let signer = Box::pin(edge.token_signer(&identity, token)).await?;
+    check_signer(&signer, required.as_ref())?;
+    if session.is_some() {
+        verify_with_retry(edge, &identity, session, token, until).await?;
+    }
+    Ok(Verified {
+        expires_at,
+        signer: Some(signer),
+    })
+}
+
+fn check_signer(signer: &Signer, required: Option<&Signer>) -> Result<(), Refusal> {
+    if required.is_none_or(|required| required == signer) {
+        return Ok(());
+    }
+    Err(Refusal::new(
+        ErrorCode::IotHubUnauthorized,
+        "tokens for the endpoints of a device must be signed with one key: detach its links to change the key",
+    ))
 }
 
 /// Verifies a token at the partition leader. Retries until `until` while there is no leader.

@@ -88,18 +88,16 @@ impl Connection {
         let edge = self.edge.clone();
         let (mut credential, policy_token) = self.grants.credential(&edge, &identity);
         let endpoints = &self.grants.endpoints;
-        let mut link_tokens = endpoints.all(&identity);
         let has_token = |attaching: &Attaching| {
             let node = address_of(attaching).and_then(device_node);
             node.is_some_and(|node| endpoints.get(&identity, node, edge.now()).is_some())
         };
         if !matches!(credential, Credential::Sas(_))
-            && let Some(longest_lived) = link_tokens.pop()
+            && let Some(longest_lived) = endpoints.longest_lived(&identity)
             && device.waiting.iter().any(has_token)
         {
             credential = longest_lived.credential();
-            device.needs_link_tokens = true;
-            device.has_several_tokens = !link_tokens.is_empty();
+            device.link_signer = Some(longest_lived.signer.clone());
         }
         (device.turn, device.policy_token) = (None, policy_token);
         let named = |name| {
@@ -127,9 +125,6 @@ impl Connection {
             will: None,
         };
         self.start_work(async move {
-            for token in link_tokens {
-                token.revalidate(&edge, &identity).await;
-            }
             let result = match request.credential {
                 Credential::None => Err(no_credential()),
                 _ => edge.connect_with(request, options).await,
@@ -217,7 +212,7 @@ impl Connection {
         if self
             .devices
             .get(identity)
-            .is_some_and(|device| device.needs_link_tokens)
+            .is_some_and(|device| device.link_signer.is_some())
             && let Some(node) = address_of(&attaching).and_then(device_node)
             && !self.has_endpoint_token(identity, node)
         {
@@ -299,29 +294,18 @@ impl Connection {
             .is_some()
     }
 
-    /// Ends the links whose token for an endpoint has expired or was revoked, and verifies the other tokens again.
+    /// Ends the links whose token for an endpoint has expired.
     pub(super) fn revalidate_link_tokens(&mut self) {
         let mut ended = Vec::new();
         for (identity, device) in self
             .devices
             .iter()
-            .filter(|(_, device)| device.needs_link_tokens)
+            .filter(|(_, device)| device.link_signer.is_some())
         {
             for ((node, _), link) in &device.links {
                 if !self.has_endpoint_token(identity, *node) {
                     ended.push(*link);
                 }
-            }
-            if device.has_several_tokens && device.session.is_some() {
-                let tokens = self.grants.endpoints.all(identity);
-                let edge = self.edge.clone();
-                let identity = identity.clone();
-                self.start_work(async move {
-                    for token in tokens {
-                        token.revalidate(&edge, &identity).await;
-                    }
-                    Done::Nothing
-                });
             }
         }
         for link in ended {

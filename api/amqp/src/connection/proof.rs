@@ -5,14 +5,14 @@
 use std::time::{Duration, Instant};
 
 use roost_edge::{Credential, Refusal};
-use roost_model::{ErrorCode, Identity, SymmetricKey, Timestamp, encode_resource, sign};
+use roost_model::{ErrorCode, Identity, SymmetricKey, encode_resource, sign};
 use roost_provisioning::{DeviceAddress, SILENCE_TIMEOUT};
 
 use super::cbs::proved;
 use super::{Connection, Done, REVALIDATION_INTERVAL};
 use crate::codec::performative::{AmqpError, condition};
 use crate::codec::sasl::SaslCode;
-use crate::grants::{Bearer, Scope, Subject};
+use crate::grants::{Bearer, Scope, Subject, Verified};
 use crate::sasl::Credentials;
 use crate::{limits, metrics};
 
@@ -95,10 +95,10 @@ impl Connection {
         &mut self,
         identity: Identity,
         token: String,
-        result: Result<Timestamp, Refusal>,
+        result: Result<Verified, Refusal>,
     ) {
         self.record_failure(&identity, &result);
-        let kept = result.map(|expires_at| self.grants.keep_device(identity, token, expires_at));
+        let kept = result.map(|verified| self.grants.keep_device(identity, token, verified));
         self.authenticated(kept);
     }
 
@@ -129,7 +129,7 @@ impl Connection {
     pub(super) fn deadline(&self) -> Instant {
         let mut next = self.engine.next_deadline();
         // This is a hot path and a gateway has tens of thousands of links, so do not scan them.
-        if self.grants.has_policies() || self.by_password {
+        if self.grants.has_policies() || !self.grants.endpoints.is_empty() || self.by_password {
             next = next.min(self.last_revalidation + REVALIDATION_INTERVAL);
         }
         match self.unproven_since {

@@ -1,24 +1,25 @@
 //! Tokens that are limited to an endpoint of a device or module, such as `devices/d/messages/events`.
 //!
-//! A session relies on one token, whose expiry or revocation ends it. Its links may rely on others, which the
-//! connection must verify again from time to time.
+//! The leader knows only the token that a session relies on. All tokens of an identity therefore have one signer, whose
+//! revocation ends the session and with it every link.
 
 use std::collections::HashMap;
 use std::sync::Arc;
-use std::sync::atomic::{AtomicBool, Ordering};
 
-use roost_edge::{Credential, Edge};
-use roost_model::{ErrorCode, Identity, SasToken, Timestamp};
+use roost_edge::Credential;
+use roost_model::{Identity, KeyFingerprint, SasToken, Timestamp};
 
 use crate::address::DeviceNode;
+
+/// The policy, if any, and the key that signed a token.
+pub(crate) type Signer = (Option<String>, KeyFingerprint);
 
 /// A verified token.
 #[derive(Debug)]
 pub(crate) struct EndpointToken {
     text: String,
     expires_at: Timestamp,
-    is_revoked: AtomicBool,
-    is_being_verified: AtomicBool,
+    pub(crate) signer: Signer,
 }
 
 /// The newest token for each node, of the identities that have put a token for an endpoint.
@@ -32,21 +33,8 @@ impl EndpointToken {
         Credential::Sas(self.text.clone())
     }
 
-    /// Asks the identity's leader whether the token has been revoked, unless such a request is in flight.
-    pub(crate) async fn revalidate(&self, edge: &Edge, identity: &Identity) {
-        if self.is_being_verified.swap(true, Ordering::Relaxed) {
-            return;
-        }
-        let host = edge.hub().to_string();
-        let proved = Box::pin(edge.prove(identity.clone(), &host, self.credential())).await;
-        if proved.is_err_and(|refusal| refusal.code() == ErrorCode::IotHubUnauthorized) {
-            self.is_revoked.store(true, Ordering::Relaxed);
-        }
-        self.is_being_verified.store(false, Ordering::Relaxed);
-    }
-
     fn is_valid(&self, now: Timestamp) -> bool {
-        now < self.expires_at && !self.is_revoked.load(Ordering::Relaxed)
+        now < self.expires_at
     }
 }
 
@@ -58,7 +46,7 @@ impl EndpointTokens {
         self.0.len()
     }
 
-    pub(super) fn is_empty(&self) -> bool {
+    pub(crate) fn is_empty(&self) -> bool {
         self.0.is_empty()
     }
 
@@ -66,19 +54,26 @@ impl EndpointTokens {
         self.0.contains_key(identity)
     }
 
-    /// Stores a verified token for the nodes that it covers.
-    pub(super) fn insert(&mut self, identity: Identity, text: String, expires_at: Timestamp) {
+    /// Stores a verified token for the nodes that it covers, and drops those of another signer.
+    pub(super) fn insert(
+        &mut self,
+        identity: Identity,
+        text: String,
+        expires_at: Timestamp,
+        signer: Signer,
+    ) {
         let Ok(parsed) = SasToken::parse(&text) else {
             return;
         };
         let token = Arc::new(EndpointToken {
             text,
             expires_at,
-            is_revoked: AtomicBool::new(false),
-            is_being_verified: AtomicBool::new(false),
+            signer,
         });
         let nodes = DeviceNode::below(parsed.endpoint()).map(|node| (node, Arc::clone(&token)));
-        self.0.entry(identity).or_default().extend(nodes);
+        let tokens = self.0.entry(identity).or_default();
+        tokens.retain(|_, other| other.signer == token.signer);
+        tokens.extend(nodes);
     }
 
     /// Returns the valid token for a node.
@@ -94,13 +89,12 @@ impl EndpointTokens {
             .filter(|token| token.is_valid(now))
     }
 
-    /// Returns an identity's tokens, each once, in the order of their expiry.
-    pub(crate) fn all(&self, identity: &Identity) -> Vec<Arc<EndpointToken>> {
-        let tokens = self.0.get(identity).into_iter().flat_map(HashMap::values);
-        let mut tokens = Vec::from_iter(tokens.cloned());
-        tokens.sort_by_key(|token| (token.expires_at, Arc::as_ptr(token).addr()));
-        tokens.dedup_by_key(|token| Arc::as_ptr(token).addr());
-        tokens
+    /// Returns the token of an identity that expires last.
+    pub(crate) fn longest_lived(&self, identity: &Identity) -> Option<&Arc<EndpointToken>> {
+        self.0
+            .get(identity)?
+            .values()
+            .max_by_key(|token| token.expires_at)
     }
 
     /// Returns whether a token for `endpoint` covers a node, and lasts as long as those that it does not replace.
@@ -116,7 +110,7 @@ impl EndpointTokens {
             && tokens.all(|(node, token)| covered.contains(node) || token.expires_at <= expires_at)
     }
 
-    pub(super) fn forget_invalid(&mut self, now: Timestamp) {
+    pub(super) fn forget_expired(&mut self, now: Timestamp) {
         self.0.retain(|_, tokens| {
             tokens.retain(|_, token| token.is_valid(now));
             !tokens.is_empty()
@@ -126,7 +120,26 @@ impl EndpointTokens {
 
 #[cfg(test)]
 mod tests {
+    use roost_model::SymmetricKey;
+
     use super::*;
+
+    fn signer(letter: &str) -> Signer {
+        let key = SymmetricKey::from_base64(&letter.repeat(32)).unwrap();
+        (None, key.fingerprint())
+    }
+
+    #[test]
+    fn a_token_of_another_key_replaces_all_others() {
+        let identity: Identity = "d".parse().unwrap();
+        let mut tokens = EndpointTokens::default();
+        for (endpoint, key) in [("messages", "B"), ("twin", "C")] {
+            let text = format!("SharedAccessSignature sr=hub/devices/d/{endpoint}&sig=AAAA&se=1");
+            tokens.insert(identity.clone(), text, Timestamp(9), signer(key));
+        }
+        let has = |node| tokens.get(&identity, node, Timestamp(0)).is_some();
+        assert!(has(DeviceNode::Twin) && !has(DeviceNode::Events));
+    }
 
     #[test]
     fn each_node_has_the_newest_token_that_covers_it_until_that_expires() {
@@ -138,7 +151,7 @@ mod tests {
             ("files", 30),
         ] {
             let text = format!("SharedAccessSignature sr=hub/devices/d/{endpoint}&sig=AAAA&se=1");
-            tokens.insert(identity.clone(), text, Timestamp(expiry));
+            tokens.insert(identity.clone(), text, Timestamp(expiry), signer("B"));
         }
         let nodes = [
             DeviceNode::Events,
@@ -148,10 +161,13 @@ mod tests {
         let allowed = |now| nodes.map(|node| tokens.get(&identity, node, Timestamp(now)).is_some());
         assert_eq!(allowed(9), [true, true, false]);
         assert_eq!(allowed(10), [true, false, false]);
-        assert_eq!(tokens.all(&identity).len(), 2);
+        assert_eq!(
+            tokens.longest_lived(&identity).unwrap().expires_at,
+            Timestamp(20)
+        );
         assert!(tokens.outlasts_others(&identity, &["messages".to_owned()], Timestamp(15)));
         assert!(!tokens.outlasts_others(&identity, &["twin".to_owned()], Timestamp(15)));
-        tokens.forget_invalid(Timestamp(20));
+        tokens.forget_expired(Timestamp(20));
         assert!(tokens.is_empty());
     }
 }

@@ -11,7 +11,7 @@ use crate::address::DeviceNode;
 use crate::codec::Role;
 use crate::codec::delivery_state::DeliveryState;
 use crate::engine::{Attaching, LinkId};
-use crate::grants::PolicyToken;
+use crate::grants::{PolicyToken, Signer};
 
 /// The number of settled messages to remember. A new leader resends in-flight messages, which the client may have
 /// settled meanwhile. This covers as many as a session can hold.
@@ -26,10 +26,8 @@ pub(crate) struct Device {
     pub(crate) turn: Option<(PartitionId, u64)>,
     /// The policy's token, if it connected with one and has put none of its own since.
     pub(crate) policy_token: Option<Arc<PolicyToken>>,
-    /// Whether it connected with a token for an endpoint, so that each link needs a token that covers it.
-    pub(crate) needs_link_tokens: bool,
-    /// Whether a link may rely on another token than the session does. The leader revokes only the latter.
-    pub(crate) has_several_tokens: bool,
+    /// Set if it connected with a token for an endpoint. Each link then needs a token of this signer that covers it.
+    pub(crate) link_signer: Option<Signer>,
     /// Links that wait for the session or for their subscription.
     pub(crate) waiting: Vec<Attaching>,
     /// Its links; at most one for each node and role.

@@ -6,8 +6,8 @@ use roost_actors::auth::{self, AuthError};
 use roost_cluster::CLUSTER_KEY_NAME;
 use roost_model::document::AccessSettings;
 use roost_model::{
-    ErrorCode, HubName, KeyFingerprint, Permissions, SasToken, SharedAccessPolicy, SymmetricKey,
-    Timestamp,
+    Authentication, ErrorCode, HubName, Identity, KeyFingerprint, Permissions, SasToken,
+    SharedAccessPolicy, SymmetricKey, Timestamp,
 };
 
 use super::Edge;
@@ -40,6 +40,40 @@ impl Edge {
     pub fn token_clock_skew(&self) -> Duration {
         let access: AccessSettings = self.client().section().unwrap_or_default();
         access.token_clock_skew()
+    }
+
+    /// Returns the policy, if any, and the key that signed a token which [`Edge::prove`] has accepted for `identity`.
+    ///
+    /// # Errors
+    /// The key has been replaced since, or the registry cannot be read.
+    pub async fn token_signer(
+        &self,
+        identity: &Identity,
+        token: &str,
+    ) -> Result<(Option<String>, KeyFingerprint), Refusal> {
+        let token = SasToken::parse(token).map_err(AuthError::from)?;
+        let signed_by = |keys: [&SymmetricKey; 2]| {
+            let key = keys.into_iter().find(|key| token.verify(key))?;
+            Some((token.policy().map(str::to_owned), key.fingerprint()))
+        };
+        if let Some(name) = token.policy() {
+            let settings = self.scope.devices.settings().ok_or_else(|| self.absent())?;
+            let signer = settings
+                .policies
+                .get(name)
+                .and_then(|policy| signed_by(policy.keys()));
+            return signer.ok_or_else(|| AuthError::WrongSignature.into());
+        }
+        // A module may use a key of its device.
+        for owner in [identity.clone(), Identity::device(identity.device.clone())] {
+            let record = self.client().identity(&owner).await?.record;
+            if let Authentication::Sas(keys) = &record.authentication
+                && let Some(signer) = signed_by(keys.both())
+            {
+                return Ok(signer);
+            }
+        }
+        Err(AuthError::WrongSignature.into())
     }
 
     /// Checks the token of a service-side request.

@@ -69,6 +69,8 @@ async fn each_amqp_link_needs_a_token_that_covers_its_address() {
     let twin = |handle| frames::attach(handle, Role::Sender, "/devices/endpoint-amqp/twin");
     let refused = peer.attach(&twin(10)).unwrap().unwrap_err();
     assert_eq!(refused.condition, "amqp:unauthorized-access");
+    let of_policy = owner(0).token(&["devices", "endpoint-amqp", "twin"], from_now(HOUR));
+    assert_eq!(peer.put_token(&of_policy).unwrap(), 401, "another key");
     let for_twin = token(&device, "twin", from_now(HOUR));
     assert_eq!(peer.put_token(&for_twin).unwrap(), 200);
     peer.attached(&twin(11)).unwrap();
