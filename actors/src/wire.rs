@@ -42,7 +42,7 @@ pub(crate) mod twin;
 use roost_model::device_stream::StreamSummary;
 use roost_model::document::{AppliedConfiguration, ConfigurationCounts};
 use roost_model::feed::FeedPage;
-use roost_model::file::{FileName, StoredFile, UploadId};
+use roost_model::file::{FileName, StagedUploads, StoredFile, UploadId};
 use roost_model::history::Connection;
 use roost_model::job::{JobFile, JobId, LinkToken, ShareReport, TransferJob};
 use roost_model::kv::Entry;
@@ -147,7 +147,7 @@ request::requests! {
         ReadFileUsage [27, 5] -> [0] files::FileUsage, AtLeader, Always, 6;
         ReadAppliedIndex [27, 6] -> [0] u64, AtLeader, Always, 6;
         ListLostFiles [27, 7] -> [0] Vec<FileName>, AtLeader, Always, 7;
-        ListStagedUploads [27, 8] -> [0] Vec<UploadId>, AtLeader, Always, 7;
+        ListStagedUploads [27, 8] -> [0] StagedUploads, AtLeader, Always, 7;
         CheckFileReplica [20, 0] -> [0] Option<files::MissingFiles>, AtNode, Always, 6;
         HoldFiles [20, 1] -> [0] (), AtNode, Always, 6;
     }

@@ -35,17 +35,6 @@ impl ServeAtLeader for ChangeFiles {
                 return Ok(FileOutcome::Done);
             }
         }
-        // Only an upload's first block costs a log entry.
-        if let FileCommand::Stage { upload, .. } = &self.0 {
-            leadership.barrier().await?;
-            if leadership
-                .reader()
-                .has_staged_blocks(*upload)
-                .map_err(damaged)?
-            {
-                return Ok(FileOutcome::Done);
-            }
-        }
         let outcome = leadership.propose(self.0).await?;
         if let FileOutcome::Committed(_) = outcome {
             metrics(leadership).committed();

@@ -6,7 +6,7 @@ use bincode::de::Decoder;
 use bincode::error::DecodeError;
 use bincode::{Decode, Encode};
 use roost_model::PartitionId;
-use roost_model::file::UploadId;
+use roost_model::file::{BlockRecord, UploadId};
 use thiserror::Error;
 
 /// Maximum blocks in one list, as in the Blob protocol.
@@ -49,7 +49,7 @@ pub struct Block {
 /// One entry of a block list.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum ListEntry {
-    /// The newest block with this id, or else the one of the committed content.
+    /// The newest block with this id, or else the one of a content that the same upload has committed.
     Latest(BlockId),
     /// The newest block with this id. It may have been listed before, so that a list can be sent again.
     Uncommitted(BlockId),
@@ -110,6 +110,19 @@ bincode::impl_borrow_decode!(BlockId);
 impl fmt::Display for BlockId {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         write!(f, "{}", self.0.escape_ascii())
+    }
+}
+
+// === impl BlockRef ===
+
+impl BlockRef {
+    pub(crate) fn record(&self, stamp: u64) -> BlockRecord {
+        let mut hasher = new_hasher();
+        hasher.update(self.id.as_bytes());
+        let id = finish_digest(hasher);
+        let id_hash = u64::from_be_bytes(std::array::from_fn(|index| id[index]));
+        let checksum = u32::from_be_bytes(std::array::from_fn(|index| self.digest[index]));
+        BlockRecord::new(id_hash, stamp, checksum)
     }
 }
 

@@ -4,7 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use std::time::Duration;
 
-use roost_model::file::{FileContent, UploadId};
+use roost_model::file::{FileContent, StagedUploads, UploadId};
 use tokio::time::timeout;
 
 use crate::block::{BlockId, BlockRef, ListEntry, MAX_LIST_BLOCKS, UploadKey};
@@ -19,15 +19,13 @@ use crate::shared::Shared;
 
 /// Number of list entries that use as much memory as one block in flight.
 const ENTRIES_PER_SLOT: usize = 256;
-/// Maximum number of uncommitted blocks of one name, as in the Blob protocol.
-const MAX_STAGED_BLOCKS: usize = 100_000;
 
 /// Where a list finds the blocks that its own upload has not written. All are in the upload's partition.
 #[derive(Debug, Clone, Default)]
 #[non_exhaustive]
 pub struct BlockSources {
     /// The uploads with uncommitted blocks for the same file.
-    pub staged: Vec<UploadId>,
+    pub staged: StagedUploads,
     /// The file's current content.
     pub committed: Option<FileContent>,
 }
@@ -94,8 +92,8 @@ pub(crate) async fn block_list(
     let has_committed = sources
         .committed
         .is_some_and(|content| content.upload == key.upload);
-    if !has_committed || sources.staged.contains(&key.upload) {
-        uncommitted.extend(locate(key.upload, own));
+    if !has_committed || sources.staged.uploads().contains(&key.upload) {
+        uncommitted.extend(locate(key.upload, own, sources));
     }
     let listed = BTreeSet::from_iter(&committed);
     uncommitted.retain(|_, block| !listed.contains(&*block));
@@ -116,7 +114,9 @@ async fn resolve(
 ) -> Result<Vec<Located>, ListError> {
     let has_all = |own: &Inventory| {
         entries.iter().all(|entry| match entry {
-            ListEntry::Latest(id) | ListEntry::Uncommitted(id) => own.contains_key(id),
+            ListEntry::Latest(id) | ListEntry::Uncommitted(id) => own
+                .get(id)
+                .is_some_and(|(stamp, block)| sources.staged.allows_own(block.record(*stamp))),
             ListEntry::Committed(_) => true,
         })
     };
@@ -126,11 +126,19 @@ async fn resolve(
     } else {
         staged_elsewhere(shared, key, sources).await?
     };
-    uploaded.extend(locate(key.upload, own));
+    uploaded.extend(locate(key.upload, own, sources));
     if let Ok(blocks) = select(entries, &uploaded, &[]) {
         return Ok(blocks);
     }
     let committed = committed_blocks(shared, key, sources).await?;
+    // Never another upload's content: after a restore, not even the log knows of every block that has replaced it.
+    for (upload, block) in &committed {
+        if *upload == key.upload && sources.staged.allows_own(block.record(0)) {
+            uploaded
+                .entry(block.id.clone())
+                .or_insert_with(|| (*upload, block.clone()));
+        }
+    }
     select(entries, &uploaded, &committed).map_err(ListError::UnknownBlock)
 }
 
@@ -143,8 +151,7 @@ fn select(
     let committed = BTreeMap::from_iter(committed.iter().map(|located| (&located.1.id, located)));
     let find = |entry: &ListEntry| {
         let (id, block) = match entry {
-            ListEntry::Latest(id) => (id, uploaded.get(id).or(committed.get(id).copied())),
-            ListEntry::Uncommitted(id) => (id, uploaded.get(id)),
+            ListEntry::Latest(id) | ListEntry::Uncommitted(id) => (id, uploaded.get(id)),
             ListEntry::Committed(id) => (id, committed.get(id).copied()),
         };
         block.cloned().ok_or_else(|| id.clone())
@@ -152,9 +159,15 @@ fn select(
     entries.iter().map(find).collect()
 }
 
-fn locate(upload: UploadId, inventory: Inventory) -> impl Iterator<Item = (BlockId, Located)> {
+/// Returns the upload's own blocks, except those that a lost block has replaced.
+fn locate(
+    upload: UploadId,
+    inventory: Inventory,
+    sources: &BlockSources,
+) -> impl Iterator<Item = (BlockId, Located)> {
     inventory
         .into_iter()
+        .filter(move |(_, (stamp, block))| sources.staged.allows_own(block.record(*stamp)))
         .map(move |(id, (_, block))| (id, (upload, block)))
 }
 
@@ -165,18 +178,17 @@ async fn staged_elsewhere(
     sources: &BlockSources,
 ) -> Result<BTreeMap<BlockId, Located>, WriteError> {
     let mut newest: BTreeMap<BlockId, (u64, Located)> = BTreeMap::new();
-    for &upload in &sources.staged {
+    for &upload in sources.staged.uploads() {
         if upload == key.upload {
             continue;
         }
         let other = UploadKey::new(key.partition, upload);
         for (id, (stamp, block)) in inventory::fetch(shared, other, &|_| false).await? {
-            if newest.get(&id).is_none_or(|(known, _)| *known < stamp) {
+            if sources.staged.allows_other(block.record(stamp))
+                && newest.get(&id).is_none_or(|(known, _)| *known < stamp)
+            {
                 newest.insert(id, (stamp, (upload, block)));
             }
-        }
-        if newest.len() > MAX_STAGED_BLOCKS {
-            return Err(WriteError::TooManyBlocks);
         }
     }
     Ok(newest

@@ -8,7 +8,7 @@ use std::{fmt, io};
 
 use bytes::Bytes;
 use futures::Stream;
-use roost_model::file::{FileContent, UploadId};
+use roost_model::file::{BlockRecord, FileContent, StagedUploads, UploadId};
 use roost_model::{NodeId, PartitionId};
 
 use crate::block::{Block, BlockId, Expect, ListEntry, UploadKey};
@@ -66,6 +66,22 @@ impl FileStore {
         body: impl Stream<Item = io::Result<Bytes>>,
         expect: Expect,
     ) -> Result<Block, WriteError> {
+        let staged = self.stage_block(partition, upload, id, body, expect);
+        Ok(Box::pin(staged).await?.0)
+    }
+
+    /// Like [`FileStore::put_block`], and returns the record by which a list recognizes this version of the block.
+    ///
+    /// # Errors
+    /// [`WriteError`].
+    pub async fn stage_block(
+        &self,
+        partition: PartitionId,
+        upload: UploadId,
+        id: BlockId,
+        body: impl Stream<Item = io::Result<Bytes>>,
+        expect: Expect,
+    ) -> Result<(Block, BlockRecord), WriteError> {
         let key = UploadKey::new(partition, upload);
         write::put_block(&self.shared, key, id, body, expect).await
     }
@@ -99,7 +115,7 @@ impl FileStore {
         max_bytes: u64,
     ) -> Result<FileContent, ListError> {
         let sources = BlockSources {
-            staged: Vec::new(),
+            staged: StagedUploads::default(),
             committed: committed.filter(|content| content.upload == upload),
         };
         self.put_list_from(partition, upload, entries, &sources, max_bytes)

@@ -10,7 +10,7 @@ use std::sync::Arc;
 use bytes::Bytes;
 use futures::{Stream, StreamExt};
 use md5::{Digest, Md5};
-use roost_model::file::FileContent;
+use roost_model::file::{BlockRecord, FileContent};
 use tokio::time::timeout;
 
 pub(crate) use self::fanout::Fanout;
@@ -27,7 +27,7 @@ pub(crate) async fn put_block(
     id: BlockId,
     body: impl Stream<Item = io::Result<Bytes>>,
     expect: Expect,
-) -> Result<Block, WriteError> {
+) -> Result<(Block, BlockRecord), WriteError> {
     let write = async {
         let mut fanout = Fanout::new(
             shared,
@@ -37,12 +37,13 @@ pub(crate) async fn put_block(
             Some(expect.max_bytes),
         );
         let block = send_body(shared, &mut fanout, id, body, expect).await?;
-        let size = block.size;
-        fanout.finish(block).await?;
-        Ok(Block {
-            size,
+        let record = block.record(expect.stamp);
+        let written = Block {
+            size: block.size,
             md5: expect.md5,
-        })
+        };
+        fanout.finish(block).await?;
+        Ok((written, record))
     };
     write.await.inspect_err(metrics::write_failed)
 }

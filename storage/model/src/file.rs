@@ -11,6 +11,7 @@ mod name;
 mod notification;
 mod piece;
 mod refusal;
+mod staged;
 mod stored;
 mod upload;
 
@@ -19,6 +20,7 @@ pub use name::{FileName, InvalidFileName};
 pub use notification::FileNotification;
 pub use piece::FilePiece;
 pub use refusal::FileRefusal;
+pub use staged::{BlockRecord, StagedUploads};
 pub use stored::{FileCondition, FileHeaders, FileTotals, ObjectRef, StoredFile};
 pub use upload::{Upload, Uploader};
 

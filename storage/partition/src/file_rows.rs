@@ -2,12 +2,17 @@
 
 use bincode::Decode;
 use roost_model::Timestamp;
-use roost_model::file::{FileName, FileNotification, StoredFile, Upload, UploadId, Uploader};
+use roost_model::file::{
+    BlockRecord, FileName, FileNotification, StoredFile, Upload, UploadId, Uploader,
+};
 
 use crate::error::PartitionError;
 use crate::table::PARTITION;
 use crate::table::file::{self, Counters, Kind, StagedBlocks};
 use crate::transaction::Transaction;
+
+/// Well above a bucket's share of the 100,000 blocks that an upload may have.
+const MAX_BUCKET_RECORDS: usize = 1024;
 
 /// The rows of files within one transaction. [`FileRows::save`] writes the counters.
 pub(crate) struct FileRows<'t, 'a> {
@@ -129,7 +134,36 @@ impl<'t, 'a> FileRows<'t, 'a> {
             .is_none_or(|upload| upload.is_finished);
         self.counters.releases += u64::from(has_ended);
         self.index_staged(staged, false);
+        let from = Kind::BlockRecords.tail(staged.upload.as_bytes());
+        let mut buckets: Vec<u8> = Vec::new();
+        for row in self.tx.rows(PARTITION, &from, &file::past_ids(&from)) {
+            buckets.extend(row?.0.last().copied());
+        }
+        for bucket in buckets {
+            self.tx
+                .delete(PARTITION, &file::bucket_tail(staged.upload, bucket));
+        }
         Ok(())
+    }
+
+    /// Records a block unless its id has a newer record. Returns `false` if its bucket is full.
+    pub(crate) fn record_block(
+        &mut self,
+        upload: UploadId,
+        block: BlockRecord,
+    ) -> Result<bool, PartitionError> {
+        let tail = file::bucket_tail(upload, block.id_hash.to_le_bytes()[0]);
+        let mut records: Vec<BlockRecord> = self.get(&tail)?.unwrap_or_default();
+        match records
+            .iter()
+            .position(|known| known.id_hash == block.id_hash)
+        {
+            Some(index) => records[index] = records[index].max(block),
+            None if records.len() < MAX_BUCKET_RECORDS => records.push(block),
+            None => return Ok(false),
+        }
+        self.tx.put(PARTITION, &tail, file::encode(&records));
+        Ok(true)
     }
 
     /// Adds or replaces a file. Store its upload first: indexing depends on whether that is finished.

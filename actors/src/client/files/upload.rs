@@ -256,9 +256,9 @@ impl OpenUpload {
         let store = self.hub.context.files.store()?;
         let room = self.room(body.length).await?;
         let expect = self.expect(room, body.md5);
-        let block = store.put_block(self.partition, self.upload.id, id, body.bytes, expect);
-        let block = Box::pin(block).await.map_err(|error| room.explain(error))?;
-        Box::pin(self.stage()).await?;
+        let block = store.stage_block(self.partition, self.upload.id, id, body.bytes, expect);
+        let (block, record) = Box::pin(block).await.map_err(|error| room.explain(error))?;
+        Box::pin(self.stage(record)).await?;
         Ok(block)
     }
 

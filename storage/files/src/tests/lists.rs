@@ -1,3 +1,5 @@
+use roost_model::file::StagedUploads;
+
 use super::network::{Network, State};
 use super::*;
 use crate::{BlockSources, MAX_LIST_BLOCKS};
@@ -136,25 +138,17 @@ async fn a_content_keeps_the_blocks_of_earlier_uploads_after_those_are_freed() {
     let network = Network::new();
     let store = network.store(4);
     network.set(1, State::Dead);
-    for (number, name, text) in [
-        (1, "a", "one "),
-        (2, "b", "stale "),
+    put_block(&store, "a", &"one ".into(), expect(UNLIMITED, 1))
+        .await
+        .unwrap();
+    let blocks = [
         (3, "b", "two "),
+        (2, "b", "stale "),
         (4, "c", "three"),
         (5, "c", "concurrent"),
-    ] {
-        let bytes = body(&text.into());
-        let put = store.put_block(
-            PARTITION,
-            upload(number),
-            id(name),
-            bytes,
-            expect(UNLIMITED, number.into()),
-        );
-        put.await.unwrap();
-    }
+    ];
     let sources = BlockSources {
-        staged: [3, 2, 4, 5].map(upload).to_vec(),
+        staged: stage(&store, 4, &blocks).await,
         committed: Some(put_list(&store, &["a"]).await.unwrap()),
     };
     network.set(1, State::Up);
@@ -166,7 +160,11 @@ async fn a_content_keeps_the_blocks_of_earlier_uploads_after_those_are_freed() {
         .unwrap();
     assert_eq!(listed.committed, [(id("a"), 4)]);
     assert_eq!(listed.uncommitted, [(id("b"), 4), (id("c"), 5)]);
-    let entries = ["a", "b", "c"].map(|name| ListEntry::Latest(id(name)));
+    let entries = [
+        ListEntry::Committed(id("a")),
+        ListEntry::Latest(id("b")),
+        ListEntry::Latest(id("c")),
+    ];
     let content = store
         .put_list_from(PARTITION, upload(4), &entries, &sources, UNLIMITED)
         .await
@@ -182,4 +180,59 @@ async fn a_content_keeps_the_blocks_of_earlier_uploads_after_those_are_freed() {
         assert!(replica.holds(PARTITION, content).await);
         assert_reads(&replica, content, b"one two three").await;
     }
+}
+
+#[tokio::test]
+async fn an_older_block_never_stands_in_for_a_lost_one() {
+    let network = Network::new();
+    let store = network.store(4);
+    network.set(3, State::Dead);
+    put_block(&store, "c", &"old".into(), expect(UNLIMITED, 1))
+        .await
+        .unwrap();
+    let blocks = [
+        (2, "a", "old"),
+        (2, "b", "old"),
+        (3, "a", "new"),
+        (4, "b", "new"),
+    ];
+    let sources = BlockSources {
+        staged: stage(&store, 4, &blocks).await,
+        committed: Some(put_list(&store, &["c"]).await.unwrap()),
+    };
+    for (node, number) in [(1, 3), (1, 4), (2, 3), (2, 4)] {
+        let replica = network.store(node);
+        replica
+            .remove_upload(PARTITION, upload(number))
+            .await
+            .unwrap();
+    }
+
+    let listed = store.block_list(PARTITION, upload(4), &sources).await;
+    assert!(listed.unwrap().uncommitted.is_empty());
+    for name in ["a", "b", "c"] {
+        let entries = [ListEntry::Latest(id(name))];
+        let put = store.put_list_from(PARTITION, upload(4), &entries, &sources, UNLIMITED);
+        assert!(
+            matches!(put.await, Err(ListError::UnknownBlock(_))),
+            "{name}"
+        );
+    }
+}
+
+/// Writes blocks, each stamped with the number of its upload, and returns what the upload `own` knows of them.
+async fn stage(store: &FileStore, own: u16, blocks: &[(u16, &str, &'static str)]) -> StagedUploads {
+    let mut staged = StagedUploads::default();
+    for &(number, name, text) in blocks {
+        let stamped = expect(UNLIMITED, number.into());
+        let put = store.stage_block(
+            PARTITION,
+            upload(number),
+            id(name),
+            body(&text.into()),
+            stamped,
+        );
+        staged.add(upload(number), number == own, vec![put.await.unwrap().1]);
+    }
+    staged
 }

@@ -17,7 +17,9 @@ mod start;
 use std::time::Duration;
 
 use bincode::{Decode, Encode};
-use roost_model::file::{FileNotification, FileRefusal, StoredFile, Upload, UploadId, Uploader};
+use roost_model::file::{
+    BlockRecord, FileNotification, FileRefusal, StoredFile, Upload, UploadId, Uploader,
+};
 use roost_model::{Identity, Level, LockToken, Status};
 
 pub use commit::CommitFile;
@@ -46,10 +48,11 @@ pub enum FileCommand {
     /// Like `Finish`, but also ends an upload that is reported as successful and has written nothing. That succeeds if
     /// the name has a file, and is otherwise answered with [`FileRefusal::NothingWritten`].
     Report(FinishUpload),
-    /// Offers an upload's blocks to the device's other uploads of the same name, until the next commit of that name or
-    /// until `retention` after the upload's expiry.
+    /// Records a block and offers it to the device's other uploads of the same name, until the next commit of that name
+    /// or until `retention` after the upload's expiry.
     Stage {
         upload: UploadId,
+        block: BlockRecord,
         retention: Duration,
     },
     /// Keeps an upload open for `ttl` from now, and its name's staged blocks for `retention` longer, for a request in
@@ -99,7 +102,11 @@ impl FileCommand {
             Self::LockNotification(op) => op.apply(context),
             Self::SettleNotification(op) => op.apply(context),
             Self::Report(op) => op.apply_report(context),
-            Self::Stage { upload, retention } => resume::stage(context, upload, retention),
+            Self::Stage {
+                upload,
+                block,
+                retention,
+            } => resume::stage(context, upload, block, retention),
             Self::Extend {
                 upload,
                 ttl,

@@ -1,7 +1,10 @@
 //! Files, uploads and file notifications.
 
 use bincode::Decode;
-use roost_model::file::{FileName, FileNotification, FileTotals, StoredFile, Upload, UploadId};
+use roost_model::file::{
+    BlockRecord, FileName, FileNotification, FileTotals, StagedUploads, StoredFile, Upload,
+    UploadId,
+};
 use roost_model::{ETag, Timestamp};
 
 use super::Reader;
@@ -44,36 +47,31 @@ impl Reader {
         Ok(original.unwrap_or(upload.expires_at))
     }
 
-    /// Returns whether other uploads may commit the blocks of this one.
-    pub fn has_staged_blocks(&self, id: UploadId) -> Result<bool, PartitionError> {
-        self.read(|rows, _| Ok(staged(rows, id)?.is_some()))
-    }
-
     /// Returns whether any block of an upload may still be committed. Once false for a started upload, it stays false.
     pub fn needs_all_blocks(&self, id: UploadId) -> Result<bool, PartitionError> {
         // In this order, because only an open upload can stage blocks.
         let is_open = self.upload(id)?.is_some_and(|upload| !upload.is_finished);
-        Ok(is_open || self.has_staged_blocks(id)?)
+        Ok(is_open || self.read(|rows, _| staged(rows, id))?.is_some())
     }
 
     /// Returns the uploads with staged blocks that have the device and the name of this one, which may be among them.
-    pub fn staged_uploads(&self, id: UploadId) -> Result<Vec<UploadId>, PartitionError> {
+    pub fn staged_uploads(&self, id: UploadId) -> Result<StagedUploads, PartitionError> {
         let Some(Upload {
             name,
             uploader: Some(uploader),
             ..
         }) = self.upload(id)?
         else {
-            return Ok(Vec::new());
+            return Ok(StagedUploads::default());
         };
         let from = file::device_tail(Kind::StagedOfDevice, &uploader);
         let to = file::past_ids(&from);
         self.read(|rows, _| {
-            let mut found = Vec::new();
+            let mut found = StagedUploads::default();
             for row in rows.scan(PARTITION, &from, &to) {
                 let other = file::id_of(&row?.0)?;
                 if staged(rows, other)?.is_some_and(|blocks| blocks.name == name) {
-                    found.push(other);
+                    found.add(other, other == id, block_records(rows, other)?);
                 }
             }
             Ok(found)
@@ -159,6 +157,16 @@ impl Reader {
 
 fn counters(rows: &Rows) -> Result<Counters, PartitionError> {
     Ok(get(rows, &Kind::Counters.tail(&[]))?.unwrap_or_default())
+}
+
+fn block_records(rows: &Rows, id: UploadId) -> Result<Vec<BlockRecord>, PartitionError> {
+    let from = Kind::BlockRecords.tail(id.as_bytes());
+    let to = file::past_ids(&from);
+    let mut records = Vec::new();
+    for row in rows.scan(PARTITION, &from, &to) {
+        records.extend(file::decode::<Vec<BlockRecord>>(&row?.1)?);
+    }
+    Ok(records)
 }
 
 fn staged(rows: &Rows, id: UploadId) -> Result<Option<StagedBlocks>, PartitionError> {

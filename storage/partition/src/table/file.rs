@@ -14,13 +14,14 @@
 //! 5, 9, upload id                               StagedBlocks
 //! 5, 10, device id, 0, generation, upload id    nothing: StagedBlocks of a device
 //! 5, 11, upload id                              Timestamp: the expiry of the URL of an extended upload
+//! 5, 12, upload id, bucket (u8)                 the BlockRecords of StagedBlocks, by a hash of their ids
 //! ```
 //!
 //! Numbers are u64, big-endian.
 
 use bincode::{Decode, Encode};
 use roost_model::file::{
-    FileName, FileNotification, FileTotals, StoredFile, Upload, UploadId, Uploader,
+    BlockRecord, FileName, FileNotification, FileTotals, StoredFile, Upload, UploadId, Uploader,
 };
 use roost_model::{ETag, Timestamp, codec};
 
@@ -46,6 +47,7 @@ pub(crate) enum Kind {
     Staged = 9,
     StagedOfDevice = 10,
     UrlExpiry = 11,
+    BlockRecords = 12,
 }
 
 /// Records that an upload has uncommitted blocks. They are kept as long as this row, which outlives the upload, and the
@@ -79,6 +81,12 @@ impl Kind {
 
     pub(crate) fn numbered(self, number: u64) -> Vec<u8> {
         self.tail(&number.to_be_bytes())
+    }
+
+    pub(crate) fn bucket_tail(upload: UploadId, bucket: u8) -> Vec<u8> {
+        let mut tail = Kind::BlockRecords.tail(upload.as_bytes());
+        tail.push(bucket);
+        tail
     }
 
     /// Returns the first tail past all rows of this kind.
@@ -175,6 +183,7 @@ pub(crate) fn check(tail: &[u8], value: &[u8], highest: u64) -> Result<(), Parti
             let staged: StagedBlocks = decode(value)?;
             is_name(&staged.name) && tail == Kind::Staged.tail(staged.upload.as_bytes())
         }
+        Some(12) => decode::<Vec<BlockRecord>>(value).is_ok(),
         Some(11) => decode::<Timestamp>(value).is_ok() && id_of(tail).is_ok(),
         _ => false,
     };

@@ -4,6 +4,7 @@ use std::time::Duration;
 
 use roost_files::{BlockList, BlockSources};
 use roost_model::Level;
+use roost_model::file::BlockRecord;
 use roost_partition::{FileCommand, FileOutcome};
 use tokio::time::{Instant, sleep};
 
@@ -50,11 +51,12 @@ impl OpenUpload {
         Ok(Box::pin(store.block_list(self.partition, self.upload.id, &sources)).await?)
     }
 
-    /// Offers this upload's blocks to later ones. This must succeed before a block is acknowledged.
-    pub(super) async fn stage(&self) -> Result<(), FileError> {
+    /// Records a block in the log. This must succeed before the block is acknowledged.
+    pub(super) async fn stage(&self, block: BlockRecord) -> Result<(), FileError> {
         if self.hub.resumes_uploads() {
             let stage = FileCommand::Stage {
                 upload: self.upload.id,
+                block,
                 retention: self.retention(),
             };
             self.hub.change_files(self.partition, stage).await?;

@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use roost_model::file::{FileRefusal, Upload, UploadId, Uploader};
+use roost_model::file::{BlockRecord, FileRefusal, Upload, UploadId, Uploader};
 
 use super::{FileOutcome, Halt, check_uploader};
 use crate::context::Context;
@@ -17,10 +17,14 @@ const MAX_STAGED_UPLOADS: usize = 64;
 pub(super) fn stage(
     context: &mut Context<'_>,
     id: UploadId,
+    block: BlockRecord,
     retention: Duration,
 ) -> Result<FileOutcome, Halt> {
     let (upload, uploader) = open_upload(context, id)?;
     let mut rows = FileRows::open(&mut context.tx)?;
+    if !rows.record_block(id, block)? {
+        return Err(FileRefusal::NoSpace.into());
+    }
     if rows.staged(id)?.is_some() {
         return Ok(FileOutcome::Done);
     }

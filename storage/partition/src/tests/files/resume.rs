@@ -1,5 +1,7 @@
 //! Staged blocks, extended uploads, and reports without data.
 
+use roost_model::file::BlockRecord;
+
 use super::*;
 
 const RETENTION: Duration = Duration::from_secs(600);
@@ -7,6 +9,7 @@ const RETENTION: Duration = Duration::from_secs(600);
 fn stage(replica: &mut Replica, upload: u8) -> Result<FileOutcome, FileRefusal> {
     replica.change(FileCommand::Stage {
         upload: id(upload),
+        block: BlockRecord::new(7, upload.into(), 0),
         retention: RETENTION,
     })
 }
@@ -34,7 +37,10 @@ fn staged_blocks_outlive_their_upload_until_their_name_is_committed() {
     interrupt(&mut replica, 2, "cam/b");
     replica.wait_and_sweep(MINUTE * 2);
     replica.start(3, "cam/a").unwrap();
-    assert_eq!(replica.reader().staged_uploads(id(3)).unwrap(), [id(1)]);
+    let staged = replica.reader().staged_uploads(id(3)).unwrap();
+    assert_eq!(staged.uploads(), [id(1)]);
+    assert!(staged.allows_other(BlockRecord::new(7, 1, 0)));
+    assert!(!staged.allows_other(BlockRecord::new(7, 0, 9)));
     assert!(is_kept(&replica, 1));
 
     let releases = replica.reader().file_marks().unwrap().releases;

@@ -1,0 +1,83 @@
+//! What the log knows of uncommitted blocks.
+//!
+//! Clients reuse block ids. Without these records, a list would take an older block in place of one that is lost.
+
+use std::collections::BTreeMap;
+
+use bincode::{Decode, Encode};
+
+use super::UploadId;
+
+/// Maximum number of uncommitted blocks of one name, as in the Blob protocol.
+const MAX_RECORDS: usize = 100_000;
+
+/// Identifies one version of a block. Of two records with one id, the newer is the greater.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Encode, Decode)]
+#[non_exhaustive]
+pub struct BlockRecord {
+    /// A hash of the block's id.
+    pub id_hash: u64,
+    stamp: u64,
+    checksum: u32,
+}
+
+/// The uploads of a name that have uncommitted blocks, and their acknowledged blocks, as one upload sees them.
+#[derive(Debug, Clone, Default, Encode, Decode)]
+pub struct StagedUploads {
+    uploads: Vec<UploadId>,
+    /// The newest stamp and its checksum, by the hash of the id.
+    own: BTreeMap<u64, (u64, u32)>,
+    others: BTreeMap<u64, (u64, u32)>,
+}
+
+impl BlockRecord {
+    /// `stamp` orders the writes of one id, and `checksum` is that of the block's bytes.
+    pub fn new(id_hash: u64, stamp: u64, checksum: u32) -> Self {
+        Self {
+            id_hash,
+            stamp,
+            checksum,
+        }
+    }
+
+    /// A copy of the acknowledged block may have lost its stamp, and a newer write its acknowledgement.
+    fn is_current(self, (stamp, checksum): (u64, u32)) -> bool {
+        self.checksum == checksum || self.stamp > stamp
+    }
+}
+
+impl StagedUploads {
+    /// Adds an upload with its acknowledged blocks.
+    pub fn add(&mut self, upload: UploadId, is_own: bool, blocks: Vec<BlockRecord>) {
+        self.uploads.push(upload);
+        let records = if is_own {
+            &mut self.own
+        } else {
+            &mut self.others
+        };
+        for block in blocks {
+            if is_own || records.len() < MAX_RECORDS || records.contains_key(&block.id_hash) {
+                let newest = records.entry(block.id_hash).or_default();
+                *newest = (block.stamp, block.checksum).max(*newest);
+            }
+        }
+    }
+
+    /// Returns the uploads, which may include the own one.
+    pub fn uploads(&self) -> &[UploadId] {
+        &self.uploads
+    }
+
+    /// Returns whether a block of the own upload is the latest of its id.
+    pub fn allows_own(&self, block: BlockRecord) -> bool {
+        let known = self.own.get(&block.id_hash);
+        known.is_none_or(|known| block.is_current(*known))
+    }
+
+    /// Returns whether a block of another upload is the latest of an id that the own upload has not written.
+    pub fn allows_other(&self, block: BlockRecord) -> bool {
+        let known = self.others.get(&block.id_hash);
+        !self.own.contains_key(&block.id_hash)
+            && known.is_some_and(|known| block.is_current(*known))
+    }
+}
