@@ -143,6 +143,9 @@ impl Command {
             | Self::Renew(_) => Level::FIRST,
             Self::SaveLane(_) | Self::DeleteLane(_) => Level::ROUTES,
             Self::EntryCommand(op) if **op == EntryCommand::PublishDueWills => Level::HEALTH,
+            Self::JobCommand(op) if matches!(**op, JobCommand::ReconcileIfUnchanged(..)) => {
+                Level::HEALTH
+            }
             Self::FileCommand(op) => op.level(),
             Self::SaveLaneDeadLetters(_)
             | Self::AnnounceStream(_)
