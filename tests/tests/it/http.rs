@@ -1,6 +1,6 @@
 //! The service API and the device side over HTTPS.
 
-mod connections;
+pub(crate) mod connections;
 mod device_side;
 mod property_order;
 mod reading;

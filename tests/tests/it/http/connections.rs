@@ -29,7 +29,7 @@ fn dial() -> (TcpStream, SocketAddr) {
 }
 
 /// Sends `words` over TLS and returns the local address and the response.
-pub(super) fn talk_tls(words: &[u8]) -> (SocketAddr, String) {
+pub(crate) fn talk_tls(words: &[u8]) -> (SocketAddr, String) {
     let (socket, own) = dial();
     let name = std::net::IpAddr::from(node(1).address).into();
     let tls = ClientConnection::new(trust().config(), name).unwrap();
