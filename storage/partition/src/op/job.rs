@@ -33,6 +33,8 @@ pub enum JobCommand {
     Drop(DropShare),
     Reconcile(ReconcileTwins),
     Deploy(DeployModules),
+    /// Has, for each twin, the versions of desired properties that must be unchanged. Since level 7.
+    ReconcileIfUnchanged(ReconcileTwins, Vec<Vec<(Identity, u64)>>),
 }
 
 /// The result of a [`JobCommand`].
@@ -62,6 +64,9 @@ impl JobCommand {
             Self::Step(op) => op.apply(context)?,
             Self::Drop(op) => op.apply(context)?,
             Self::Reconcile(op) => op.apply(context)?,
+            Self::ReconcileIfUnchanged(op, expected) => {
+                op.apply_if_unchanged(&expected, context)?
+            }
             Self::Deploy(op) => JobOutcome::Changed {
                 taken: Vec::new(),
                 desired: op.apply(context)?,

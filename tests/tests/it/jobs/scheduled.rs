@@ -135,6 +135,15 @@ async fn a_link_serves_ranges_at_any_node_until_its_job_is_cancelled() {
             .await;
         assert_eq!(answer.unwrap().text().await.unwrap(), expected);
     }
+    // Blob SDKs ask with `x-ms-range`, and some firmware reads headers only in their usual case.
+    let head = format!(
+        "GET /files/{token} HTTP/1.1\r\nHost: {}\r\nx-ms-range: bytes=7-99\r\nConnection: close\r\n\r\n",
+        node(1).address
+    );
+    let (_, raw) = crate::http::connections::talk_tls(head.as_bytes());
+    for line in ["Content-Length: 3", "Content-Range: bytes 7-9/10"] {
+        assert!(raw.contains(&format!("\r\n{line}\r\n")), "{raw}");
+    }
     assert_eq!(put().await.unwrap().status(), 409);
 
     for (device, status) in devices.iter().zip([200, 404]) {
