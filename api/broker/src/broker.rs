@@ -7,22 +7,19 @@ use std::time::Duration;
 use parking_lot::Mutex;
 use roost_edge::{Edge, Refusal};
 use roost_model::UnitId;
-use tokio::sync::Semaphore;
 use tokio_util::sync::CancellationToken;
 
 use crate::connection::{ConnectRequest, Connection, select_hub};
 use crate::hub::Hub;
+use crate::tail::Budget;
 use crate::{sweep, task};
-
-/// Subscribers of a node that may read the log from their own cursors.
-const MAX_LAGGING_SUBSCRIBERS: usize = 64;
 
 /// A handle to the node's broker. Cheap to clone, usable from any thread.
 #[derive(Debug, Clone)]
 pub struct Broker {
     edge: Edge,
     hubs: Arc<Mutex<BTreeMap<UnitId, Arc<Hub>>>>,
-    lagging: Arc<Semaphore>,
+    budget: Budget,
     shutdown: CancellationToken,
 }
 
@@ -36,7 +33,7 @@ impl Broker {
         Self {
             edge,
             hubs: Arc::default(),
-            lagging: Arc::new(Semaphore::new(MAX_LAGGING_SUBSCRIBERS)),
+            budget: Budget::default(),
             shutdown,
         }
     }
@@ -73,7 +70,7 @@ impl Broker {
         let id = edge.unit().id();
         let mut hubs = self.hubs.lock();
         let hub = hubs.entry(id).or_insert_with(|| {
-            let hub = Arc::new(Hub::new(edge, Arc::clone(&self.lagging)));
+            let hub = Arc::new(Hub::new(edge, self.budget.clone()));
             let watched = Arc::clone(&hub);
             let hubs = Arc::clone(&self.hubs);
             let shutdown = self.shutdown.clone();

@@ -55,7 +55,7 @@ impl StoredEntry {
         &self,
         change: impl Fn(Option<T>) -> Result<(Option<T>, R), Refusal>,
     ) -> Result<R, Refusal> {
-        let updated = self.update_bytes(|before| {
+        let updated = self.update_bytes(move |before| {
             let (after, result) = change(before.map(decode::<T>).transpose()?)?;
             Ok((after.map(|value| encode(&value)), result))
         });

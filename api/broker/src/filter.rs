@@ -167,6 +167,13 @@ pub(crate) fn visit_matching<T: AsRef<str>>(sorted: &[T], topic: &str, visit: &m
     visit_from(sorted, 0, Some(topic), visit);
 }
 
+/// Returns whether [`visit_matching`] finds a filter.
+pub(crate) fn any_matches<T: AsRef<str>>(sorted: &[T], topic: &str) -> bool {
+    let mut is_found = false;
+    visit_matching(sorted, topic, &mut |_: &T| is_found = true);
+    is_found
+}
+
 /// Matches the remaining levels of a topic against filters whose first `offset` bytes are the same whole levels.
 fn visit_from<T: AsRef<str>>(
     sorted: &[T],

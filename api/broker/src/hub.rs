@@ -8,11 +8,10 @@ use parking_lot::Mutex;
 use roost_edge::{Edge, Refusal};
 use roost_model::Level;
 use roost_model::document::{MqttLimits, MqttSettings};
-use tokio::sync::Semaphore;
 use tokio_util::sync::CancellationToken;
 
 use crate::profile::{Offline, Profile, list_profiles};
-use crate::tail::Tails;
+use crate::tail::{Budget, Tails};
 
 /// One hub at this node.
 #[derive(Debug)]
@@ -47,9 +46,9 @@ pub(crate) struct ActiveProfile {
 }
 
 impl Hub {
-    pub(crate) fn new(edge: Edge, lagging: Arc<Semaphore>) -> Self {
+    pub(crate) fn new(edge: Edge, budget: Budget) -> Self {
         Self {
-            tails: Tails::new(edge.client().clone(), lagging),
+            tails: Tails::new(edge.client().clone(), budget),
             edge,
             settings: Mutex::default(),
         }

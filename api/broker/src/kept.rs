@@ -1,6 +1,7 @@
 //! Sessions that outlive their connection, stored in the partition of their device.
 
 mod quota;
+mod rights;
 mod rows;
 mod stored;
 
@@ -11,6 +12,7 @@ use roost_edge::{Edge, Refusal, Session};
 use roost_model::{ETag, ErrorCode, Identity, Timestamp};
 use tokio::time::{Instant, sleep};
 
+pub(crate) use self::rights::KeptRights;
 pub(crate) use self::rows::ReceiptRow;
 use self::stored::{Extension, Fence};
 pub(crate) use self::stored::{
@@ -67,7 +69,7 @@ impl KeptSession {
     /// Takes the stored session over, or discards it. Returns it if it is resumed.
     ///
     /// # Errors
-    /// 403002 when the hub has reached its limit of `stream` sessions.
+    /// 403002 when the hub has reached its limit of `stream` sessions, 400027 if a later connection has the session.
     pub(crate) async fn claim(
         &mut self,
         session: &Session,
@@ -87,6 +89,13 @@ impl KeptSession {
                 return Err(Refusal::from(reason));
             }
             let before = before.map(Stored::from_bytes).transpose()?;
+            // This node may have stalled since the attach, and not know of the takeover yet.
+            if before
+                .as_ref()
+                .is_some_and(|stored| stored.fence.0 > self.fence.0)
+            {
+                return Err(taken_over());
+            }
             let resumed = before
                 .clone()
                 .filter(|stored| !clean_start && self.can_resume(stored));
@@ -123,7 +132,9 @@ impl KeptSession {
     }
 
     fn can_resume(&self, stored: &Stored) -> bool {
-        stored.is_persistent() && stored.expires_at > self.edge.now()
+        // A claim whose response was lost finds the session that it has created.
+        let is_new = stored.id() == Some(self.fence.0) && stored.subscriptions.is_empty();
+        !is_new && stored.is_persistent() && stored.expires_at > self.edge.now()
     }
 
     /// Waits for the previous connection to save its unacknowledged messages.
@@ -152,12 +163,12 @@ impl KeptSession {
                 extension.is_connected = true;
                 extension.is_persistent = !self.expiry.is_zero();
             }
-            None => stored.extension = self.extension(Vec::new(), true),
+            None => stored.extension = self.extension(None, true),
         }
         stored
     }
 
-    fn extension(&self, rights: Vec<String>, is_connected: bool) -> Option<Extension> {
+    fn extension(&self, rights: Option<KeptRights>, is_connected: bool) -> Option<Extension> {
         Some(Extension {
             id: self.id?,
             is_persistent: !self.expiry.is_zero(),
@@ -175,7 +186,7 @@ impl KeptSession {
     pub(crate) fn save(
         &mut self,
         subscriptions: Vec<KeptSubscription>,
-        rights: Vec<String>,
+        rights: KeptRights,
         progress: Progress,
         is_connected: bool,
     ) -> impl Future<Output = Result<Option<ETag>, Refusal>> + Send + use<> {
@@ -190,7 +201,7 @@ impl KeptSession {
             expires_at: self.expires_at(is_connected),
             subscriptions,
             progress: Progress { fence, ..progress },
-            extension: self.extension(rights, is_connected),
+            extension: self.extension(Some(rights), is_connected),
         };
         async move {
             let entry = StoredEntry::of_session(edge.client(), &identity);
@@ -201,10 +212,7 @@ impl KeptSession {
                         Ok(((!has_ended).then(|| stored.to_bytes()), ()))
                     }
                     Some(_) => Ok((bytes.map(<[u8]>::to_vec), ())),
-                    None => Err(Refusal::new(
-                        ErrorCode::ConnectionForcefullyClosedOnNewConnection,
-                        "another connection has taken over the session",
-                    )),
+                    None => Err(taken_over()),
                 }
             });
             let (etag, ()) = saved.await?;
@@ -243,6 +251,13 @@ impl KeptSession {
         };
         self.edge.now().saturating_add(self.expiry + grace)
     }
+}
+
+fn taken_over() -> Refusal {
+    Refusal::new(
+        ErrorCode::ConnectionForcefullyClosedOnNewConnection,
+        "another connection has taken over the session",
+    )
 }
 
 /// Returns `true` if `value` encodes an expired session.

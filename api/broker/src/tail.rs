@@ -3,6 +3,7 @@
 //! A tail reads applied events only, so its position never passes a later read barrier. A subscriber that enters the
 //! trie first and takes a barrier afterwards therefore gets every event from that barrier on.
 
+mod budget;
 mod catch_up;
 mod feed;
 mod subscriber;
@@ -18,9 +19,9 @@ use parking_lot::Mutex;
 use roost_actors::{EventFollower, EventPage, HubClient, HubError, ReadFrom};
 use roost_edge::Refusal;
 use roost_model::{PartitionId, SequenceNumber};
-use tokio::sync::Semaphore;
 use tokio::time::timeout;
 
+pub(crate) use self::budget::Budget;
 use self::feed::Feed;
 pub(crate) use self::subscriber::Subscriber;
 use crate::message::Message;
@@ -41,8 +42,7 @@ const BARRIER_TIMEOUT: Duration = Duration::from_secs(2);
 #[derive(Debug)]
 pub(crate) struct Tails {
     client: HubClient,
-    /// The node's permits for subscribers that have fallen behind.
-    lagging: Arc<Semaphore>,
+    budget: Budget,
     state: Mutex<State>,
     barriers_started: AtomicU64,
     /// The latest read barrier and its number. Locked while a barrier is in progress.
@@ -59,10 +59,10 @@ struct State {
 }
 
 impl Tails {
-    pub(crate) fn new(client: HubClient, lagging: Arc<Semaphore>) -> Arc<Self> {
+    pub(crate) fn new(client: HubClient, budget: Budget) -> Arc<Self> {
         Arc::new(Self {
             client,
-            lagging,
+            budget,
             state: Mutex::default(),
             barriers_started: AtomicU64::new(0),
             barrier: tokio::sync::Mutex::new(None),

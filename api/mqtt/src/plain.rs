@@ -97,6 +97,7 @@ async fn handshake(
         Err(refusal) => {
             worker.metrics.refused(refusal.code().name());
             tracing::warn!(%peer, ?id, "connection refused: {refusal}");
+            codec.set_max_message_bytes(0, connect.max_packet_size);
             codec.refuse(&io, &refusal);
             let _ = io.shutdown().await;
             None

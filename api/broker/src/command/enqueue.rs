@@ -75,25 +75,26 @@ async fn enqueue_for<'a>(
     publish: &Publish,
 ) -> Result<Option<Tag<'a>>, Refusal> {
     let stored = Stored::read(edge.client(), target).await?;
-    let stored =
-        stored.filter(|stored| stored.expires_at > edge.now() && !stored.subscriptions.is_empty());
-    let Some(stored) = stored else {
-        if profile.queues_without_session() || !is_upgraded(edge.client()) {
-            enqueue(edge, target, publish, None, true).await?;
-        }
-        return Ok(None);
-    };
-    let Some(qos) = granted_qos(&stored, &publish.topic) else {
-        return Ok(None);
-    };
-    let Some(session) = stored.id() else {
-        enqueue(edge, target, publish, None, true).await?;
-        return Ok(None);
-    };
-    let mut tag = Tag {
+    let stored = stored.filter(|stored| stored.expires_at > edge.now());
+    // A command that is not queued is tagged too, because the session may subscribe before the event is stored.
+    let tag = stored.as_ref().and_then(Stored::id).map(|session| Tag {
         session,
         number: None,
         device: target.device.as_str(),
+    });
+    let Some(stored) = stored.filter(|stored| !stored.subscriptions.is_empty()) else {
+        if profile.queues_without_session() || !is_upgraded(edge.client()) {
+            enqueue(edge, target, publish, None, true).await?;
+            return Ok(None);
+        }
+        return Ok(tag);
+    };
+    let Some(qos) = granted_qos(&stored, &publish.topic) else {
+        return Ok(tag);
+    };
+    let Some(mut tag) = tag else {
+        enqueue(edge, target, publish, None, true).await?;
+        return Ok(None);
     };
     let may_wait = stored.is_persistent() || profile.queues_without_session();
     if may_wait && (qos > 0 || profile.queues_qos0()) {

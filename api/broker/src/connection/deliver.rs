@@ -77,7 +77,12 @@ impl Connection {
         let edge = &self.hub.edge;
         let rights = &self.rights;
         let is_replaying = self.replays.front().is_some_and(|replay| replay.is_due);
-        let polls = !is_replaying && (self.backlog.is_some() || !self.replays.is_empty());
+        let polls = !is_replaying
+            && (self.backlog.is_some() || !self.replays.is_empty())
+            && self
+                .subscriber
+                .as_ref()
+                .is_none_or(|subscriber| !subscriber.awaits_page());
         let due_at = self
             .saver
             .as_ref()

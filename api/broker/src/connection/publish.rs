@@ -21,7 +21,8 @@ use crate::task;
 /// Resolves when a publish is durable, and is in the twins that its topic maps to.
 #[derive(Debug)]
 pub struct Receipt {
-    stored: roost_edge::Receipt,
+    /// `None` if an earlier connection has stored the message.
+    stored: Option<roost_edge::Receipt>,
     reports: Vec<JoinHandle<()>>,
     /// The topic of a retained message, which the log can still refuse.
     retained_topic: Option<Box<str>>,
@@ -68,7 +69,7 @@ impl Connection {
         mut publish: Publish,
         packet_id: Option<NonZeroU16>,
         settings: &Arc<Settings>,
-    ) -> Result<(roost_edge::Receipt, Vec<JoinHandle<()>>), Refusal> {
+    ) -> Result<(Option<roost_edge::Receipt>, Vec<JoinHandle<()>>), Refusal> {
         let profile = Arc::clone(&self.profile);
         let session = Arc::clone(&self.session);
         let device = &session.identity().device;
@@ -80,6 +81,13 @@ impl Connection {
             Some(child) => Box::pin(self.child_session(child)).await?,
             None => None,
         };
+        let unreleased = packet_id.filter(|_| publish.qos == 2);
+        if let (Some(id), Some(child)) = (unreleased, &sender) {
+            Box::pin(self.load_child_receipts(&child.identity().device)).await?;
+            if self.is_unreleased(id) {
+                return Ok((None, Vec::new()));
+            }
+        }
         let sender = sender.as_ref().unwrap_or(&session);
         let is_command =
             publish.qos > 0 && queueing_devices(settings, &publish.topic).next().is_some();
@@ -104,12 +112,11 @@ impl Connection {
                 .iter()
                 .any(|reported| reported.topic.capture(&publish.topic).is_some());
         let mapped = is_mapped.then(|| publish.clone());
-        let unreleased = packet_id.filter(|_| publish.qos == 2);
         let mut event = publish.into_event();
         if let Some(id) = unreleased {
             self.track_unreleased(id, sender.identity(), &mut event);
         }
-        let stored = sender.send(event).await?;
+        let stored = Some(sender.send(event).await?);
         let Some(publish) = mapped else {
             return Ok((stored, Vec::new()));
         };
@@ -179,7 +186,10 @@ impl Future for Receipt {
             let _ = ready!(Pin::new(report).poll(context));
             self.reports.pop();
         }
-        let stored = ready!(Pin::new(&mut self.stored).poll(context));
+        let stored = match &mut self.stored {
+            Some(stored) => ready!(Pin::new(stored).poll(context)),
+            None => Ok(()),
+        };
         Poll::Ready(stored.map_err(|refusal| match &self.retained_topic {
             Some(topic) => with_topic(topic, &refusal),
             None => refusal,

@@ -1,5 +1,6 @@
 //! The retained messages of a new subscription.
 
+use std::collections::VecDeque;
 use std::sync::Arc;
 
 use roost_edge::{Edge, Refusal};
@@ -49,15 +50,6 @@ impl Replay {
         self.start(edge, rights).recv().await
     }
 
-    /// Returns what a kept session stores, unless the messages have QoS 0.
-    pub(super) fn to_kept(&self) -> Option<KeptReplay> {
-        (self.options.qos > 0).then(|| KeptReplay {
-            filter: self.filter.to_string(),
-            ends: self.ends.to_vec(),
-            after: self.after.clone(),
-        })
-    }
-
     /// Starts the scan, unless it is running.
     pub(super) fn start(&mut self, edge: &Edge, rights: &Rights) -> &mut mpsc::Receiver<Item> {
         let (messages, _) = self.reading.get_or_insert_with(|| {
@@ -73,6 +65,26 @@ impl Replay {
         });
         messages
     }
+}
+
+/// Returns what a kept session stores of its replays. Those with QoS 0 are omitted.
+pub(super) fn to_kept(replays: &VecDeque<Replay>) -> Vec<KeptReplay> {
+    let mut previous = None::<&Cursors>;
+    let mut kept = Vec::new();
+    for replay in replays.iter().filter(|replay| replay.options.qos > 0) {
+        let is_repeated = previous == Some(&replay.ends);
+        previous = Some(&replay.ends);
+        kept.push(KeptReplay {
+            filter: replay.filter.to_string(),
+            ends: if is_repeated {
+                Vec::new()
+            } else {
+                replay.ends.to_vec()
+            },
+            after: replay.after.clone(),
+        });
+    }
+    kept
 }
 
 async fn read(

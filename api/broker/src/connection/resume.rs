@@ -4,6 +4,7 @@ use std::collections::BTreeSet;
 use std::sync::Arc;
 use std::time::Duration;
 
+use futures::stream::BoxStream;
 use futures::{StreamExt as _, stream};
 use roost_actors::ReadFrom;
 use roost_edge::{Edge, Refusal};
@@ -14,8 +15,8 @@ use super::outgoing::{Content, Outgoing};
 use super::replay::Replay;
 use crate::filter::Filter;
 use crate::grant;
-use crate::kept::{KeptDelivery, Location, Stored};
-use crate::message::{Message, take_tags};
+use crate::kept::{KeptDelivery, KeptRights, Location, Stored};
+use crate::message::{Message, is_expired, take_tags};
 use crate::retained::RetainedScan;
 use crate::subscription::{Cursors, clamp, is_before};
 
@@ -29,7 +30,7 @@ pub(super) struct Backlog {
     /// The commands among them that were still in the device's queue.
     commands: BTreeSet<u64>,
     /// The session's earlier rights, each with the time at which they were replaced, oldest first.
-    rights: Vec<(Vec<Filter>, Timestamp)>,
+    pub(super) rights: Vec<(KeptRights, Timestamp)>,
 }
 
 impl Backlog {
@@ -44,15 +45,8 @@ impl Backlog {
             .rights
             .iter()
             .find(|(_, until)| message.enqueued_at <= *until);
-        rights.is_none_or(|(filters, _)| filters.iter().any(|filter| filter.matches(topic)))
+        rights.is_none_or(|(rights, _)| rights.may_receive(topic))
             && command.is_none_or(|sequence| self.commands.contains(&sequence))
-    }
-
-    pub(super) fn kept_rights(&self) -> Vec<(Vec<String>, Timestamp)> {
-        self.rights
-            .iter()
-            .map(|(filters, until)| (filters.iter().map(Filter::to_string).collect(), *until))
-            .collect()
     }
 }
 
@@ -66,28 +60,32 @@ impl Connection {
         let mut progress = stored.progress;
         let ends =
             Box::pin(self.resume_subscriptions(stored.subscriptions, &progress.cursors)).await?;
+        let mut replay_ends = Arc::clone(&ends);
         for kept in progress.replays {
+            if !kept.ends.is_empty() {
+                replay_ends = clamp(&kept.ends, &ends);
+            }
             if let Some(index) = self.find_subscription(&kept.filter) {
                 let subscription = &self.subscriptions[index];
                 let mut replay = Replay::new(
                     subscription.filter.clone(),
                     subscription.options,
-                    clamp(&kept.ends, &ends),
+                    Arc::clone(&replay_ends),
                 );
                 replay.after = kept.after;
                 self.replays.push_back(replay);
             }
         }
         if let Some(before) = stored.extension
-            && !before.rights.is_empty()
-            && before.rights != self.receivable_filters()
+            && let Some(rights) = before.rights
+            && rights != self.kept_rights()
         {
             let changed_at =
                 grant::changed_at(self.hub.edge.client(), &self.identity().device, profile).await?;
             let until = changed_at
                 .filter(|at| *at >= before.rights_at)
                 .unwrap_or_else(|| self.now());
-            progress.earlier_rights.push((before.rights, until));
+            progress.earlier_rights.push((rights, until));
         }
         let has_commands = self.merges_commands()
             || !progress.completed_commands.is_empty()
@@ -100,16 +98,11 @@ impl Connection {
         } else {
             BTreeSet::new()
         };
-        let rights = progress
-            .earlier_rights
-            .into_iter()
-            .map(parse_rights)
-            .collect();
         if self.subscriber.is_some() {
             self.backlog = Some(Box::new(Backlog {
                 ends,
                 commands,
-                rights,
+                rights: progress.earlier_rights,
             }));
         }
         self.resume_deliveries(progress.deliveries).await?;
@@ -123,55 +116,63 @@ impl Connection {
 
     /// Queues the unacknowledged messages before all others (MQTT 5.0, 4.4).
     async fn resume_deliveries(&mut self, deliveries: Vec<KeptDelivery>) -> Result<(), Refusal> {
-        let mut reads = Vec::new();
-        for kept in deliveries {
-            if kept.is_received {
-                self.window.release(kept, 0);
-            } else {
-                reads.push(kept);
-            }
+        let (received, unreceived): (Vec<_>, Vec<_>) =
+            deliveries.into_iter().partition(|kept| kept.is_received);
+        for kept in received {
+            self.window.release(kept, 0);
         }
-        let edge = self.hub.edge.clone();
-        let mut reads = stream::iter(reads)
-            .map(move |kept: KeptDelivery| {
-                let edge = edge.clone();
-                async move { (Box::pin(read(edge, kept.location.clone())).await, kept) }
-            })
-            .buffered(READ_CONCURRENCY)
-            .boxed();
-        while let Some((content, kept)) = reads.next().await {
-            let content = match &kept.location {
-                Location::Queue(sequence) => self
-                    .commands
-                    .held
-                    .get(sequence)
-                    .map(|held| Content::Direct(Arc::clone(&held.publish))),
-                _ => content?,
-            };
-            match content.filter(|content| self.rights.may_receive(&content.publish().topic)) {
-                Some(content) => {
-                    if let Some(sequence) = kept.command {
-                        self.commands.mark_sent(sequence);
-                    }
-                    self.ready.push_back(Outgoing::resumed(content, kept));
+        // The packets of a message, one for each subscription identifier, share its content.
+        let mut locations: Vec<Location> = unreceived
+            .iter()
+            .map(|kept| kept.location.clone())
+            .collect();
+        locations.dedup();
+        let mut contents = read_all(self.hub.edge.clone(), locations);
+        let mut location = None::<Location>;
+        let mut content = None::<Content>;
+        for kept in unreceived {
+            if location.as_ref() != Some(&kept.location) {
+                location = Some(kept.location.clone());
+                content = contents.next().await.transpose()?.flatten();
+                if let Location::Queue(sequence) = &kept.location {
+                    let held = self.commands.held.get(sequence);
+                    content = held.map(|held| Content::Direct(Arc::clone(&held.publish)));
                 }
-                // The message is gone, but the client may still hold its packet identifier.
-                None if kept.qos == 2 => self.window.release(kept, 0),
-                None => {}
             }
+            self.resume_delivery(kept, content.clone());
         }
         Ok(())
     }
+
+    fn resume_delivery(&mut self, kept: KeptDelivery, content: Option<Content>) {
+        let content = content.filter(|content| {
+            let publish = content.publish();
+            // A message expires only until it is first sent (MQTT-3.3.2-5, MQTT-4.3.3-7).
+            self.rights.may_receive(&publish.topic)
+                && (kept.packet_id.is_some() || !is_expired(publish, self.now()))
+        });
+        match content {
+            Some(content) => {
+                if let Some(sequence) = kept.command {
+                    self.commands.mark_sent(sequence);
+                }
+                self.ready.push_back(Outgoing::resumed(content, kept));
+            }
+            // The message is gone, but the client may still hold its packet identifier.
+            None if kept.qos == 2 => self.window.release(kept, 0),
+            None => {}
+        }
+    }
 }
 
-fn parse_rights((filters, until): (Vec<String>, Timestamp)) -> (Vec<Filter>, Timestamp) {
-    (
-        filters
-            .iter()
-            .filter_map(|text| Filter::parse(text).ok())
-            .collect(),
-        until,
-    )
+fn read_all(
+    edge: Edge,
+    locations: Vec<Location>,
+) -> BoxStream<'static, Result<Option<Content>, Refusal>> {
+    stream::iter(locations)
+        .map(move |location| read(edge.clone(), location))
+        .buffered(READ_CONCURRENCY)
+        .boxed()
 }
 
 /// Reads a message from the log or, if retention has removed it, from its retained row.

@@ -8,9 +8,8 @@ use tokio::time::Instant;
 
 use super::Connection;
 use super::outgoing::Outgoing;
-use super::replay::Replay;
-use crate::filter::Filter;
-use crate::kept::{HEARTBEAT_INTERVAL, KeptSession, KeptSubscription, Progress};
+use super::replay;
+use crate::kept::{HEARTBEAT_INTERVAL, KeptRights, KeptSession, KeptSubscription, Progress};
 use crate::task::{self, Task};
 
 /// How soon a session is saved after a message was sent or acknowledged.
@@ -167,7 +166,7 @@ impl Connection {
     fn save_all(&mut self, is_connected: bool) -> Option<Task<Saved>> {
         let progress = self.saver.is_some().then(|| self.progress())?;
         let subscriptions = self.kept_subscriptions(&progress.cursors);
-        let rights = self.receivable_filters();
+        let rights = self.kept_rights();
         let saver = self.saver.as_mut()?;
         saver.renewed_at = Instant::now();
         let saving = saver
@@ -176,20 +175,9 @@ impl Connection {
         Some(task::spawn(self.hub.edge.client(), Box::pin(saving)))
     }
 
-    /// Returns the rights that can apply to the subscriptions.
-    pub(super) fn receivable_filters(&self) -> Vec<String> {
-        let everything = Filter::parse("#").ok();
-        let filters = self
-            .subscriptions
-            .iter()
-            .map(|subscription| &subscription.filter);
-        // `#` does not match these.
-        let system = filters.filter(|filter| filter.as_str().starts_with('$'));
-        let rights = everything
-            .iter()
-            .chain(system)
-            .flat_map(|filter| self.rights.restrict(filter));
-        rights.map(|filter| filter.to_string()).collect()
+    pub(super) fn kept_rights(&self) -> KeptRights {
+        let (allowed, denied) = self.rights.subscribe_rules();
+        KeptRights::new(allowed, denied)
     }
 
     fn progress(&self) -> Progress {
@@ -205,12 +193,12 @@ impl Connection {
                 .map(|subscriber| subscriber.cursors())
                 .unwrap_or_default(),
             deliveries,
-            replays: self.replays.iter().filter_map(Replay::to_kept).collect(),
+            replays: replay::to_kept(&self.replays),
             completed_commands: self.commands.completed(),
             earlier_rights: self
                 .backlog
                 .as_ref()
-                .map(|backlog| backlog.kept_rights())
+                .map(|backlog| backlog.rights.clone())
                 .unwrap_or_default(),
             ..Progress::default()
         }

@@ -169,7 +169,7 @@ impl Connection {
             let restricted = filters
                 .iter()
                 .flat_map(|filter| self.rights.restrict(filter));
-            subscriber.resume(&clamp(cursors, &ends), restricted.collect());
+            subscriber.resume(&clamp(cursors, &ends), &ends, restricted.collect());
         }
         for (grant, from) in grants.list.into_iter().zip(beginnings) {
             match grant.shared_name.clone() {

@@ -11,7 +11,7 @@ use roost_actors::HubClient;
 use roost_edge::Refusal;
 use roost_model::kv::{Key, Keyspace, Transaction};
 use roost_model::plain::request_receipt;
-use roost_model::{Event, Identity, PartitionId};
+use roost_model::{DeviceId, Event, Identity, PartitionId};
 use tokio::time::sleep;
 
 use super::Connection;
@@ -26,6 +26,8 @@ const RETRY_DELAY: Duration = Duration::from_millis(250);
 pub(super) struct Unreleased {
     receipts: BTreeMap<NonZeroU16, Option<ReceiptRow>>,
     last_number: u64,
+    /// The children whose receipts were read after this connection had attached them.
+    loaded_children: BTreeSet<DeviceId>,
     /// The identifiers between PUBREL and PUBCOMP, in order and as a set.
     released: VecDeque<NonZeroU16>,
     released_set: BTreeSet<NonZeroU16>,
@@ -118,6 +120,29 @@ impl Connection {
                     .insert(receipt.packet_id, Some(receipt));
             }
         }
+        Ok(())
+    }
+
+    /// Reads the receipts in the partition of an attached child, once. The previous connection could store the child's
+    /// events until that attach, which is later than [`Self::load_unreleased`].
+    pub(super) async fn load_child_receipts(&mut self, child: &DeviceId) -> Result<(), Refusal> {
+        let is_needed = self.is_resumed && !self.unreleased.loaded_children.contains(child);
+        let Some(session) = self.session_id.filter(|_| is_needed) else {
+            return Ok(());
+        };
+        let client = self.hub.edge.client().clone();
+        let identity = self.identity().clone();
+        let partition = client.partition_of_name(child.as_str());
+        let listed =
+            Box::pin(async move { ReceiptRow::list(&client, partition, &identity, session).await });
+        let receipts = task::run(self.hub.edge.client(), listed).await?;
+        for receipt in receipts {
+            self.unreleased
+                .receipts
+                .entry(receipt.packet_id)
+                .or_insert(Some(receipt));
+        }
+        self.unreleased.loaded_children.insert(child.clone());
         Ok(())
     }
 

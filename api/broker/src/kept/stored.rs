@@ -7,6 +7,7 @@ use roost_actors::HubClient;
 use roost_edge::Refusal;
 use roost_model::{Identity, PartitionId, Timestamp, codec};
 
+use super::rights::KeptRights;
 use crate::entry::{self, StoredEntry};
 use crate::subscription::SubscriptionOptions;
 
@@ -33,8 +34,8 @@ pub(crate) struct Extension {
     /// `false` if the entry only shows a connection's filters to the publishers of commands.
     pub(crate) is_persistent: bool,
     pub(crate) is_connected: bool,
-    /// The filters that the session was allowed to receive at `rights_at`.
-    pub(crate) rights: Vec<String>,
+    /// The session's rights at `rights_at`; `None` before its first save.
+    pub(crate) rights: Option<KeptRights>,
     pub(crate) rights_at: Timestamp,
 }
 
@@ -60,7 +61,7 @@ pub(crate) struct Progress {
     /// Acknowledged commands that may still be in the device's queue.
     pub(crate) completed_commands: Vec<u64>,
     /// Earlier rights that apply to the backlog, each with the time at which they were replaced.
-    pub(crate) earlier_rights: Vec<(Vec<String>, Timestamp)>,
+    pub(crate) earlier_rights: Vec<(KeptRights, Timestamp)>,
 }
 
 /// A message of QoS 1 or 2 whose delivery is not complete.
@@ -92,6 +93,7 @@ pub(crate) enum Location {
 #[derive(Debug, Clone, PartialEq, Eq, Encode, Decode)]
 pub(crate) struct KeptReplay {
     pub(crate) filter: String,
+    /// Empty if they are those of the previous replay.
     pub(crate) ends: Vec<u64>,
     pub(crate) after: Option<String>,
 }

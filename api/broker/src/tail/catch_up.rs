@@ -7,11 +7,12 @@ use std::time::Duration;
 use roost_actors::EventPage;
 use roost_edge::Refusal;
 use roost_model::{ErrorCode, PartitionId, Timestamp};
+use tokio::sync::SemaphorePermit;
 use tokio::time::sleep;
 
 use super::feed::Feed;
 use super::{Tails, follower_from, has_gap};
-use crate::filter::{Filter, visit_matching};
+use crate::filter::any_matches;
 use crate::message::Message;
 use crate::metrics;
 
@@ -20,7 +21,7 @@ pub(super) fn start(tails: &Arc<Tails>, feed: &Arc<Feed>) {
     let permit = if feed.is_durable {
         None
     } else {
-        match Arc::clone(&tails.lagging).try_acquire_owned() {
+        match Arc::clone(&tails.budget.subscribers).try_acquire_owned() {
             Ok(permit) => Some(permit),
             Err(_) => {
                 return feed.fail(too_slow(
@@ -41,15 +42,8 @@ pub(super) fn start(tails: &Arc<Tails>, feed: &Arc<Feed>) {
 
 async fn catch_up(tails: &Tails, feed: &Feed) {
     while let Some((partition, cursor)) = next_turn(feed).await {
-        let mut follower = follower_from(&tails.client, partition, cursor);
-        let page = loop {
-            match follower.next_page(Duration::ZERO).await {
-                Ok(page) => break page,
-                Err(_) if feed.state.lock().failure.is_some() => return,
-                Err(error) => {
-                    tracing::debug!(%partition, %error, "cannot read events for a subscriber");
-                }
-            }
+        let Some((page, permit)) = read_page(tails, feed, partition, cursor).await else {
+            return;
         };
         if has_gap(&page, cursor) {
             if !feed.is_durable {
@@ -60,11 +54,35 @@ async fn catch_up(tails: &Tails, feed: &Feed) {
         if append(tails, feed, partition, cursor, &page) {
             return;
         }
-        if page.events.is_empty() && feed.state.lock().behind.contains_key(&partition) {
-            // The replica that answered is behind the one that the tail has read.
+        let is_empty = page.events.is_empty();
+        drop((page, permit));
+        if is_empty && feed.state.lock().behind.contains_key(&partition) {
+            // The replica that answered is behind the tail or the barrier.
             sleep(Duration::from_millis(5)).await;
         }
         tokio::task::yield_now().await;
+    }
+}
+
+/// Reads a page, and returns it with the permit that covers its memory. Returns `None` when the feed has ended.
+async fn read_page<'a>(
+    tails: &'a Tails,
+    feed: &Feed,
+    partition: PartitionId,
+    cursor: u64,
+) -> Option<(EventPage, SemaphorePermit<'a>)> {
+    let mut follower = follower_from(&tails.client, partition, cursor);
+    loop {
+        let permit = tails.budget.reads.acquire().await.ok()?;
+        if feed.state.lock().failure.is_some() {
+            return None;
+        }
+        match follower.next_page(Duration::ZERO).await {
+            Ok(page) => return Some((page, permit)),
+            Err(error) => {
+                tracing::debug!(%partition, %error, "cannot read events for a subscriber");
+            }
+        }
     }
 }
 
@@ -97,32 +115,24 @@ fn append(
         .events
         .iter()
         .filter_map(|event| Message::of(partition, event));
-    let wanted = messages.filter(|message| {
-        let mut is_wanted = false;
-        visit_matching(&filters[..], &message.publish.topic, &mut |_: &Filter| {
-            is_wanted = true
-        });
-        is_wanted
-    });
+    let wanted = messages.filter(|message| any_matches(&filters[..], &message.publish.topic));
     let wanted: Vec<_> = wanted.map(|message| Arc::new(message.detached())).collect();
-    let next = page.next.get().max(cursor);
-
-    let hub = tails.state.lock();
-    let mut state = feed.state.lock();
-    for message in wanted {
-        state.push(message);
-    }
-    let time = page
+    let last_at = page
         .events
         .last()
         .map_or(Timestamp(0), |event| event.enqueued_at);
+
+    let hub = tails.state.lock();
+    let mut state = feed.state.lock();
+    let (next, time) = match state.push_page(&wanted, &tails.budget.bytes) {
+        Some(omitted) => (omitted.sequence, omitted.enqueued_at),
+        None => (page.next.get().max(cursor), last_at),
+    };
     state.advance(partition, next, time);
     feed.arrived.notify_one();
-    if hub
-        .positions
-        .get(&partition)
-        .is_some_and(|tail| *tail <= next)
-    {
+    let tail = hub.positions.get(&partition);
+    let end = state.backlog_ends.get(usize::from(partition.get()));
+    if tail.is_some_and(|tail| *tail <= next) && end.is_none_or(|end| *end <= next) {
         state.behind.remove(&partition);
     } else {
         state.behind.insert(partition, next);

@@ -6,14 +6,16 @@ use std::sync::Arc;
 use parking_lot::Mutex;
 use roost_edge::Refusal;
 use roost_model::{PartitionId, Timestamp};
-use tokio::sync::Notify;
+use tokio::sync::{Notify, OwnedSemaphorePermit, Semaphore};
 
 use crate::filter::Filter;
 use crate::message::Message;
-use crate::subscription::is_before;
+use crate::subscription::{Cursors, is_before};
 
 /// Queue size in bytes at which a subscriber switches to reading the log from its own cursor.
 const MAX_QUEUED_BYTES: usize = 1 << 20;
+/// The bytes that a subscriber may read ahead when the node's budget is used up.
+const MIN_READ_AHEAD_BYTES: usize = 32 << 10;
 
 /// A bounded queue. What does not fit stays in the log, and is read again from a cursor in `behind`.
 #[derive(Debug)]
@@ -32,12 +34,18 @@ pub(super) struct FeedState {
     /// Sorted by time, and within a partition by offset.
     pub(super) queue: VecDeque<(Timestamp, Arc<Message>)>,
     bytes: usize,
+    /// The part of `bytes` that is charged to the node's budget.
+    reserved: Option<OwnedSemaphorePermit>,
+    /// Whether the last page did not fit into the budget, so that the next one is read only on demand.
+    is_over_budget: bool,
+    /// The ends of the partitions when the session resumed. A partition is behind until then, even if its tail lags.
+    pub(super) backlog_ends: Cursors,
     /// The partitions that the subscriber reads by itself, each with its next event.
     pub(super) behind: BTreeMap<PartitionId, u64>,
     /// For each partition, the first event that a tail may add, and a watermark: no unread event is older.
     positions: BTreeMap<PartitionId, (u64, Timestamp)>,
     /// The partition that has to be read before the subscriber can continue.
-    awaited: Option<PartitionId>,
+    pub(super) awaited: Option<PartitionId>,
     /// Why the feed has ended.
     pub(super) failure: Option<Refusal>,
 }
@@ -97,7 +105,7 @@ impl Feed {
             }
             return state.failure.clone().map_or(Ok(None), Err);
         };
-        state.bytes -= message.size();
+        state.release(message.size());
         if !state.behind.is_empty() && state.has_room() {
             self.drained.notify_one();
         }
@@ -112,7 +120,61 @@ impl Feed {
 }
 
 impl FeedState {
-    pub(super) fn push(&mut self, message: Arc<Message>) {
+    /// Queues consecutive messages of a partition that is behind. Returns the first for which `budget` has no room.
+    ///
+    /// The message that the subscriber waits for always fits, so subscribers that hold the budget cannot block others.
+    pub(super) fn push_page<'a>(
+        &mut self,
+        messages: &'a [Arc<Message>],
+        budget: &Arc<Semaphore>,
+    ) -> Option<&'a Arc<Message>> {
+        self.is_over_budget = false;
+        let first = messages.first()?;
+        let is_next = self.awaited == Some(first.partition)
+            && first.enqueued_at <= self.position(first.partition).1;
+        let mut room = if self.reserve(messages.iter().map(|message| message.size()).sum(), budget)
+        {
+            usize::MAX
+        } else if is_next {
+            first
+                .size()
+                .max(MIN_READ_AHEAD_BYTES / self.behind.len().max(1))
+        } else {
+            0
+        };
+        for message in messages {
+            let Some(rest) = room.checked_sub(message.size()) else {
+                self.is_over_budget = true;
+                return Some(message);
+            };
+            room = rest;
+            self.push(Arc::clone(message));
+        }
+        None
+    }
+
+    fn reserve(&mut self, bytes: usize, budget: &Arc<Semaphore>) -> bool {
+        let Ok(mut permit) = Arc::clone(budget).try_acquire_many_owned(bytes as u32) else {
+            return false;
+        };
+        if let Some(earlier) = self.reserved.take() {
+            permit.merge(earlier);
+        }
+        self.reserved = Some(permit);
+        true
+    }
+
+    fn release(&mut self, bytes: usize) {
+        self.bytes -= bytes;
+        if let Some(reserved) = &mut self.reserved
+            && reserved.num_permits() > self.bytes
+        {
+            let excess = reserved.num_permits() - self.bytes;
+            drop(reserved.split(excess));
+        }
+    }
+
+    fn push(&mut self, message: Arc<Message>) {
         let time = self.advance(message.partition, message.sequence + 1, message.enqueued_at);
         self.bytes += message.size();
         let index = self.queue.partition_point(|(queued, _)| *queued <= time);
@@ -159,7 +221,7 @@ impl FeedState {
     }
 
     fn has_room(&self) -> bool {
-        self.bytes < MAX_QUEUED_BYTES / 2
+        !self.is_over_budget && self.bytes < MAX_QUEUED_BYTES / 2
     }
 
     fn fall_behind(&mut self, partition: PartitionId, sequence: u64) -> bool {
@@ -206,6 +268,37 @@ mod tests {
         assert_eq!(times(&feed, &[]), [10, 20]);
         feed.state.lock().behind.clear();
         assert_eq!(times(&feed, &[]), [30]);
+    }
+
+    #[test]
+    fn a_subscriber_advances_while_another_holds_the_budget() {
+        let page: Vec<_> = (0..1000).map(|sequence| message(0, sequence, 10)).collect();
+        let bytes = page.len() * page[0].size();
+        let budget = Arc::new(Semaphore::new(bytes));
+        let stalled = Feed::new(true);
+        assert!(stalled.state.lock().push_page(&page, &budget).is_none());
+
+        let feed = Feed::new(true);
+        feed.fall_behind(PartitionId(0), 0);
+        let push = || {
+            feed.state
+                .lock()
+                .push_page(&page, &budget)
+                .map(|omitted| omitted.sequence)
+        };
+        assert_eq!(push(), Some(0));
+        feed.state.lock().advance(PartitionId(0), 0, Timestamp(10));
+        assert_eq!(feed.state.lock().next_read(), None);
+        assert!(times(&feed, &[]).is_empty());
+        assert_eq!(feed.state.lock().next_read(), Some((PartitionId(0), 0)));
+        assert!(push().is_some());
+        assert_eq!(
+            times(&feed, &[]).len(),
+            MIN_READ_AHEAD_BYTES / page[0].size()
+        );
+
+        assert_eq!(times(&stalled, &[]).len(), page.len());
+        assert_eq!(budget.available_permits(), bytes);
     }
 
     #[test]

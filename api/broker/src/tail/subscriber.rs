@@ -9,6 +9,7 @@ use super::feed::Feed;
 use super::{Tails, catch_up};
 use crate::filter::Filter;
 use crate::message::Message;
+use crate::subscription::Cursors;
 use crate::{metrics, task};
 
 /// A subscriber of the tails; it leaves them when dropped.
@@ -36,12 +37,13 @@ impl Subscriber {
     }
 
     /// Rewinds to the cursors of a kept session. Call it before setting filters, while the tails are running.
-    pub(crate) fn resume(&self, cursors: &[u64], filters: Vec<Filter>) {
+    pub(crate) fn resume(&self, cursors: &[u64], ends: &Cursors, filters: Vec<Filter>) {
         let partitions = (0..).map(PartitionId);
         let was_live = {
             let mut state = self.feed.state.lock();
             let was_live = state.behind.is_empty();
             state.behind = partitions.zip(cursors.iter().copied()).collect();
+            state.backlog_ends = Arc::clone(ends);
             was_live
         };
         self.set_filters(filters);
@@ -82,6 +84,11 @@ impl Subscriber {
     /// Resolves when [`Self::pop`] may have something new. Cancel-safe.
     pub(crate) async fn arrived(&self) {
         self.feed.arrived.notified().await;
+    }
+
+    /// Returns whether [`Self::pop`] waits for a page of the log, after which [`Self::arrived`] resolves.
+    pub(crate) fn awaits_page(&self) -> bool {
+        self.feed.state.lock().awaited.is_some()
     }
 
     /// For each partition, the first event that [`Self::pop`] may still return. Empty before the first barrier.

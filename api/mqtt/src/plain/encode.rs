@@ -71,7 +71,10 @@ impl Codec {
             ErrorCode::InvalidOperation => (Old::NotAuthorized, New::BadAuthenticationMethod),
             ErrorCode::ArgumentInvalid => (Old::NotAuthorized, New::TopicNameInvalid),
             ErrorCode::MessageTooLarge => (Old::NotAuthorized, New::PacketTooLarge),
-            ErrorCode::ThrottlingException => (Old::ServiceUnavailable, New::ServerBusy),
+            ErrorCode::ThrottlingException
+            | ErrorCode::ConnectionForcefullyClosedOnNewConnection => {
+                (Old::ServiceUnavailable, New::ServerBusy)
+            }
             _ if disconnect_code(refusal) == v5::DisconnectReasonCode::QuotaExceeded => {
                 (Old::ServiceUnavailable, New::QuotaExceeded)
             }

@@ -27,7 +27,7 @@ use crate::connection::{Served, Worker, release_write_pages};
 
 /// Maximum number of publishes, of any QoS, that wait to be stored.
 const MAX_PENDING: usize = 2048;
-/// The size of their payloads at which reading pauses.
+/// Their total size at which reading pauses.
 const MAX_PENDING_BYTES: usize = 1 << 20;
 /// Messages that are written before the socket is read again.
 const WRITE_BATCH: usize = 64;
@@ -325,7 +325,13 @@ impl Link {
         };
         self.codec.disconnect(&self.io, &ending);
         let Self { io, connection, .. } = *self;
-        let (_, ()) = tokio::join!(io.shutdown(), connection.close(departure));
+        if departure == Departure::Clean && !connection.session_expiry().is_zero() {
+            // A client that waits for the socket to close then finds its session saved.
+            connection.close(departure).await;
+            let _ = io.shutdown().await;
+        } else {
+            let (_, ()) = tokio::join!(io.shutdown(), connection.close(departure));
+        }
     }
 }
 

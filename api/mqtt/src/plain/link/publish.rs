@@ -20,6 +20,8 @@ use crate::plain::ending::{Ending, disconnect_code};
 pub(super) struct Pending {
     packet_id: Option<NonZeroU16>,
     qos: u8,
+    /// The bytes of its topic, payload and properties.
+    size: usize,
     outcome: Outcome,
 }
 
@@ -36,6 +38,7 @@ impl Link {
         let packet_id = inbound.packet_id;
         let qos = inbound.publish.qos;
         let bytes = inbound.payload_bytes;
+        let size = inbound.publish.size();
         let limit = self.codec.max_message_bytes();
         let outcome = if qos == 2 && packet_id.is_some_and(|id| self.connection.is_unreleased(id)) {
             Outcome::Repeated
@@ -54,19 +57,18 @@ impl Link {
                 .publish_packet(inbound.publish, packet_id)
                 .await
             {
-                Ok(receipt) => {
-                    self.pending_bytes += bytes;
-                    Outcome::Queued(receipt, bytes)
-                }
+                Ok(receipt) => Outcome::Queued(receipt, bytes),
                 Err(refusal) => Outcome::Refused(refusal),
             }
         };
         let is_fatal =
             matches!(&outcome, Outcome::Refused(refusal) if !self.survives(refusal, qos));
         self.unanswered += usize::from(packet_id.is_some());
+        self.pending_bytes += size;
         self.pending.push_back(Pending {
             packet_id,
             qos,
+            size,
             outcome,
         });
         if is_fatal {
@@ -129,15 +131,14 @@ impl Link {
         let Some(Pending {
             packet_id,
             qos,
+            size,
             outcome,
         }) = self.pending.pop_front()
         else {
             return Ok(());
         };
         self.unanswered -= usize::from(packet_id.is_some());
-        if let Outcome::Queued(_, bytes) = &outcome {
-            self.pending_bytes -= *bytes;
-        }
+        self.pending_bytes -= size;
         match (&stored, outcome) {
             (Ok(()), Outcome::Queued(_, bytes)) => self.worker.metrics.accepted(qos > 0, bytes),
             (Ok(()), _) => {}
