@@ -1,4 +1,6 @@
-//! Devices that speak plain MQTT. The stories are in `tests/python/plain`; each file starts a cluster of its own.
+//! Devices that speak plain MQTT. The stories are in `tests/python/plain`; each script starts a cluster of its own.
+//!
+//! To run some stories alone: `$(scripts/python-env.sh) SCRIPT BINARY FOLDER FIRST_ADDRESS STORY…`.
 
 use roost_chaos::harness::roost_binary;
 

@@ -1,12 +1,17 @@
 """All stories that need no node to fail."""
 
+import differential
 import firmware
 import mappings
+import migration
 import operation
+import ordering
+import programs
 import refusals
 import sessions
+import standard
 from harness import main
 
 if __name__ == "__main__":
-    modules = [sessions, firmware, mappings, refusals, operation]
+    modules = [differential, sessions, firmware, mappings, migration, refusals, operation, ordering, programs, standard]
     main([story for module in modules for story in module.STORIES], refusals.IN_TURN + operation.IN_TURN)

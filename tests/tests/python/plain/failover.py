@@ -1,9 +1,11 @@
 """Subscribers, wills and retained messages while nodes are killed."""
 
+import functools
 import signal
 import threading
 from collections import defaultdict
 
+import outages
 from harness import TIMEOUT, equal, main, until
 
 PUBLISHERS = 6
@@ -49,6 +51,28 @@ def without_repeats(*clients):
     return {topic: sorted(set(numbers)) for topic, numbers in received(*clients).items()}
 
 
+def advance(stories):
+    for story in stories:
+        next(story, None)
+
+
+def alone(outage):
+    """Gives a story of `outages` a killed node of its own."""
+
+    @functools.wraps(outage)
+    def run(hub):
+        story = outage(hub, 1)
+        next(story)
+        hub.kill(1)
+        hub.await_ready(0)
+        next(story)
+        hub.start(1)
+        hub.await_ready(1)
+        next(story, None)
+
+    return run
+
+
 def subscribers_miss_nothing_when_nodes_are_killed(hub):
     app, load = hub.device("app", "backend"), Load(hub, "load")
     connected, stream = hub.client(app), hub.client(app, node=1, client_id="stream", clean=False, expiry=3600)
@@ -59,11 +83,15 @@ def subscribers_miss_nothing_when_nodes_are_killed(hub):
         member.subscribe("$share/g/load/#")
     lamp = hub.client(hub.device("lamp", "tasmota"), node=1, will=("tele/lamp/LWT", "Offline", 1, True))
     lamp.publish("tele/lamp/LWT", "Online", retain=True)
+    stories = {1: [story(hub, 1) for story in outages.STORIES]}
+    stories[2] = [outages.qos_2_is_exactly_once_when_a_node_dies(hub, 2)]
+    advance(stories[1] + stories[2])
     load.start()
     until("work for the second member", lambda: received(members[1]))
     for node in (1, 2):
         hub.kill(node)
         load.advance()
+        advance(stories[node])
         hub.start(node)
         hub.await_ready(node)
         load.advance()
@@ -76,18 +104,22 @@ def subscribers_miss_nothing_when_nodes_are_killed(hub):
     until("all messages in the kept session", lambda: without_repeats(stream, resumed) == expected)
     until("all messages in the shared subscription", lambda: without_repeats(*members) == expected)
     until("the will of the killed node's device", lambda: "Offline" in hub.run("retained", "list", "tele/lamp/LWT"))
+    advance(stories[1] + stories[2])
 
 
 def a_stopping_node_says_so_and_publishes_the_wills(hub):
     app = hub.client(hub.device("watcher", "backend"))
     app.subscribe("leaving/will")
     device = hub.client(hub.device("leaving", "device"), node=2, will=("leaving/will", "gone", 1))
+    delayed = outages.a_will_delay_outlasts_the_node(hub, 2)
+    next(delayed)
     hub.kill(2, signal.SIGTERM)
     equal(device.closed(), 0x8B)
     app.expect("leaving/will", "gone")
-    hub.restarted[-1].wait(TIMEOUT)
+    next(delayed)
     hub.start(2)
     hub.await_ready(2)
+    next(delayed, None)
 
 
 def logins_profiles_and_retained_messages_survive_restart_and_restore(hub):
@@ -108,8 +140,10 @@ def logins_profiles_and_retained_messages_survive_restart_and_restore(hub):
     for node in range(3):
         hub.await_ready(node)
     check("owner")
+    online = outages.connect_with_will(hub, hub.device("backed-up", "device"), 0, "status")
     backup = hub.folder / "hub.backup"
     hub.run("backup", backup, "--no-events")
+    online.close()
     hub.run("device", "delete", "owner")
     hub.client("owner", connack=0x86)
     hub.run("restore", backup, "--device", "owner")
@@ -117,6 +151,8 @@ def logins_profiles_and_retained_messages_survive_restart_and_restore(hub):
     hub.run("cluster", "key")
     hub.run("restore", backup, "--cluster", "--name", "restored.local")
     check("owner@restored.local")
+    listing = ["retained", "list", "backed-up/status", "--hub", "restored.local"]
+    until("the will of a client that the backup had as connected", lambda: "Offline" in hub.run(*listing))
 
 
 if __name__ == "__main__":
@@ -127,4 +163,5 @@ if __name__ == "__main__":
             a_stopping_node_says_so_and_publishes_the_wills,
             logins_profiles_and_retained_messages_survive_restart_and_restore,
         ],
+        [alone(story) for story in outages.STORIES],
     )

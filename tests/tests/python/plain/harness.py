@@ -24,7 +24,7 @@ import paho.mqtt.client as paho
 from paho.mqtt.packettypes import PacketTypes
 from paho.mqtt.properties import Properties
 
-TIMEOUT = 60
+TIMEOUT = int(os.environ.get("PLAIN_TIMEOUT", "60"))
 REPOSITORY = Path(__file__).resolve().parents[4]
 
 
@@ -48,6 +48,8 @@ def properties(packet, **values):
 
 
 class Hub:
+    port = 8883
+
     def __init__(self, binary, folder, first_address):
         self.binary, self.folder = binary, Path(folder)
         self.passwords, self.restarted = {}, []
@@ -69,7 +71,7 @@ class Hub:
 
     def kill(self, node, how=signal.SIGKILL):
         os.kill(self.pids[node], how)
-        until("the node's exit", lambda: not accepts(self.nodes[node], 9600))
+        until("the node's exit", lambda: has_exited(self.pids[node]))
 
     def start(self, node):
         config = next(self.folder.glob(f"**/node-{node + 1}.toml"), None) or self.folder / f"node-{node + 1}/node.toml"
@@ -121,6 +123,15 @@ class Hub:
         created = json.loads(self.run("device", "create", name, "--profile", profile, "--json", *options))
         self.passwords[name] = created["password"]
         return name
+
+    def queue_device(self, name, **fields):
+        """Creates a device whose own topics wait in its queue, and which may also read `group/#`."""
+        own = "{device}/#"
+        self.profile(name, publish=[own], subscribe=[own, "group/#"], offline="queue", commands=[own], **fields)
+        return self.device(name, name)
+
+    def retained(self, topic):
+        return [message["payload"] for message in self.rest("GET", f"/messages/retained?filter={topic}")["value"]]
 
     def client(self, user, node=0, **options):
         options.setdefault("password", self.passwords.get(user))
@@ -213,6 +224,13 @@ class Client:
         self.closed()
 
 
+def has_exited(pid):
+    with contextlib.suppress(OSError):
+        status = Path(f"/proc/{pid}/status").read_text()
+        return "State:\tZ" in status and "Threads:\t1\n" in status
+    return True
+
+
 def accepts(address, port):
     with contextlib.suppress(OSError), socket.create_connection((address, port), 1):
         return True
@@ -241,26 +259,31 @@ def mosquitto(hub, port, more=""):
         yield lambda **options: Client(hub.nodes[0], None, port=port, **options)
 
 
-def main(side_by_side, in_turn):
-    """Arguments: the `roost` binary, a folder, the first address, and optionally names of stories."""
-    hub, chosen = Hub(*sys.argv[1:4]), sys.argv[4:]
+def run_stories(hub, side_by_side, in_turn, chosen):
+    unknown = set(chosen) - {story.__name__ for story in side_by_side + in_turn}
+    assert not unknown, f"no such stories: {unknown}"
 
     def passes(story):
         if chosen and story.__name__ not in chosen:
             return True
+        began = time.monotonic()
         try:
             story(hub)
         except Exception:
             print(f"FAILED {story.__name__}\n{traceback.format_exc()}", flush=True)
             return False
-        print(f"passed {story.__name__}", flush=True)
+        print(f"passed {story.__name__} in {time.monotonic() - began:.1f} s", flush=True)
         return True
 
-    try:
-        with ThreadPoolExecutor(4) as pool:
-            results = list(pool.map(passes, side_by_side))
-        results += map(passes, in_turn)
-    finally:
-        hub.close()
+    with ThreadPoolExecutor(4) as pool:
+        results = list(pool.map(passes, side_by_side))
+    results += map(passes, in_turn)
     assert all(results), "stories have failed"
     print("ok")
+
+
+def main(side_by_side, in_turn, only_by_name=()):
+    """Arguments: the `roost` binary, a folder, the first address, and optionally names of stories."""
+    chosen = sys.argv[4:]
+    with contextlib.closing(Hub(*sys.argv[1:4])) as hub:
+        run_stories(hub, side_by_side, [*in_turn, *only_by_name] if chosen else in_turn, chosen)
