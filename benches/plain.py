@@ -1,8 +1,10 @@
 #!/usr/bin/env python3
-"""Measures plain MQTT: against the Azure dialect and other brokers, idle, and under a wave of wrong passwords."""
+"""Measures plain MQTT: against the Azure dialect and other brokers, QoS 2, fan-out, idle, and wrong passwords."""
 
 import base64
 import hashlib
+import resource
+import ssl
 import subprocess
 import time
 from concurrent.futures import ThreadPoolExecutor
@@ -10,6 +12,7 @@ from pathlib import Path
 from statistics import median
 
 from dev_hub import DevHub, load, new_hub, parse_arguments, print_head, print_row
+from mqtt_load import Client, fan_out_seconds, throughput
 from side_by_side.processes import resident_bytes
 from side_by_side.systems import all_systems
 
@@ -17,6 +20,7 @@ PASSWORD = "bench-password"
 PLAIN = ["--password", PASSWORD, "--client-id", "plain-{n}", "--topic", "plain-{n}/data"]
 # Rounds of PBKDF2 for a password that the hub generates, and for one that somebody chooses.
 GENERATED_ROUNDS, CHOSEN_ROUNDS = 101, 10_000
+FAN_OUT = 5_000
 
 
 def create(hub: DevHub, names: list[str], profile: str, rounds: int) -> None:
@@ -71,6 +75,74 @@ def delivered(binaries: Path, quick: bool) -> None:
         print_row(name, f"{report['acked_per_second']:,.0f}", f"{rate:,.0f}", f"{part:.0%}", ratio)
 
 
+def addresses_of(hub: DevHub) -> list[tuple[str, int]]:
+    return [(node["address"], 8883) for node in hub.manifest["nodes"]]
+
+
+def connect(addresses: list[tuple[str, int]], ca: str, names: list[str], clean: bool) -> list[Client]:
+    trust = ssl.create_default_context(cafile=ca)
+
+    def client(number: int) -> Client:
+        return Client(addresses[number % len(addresses)], trust, names[number], PASSWORD, clean)
+
+    with ThreadPoolExecutor(16) as pool:
+        return list(pool.map(client, range(len(names))))
+
+
+def qos2(binaries: Path, quick: bool) -> None:
+    names = [f"plain-{number}" for number in range(51)]
+    rates = {}
+    for qos in (1, 2):
+        with new_hub(binaries) as hub:
+            create(hub, names, "backend", GENERATED_ROUNDS)
+            subscriber, *publishers = connect(addresses_of(hub), hub.manifest["ca"], names, clean=False)
+            subscriber.subscribe("data/+", qos)
+            topics = {client: f"data/{number}" for number, client in enumerate(publishers)}
+            throughput(topics, subscriber, qos, window=16, seconds=1)
+            rates[qos] = throughput(topics, subscriber, qos, window=16, seconds=3 if quick else 10)
+            for client in [subscriber, *publishers]:
+                client.socket.close()
+    print_head("50 × 16, persistent sessions", "completed/s", "of QoS 1", "delivered/s", "of QoS 1", "generator's CPU")
+    for qos, (completed, received, cpu) in rates.items():
+        inbound = f"{completed:,.0f}", f"{completed / rates[1][0]:.2f}"
+        outbound = f"{received:,.0f}", f"{received / rates[1][1]:.2f}"
+        print_row(f"QoS {qos}", *inbound, *outbound, f"{cpu:.0%}")
+
+
+def print_fan_out(system: str, clients: list[Client], quick: bool) -> None:
+    publisher, *subscribers = clients
+    with ThreadPoolExecutor(16) as pool:
+        list(pool.map(lambda client: client.subscribe("all", 1), subscribers))
+    times = []
+    for _ in range(7 if quick else 31):
+        # Lets the broker finish with the acknowledgements of the previous round.
+        time.sleep(0.3)
+        times.append(fan_out_seconds(publisher, "all", subscribers) * 1000)
+    print_row(system, f"{median(times):.1f}", f"{max(times):.1f}")
+    for client in clients:
+        client.socket.close()
+
+
+def fan_out(binaries: Path, quick: bool) -> None:
+    _, max_files = resource.getrlimit(resource.RLIMIT_NOFILE)
+    resource.setrlimit(resource.RLIMIT_NOFILE, (max_files, max_files))
+    names = [f"plain-{number}" for number in range(FAN_OUT + 1)]
+    print_head(f"one publish to {FAN_OUT:,} subscribers over TLS", "median ms", "slowest ms")
+    with new_hub(binaries) as hub:
+        hub.roost("profile", "set", "all", "--file", "-", text='{"publish": "all", "subscribe": "all"}')
+        create(hub, names, "all", GENERATED_ROUNDS)
+        print_fan_out(hub.system.name, connect(addresses_of(hub), hub.manifest["ca"], names, clean=True), quick)
+    for peer in all_systems(binaries / "roost"):
+        if peer.name.startswith("mosquitto") and peer.transport == "TLS":
+            _, address, _, ca = peer.target
+            host, port = address.split(":")
+            peer.start()
+            try:
+                print_fan_out(peer.name, connect([(host, int(port))], ca, names, clean=True), quick)
+            finally:
+                peer.stop()
+
+
 def idle(binaries: Path, quick: bool) -> None:
     devices, settle_seconds = (3_000, 18) if quick else (5_000, 40)
     filters = [word for name in ("set", "command/#", "+/get") for word in ("--filter", f"plain-{{n}}/{name}")]
@@ -118,7 +190,14 @@ def passwords(binaries: Path, quick: bool) -> None:
 
 
 def main() -> None:
-    parts = {"dialects": dialects, "delivered": delivered, "idle": idle, "passwords": passwords}
+    parts = {
+        "dialects": dialects,
+        "delivered": delivered,
+        "qos2": qos2,
+        "fan-out": fan_out,
+        "idle": idle,
+        "passwords": passwords,
+    }
     binaries, chosen, quick = parse_arguments(__doc__, list(parts))
     for part in chosen:
         parts[part](binaries, quick)
