@@ -4,11 +4,26 @@ use std::collections::BTreeSet;
 
 use reqwest::Url;
 use roost_admin::Endpoint;
+use roost_model::nearest::{Reach, nearest};
 use roost_model::twin::Object;
 use serde_json::Value;
 use serde_json::value::RawValue;
 
-use super::input::warn;
+use super::input::{fields, warn};
+
+/// The common system properties, as conditions name them.
+const SYSTEM_PROPERTIES: [&str; 10] = [
+    "connectionDeviceId",
+    "connectionModuleId",
+    "connectionDeviceGenerationId",
+    "connectionAuthMethod",
+    "enqueuedTime",
+    "messageId",
+    "correlationId",
+    "userId",
+    "contentType",
+    "contentEncoding",
+];
 
 /// Warns of each name that occurs more than once, ignoring case. `what` is their kind, such as `the setting`.
 pub(super) fn repeated_names<'a>(what: &str, names: impl Iterator<Item = &'a str>) {
@@ -30,6 +45,20 @@ pub(super) fn repeated_keys(what: &str, json: &RawValue) {
 fn repeated_key(json: &str) -> Option<String> {
     let cause = serde_json::from_str::<Object>(json).err()?.to_string();
     cause.starts_with("key ").then_some(cause)
+}
+
+/// Warns of each key that is a misspelling of a system property.
+pub(super) fn system_properties(what: &str, json: &RawValue) {
+    for name in fields(json).unwrap_or_default().keys() {
+        if let Some(meant) = intended_property(name) {
+            warn(&format!("{what} has {name}, did you mean {meant}?"));
+        }
+    }
+}
+
+fn intended_property(name: &str) -> Option<&'static str> {
+    nearest(name, SYSTEM_PROPERTIES, Reach::Mistyped)
+        .filter(|meant| !meant.eq_ignore_ascii_case(name))
 }
 
 /// Warns of the settings that an endpoint's kind allows, but its URL leaves unused.
@@ -110,6 +139,16 @@ mod tests {
             let endpoint: Endpoint =
                 serde_json::from_value(json!({"name": "e", "url": url, field: "x"})).unwrap();
             assert_eq!(unused_settings(&endpoint).join("; "), expected);
+        }
+    }
+
+    #[test]
+    fn a_misspelt_system_property_gets_a_suggestion() {
+        for name in ["contentTyp", "content-type", "$contentType"] {
+            assert_eq!(intended_property(name), Some("contentType"), "{name}");
+        }
+        for name in ["contentType", "CONTENTTYPE", "dt-subject"] {
+            assert_eq!(intended_property(name), None, "{name}");
         }
     }
 

@@ -110,6 +110,9 @@ impl TestArgs {
         };
         let defaults = json!({"contentType": "application/json", "contentEncoding": "utf-8"});
         let system = read("--system-properties", &self.system_properties)?;
+        if let Some(system) = &system {
+            ignored::system_properties("--system-properties", system);
+        }
         let twin = read("--twin", &self.twin)?;
         let fields = twin.as_deref().and_then(input::fields).unwrap_or_default();
         // A twin that the hub has printed has many other fields.
