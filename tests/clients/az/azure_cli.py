@@ -88,7 +88,7 @@ class Devices(unittest.TestCase):
                 roost("monitor-events --device mqtt --count 1")
                 result = az('hub invoke-device-method -d mqtt --method-name reboot --method-payload {"delay":1}')
                 self.assertEqual(result, {"status": 201, "payload": {"done": True}})
-                events = output(command("hub monitor-events -d mqtt --message-count 1 --timeout 5 -y"))
+                events = output(command("hub monitor-events -d mqtt --message-count 1 --timeout 5"))
                 self.assertIn('"origin": "mqtt"', events)
             finally:
                 device.kill()
@@ -102,7 +102,7 @@ class Devices(unittest.TestCase):
         az("hub device-identity create -d heater")
         az("device c2d-message send -d heater --data heat --ack full --mid az-1")
         self.assertEqual(az("device c2d-message receive -d heater --complete")["data"], "heat")
-        self.assertIn("statusCode: Success", output(command("hub monitor-feedback -d heater --wait-on-msg az-1 -y")))
+        self.assertIn("statusCode: Success", output(command("hub monitor-feedback -d heater --wait-on-msg az-1")))
 
     def test_a_file_is_uploaded(self):
         az("hub device-identity create -d camera")
