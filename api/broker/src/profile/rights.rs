@@ -109,6 +109,11 @@ impl Rights {
             && !self.deny_subscribe.iter().any(|rule| rule.matches(topic))
     }
 
+    /// Returns the filters that the device may receive, and the exceptions from them.
+    pub(crate) fn subscribe_rules(&self) -> (&[Filter], &[Filter]) {
+        (&self.subscribe, &self.deny_subscribe)
+    }
+
     /// Returns the parts of a filter that the device may receive; empty if there are none. A part can include denied
     /// topics, so each message must also pass [`Rights::may_receive`].
     pub fn restrict(&self, filter: &Filter) -> Vec<Filter> {

@@ -8,7 +8,7 @@ use reqwest::Method;
 use roost_chaos::harness::{DevCluster, ServiceClient, ServiceRefusal, roost_binary};
 use serde_json::{Map, Value, json};
 
-use super::{RELEASES, fleet, folder};
+use super::{RELEASES, fleet, folder, jobs};
 
 /// The entry for the devices of a second hub, in releases that have several.
 const SECOND_HUB: &str = "hub b.local";
@@ -42,6 +42,8 @@ async fn data_stored_by_a_release_is_read_unchanged() {
             }
             now.extend(fleet::read(&hub, cluster.file()).await.unwrap());
             roost(&copy.path(), "backup verify ../first-hub.backup");
+            roost(&copy.path(), "cluster upgrade");
+            jobs::finish_paused_rollout(&hub).await.unwrap();
         }
         let mut lost = Vec::new();
         compare("", &Value::Object(then), &Value::Object(now), &mut lost);
