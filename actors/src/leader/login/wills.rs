@@ -2,37 +2,47 @@
 
 use std::time::Duration;
 
-use roost_model::Level;
+use roost_model::{Level, Timestamp};
 use roost_partition::EntryCommand;
 
 use crate::leader::Leadership;
 use crate::wire::error::{Refused, damaged};
 
 const POLL_INTERVAL: Duration = Duration::from_millis(500);
+/// How far a poll looks behind the previous one. Further back the index has mostly deleted rows, which are slow to skip
+/// until they are compacted.
+const LOOK_BACK: Duration = Duration::from_secs(10);
+/// One in this many polls reads the whole index, for wills that were applied more than [`LOOK_BACK`] after their time.
+const POLLS_PER_FULL_SCAN: usize = 120;
 
 /// Duty: publishes the pending wills that are due.
 pub(crate) async fn publish_wills(leadership: Leadership) {
     loop {
-        tokio::time::sleep(POLL_INTERVAL).await;
-        if let Err(refused) = publish_due(&leadership).await {
-            tracing::debug!(?refused, "cannot publish the pending wills");
+        let mut since = Timestamp::NEVER;
+        for _ in 0..POLLS_PER_FULL_SCAN {
+            tokio::time::sleep(POLL_INTERVAL).await;
+            let now = leadership.now();
+            match publish_due(&leadership, since).await {
+                Ok(()) => since = now.saturating_sub(LOOK_BACK),
+                Err(refused) => tracing::debug!(?refused, "cannot publish the pending wills"),
+            }
         }
     }
 }
 
-async fn publish_due(leadership: &Leadership) -> Result<(), Refused> {
-    while is_due(leadership)? {
+async fn publish_due(leadership: &Leadership, since: Timestamp) -> Result<(), Refused> {
+    while is_due(leadership, since)? {
         leadership.propose(EntryCommand::PublishDueWills).await?;
     }
     Ok(())
 }
 
-fn is_due(leadership: &Leadership) -> Result<bool, Refused> {
+fn is_due(leadership: &Leadership, since: Timestamp) -> Result<bool, Refused> {
     if leadership.context.meta.borrow().level < Level::HEALTH {
         return Ok(false);
     }
     leadership
         .reader()
-        .has_due_will(leadership.now())
+        .has_due_will(since, leadership.now())
         .map_err(damaged)
 }

@@ -2,10 +2,10 @@
 
 use bytes::BytesMut;
 use roost_model::kv::{Key, Keyspace};
-use roost_model::plain::{Publish, Retained, will_to_publish_at};
+use roost_model::plain::{Publish, Retained, will_to_publish, will_to_publish_at};
 use roost_model::{
     AuthMethod, ConnectionEpoch, DetachReason, DeviceId, Event, Generation, Identity, Level,
-    MessageSource, Origin, Record, SequenceNumber, encode_record,
+    MessageSource, Origin, Record, SequenceNumber, Timestamp, encode_record,
 };
 
 use super::Context;
@@ -79,7 +79,7 @@ impl Context<'_> {
 
     /// Publishes the next batch of wills whose delay has passed.
     pub(crate) fn publish_due_wills(&mut self) -> Result<(), PartitionError> {
-        let (from, to) = entry::due_wills(self.at);
+        let (from, to) = entry::due_wills(Timestamp::NEVER, self.at);
         let due = self
             .tx
             .rows(PARTITION, &from, &to)
@@ -112,10 +112,13 @@ impl Context<'_> {
 
     /// Stores a will unless it is outdated. It is retained only if the limits allow.
     fn publish_pending_will(&mut self, will: &PendingWill) -> Result<(), PartitionError> {
-        if self.level >= Level::HEALTH && self.is_will_outdated(will)? {
+        let event = if self.level < Level::HEALTH {
+            will_to_publish(&will.event)
+        } else if self.is_will_outdated(will)? {
             return Ok(());
-        }
-        let event = will_to_publish_at(&will.event, self.enqueue_time());
+        } else {
+            will_to_publish_at(&will.event, self.enqueue_time())
+        };
         let (sequence, record) =
             self.store_will(&will.identity, will.generation, will.auth, &event)?;
         if Publish::is_retained(&record) {

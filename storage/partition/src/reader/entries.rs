@@ -70,9 +70,9 @@ impl Reader {
         self.own_entry(&entry::retained_limits_key())
     }
 
-    /// Returns whether the delay of a pending will has passed.
-    pub fn has_due_will(&self, now: Timestamp) -> Result<bool, PartitionError> {
-        let (from, to) = entry::due_wills(now);
+    /// Returns whether the delay of a pending will ends in `since..=now`.
+    pub fn has_due_will(&self, since: Timestamp, now: Timestamp) -> Result<bool, PartitionError> {
+        let (from, to) = entry::due_wills(since, now);
         self.read(|rows, _| {
             let first = rows.scan(PARTITION, &from, &to).next().transpose()?;
             Ok(first.is_some())

@@ -86,9 +86,9 @@ pub(crate) fn end_of_prefix(prefix: &Key) -> Vec<u8> {
     end
 }
 
-/// Returns the range of tails of the index entries whose wills are due at `now`.
-pub(crate) fn due_wills(now: Timestamp) -> (Vec<u8>, Vec<u8>) {
-    let from = tail(&pending_will::due_prefix(Timestamp::NEVER));
+/// Returns the range of tails of the index entries whose wills fall due in `since..=now`.
+pub(crate) fn due_wills(since: Timestamp, now: Timestamp) -> (Vec<u8>, Vec<u8>) {
+    let from = tail(&pending_will::due_prefix(since));
     (from, end_of_prefix(&pending_will::due_prefix(now)))
 }
 

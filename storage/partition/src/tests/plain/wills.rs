@@ -39,6 +39,10 @@ fn go_online(replica: &mut Replica, name: &str, delay: Duration) {
     replica.append(&[record(name, epoch, 1, retained("lwt", "Online"))]);
 }
 
+fn is_due(replica: &Replica, at: Timestamp) -> bool {
+    replica.reader().has_due_will(Timestamp::NEVER, at).unwrap()
+}
+
 fn advance(replica: &mut Replica, time: Duration) {
     replica.now = replica.now.saturating_add(time);
     replica.run(EntryCommand::PublishDueWills);
@@ -51,8 +55,8 @@ fn a_will_waits_for_its_delay_and_expires_from_its_publication() {
     replica.detach("dev/a", DetachReason::NodeLost);
     advance(&mut replica, DELAY / 2);
     assert_eq!(replica.bodies(), ["Online"]);
-    assert!(!replica.reader().has_due_will(replica.now).unwrap());
-    assert!(replica.reader().has_due_will(Timestamp::MAX).unwrap());
+    assert!(!is_due(&replica, replica.now));
+    assert!(is_due(&replica, Timestamp::MAX));
 
     advance(&mut replica, DELAY / 2);
     let expected = Publish {
@@ -63,7 +67,7 @@ fn a_will_waits_for_its_delay_and_expires_from_its_publication() {
         Publish::of(&retained_row(&replica, "lwt").record),
         Some(expected)
     );
-    assert!(!replica.reader().has_due_will(Timestamp::MAX).unwrap());
+    assert!(!is_due(&replica, Timestamp::MAX));
     replica.assert_sound();
 }
 
@@ -94,6 +98,19 @@ fn a_late_will_does_not_replace_what_its_device_has_retained_since() {
 }
 
 #[test]
+fn below_level_7_a_will_is_neither_delayed_nor_dropped_nor_given_an_expiry() {
+    let mut replica = replica();
+    replica.level = Level::DOCUMENTS;
+    go_online(&mut replica, "dev/old", DELAY);
+    go_online(&mut replica, "dev/new", DELAY);
+    replica.detach("dev/old", DetachReason::NodeLost);
+    assert_eq!(
+        Publish::of(&retained_row(&replica, "lwt").record),
+        Some(retained("lwt", "Offline"))
+    );
+}
+
+#[test]
 fn a_will_replaces_what_another_client_retained_while_it_was_connected() {
     let mut replica = replica();
     go_online(&mut replica, "dev/a", Duration::ZERO);
@@ -117,7 +134,7 @@ fn no_pending_will_outlives_its_profile_or_its_device() {
         identity: id("dev"),
         precondition: Precondition::None,
     });
-    assert!(!replica.reader().has_due_will(Timestamp::MAX).unwrap());
+    assert!(!is_due(&replica, Timestamp::MAX));
     assert_eq!(
         Publish::of(&retained_row(&replica, "lwt").record),
         Some(retained("lwt", ""))
