@@ -166,13 +166,15 @@ def the_service_api_names_what_is_wrong(hub):
 def limits_are_refused_with_quota_exceeded(hub):
     name, app = hub.device("limited", "device"), hub.device("limited-app", "backend")
     hub.run("hub", "set", "mqtt.max_retained_topics=1", "mqtt.max_stream_sessions=0")
-    hub.run("hub", "set", "mqtt.max_subscriptions=1")
+    # These two are stored in different documents.
+    hub.run("hub", "set", "mqtt.max_subscriptions=1", "mqtt.max_message_bytes=4096")
+    Raw(hub, name, 5).publish("limited/c", 0, bytes(5000)).expect(DISCONNECT, 0x95, "limited/c")
     raw = Raw(hub, name, 5).publish("limited/a", 1, retain=True).expect(PUBACK, 0)
     raw.publish("limited/b", 1, retain=True).expect(PUBACK, 0x97, "limited/b")
     raw.publish("limited/" + "x" * 1024, 1).expect(PUBACK, 0x97, "max_topic_bytes")
     raw.publish("limited/a", 1, retain=True).expect(PUBACK, 0)
     raw.subscribe("limited/x", "limited/y").expect(SUBACK, 0x97, "max_subscriptions")
-    hub.run("hub", "set", "mqtt.max_subscriptions=default")
+    hub.run("hub", "set", "mqtt.max_subscriptions=default", "mqtt.max_message_bytes=default")
     hub.client(app, client_id="kept", expiry=60, connack=0x97)
     hub.run("hub", "set", "mqtt.max_retained_topics=10000", "mqtt.max_stream_sessions=default")
 

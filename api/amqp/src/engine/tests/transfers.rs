@@ -251,6 +251,20 @@ fn a_message_that_the_client_does_not_take_is_not_sent() {
 }
 
 #[test]
+fn only_the_size_limit_that_the_python_sdk_announces_is_ignored() {
+    for (limit, expected) in [(1 << 20, None), ((1 << 20) + 1, Some(SendError::TooLarge))] {
+        let mut client = Client::running();
+        let mut asked = attach(0, Role::Receiver);
+        asked.max_message_size = Some(limit);
+        let link = client.attached(&asked);
+        client.say(0, &flow(0, 0, 1));
+        client.events();
+        let outgoing = Outgoing::new(Bytes::from(vec![0_u8; 2 << 20]));
+        assert_eq!(client.engine.send(link, outgoing).err(), expected);
+    }
+}
+
+#[test]
 fn our_window_opens_again_when_the_events_are_polled() {
     let mut client = Client::running_with(|config| config.incoming_window = 4);
     client.sender(0, 100);
