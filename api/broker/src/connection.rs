@@ -23,7 +23,8 @@ use std::time::Duration;
 use futures::future::{join, join_all};
 use roost_actors::TroubleKind;
 use roost_edge::{Departure, Refusal, Session};
-use roost_model::{Channels, Identity, Timestamp};
+use roost_model::plain::{will_delay, will_to_publish_at};
+use roost_model::{Channels, Event, Identity, Timestamp};
 use tokio::sync::mpsc;
 use tokio::time::timeout;
 use tokio_util::sync::CancellationToken;
@@ -60,6 +61,8 @@ pub struct Connection {
     revoked: CancellationToken,
     /// Zero from level 7 on, where the partition delays the will.
     will_delay: Duration,
+    /// A copy of the will that the partition delays. It is due earlier if a DISCONNECT shortens the session's expiry.
+    delayed_will: Option<Box<Event>>,
     is_resumed: bool,
     saver: Option<Box<Saver>>,
     /// `None` below level 7, and if the profile keeps no sessions.
@@ -184,12 +187,28 @@ impl Connection {
         let client = self.hub.edge.client().clone();
         let closing = client.spawn(async move {
             self.flush_commands().await;
-            let delay = self.will_delay.min(self.session_expiry());
+            let expiry = self.session_expiry();
+            let early_will = self
+                .delayed_will
+                .take_if(|will| departure == Departure::Lost && expiry < will_delay(will));
+            let delay = match early_will {
+                Some(_) => expiry,
+                None => self.will_delay.min(expiry),
+            };
+            let hub = Arc::clone(&self.hub);
             let session = Arc::clone(&self.session);
             let is_delayed = departure == Departure::Lost && !delay.is_zero();
             let detached = tokio::spawn(async move {
                 if is_delayed {
                     let _ = timeout(delay, session.closed()).await;
+                }
+                if let Some(will) = early_will
+                    && let event = will_to_publish_at(&will, hub.edge.now())
+                    && let Ok(receipt) = session.send(event).await
+                    && receipt.await.is_ok()
+                {
+                    // Discards the partition's copy.
+                    return session.detach(Departure::Clean).await;
                 }
                 session.detach(departure).await;
             });

@@ -7,7 +7,7 @@ use std::sync::Arc;
 use bytes::Bytes;
 use roost_actors::client::{EventFollower, EventPage, HubError};
 use roost_edge::{CloseReason, Delivery, Refusal, Session};
-use roost_model::{Channels, ConnectionEpoch, Identity, PartitionId, Timestamp};
+use roost_model::{Channels, ConnectionEpoch, Identity, PartitionId};
 use roost_provisioning::{Applicant, Reply};
 
 use super::Connection;
@@ -15,7 +15,7 @@ use crate::backlog::Held;
 use crate::codec::delivery_state::DeliveryState;
 use crate::engine::{Attaching, DeliveryId, LinkId};
 use crate::error;
-use crate::grants::{LinkGrant, Scope};
+use crate::grants::{LinkGrant, Scope, Verified};
 use crate::link::Service;
 use crate::link::reader::Reader;
 use crate::request::ReplyTo;
@@ -73,7 +73,7 @@ pub(crate) enum Done {
     Proved {
         identity: Identity,
         token: String,
-        result: Result<Timestamp, Refusal>,
+        result: Result<Verified, Refusal>,
     },
     /// A token was checked.
     Token {
@@ -82,7 +82,7 @@ pub(crate) enum Done {
         accepted: i32,
         identity: Identity,
         token: String,
-        result: Result<Timestamp, Refusal>,
+        result: Result<Verified, Refusal>,
     },
     /// A round of token renewals finished for a scope.
     Renewed {

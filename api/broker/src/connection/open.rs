@@ -6,8 +6,8 @@ use std::time::Duration;
 
 use percent_encoding::{AsciiSet, NON_ALPHANUMERIC, utf8_percent_encode};
 use roost_edge::{Departure, PlainOptions, Refusal, Secret, Session};
-use roost_model::plain::Publish;
-use roost_model::{Channels, DeviceId, ErrorCode, Identity, ModuleId};
+use roost_model::plain::{self, Publish};
+use roost_model::{Channels, DeviceId, ErrorCode, Event, Identity, ModuleId};
 use tokio_util::sync::CancellationToken;
 
 use super::children::Children;
@@ -79,6 +79,7 @@ impl Connection {
                 will.into_will(!will_delay.is_zero())
             }
         });
+        let delayed_will = will.as_ref().and_then(copy_if_delayed);
         let module = active
             .profile
             .many_connections
@@ -103,6 +104,7 @@ impl Connection {
         };
         let mut connection = Self::new(&hub, session, &active.profile, rights, revoked);
         connection.will_delay = will_delay;
+        connection.delayed_will = delayed_will;
         let claimed = connection.claim_session(request.clean_start, expiry, &name);
         if let Err(refusal) = Box::pin(claimed).await {
             note(&refusal);
@@ -126,6 +128,7 @@ impl Connection {
             rights: Arc::new(rights),
             revoked,
             will_delay: Duration::ZERO,
+            delayed_will: None,
             is_resumed: false,
             saver: None,
             session_id: None,
@@ -169,6 +172,10 @@ impl Connection {
         }
         Ok(())
     }
+}
+
+fn copy_if_delayed(will: &Event) -> Option<Box<Event>> {
+    (!plain::will_delay(will).is_zero()).then(|| Box::new(will.clone()))
 }
 
 fn check_plaintext(hub: &Hub) -> Result<(), Refusal> {

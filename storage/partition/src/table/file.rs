@@ -83,12 +83,6 @@ impl Kind {
         self.tail(&number.to_be_bytes())
     }
 
-    pub(crate) fn bucket_tail(upload: UploadId, bucket: u8) -> Vec<u8> {
-        let mut tail = Kind::BlockRecords.tail(upload.as_bytes());
-        tail.push(bucket);
-        tail
-    }
-
     /// Returns the first tail past all rows of this kind.
     pub(crate) fn end(self) -> [u8; 2] {
         [TAG, self as u8 + 1]
@@ -103,6 +97,10 @@ pub(crate) fn name_tail(name: &FileName) -> Vec<u8> {
 pub(crate) fn device_tail(index: Kind, uploader: &Uploader) -> Vec<u8> {
     let generation = uploader.generation.get().to_be_bytes();
     index.tail(&[uploader.device.as_str().as_bytes(), &[0], &generation].concat())
+}
+
+pub(crate) fn bucket_tail(upload: UploadId, bucket: u8) -> Vec<u8> {
+    Kind::BlockRecords.tail(&[&upload.as_bytes()[..], &[bucket]].concat())
 }
 
 pub(crate) fn expiry_tail(at: Timestamp, upload: UploadId) -> Vec<u8> {

@@ -4,7 +4,7 @@ use anyhow::{Context as _, ensure};
 use roost_model::document::ModulesContent;
 use roost_model::identity::{EDGE_AGENT, EDGE_HUB};
 use roost_model::twin::Object;
-use serde_json::value::{RawValue, to_raw_value};
+use serde_json::value::to_raw_value;
 use serde_json::{Map, Value};
 
 use crate::cli::input::{self, DESIRED, RawObject};
