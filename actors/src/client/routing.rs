@@ -56,7 +56,7 @@ impl HubClient {
             self.context.require_documents("stores files")?;
         }
         let level = self.context.meta.borrow().level;
-        if level < Level::HEALTH && uses_topic_placeholder(&document) {
+        if level < Level::V0_4 && uses_topic_placeholder(&document) {
             let reason = "{topic} needs all nodes upgraded: run `roost cluster upgrade`";
             return Err(HubError::new(ErrorCode::GenericConflict, reason));
         }

@@ -152,7 +152,7 @@ fn read_inputs(leadership: &Leadership, meta: &roost_cluster::MetaState) -> Inpu
     let stored = stored_configurations(meta, leadership.context.hub.id());
     Inputs {
         etags: stored.map(|(_, stored)| stored.etag).collect(),
-        tracks_values: meta.level >= Level::HEALTH,
+        tracks_values: meta.level >= Level::V0_4,
         limits: leadership.context.limits(),
     }
 }

@@ -152,7 +152,7 @@ pub(crate) struct Downloads {
 impl Context {
     /// Returns whether all nodes support superseded targets, failures during a soak, and offsets as time zones.
     pub(crate) fn has_rollout_rules(&self) -> bool {
-        self.meta.borrow().level >= Level::HEALTH
+        self.meta.borrow().level >= Level::V0_4
     }
 
     /// The host in links to files.

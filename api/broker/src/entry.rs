@@ -117,7 +117,7 @@ impl StoredEntry {
 
 /// Returns whether the cluster is at level 7, where sessions keep their messages in flight.
 pub(crate) fn is_upgraded(client: &HubClient) -> bool {
-    client.level() >= Level::HEALTH
+    client.level() >= Level::V0_4
 }
 
 /// Returns the entries whose keys start with `prefix`: the rest of each key, and its value.

@@ -7,7 +7,7 @@ use crate::error::Error;
 
 /// Returns whether all nodes know stored intermediates, enrollments by thumbprint and the options for groups.
 pub(crate) fn is_upgraded(edge: &Edge) -> bool {
-    edge.unit().cluster().meta().borrow().level >= Level::HEALTH
+    edge.unit().cluster().meta().borrow().level >= Level::V0_4
 }
 
 /// Fails with 409000, naming `feature`, unless the cluster [is upgraded](is_upgraded).

@@ -23,7 +23,7 @@ pub(crate) struct CheckStores(Check);
 
 impl PeerCall for CheckStores {
     const KIND: u8 = message_kinds::STORES;
-    const LEVEL: Level = Level::HEALTH;
+    const LEVEL: Level = Level::V0_4;
     const TIMEOUT: Duration = Duration::from_secs(20 * 60);
     type Answer = Vec<StoreHealth>;
 }
@@ -123,7 +123,7 @@ impl Shared {
         }
     }
 
-    /// Builds the report of a node below [`Level::HEALTH`] from the calls that it knows.
+    /// Builds the report of a node below [`Level::V0_4`] from the calls that it knows.
     async fn infer_stores(&self, node: NodeId, check: Check) -> Vec<StoreHealth> {
         if check == Check::Known {
             return Vec::new();

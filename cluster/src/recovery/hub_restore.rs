@@ -121,7 +121,7 @@ impl HubRestore {
             log.continue_after(fork, shared.me).await?;
         }
         let grace = RestoreGrace::starting_at(shared.time.now());
-        let has_grace = shared.meta_state().level >= Level::HEALTH;
+        let has_grace = shared.meta_state().level >= Level::V0_4;
         Arc::make_mut(&mut hub.documents).set_grace(has_grace.then_some(grace));
         for (key, document) in hub.documents.iter() {
             let stage = RestoreCommand::Stage(unit, key.clone(), document.clone());

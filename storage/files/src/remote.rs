@@ -73,7 +73,7 @@ impl Remote {
         block: &BlockRef,
         index: u64,
     ) -> Result<Chunks, ReadError> {
-        if self.shared.peers.level() < Level::HEALTH {
+        if self.shared.peers.level() < Level::V0_4 {
             return self.chunks(block, index..index + 1).await;
         }
         let request = Request::Salvage {

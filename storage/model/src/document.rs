@@ -168,7 +168,7 @@ kinds! {
     ProvisioningSettings "settings of provisioning" as opaque, since Level::DOCUMENTS;
     EnrollmentGroup "the enrollment group" as opaque, since Level::DOCUMENTS;
     ThrottleSettings "settings of throttling", since Level::DOCUMENTS;
-    RestoreGrace "grace period", since Level::HEALTH;
-    AccessSettings "settings of access", since Level::HEALTH;
-    MqttLimits "limits of plain MQTT", since Level::HEALTH;
+    RestoreGrace "grace period", since Level::V0_4;
+    AccessSettings "settings of access", since Level::V0_4;
+    MqttLimits "limits of plain MQTT", since Level::V0_4;
 }

@@ -38,10 +38,10 @@ impl Level {
     pub const ROUTES: Self = Self(5);
     /// The first level with documents of hubs.
     pub const DOCUMENTS: Self = Self(6);
-    /// The first level at which nodes report the health of their stores.
-    pub const HEALTH: Self = Self(7);
+    /// The level of release 0.4: store health, superseded jobs, resumable uploads and MQTT QoS 2.
+    pub const V0_4: Self = Self(7);
     /// The highest that this release knows.
-    pub const NEWEST: Self = Self::HEALTH;
+    pub const NEWEST: Self = Self::V0_4;
 }
 
 impl Default for Level {

@@ -142,9 +142,9 @@ impl Command {
             | Self::BuildIndex(_)
             | Self::Renew(_) => Level::FIRST,
             Self::SaveLane(_) | Self::DeleteLane(_) => Level::ROUTES,
-            Self::EntryCommand(op) if **op == EntryCommand::PublishDueWills => Level::HEALTH,
+            Self::EntryCommand(op) if **op == EntryCommand::PublishDueWills => Level::V0_4,
             Self::JobCommand(op) if matches!(**op, JobCommand::ReconcileIfUnchanged(..)) => {
-                Level::HEALTH
+                Level::V0_4
             }
             Self::FileCommand(op) => op.level(),
             Self::SaveLaneDeadLetters(_)

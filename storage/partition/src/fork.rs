@@ -160,7 +160,7 @@ pub fn fork_twin(twin: &Twin, at: Timestamp) -> Vec<u8> {
 }
 
 /// Saves the wills of a closed group's plain MQTT sessions, for its next leader to publish once their delay from `at` has
-/// passed. Call it before [`fork`], which ends the sessions. Does nothing below [`Level::HEALTH`].
+/// passed. Call it before [`fork`], which ends the sessions. Does nothing below [`Level::V0_4`].
 ///
 /// # Errors
 /// Fails on a database error or corrupt rows.
@@ -170,7 +170,7 @@ pub fn schedule_wills(
     at: Timestamp,
     level: Level,
 ) -> Result<(), PartitionError> {
-    if level < Level::HEALTH {
+    if level < Level::V0_4 {
         return Ok(());
     }
     let rows = Rows::current(store, group)?;

@@ -48,7 +48,7 @@ impl HubClient {
     /// # Errors
     /// 503001 when a partition has no leader.
     pub async fn lost_files(&self) -> Result<Vec<FileName>, HubError> {
-        if self.context.meta.borrow().level < Level::HEALTH {
+        if self.context.meta.borrow().level < Level::V0_4 {
             return Ok(Vec::new());
         }
         let mut names = try_join_all(self.all_partitions().map(|id| self.ask(id, ListLostFiles)))

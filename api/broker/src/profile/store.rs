@@ -173,7 +173,7 @@ pub async fn delete_profile(
 
 /// Fails with 409000 while the cluster may have nodes of level 6, which cannot read `what`.
 pub(crate) fn require_upgraded(client: &HubClient, what: &str) -> Result<(), Refusal> {
-    if client.unit().cluster().meta().borrow().level >= Level::HEALTH {
+    if client.unit().cluster().meta().borrow().level >= Level::V0_4 {
         return Ok(());
     }
     let reason = format!("{what} needs all nodes upgraded: run `roost cluster upgrade`");

@@ -70,7 +70,7 @@ impl Document for MqttSettings {
     const VERSION: u8 = 2;
 
     fn version_at(level: Level) -> u8 {
-        if level < Level::HEALTH { 1 } else { 2 }
+        if level < Level::V0_4 { 1 } else { 2 }
     }
 
     fn validate(&self) -> Result<(), InvalidDocument> {
@@ -110,7 +110,7 @@ impl SettingsSection for MqttSettings {
                 ..Self::default()
             },
         };
-        if level < Level::HEALTH {
+        if level < Level::V0_4 {
             return Ok(settings);
         }
         if settings.max_subscriptions == V1_SUBSCRIPTIONS {
@@ -124,7 +124,7 @@ impl SettingsSection for MqttSettings {
 
     fn required_level(&self) -> Level {
         if self.max_subscriptions.max(self.max_stream_sessions) > V1_MAXIMUM {
-            Level::HEALTH
+            Level::V0_4
         } else {
             Self::KIND.level()
         }
@@ -145,10 +145,10 @@ mod tests {
         };
         for (written_at, level, expected) in [
             (None, Level::DOCUMENTS, (256, 100)),
-            (None, Level::HEALTH, (10_000, 10_000)),
+            (None, Level::V0_4, (10_000, 10_000)),
             (Some(Level::DOCUMENTS), Level::DOCUMENTS, (256, 7)),
-            (Some(Level::DOCUMENTS), Level::HEALTH, (10_000, 7)),
-            (Some(Level::HEALTH), Level::HEALTH, (256, 7)),
+            (Some(Level::DOCUMENTS), Level::V0_4, (10_000, 7)),
+            (Some(Level::V0_4), Level::V0_4, (256, 7)),
         ] {
             let stored = written_at.map(|level| StoredDocument {
                 etag: ETag::default(),

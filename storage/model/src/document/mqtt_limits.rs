@@ -69,7 +69,7 @@ impl SettingsSection for MqttLimits {
     }
 
     /// Without a document, the corresponding value in `limits` applies if it was lowered, or raised past the default
-    /// here. Below [`Level::HEALTH`] it always does.
+    /// here. Below [`Level::V0_4`] it always does.
     fn resolve(
         stored: Option<&StoredDocument>,
         level: Level,
@@ -80,7 +80,7 @@ impl SettingsSection for MqttLimits {
         }
         let inherit = |default: u32, field: fn(&Limits) -> u32| {
             let general = field(limits);
-            if level < Level::HEALTH || general < field(&Limits::default()) {
+            if level < Level::V0_4 || general < field(&Limits::default()) {
                 general
             } else {
                 general.max(default)
@@ -107,9 +107,9 @@ mod tests {
     fn a_general_limit_that_was_changed_still_applies_to_plain_clients() {
         for (level, max_message_bytes, expected) in [
             (Level::DOCUMENTS, 256 << 10, (256 << 10, 50)),
-            (Level::HEALTH, 256 << 10, (2 << 20, 10_000)),
-            (Level::HEALTH, 4096, (4096, 10_000)),
-            (Level::HEALTH, 4 << 20, (4 << 20, 10_000)),
+            (Level::V0_4, 256 << 10, (2 << 20, 10_000)),
+            (Level::V0_4, 4096, (4096, 10_000)),
+            (Level::V0_4, 4 << 20, (4 << 20, 10_000)),
         ] {
             let limits = Limits {
                 max_message_bytes,

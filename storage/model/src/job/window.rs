@@ -58,7 +58,7 @@ impl Window {
         self.contains(today, now)
     }
 
-    /// Returns whether `time_zone` is an offset, which nodes below [`Level::HEALTH`](crate::Level::HEALTH) cannot read.
+    /// Returns whether `time_zone` is an offset, which nodes below [`Level::V0_4`](crate::Level::V0_4) cannot read.
     pub fn has_fixed_offset(&self) -> bool {
         self.time_zone.as_deref().and_then(fixed_offset).is_some()
     }

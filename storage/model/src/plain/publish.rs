@@ -107,7 +107,7 @@ impl Publish {
     }
 
     /// Returns the event of a will that its partition publishes `delay` after the connection is lost, and that expires
-    /// `lifetime` later (MQTT 5, 3.1.3.2.4). Requires [`Level::HEALTH`](crate::Level::HEALTH).
+    /// `lifetime` later (MQTT 5, 3.1.3.2.4). Requires [`Level::V0_4`](crate::Level::V0_4).
     pub fn into_timed_will(mut self, delay: Duration, lifetime: Option<Duration>) -> Event {
         self.expires_at = None;
         let mut event = self.into_event();

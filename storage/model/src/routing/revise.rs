@@ -76,7 +76,7 @@ impl HubRouting {
                 lanes.insert(short_ids_mark(&key), MARK);
             }
             let is_new = self.stored(kind, endpoint).is_none();
-            if self.has_plain_format(&key) || (is_new && level >= Level::HEALTH) {
+            if self.has_plain_format(&key) || (is_new && level >= Level::V0_4) {
                 lanes.insert(plain_format_mark(&key), MARK);
             }
             let is_same_start = |stored: &&Endpoint| {

@@ -13,7 +13,7 @@ use crate::table::job::{self, Kind};
 use crate::table::rows::Rows;
 
 /// Suspends the time limits of a closed group's unfinished jobs until they are resumed, and postpones the deadlines of
-/// attempts in progress. `downtime` runs from the backup to the restore. Below [`Level::HEALTH`] no job is suspended.
+/// attempts in progress. `downtime` runs from the backup to the restore. Below [`Level::V0_4`] no job is suspended.
 ///
 /// # Errors
 /// Fails on a database error or corrupt rows.
@@ -25,7 +25,7 @@ pub fn suspend_jobs(
 ) -> Result<(), PartitionError> {
     let rows = Rows::current(store, group)?;
     let mut batch = Batch::default();
-    if level < Level::HEALTH {
+    if level < Level::V0_4 {
         let all = Kind::Suspended.all();
         batch.delete_range(
             PARTITION,

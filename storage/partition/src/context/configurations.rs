@@ -39,7 +39,7 @@ impl Context<'_> {
         &mut self,
         identity: &Identity,
     ) -> Result<(), PartitionError> {
-        if self.level < Level::HEALTH {
+        if self.level < Level::V0_4 {
             return Ok(());
         }
         if identity.is_module() {

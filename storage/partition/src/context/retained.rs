@@ -104,7 +104,7 @@ impl Context<'_> {
 
     /// Returns whether a row is the tombstone of a deleted device, which counts against no quota.
     fn is_orphaned(&self, row: &Retained) -> Result<bool, PartitionError> {
-        if self.level < Level::HEALTH || row.record.epoch() != ConnectionEpoch(0) {
+        if self.level < Level::V0_4 || row.record.epoch() != ConnectionEpoch(0) {
             return Ok(false);
         }
         let key = Key::of_device(Keyspace::RetainedTopic, &row.device, row.topic.as_bytes());
@@ -118,7 +118,7 @@ impl Context<'_> {
                 self.delete_entries(&Key::of_device(Keyspace::RetainedTopic, device, &[]))?
             {
                 let key = Key::new(Keyspace::Retained, topic);
-                if self.level < Level::HEALTH {
+                if self.level < Level::V0_4 {
                     self.delete_entry(&key);
                 } else if let Some(row) = self.entry::<Retained>(&key)? {
                     self.put_entry(&key, &tombstone(row)?);

@@ -36,7 +36,7 @@ impl Context<'_> {
         let Some(will) = PendingWill::of(identity, state, last_seen_at, self.at) else {
             return Ok(());
         };
-        if self.level < Level::HEALTH || will.due_at <= self.at {
+        if self.level < Level::V0_4 || will.due_at <= self.at {
             return self.publish_pending_will(&will);
         }
         self.put_entry(&pending_will::key(identity), &will);
@@ -62,7 +62,7 @@ impl Context<'_> {
         identity: &Identity,
         is_resumed: bool,
     ) -> Result<(), PartitionError> {
-        if self.level < Level::HEALTH {
+        if self.level < Level::V0_4 {
             return Ok(());
         }
         let key = pending_will::key(identity);
@@ -94,7 +94,7 @@ impl Context<'_> {
 
     /// Publishes the pending wills of a device and its clients, so that none follows the revocation of its access.
     pub(crate) fn flush_pending_wills(&mut self, device: &DeviceId) -> Result<(), PartitionError> {
-        if self.level < Level::HEALTH {
+        if self.level < Level::V0_4 {
             return Ok(());
         }
         let prefix = pending_will::key(&Identity::device(device.clone()));
@@ -112,7 +112,7 @@ impl Context<'_> {
 
     /// Stores a will unless it is outdated. It is retained only if the limits allow.
     fn publish_pending_will(&mut self, will: &PendingWill) -> Result<(), PartitionError> {
-        let event = if self.level < Level::HEALTH {
+        let event = if self.level < Level::V0_4 {
             will_to_publish(&will.event)
         } else if self.is_will_outdated(will)? {
             return Ok(());

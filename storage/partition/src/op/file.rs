@@ -134,7 +134,7 @@ impl FileCommand {
 
     pub(crate) fn level(&self) -> Level {
         match self {
-            Self::Report(_) | Self::Stage { .. } | Self::Extend { .. } => Level::HEALTH,
+            Self::Report(_) | Self::Stage { .. } | Self::Extend { .. } => Level::V0_4,
             _ => Level::DOCUMENTS,
         }
     }

@@ -24,7 +24,7 @@ impl Scopes {
         level: Level,
     ) -> Result<Self, Rejection> {
         if let Some(parent) = &given
-            && (level < Level::HEALTH || !EdgeScope::is_free_text(parent))
+            && (level < Level::V0_4 || !EdgeScope::is_free_text(parent))
         {
             check_parent(device, parent)?;
         }
@@ -93,26 +93,26 @@ mod tests {
 
     #[test]
     fn a_leafs_parent_scope_is_in_both_fields() {
-        let scopes = Scopes::of_leaf(&id("leaf"), Some(PARENT.into()), Level::HEALTH).unwrap();
+        let scopes = Scopes::of_leaf(&id("leaf"), Some(PARENT.into()), Level::V0_4).unwrap();
         assert_eq!(scopes.own.as_deref(), Some(PARENT));
         assert_eq!(scopes.parents, [PARENT]);
-        let none = Scopes::of_leaf(&id("leaf"), None, Level::HEALTH).unwrap();
+        let none = Scopes::of_leaf(&id("leaf"), None, Level::V0_4).unwrap();
         assert_eq!((none.own, none.parents.len()), (None, 0));
     }
 
     #[test]
     fn a_leafs_scope_may_be_free_text_once_the_cluster_is_upgraded() {
         let leaf = |scope: &str, level| Scopes::of_leaf(&id("leaf"), Some(scope.into()), level);
-        assert_eq!(leaf("hall-4", Level::HEALTH).unwrap().parents, ["hall-4"]);
+        assert_eq!(leaf("hall-4", Level::V0_4).unwrap().parents, ["hall-4"]);
         assert!(leaf("hall-4", Level::DOCUMENTS).is_err());
-        assert!(leaf("ms-azure-iot-edge://parent", Level::HEALTH).is_err());
+        assert!(leaf("ms-azure-iot-edge://parent", Level::V0_4).is_err());
     }
 
     #[test]
     fn no_device_is_its_own_parent() {
         let own = "ms-azure-iot-edge://edge-7";
         assert_eq!(
-            Scopes::of_leaf(&id("parent"), Some(PARENT.into()), Level::HEALTH),
+            Scopes::of_leaf(&id("parent"), Some(PARENT.into()), Level::V0_4),
             Err(Rejection::InvalidScope)
         );
         assert_eq!(edge(None, None, &[own]), Err(Rejection::InvalidScope));

@@ -53,7 +53,7 @@ fn a_job_without_a_start_time_starts_at_the_time_of_its_entry() {
 #[test]
 fn a_job_restored_twice_resumes_with_its_remaining_time_if_the_level_allows() {
     let at = Timestamp::from_secs;
-    for (level, remaining) in [(Level::HEALTH, 40), (Level::DOCUMENTS, 0)] {
+    for (level, remaining) in [(Level::V0_4, 40), (Level::DOCUMENTS, 0)] {
         let mut replica = Replica::new();
         let id = JobId::parse("update").unwrap();
         let mut spec = spec_starting_at(at(2000));
@@ -64,7 +64,7 @@ fn a_job_restored_twice_resumes_with_its_remaining_time_if_the_level_allows() {
             partitions: 1,
             max_active: 1,
         }));
-        suspend_jobs(&replica.store, GROUP, &(at(2020)..at(3000)), Level::HEALTH).unwrap();
+        suspend_jobs(&replica.store, GROUP, &(at(2020)..at(3000)), Level::V0_4).unwrap();
         suspend_jobs(&replica.store, GROUP, &(at(4000)..at(5000)), level).unwrap();
 
         replica.now = at(9000);

@@ -233,7 +233,7 @@ fn a_client_is_a_module_while_it_is_connected_and_a_device_takes_all_its_entries
 #[test]
 fn a_deleted_device_leaves_tombstones_that_count_against_no_quota() {
     let mut replica = Replica::new();
-    replica.level = Level::HEALTH;
+    replica.level = Level::V0_4;
     replica.create("dev");
     let epoch = connect(&mut replica, "dev", |_| {});
     replica.append(&[

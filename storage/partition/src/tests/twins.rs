@@ -296,7 +296,7 @@ fn a_move_lock_refuses_changes_of_twins_and_modules_until_the_device_is_enabled(
 #[test]
 fn a_computed_removal_is_skipped_after_a_concurrent_write() {
     let mut replica = Replica::new();
-    replica.level = Level::HEALTH;
+    replica.level = Level::V0_4;
     let generation = replica.create("dev").generation;
     let removal = |version: u64| {
         let reconcile = ReconcileTwins {

@@ -25,7 +25,7 @@ const EXTENSION_RETRY_INTERVAL: Duration = Duration::from_millis(500);
 impl HubClient {
     /// Returns whether all nodes know staged blocks, extensions and reports without data.
     pub(super) fn resumes_uploads(&self) -> bool {
-        self.context.meta.borrow().level >= Level::HEALTH
+        self.context.meta.borrow().level >= Level::V0_4
     }
 }
 

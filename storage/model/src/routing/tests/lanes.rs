@@ -106,7 +106,7 @@ fn only_endpoints_created_after_the_upgrade_have_the_plain_format() {
     for _ in 0..2 {
         let both = json!({"endpoints": {"http": [hook("old"), hook("New")]}});
         let both = serde_json::from_value(both).unwrap();
-        routing = routing.revise_at(both, NOW, crate::Level::HEALTH).unwrap();
+        routing = routing.revise_at(both, NOW, crate::Level::V0_4).unwrap();
         assert!(routing.has_plain_format("New") && !routing.has_plain_format("old"));
     }
 }

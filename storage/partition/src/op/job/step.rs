@@ -132,7 +132,7 @@ impl StepTargets {
         }
         if record.attempts == 0 {
             (record.wave, record.started_at) = (share.directive.wave, Some(context.at));
-        } else if context.level >= Level::HEALTH {
+        } else if context.level >= Level::V0_4 {
             record.started_at = Some(context.at);
         }
         record.attempts = record.attempts.saturating_add(1);
@@ -181,7 +181,7 @@ fn permits(share: &JobShare, record: &TargetRecord, action: &StepAction, level: 
     match (action, record.state) {
         // A target can fail during its soak.
         (StepAction::Set { state, .. }, TargetState::Completed) => {
-            *state == TargetState::Failed && level >= Level::HEALTH
+            *state == TargetState::Failed && level >= Level::V0_4
         }
         (_, TargetState::Failed | TargetState::Canceled) => false,
         (StepAction::Set { .. }, _) | (StepAction::Undo(_), TargetState::Calling { .. }) => true,

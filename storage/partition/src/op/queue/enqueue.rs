@@ -97,7 +97,7 @@ impl EnqueueMessage {
     }
 
     fn is_dead_letter(&self, level: Level) -> bool {
-        level >= Level::HEALTH
+        level >= Level::V0_4
             && self.expires_at == Some(Timestamp(0))
             && queue::decode_content(&self.content.clone().into()).is_ok_and(|content| {
                 content

@@ -13,7 +13,7 @@ const LIFETIME: Duration = Duration::from_secs(5);
 
 fn replica() -> Replica {
     let mut replica = Replica::new();
-    replica.level = Level::HEALTH;
+    replica.level = Level::V0_4;
     replica.create("dev");
     set_profile(&mut replica, "first");
     replica
