@@ -175,6 +175,7 @@ impl KeptSession {
             is_connected,
             rights,
             rights_at: self.connected_at,
+            saved_at: self.edge.now(),
         })
     }
 

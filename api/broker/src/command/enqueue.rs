@@ -101,7 +101,7 @@ async fn enqueue_for<'a>(
         let is_away = !stored.is_connected();
         match enqueue(edge, target, publish, Some(tag), is_away).await {
             Ok(sequence) => tag.number = Some(sequence),
-            Err(refusal) if is_away && is_full(&refusal) => return Err(refusal),
+            Err(refusal) if is_away => return Err(refusal),
             // The session still reads the command from the log.
             Err(_) => {}
         }

@@ -28,6 +28,8 @@ pub(crate) struct Commands {
 #[derive(Debug)]
 pub(crate) struct Command {
     pub(crate) publish: Arc<Publish>,
+    /// `false` for a message of the service API.
+    pub(crate) is_published: bool,
     pub(crate) enqueued_at: Timestamp,
     pub(crate) expires_at: Timestamp,
 }

@@ -128,6 +128,7 @@ impl Connection {
             sequence,
             Command {
                 publish,
+                is_published,
                 enqueued_at,
                 expires_at,
             },
@@ -137,16 +138,15 @@ impl Connection {
 
     /// Sends the held commands that a filter matches, unless they have to wait for their turn in the backlog.
     pub(super) fn release_commands(&mut self) {
-        if self.backlog.is_none() || !self.merges_commands() {
-            self.release_commands_until(Timestamp(u64::MAX));
-        }
+        let waits = self.backlog.is_some() && self.merges_commands();
+        self.release_commands_until(Timestamp(if waits { 0 } else { u64::MAX }));
     }
 
-    /// Sends the held commands that a filter matches and that were queued no later than `time`.
+    /// Sends the held commands that a filter matches, except publishes that were queued after `time`.
     pub(super) fn release_commands_until(&mut self, time: Timestamp) {
         let mut held = std::mem::take(&mut self.commands.held);
         held.retain(|&sequence, command| {
-            if command.enqueued_at > time {
+            if command.is_published && command.enqueued_at > time {
                 return true;
             }
             if command.expires_at <= self.now() || is_expired(&command.publish, self.now()) {

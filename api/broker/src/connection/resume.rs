@@ -19,9 +19,12 @@ use crate::kept::{KeptDelivery, KeptRights, Location, Stored};
 use crate::message::{Message, is_expired, take_tags};
 use crate::retained::RetainedScan;
 use crate::subscription::{Cursors, clamp, is_before};
+use crate::template::DEVICE;
 
 /// Maximum number of unacknowledged messages that are read concurrently.
 const READ_CONCURRENCY: usize = 32;
+/// How long after a disconnect a command can still be stored whose publisher saw the device as connected.
+const DISCONNECT_MARGIN: Duration = Duration::from_secs(30);
 
 /// The events that were stored before a session resumed.
 #[derive(Debug)]
@@ -57,6 +60,11 @@ impl Connection {
         if let Some(session) = stored.id() {
             self.load_unreleased(session).await?;
         }
+        let left_at = stored
+            .extension
+            .as_ref()
+            .filter(|before| !before.is_connected)
+            .map(|before| before.saved_at);
         let mut progress = stored.progress;
         let ends =
             Box::pin(self.resume_subscriptions(stored.subscriptions, &progress.cursors)).await?;
@@ -98,7 +106,14 @@ impl Connection {
         } else {
             BTreeSet::new()
         };
-        if self.subscriber.is_some() {
+        if let Some(subscriber) = &self.subscriber {
+            // Every command for an absent device has a copy in its queue.
+            if let Some(left_at) = left_at
+                && commands.is_empty()
+                && self.keeps_only_commands()
+            {
+                subscriber.skip_backlog_after(left_at.saturating_add(DISCONNECT_MARGIN));
+            }
             self.backlog = Some(Box::new(Backlog {
                 ends,
                 commands,
@@ -112,6 +127,26 @@ impl Connection {
             self.save(true).await?;
         }
         Ok(())
+    }
+
+    /// Returns whether queued commands are the only messages that wait while the client is away.
+    fn keeps_only_commands(&self) -> bool {
+        // With `upgradeQos`, publishes of QoS 0 wait too, and they are never queued.
+        if !self.merges_commands() || self.profile.upgrade_qos {
+            return false;
+        }
+        let values = [(DEVICE, self.identity().device.as_str())];
+        let commands: Vec<Filter> = self
+            .profile
+            .commands
+            .iter()
+            .filter_map(|template| template.filter(&values))
+            .collect();
+        self.subscriptions
+            .iter()
+            .filter(|subscription| subscription.options.qos > 0)
+            .flat_map(|subscription| self.rights.restrict(&subscription.filter))
+            .all(|filter| commands.iter().any(|command| command.covers(&filter)))
     }
 
     /// Queues the unacknowledged messages before all others (MQTT 5.0, 4.4).

@@ -26,6 +26,8 @@ const MAX_SHARED_SUBSCRIPTIONS: usize = 16;
 const SHARED_QUEUE: usize = 32;
 /// The bytes that a filter is charged beside its text.
 const FILTER_OVERHEAD_BYTES: usize = 256;
+/// Maximum size of a stored session's subscriptions. The whole session must fit into a log entry of 10 MiB.
+const MAX_STORED_BYTES: usize = 8 << 20;
 /// The number of filters that are checked before other connections get a turn.
 const FILTERS_PER_TURN: usize = 512;
 
@@ -287,6 +289,17 @@ impl Connection {
                 "a connection's subscriptions may take {limit} bytes (mqtt.max_subscription_bytes)"
             ));
         }
+        if self.keeps_cursors() {
+            let partitions = self.hub.edge.client().partitions().count();
+            let count = self.subscriptions.len() + grants.added + 1;
+            let charged = self.subscription_bytes + grants.added_bytes + bytes;
+            if stored_size(count, charged, partitions) > MAX_STORED_BYTES {
+                return Err(format!(
+                    "with {partitions} partitions, a kept session cannot store {count} such filters, even if \
+                     mqtt.max_subscriptions allows them: use wildcards or a clean session"
+                ));
+            }
+        }
         grants.added += 1;
         grants.added_shared += usize::from(is_shared);
         grants.added_bytes += bytes;
@@ -439,6 +452,15 @@ impl Connection {
         self.release_commands();
         Ok(())
     }
+}
+
+/// Returns the most that `count` filters take in a stored session, given the sum of their charges.
+fn stored_size(count: usize, charged: usize, partitions: usize) -> usize {
+    const OFFSET_BYTES: usize = 9;
+    const OPTIONS_BYTES: usize = 16;
+    let text = charged.saturating_sub(count * FILTER_OVERHEAD_BYTES);
+    // A subscription and its replay each have the filter, and an offset for each partition.
+    2 * (text + count * (OPTIONS_BYTES + partitions * OFFSET_BYTES))
 }
 
 /// Returns the bytes that count against `mqtt.max_subscription_bytes`, given a filter's parts within the rights.

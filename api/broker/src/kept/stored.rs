@@ -37,6 +37,7 @@ pub(crate) struct Extension {
     /// The session's rights at `rights_at`; `None` before its first save.
     pub(crate) rights: Option<KeptRights>,
     pub(crate) rights_at: Timestamp,
+    pub(crate) saved_at: Timestamp,
 }
 
 #[derive(Debug, Clone, PartialEq, Eq, Encode, Decode)]

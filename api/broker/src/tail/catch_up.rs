@@ -128,11 +128,18 @@ fn append(
         Some(omitted) => (omitted.sequence, omitted.enqueued_at),
         None => (page.next.get().max(cursor), last_at),
     };
+    let end = state
+        .backlog_ends
+        .get(usize::from(partition.get()))
+        .copied();
+    let next = match end.zip(state.backlog_until) {
+        Some((end, until)) if time > until => next.max(end),
+        _ => next,
+    };
     state.advance(partition, next, time);
     feed.arrived.notify_one();
     let tail = hub.positions.get(&partition);
-    let end = state.backlog_ends.get(usize::from(partition.get()));
-    if tail.is_some_and(|tail| *tail <= next) && end.is_none_or(|end| *end <= next) {
+    if tail.is_some_and(|tail| *tail <= next) && end.is_none_or(|end| end <= next) {
         state.behind.remove(&partition);
     } else {
         state.behind.insert(partition, next);

@@ -40,6 +40,8 @@ pub(super) struct FeedState {
     is_over_budget: bool,
     /// The ends of the partitions when the session resumed. A partition is behind until then, even if its tail lags.
     pub(super) backlog_ends: Cursors,
+    /// The time after which the backlog has nothing for the subscriber, if known.
+    pub(super) backlog_until: Option<Timestamp>,
     /// The partitions that the subscriber reads by itself, each with its next event.
     pub(super) behind: BTreeMap<PartitionId, u64>,
     /// For each partition, the first event that a tail may add, and a watermark: no unread event is older.

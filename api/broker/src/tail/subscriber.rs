@@ -3,7 +3,7 @@
 use std::sync::Arc;
 
 use roost_edge::Refusal;
-use roost_model::PartitionId;
+use roost_model::{PartitionId, Timestamp};
 
 use super::feed::Feed;
 use super::{Tails, catch_up};
@@ -50,6 +50,11 @@ impl Subscriber {
         if was_live && !cursors.is_empty() {
             catch_up::start(&self.tails, &self.feed);
         }
+    }
+
+    /// Stops reading each partition's backlog at the first page that ends after `time`.
+    pub(crate) fn skip_backlog_after(&self, time: Timestamp) {
+        self.feed.state.lock().backlog_until = Some(time);
     }
 
     /// Replaces the filters, which must lie within the subscriber's rights.

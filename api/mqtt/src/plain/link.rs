@@ -3,7 +3,7 @@
 mod publish;
 
 use std::cell::Cell;
-use std::collections::{BTreeMap, VecDeque};
+use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::future::poll_fn;
 use std::io::ErrorKind;
 use std::num::NonZeroU16;
@@ -159,7 +159,12 @@ impl Link {
                 Step::Received(packet) => {
                     self.heard_at = Instant::now();
                     self.handle.is_active.set(true);
-                    self.on_packet(packet).await?;
+                    match packet {
+                        Incoming::Subscribe(id, filters) => {
+                            Box::pin(self.on_pipelined(id, filters)).await?;
+                        }
+                        packet => self.on_packet(packet).await?,
+                    }
                 }
                 Step::IdleTimeout => idle.as_mut().reset(self.next_deadline(write_deadline)?),
                 Step::Woken => {}
@@ -187,7 +192,7 @@ impl Link {
         match packet {
             Incoming::Publish(inbound) => return self.on_publish(inbound).await,
             Incoming::Subscribe(id, filters) => {
-                return Box::pin(self.on_subscribe(id, filters)).await;
+                return Box::pin(self.on_subscribe(vec![(id, filters.len())], filters)).await;
             }
             Incoming::Unsubscribe(id, filters) => {
                 return Box::pin(self.on_unsubscribe(id, filters)).await;
@@ -219,9 +224,38 @@ impl Link {
         Ok(())
     }
 
-    async fn on_subscribe(
+    /// Handles a SUBSCRIBE together with those that follow it in the read buffer, and then the next packet.
+    async fn on_pipelined(
         &mut self,
         id: NonZeroU16,
+        mut filters: Vec<(String, SubscriptionOptions)>,
+    ) -> Result<(), Ending> {
+        let mut packets = vec![(id, filters.len())];
+        let mut seen: BTreeSet<String> = filters.iter().map(|(text, _)| text.clone()).collect();
+        let next = loop {
+            match self.handle.io.decode(&self.codec) {
+                // A repeated filter ends the batch, because it gets its retained messages again.
+                Ok(Some(Incoming::Subscribe(id, more)))
+                    if more.iter().all(|(text, _)| !seen.contains(text)) =>
+                {
+                    seen.extend(more.iter().map(|(text, _)| text.clone()));
+                    packets.push((id, more.len()));
+                    filters.extend(more);
+                }
+                other => break other,
+            }
+        };
+        self.on_subscribe(packets, filters).await?;
+        match next? {
+            Some(packet) => self.on_packet(packet).await,
+            None => Ok(()),
+        }
+    }
+
+    /// Subscribes with one barrier and one save. `packets` has the id and the number of filters of each SUBSCRIBE.
+    async fn on_subscribe(
+        &mut self,
+        packets: Vec<(NonZeroU16, usize)>,
         filters: Vec<(String, SubscriptionOptions)>,
     ) -> Result<(), Ending> {
         // Finish earlier publishes first, so that the subscription sees their retained messages.
@@ -234,7 +268,12 @@ impl Link {
         self.worker
             .metrics
             .filters_refused(results.iter().filter(|result| result.is_err()).count());
-        self.codec.subscribed(&self.io, id, &results);
+        let mut start = 0;
+        for (id, count) in packets {
+            self.codec
+                .subscribed(&self.io, id, &results[start..start + count]);
+            start += count;
+        }
         Ok(())
     }
 
