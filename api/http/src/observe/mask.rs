@@ -1,12 +1,15 @@
 //! Removes the tokens of links and uploads from text that is logged.
 
 use percent_encoding::percent_decode_str;
+use roost_model::job::LinkToken;
 
 /// What precedes a token, in lower case. A client that encodes a whole URL puts its query into the path.
 const PREFIXES: [&str; 2] = ["d/", "sig="];
 /// Tokens have at least 46 characters. One that a client has cut short may still be guessed.
 const MIN_TOKEN_CHARS: usize = 40;
 const MAX_DECODINGS: usize = 4;
+/// In milliseconds, past the year 10000. An id that merely has the length of a token decodes to a later time.
+const MAX_EXPIRY: u64 = 1 << 48;
 
 /// Replaces every token with `***`. Text with a token is returned percent-decoded, and any other unchanged.
 pub(crate) fn mask_tokens(text: &str) -> String {
@@ -21,7 +24,7 @@ pub(crate) fn mask_tokens(text: &str) -> String {
     let mut follows_prefix = false;
     for piece in decoded.split_inclusive(is_separator) {
         let word = piece.trim_end_matches(is_separator);
-        if follows_prefix && word.len() >= MIN_TOKEN_CHARS {
+        if word.len() >= MIN_TOKEN_CHARS && (follows_prefix || is_link_token(word)) {
             masked.extend(["***", &piece[word.len()..]]);
         } else {
             masked.push_str(piece);
@@ -39,9 +42,23 @@ pub(crate) fn mask_tokens(text: &str) -> String {
     }
 }
 
+/// Recognizes a link's token under any path, as after a proxy has rewritten it.
+fn is_link_token(word: &str) -> bool {
+    word.parse::<LinkToken>()
+        .is_ok_and(|token| token.expires_at.0 < MAX_EXPIRY)
+}
+
 #[cfg(test)]
 mod tests {
     use super::mask_tokens;
+
+    #[test]
+    fn a_link_is_masked_under_another_path_but_an_id_of_its_length_is_not() {
+        let link = "/ota/AAAAAAAAAAAABAAAAaK8zlQlAAABor0FRrcAAAAAAAAAAAAAAAAAAAAAAA";
+        assert_eq!(mask_tokens(link), "/ota/***");
+        let device = format!("/devices/{}", "g".repeat(58));
+        assert_eq!(mask_tokens(&device), device);
+    }
 
     #[test]
     fn a_token_is_masked_however_its_url_is_mangled() {
