@@ -119,14 +119,12 @@ async fn attach(
         return Err(Refusal::new(ErrorCode::InvalidOperation, reason));
     }
     let request = std::mem::take(&mut connect.request);
-    if request
-        .username
-        .as_ref()
-        .is_some_and(|name| name.contains('/'))
-    {
-        let reason = "the dialect of IoT Hub requires TLS: use port 8883";
-        return Err(Refusal::new(ErrorCode::IotHubUnauthorizedAccess, reason));
-    }
+    // Without TLS, devices of IoT Hub's dialect also arrive here.
+    let may_be_azure = worker.transport == Transport::Plaintext
+        && request
+            .username
+            .as_ref()
+            .is_some_and(|name| name.contains('/'));
     let request = ConnectRequest {
         certificates: client.certificates.and_then(Result::ok),
         server_name: client.server_name,
@@ -145,5 +143,12 @@ async fn attach(
             .connect_with_will_expiry(request, connect.will_expiry),
     )
     .await;
-    connected.map_err(|()| unavailable("the hub did not answer in time"))?
+    let connected = connected.map_err(|()| unavailable("the hub did not answer in time"))?;
+    connected.map_err(|refusal| match refusal.code() {
+        ErrorCode::IotHubUnauthorized | ErrorCode::DeviceNotFound if may_be_azure => Refusal::new(
+            ErrorCode::IotHubUnauthorizedAccess,
+            "unknown user name or wrong password; the dialect of IoT Hub requires TLS: use port 8883",
+        ),
+        _ => refusal,
+    })
 }

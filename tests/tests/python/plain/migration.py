@@ -52,6 +52,8 @@ def imported_users_keep_their_names_passwords_and_rules(hub):
         hub.client(name, password="wrong", connack=0x86)
         hub.client(name, password="secret", version=3, client_id="c").publish(topic, name)
         reader.expect(topic, name)
+        hub.client(name, password="secret", port=1883).publish(topic, "without TLS")
+        reader.expect(topic, "without TLS")
 
 
 def a_disabled_device_keeps_its_credentials(hub):
