@@ -184,7 +184,8 @@ pub(crate) fn follower_from(
 
 /// Returns whether retention has removed events between `from` and the page.
 pub(crate) fn has_gap(page: &EventPage, from: u64) -> bool {
-    page.start().get() > from
+    // A restore skips offsets that were never used.
+    page.start().min(page.info.begin_sequence).get() > from
 }
 
 async fn end_of(client: &HubClient, partition: PartitionId) -> Result<u64, HubError> {

@@ -87,7 +87,7 @@ impl Connection {
     /// Returns the session of the child that a topic names, or `None` if the gateway has no child of that name.
     ///
     /// # Errors
-    /// 401002 for a disabled child and, with `createChildren`, for that of another gateway;
+    /// 401002 for a disabled child and, with `createChildren`, for an unrelated device;
     /// 403002 past the limit on children.
     pub(super) async fn child_session(
         &mut self,
@@ -196,7 +196,7 @@ async fn check_unrelated(
         .record
         .device_scope;
     let is_own = scope.is_some_and(|scope| parents.contains(&scope));
-    if is_own || (creates_children && !parents.is_empty()) {
+    if is_own || creates_children {
         return Err(Refusal::new(
             ErrorCode::IotHubUnauthorizedAccess,
             refusal.to_string(),
