@@ -11,6 +11,7 @@ mod admission;
 mod agent;
 mod configurations;
 mod deployments;
+mod desired;
 pub(crate) mod device;
 mod device_stream;
 mod duties;

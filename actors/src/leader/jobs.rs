@@ -8,6 +8,7 @@
 //! | `conditions` | evaluates `succeedWhen` and `failWhen` |
 //! | `conflicts` | lets the newer of two jobs win a twin path |
 //! | `order` | decides which job is newer |
+//! | `failures` | detects reported failures, also between two reports |
 //! | `soak` | fails targets that regress after their success |
 //! | `selection` | finds a job's targets |
 //! | `call` | calls a method once |
@@ -17,6 +18,7 @@ mod call;
 mod conditions;
 mod conflicts;
 pub(super) mod coordinator;
+pub(super) mod failures;
 mod links;
 mod order;
 mod rules;
@@ -35,7 +37,7 @@ use roost_partition::{JobCommand, JobOutcome, PartitionError, Reader, StepTarget
 use tokio::sync::{Notify, watch};
 
 use self::conflicts::Conflicts;
-use super::twin::notify::notify_desired;
+use super::desired::notify_desired;
 use super::{Leadership, ServeAtLeader};
 use crate::node::jobs::targets_ended;
 use crate::wire::error::{Refused, damaged};
@@ -65,6 +67,8 @@ pub(super) struct JobTable {
     runners_started: AtomicU64,
     /// The watchers of rollouts, by job number.
     watchers: tokio::sync::Mutex<BTreeMap<u64, soak::Watcher>>,
+    /// The checks of those rollouts that judge reports, by job number.
+    failure_checks: Mutex<BTreeMap<u64, Arc<failures::FailureCheck>>>,
 }
 
 impl Leadership {

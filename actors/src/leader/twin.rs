@@ -2,12 +2,13 @@
 //!
 //! No actor is involved: the log orders all changes, and a session's row records whether the device is subscribed.
 
-pub(crate) mod notify;
-
 use roost_model::twin::{DesiredNotice, TwinLimits};
 use roost_model::{Channel, Channels, ErrorCode, Identity, IdentityRecord, Twin};
 use roost_partition::{ReportTwin, SessionState, UpdateTwin};
 
+use super::desired::{encode_notice, notify_desired};
+use super::jobs::failures::Watched;
+use super::proposal::Applied;
 use super::{Leadership, ServeAtLeader};
 use crate::node::metrics;
 use crate::wire::error::{Refused, damaged, not_found};
@@ -16,7 +17,6 @@ use crate::wire::twin::{
     ChangeTwin, FetchOwnTwin, MissedChanges, ReadMissedDesired, ReadTwin, Report, ReportProperties,
     TwinRecord,
 };
-use notify::{encode_notice, notify_desired};
 
 /// The approximate size limit of a catch-up response. The edge asks again for the remaining sessions.
 const MAX_RESPONSE_BYTES: usize = 1 << 20;
@@ -80,7 +80,10 @@ impl ServeAtLeader for ReportProperties {
             limits,
         };
         let commands: Vec<_> = self.reports.into_iter().map(command).collect();
-        let outcomes = leadership.propose_many(commands).await?;
+        let outcomes = match Watched::find(leadership, &self.identity)? {
+            Some(watched) => Box::pin(report_in_turn(leadership, watched, commands)).await?,
+            None => leadership.propose_many(commands).await?,
+        };
         let answers = outcomes.into_iter().map(|outcome| {
             let version = outcome?;
             metrics::twin_updated_by_device(&leadership.context.hub);
@@ -88,6 +91,28 @@ impl ServeAtLeader for ReportProperties {
         });
         Ok(answers.collect())
     }
+}
+
+/// Proposes reports one at a time, so that rollouts see each state before it is overwritten.
+async fn report_in_turn(
+    leadership: &Leadership,
+    watched: Watched<'_>,
+    reports: Vec<ReportTwin>,
+) -> Result<Vec<Applied<ReportTwin>>, Refused> {
+    let mut outcomes = Vec::new();
+    for report in reports {
+        let outcome = async {
+            watched.commit_failures().await?;
+            leadership.try_propose(report).await
+        };
+        match outcome.await {
+            Ok(outcome) => outcomes.push(outcome),
+            Err(refused) if outcomes.is_empty() => return Err(refused),
+            // The edge must not conclude that none was applied.
+            Err(_) => return Err(Refused::Unknown),
+        }
+    }
+    Ok(outcomes)
 }
 
 impl ServeAtLeader for ReadMissedDesired {

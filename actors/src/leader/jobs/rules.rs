@@ -27,7 +27,7 @@ pub(super) struct Rules {
     pub(super) spec: JobSpec,
     pub(super) selection: Selection,
     /// The job's rollout, or the defaults if it has none.
-    rollout: Rollout,
+    pub(super) rollout: Rollout,
     pub(super) conditions: Conditions,
 }
 
@@ -340,7 +340,7 @@ impl Rules {
     }
 
     /// Ends an attempt that has failed, with a retry if one is allowed.
-    fn fail(
+    pub(super) fn fail(
         &self,
         now: Timestamp,
         record: &TargetRecord,

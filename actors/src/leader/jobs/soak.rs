@@ -6,13 +6,12 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use roost_model::job::{JobShare, Rollout, TargetError, TargetFault, TargetRecord, TargetState};
+use roost_model::job::{JobShare, TargetRecord};
 use roost_model::{Identity, Timestamp};
-use roost_partition::{ChangeFeed, PartitionError, Reader, StepAction, TargetStep};
+use roost_partition::{ChangeFeed, PartitionError, Reader};
 use tokio::time::Instant;
 
-use super::conditions::Conditions;
-use super::conflicts::{Conflicts, Precedence};
+use super::failures::FailureCheck;
 use crate::leader::Leadership;
 use crate::wire::error::{Refused, damaged};
 
@@ -24,9 +23,7 @@ const FAILURES_PER_ENTRY: usize = 1024;
 /// Watches one rollout's targets in one partition.
 #[derive(Debug)]
 pub(super) struct Watcher {
-    rollout: Rollout,
-    conditions: Conditions,
-    conflicts: Arc<Conflicts>,
+    check: Arc<FailureCheck>,
     /// `None` if the rollout has nothing to watch.
     feed: Option<ChangeFeed>,
     /// Where the scan of the records resumes; `None` once it is complete.
@@ -59,6 +56,8 @@ pub(super) async fn check(leadership: &Leadership, share: JobShare) -> Result<bo
 pub(super) async fn drop_idle_watchers(leadership: &Leadership) {
     let mut watchers = leadership.state.jobs.watchers.lock().await;
     watchers.retain(|_, watcher| watcher.checked_at.elapsed() < WATCHER_IDLE_TIMEOUT);
+    let mut checks = leadership.state.jobs.failure_checks.lock();
+    checks.retain(|number, _| watchers.contains_key(number));
 }
 
 impl Watcher {
@@ -66,13 +65,16 @@ impl Watcher {
         let reader = leadership.reader();
         let spec = reader.job_share_spec(&share.id).map_err(damaged)?;
         let spec = spec.ok_or(Refused::Unknown)?;
-        let rollout = spec.rollout.clone().unwrap_or_default();
+        let check = Arc::new(FailureCheck::new(share, spec)?);
+        let rollout = &check.rules.rollout;
+        if rollout.succeed_when.is_some() {
+            let mut checks = leadership.state.jobs.failure_checks.lock();
+            checks.insert(share.number, Arc::clone(&check));
+        }
         let is_needed =
             rollout.succeed_when.is_some() && (rollout.waves.len() > 1 || rollout.soak_seconds > 0);
         Ok(Self {
-            conditions: Conditions::new(&spec)?,
-            conflicts: Arc::new(Conflicts::new(share, &spec)),
-            rollout,
+            check,
             feed: is_needed.then(|| reader.follow_changes(false)),
             cursor: is_needed.then(Vec::new),
             checked_at: Instant::now(),
@@ -84,12 +86,12 @@ impl Watcher {
         leadership: &Leadership,
         share: &JobShare,
     ) -> Result<Self, Refused> {
-        self.conflicts = leadership.refresh_conflicts(&self.conflicts).await?;
+        self.check.refresh(leadership).await?;
         let now = leadership.now();
         let current = share.clone();
         let found = leadership.read(move |reader| {
             let candidates = self.candidates(reader, &current, now)?;
-            let steps = self.regressions(reader, &candidates)?;
+            let steps = self.check.steps(reader, &candidates, now)?;
             Ok((self, steps))
         });
         let (mut watcher, steps) = found.await?;
@@ -122,16 +124,7 @@ impl Watcher {
         if feed.take_overflow() {
             self.cursor = Some(Vec::new());
         }
-        let wave = share.directive.wave;
-        let is_last_wave = wave as usize >= self.rollout.waves.len();
-        let soak = Duration::from_secs(self.rollout.soak_seconds.into());
-        // The last wave may stay open for weeks, so each of its targets soaks from its own success.
-        let is_soaking = |record: &TargetRecord| {
-            record.state == TargetState::Completed
-                && record.attempts > 0
-                && record.wave == wave
-                && (!is_last_wave || now.since(record.updated_at) < soak)
-        };
+        let is_soaking = |record: &TargetRecord| self.check.is_soaking(share, record, now);
         if let Some(after) = self.cursor.take() {
             let (page, cursor) =
                 reader.filter_targets(&share.id, &after, SCAN_RECORDS, is_soaking)?;
@@ -146,37 +139,5 @@ impl Watcher {
             candidates.extend(record.filter(is_soaking).map(|record| (identity, record)));
         }
         Ok(candidates)
-    }
-
-    /// Returns a step for each candidate that has failed. Deleted and superseded targets keep their success.
-    fn regressions(
-        &self,
-        reader: &Reader,
-        candidates: &[(Identity, TargetRecord)],
-    ) -> Result<Vec<TargetStep>, PartitionError> {
-        let identities = Vec::from_iter(candidates.iter().map(|(identity, _)| identity.clone()));
-        let steps = reader.map_twins(&identities, |index, twin| {
-            let (identity, record) = &candidates[index];
-            let twin = twin.filter(|twin| twin.generation() == record.generation)?;
-            let error = self.conditions.failure(record, twin).or_else(|| {
-                let has_reverted =
-                    self.rollout.soak_seconds > 0 && !self.conditions.meets_succeed_when(twin);
-                let reason = "succeedWhen stopped holding during the soak";
-                has_reverted.then(|| TargetError::new(TargetFault::ReportedFailure, reason))
-            })?;
-            match self.conflicts.precedence(reader, twin) {
-                Ok(Precedence::Superseded(_)) => None,
-                other => Some(other.map(|_| TargetStep {
-                    identity: identity.clone(),
-                    version: record.version,
-                    action: StepAction::Set {
-                        state: TargetState::Failed,
-                        response: None,
-                        error: Some(error),
-                    },
-                })),
-            }
-        })?;
-        steps.into_iter().flatten().collect()
     }
 }

@@ -12,12 +12,12 @@ use roost_partition::{
 
 use super::identity::{edge_keys, new_identity};
 use super::{close_revoked, with_code};
+use crate::leader::desired::notify_desired;
 use crate::leader::device_stream::revalidate_streams;
 use crate::leader::gateway::{gateways_among, revoke_below};
 use crate::leader::identity_quota::remaining_quota;
 use crate::leader::proposal::Proposal;
 use crate::leader::revocation::end_modules_without_key;
-use crate::leader::twin::notify::notify_desired;
 use crate::leader::{Leadership, ServeAtLeader};
 use crate::node::offload;
 use crate::node::random::symmetric_keys;

@@ -253,6 +253,26 @@ fn a_first_wave_that_rolls_back_in_its_soak_spares_the_other_990_devices() {
 }
 
 #[test]
+fn a_failure_counts_although_the_next_report_overwrites_it() {
+    let _in_place = InPlace::enter();
+    let mut fixture = Fixture::new(1, "rollout-overwritten", 2);
+    fixture.connect(0..2);
+    fixture.roll_out(2, json!({"soakSeconds": 600}));
+    fixture.wait_for(2, |fixture| fixture.job(2).counts.running);
+    fixture.report(0, &json!({"fw": 2}));
+    fixture.wait_for(1, |fixture| fixture.job(2).counts.succeeded);
+    // One device is soaking, and the other still running.
+    for (_, session) in std::mem::take(&mut fixture.sessions) {
+        let answers = fixture.run(async move {
+            let patches = [r#"{"state":"failed"}"#, r#"{"fw":2,"state":"ok"}"#];
+            join_all(patches.map(|patch| session.report(patch.as_bytes(), None))).await
+        });
+        assert!(answers.iter().all(Result::is_ok));
+    }
+    fixture.wait_for(2, |fixture| fixture.job(2).counts.failed);
+}
+
+#[test]
 fn offline_devices_end_at_the_newest_of_three_rollouts() {
     let _in_place = InPlace::enter();
     let mut fixture = Fixture::new(1, "rollout-overlap", 12);
