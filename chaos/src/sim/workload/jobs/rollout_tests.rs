@@ -257,7 +257,7 @@ fn a_failure_counts_although_the_next_report_overwrites_it() {
     let _in_place = InPlace::enter();
     let mut fixture = Fixture::new(1, "rollout-overwritten", 2);
     fixture.connect(0..2);
-    fixture.roll_out(2, json!({"soakSeconds": 600}));
+    fixture.roll_out(2, json!({"waves": [2, "100%"], "soakSeconds": 600}));
     fixture.wait_for(2, |fixture| fixture.job(2).counts.running);
     fixture.report(0, &json!({"fw": 2}));
     fixture.wait_for(1, |fixture| fixture.job(2).counts.succeeded);
