@@ -150,8 +150,17 @@ impl HubFolder {
     /// Makes the uploads inherited that were written at or after `time`.
     ///
     /// # Errors
-    /// The folder cannot be read or written.
+    /// The folder cannot be read or written. After `StorageFull` the folder has been released, which needs no space,
+    /// so nothing is deleted until [`HubFolder::claim`] has listed all uploads.
     pub fn inherit_since(&self, time: SystemTime) -> io::Result<()> {
+        let listed = self.list_uploads_since(time);
+        if listed.is_err() {
+            self.release().map_err(io::Error::other)?;
+        }
+        listed
+    }
+
+    fn list_uploads_since(&self, time: SystemTime) -> io::Result<()> {
         for partition in self.disk().partitions()? {
             let mut uploads = self.disk().uploads(partition)?;
             uploads.retain(|(_, written)| *written >= time);

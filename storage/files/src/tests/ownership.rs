@@ -64,3 +64,28 @@ async fn an_owner_deletes_only_what_it_has_written_or_its_rows_have_named() {
     assert!(!folder().erase().unwrap());
     assert!(network.files(1, ".block").is_empty() && foreign.iter().all(|path| path.exists()));
 }
+
+#[tokio::test]
+async fn uploads_newer_than_the_data_survive_a_start_on_a_full_disk() {
+    let network = Network::new();
+    let owner = |start| Owner::new(0xabc, UnitId(0), NodeId(1), Incarnation(start));
+    let folder = || HubFolder::new(network.folder(1), options());
+    folder().claim(owner(5)).unwrap();
+    let content = put_whole(&network.store(1), 1, &data(1, 100)).await;
+    network.wait_for_holders(content.unwrap(), &[1, 2, 3]).await;
+
+    let part = network
+        .folder(1)
+        .join(format!("{PARTITION}.inherited.part"));
+    std::os::unix::fs::symlink("/dev/full", &part).unwrap();
+    let error = folder().inherit_since(std::time::UNIX_EPOCH).unwrap_err();
+    assert_eq!(error.kind(), std::io::ErrorKind::StorageFull);
+    assert!(folder().claim(owner(6)).is_err(), "deleting needs a claim");
+
+    std::fs::remove_file(part).unwrap();
+    assert!(folder().claim(owner(7)).unwrap());
+    assert_eq!(
+        folder().inherited(PARTITION, &[]).unwrap(),
+        [upload(1)].into()
+    );
+}
