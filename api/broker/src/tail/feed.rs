@@ -46,6 +46,8 @@ pub(super) struct FeedState {
     pub(super) behind: BTreeMap<PartitionId, u64>,
     /// For each partition, the first event that a tail may add, and a watermark: no unread event is older.
     positions: BTreeMap<PartitionId, (u64, Timestamp)>,
+    /// A lower bound of the watermarks in `behind`. It must be cleared when a partition is added there.
+    pub(super) merged_until: Option<Timestamp>,
     /// The partition that has to be read before the subscriber can continue.
     pub(super) awaited: Option<PartitionId>,
     /// Why the feed has ended.
@@ -89,15 +91,8 @@ impl Feed {
     /// Returns the oldest message before `ends`, unless a partition that is behind may have an older one.
     pub(super) fn pop(&self, ends: &[u64]) -> Result<Option<Arc<Message>>, Refusal> {
         let mut state = self.state.lock();
-        let slowest = state.slowest(ends);
-        let index = state
-            .queue
-            .iter()
-            .position(|(_, message)| is_before(ends, message.partition, message.sequence));
-        let index = index.filter(|index| {
-            slowest.is_none_or(|(watermark, _)| state.queue[*index].0 <= watermark)
-        });
-        let Some((_, message)) = index.and_then(|index| state.queue.remove(index)) else {
+        let Some((_, message)) = state.remove_next(ends) else {
+            let slowest = state.slowest(ends);
             if state.queue.is_empty() {
                 state.queue.shrink_to(4);
             }
@@ -155,6 +150,25 @@ impl FeedState {
         None
     }
 
+    fn remove_next(&mut self, ends: &[u64]) -> Option<(Timestamp, Arc<Message>)> {
+        let oldest = self.queue.front()?.0;
+        if ends.is_empty() && (self.behind.is_empty() || Some(oldest) <= self.merged_until) {
+            return self.queue.pop_front();
+        }
+        let watermark = self.slowest(ends).map(|(watermark, _)| watermark);
+        if ends.is_empty() {
+            self.merged_until = watermark;
+        }
+        let index = self
+            .queue
+            .iter()
+            .position(|(_, message)| is_before(ends, message.partition, message.sequence))?;
+        if watermark.is_some_and(|watermark| watermark < self.queue[index].0) {
+            return None;
+        }
+        self.queue.remove(index)
+    }
+
     fn reserve(&mut self, bytes: usize, budget: &Arc<Semaphore>) -> bool {
         let Ok(mut permit) = Arc::clone(budget).try_acquire_many_owned(bytes as u32) else {
             return false;
@@ -179,8 +193,12 @@ impl FeedState {
     fn push(&mut self, message: Arc<Message>) {
         let time = self.advance(message.partition, message.sequence + 1, message.enqueued_at);
         self.bytes += message.size();
-        let index = self.queue.partition_point(|(queued, _)| *queued <= time);
-        self.queue.insert(index, (time, message));
+        if self.queue.back().is_none_or(|(last, _)| *last <= time) {
+            self.queue.push_back((time, message));
+        } else {
+            let index = self.queue.partition_point(|(queued, _)| *queued <= time);
+            self.queue.insert(index, (time, message));
+        }
     }
 
     /// Records that a partition has been read up to `next` and `time`. Returns its watermark, which never decreases.
@@ -230,6 +248,7 @@ impl FeedState {
         let was_live = self.behind.is_empty();
         let cursor = sequence.max(self.floor(partition));
         self.behind.entry(partition).or_insert(cursor);
+        self.merged_until = None;
         was_live
     }
 }

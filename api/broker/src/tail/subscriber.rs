@@ -43,6 +43,7 @@ impl Subscriber {
             let mut state = self.feed.state.lock();
             let was_live = state.behind.is_empty();
             state.behind = partitions.zip(cursors.iter().copied()).collect();
+            state.merged_until = None;
             state.backlog_ends = Arc::clone(ends);
             was_live
         };
