@@ -287,15 +287,19 @@ impl Connection {
         applies: impl Fn(&Subscription) -> bool,
     ) -> Vec<SubscriptionOptions> {
         let mut matching = Vec::new();
-        visit_matching(
-            &self.subscriptions,
-            topic,
-            &mut |subscription: &Subscription| {
-                if applies(subscription) {
-                    matching.push(subscription.options);
+        let mut visit = |subscription: &Subscription| {
+            if applies(subscription) {
+                matching.push(subscription.options);
+            }
+        };
+        match &self.subscriptions[..] {
+            [only] => {
+                if only.filter.matches(topic) {
+                    visit(only);
                 }
-            },
-        );
+            }
+            sorted => visit_matching(sorted, topic, &mut visit),
+        }
         matching
     }
 
@@ -319,7 +323,9 @@ impl Connection {
         if matching.is_empty() || !self.rights.may_receive(&publish.topic) {
             return None;
         }
-        merge_by_identifier(&mut matching);
+        if matching.len() > 1 {
+            merge_by_identifier(&mut matching);
+        }
         // QoS 2 requires a message that a resumed session can read again.
         let max_qos = if location.is_some() { 2 } else { 1 };
         for options in matching {
