@@ -139,6 +139,9 @@ impl Connection {
         if let Some(outgoing) = self.window.pop_staged(saved) {
             return Ok(Some(outgoing));
         }
+        if !self.may_have_more && self.has_no_source() {
+            return Ok(None);
+        }
         while self.window.has_room() {
             if let Some(outgoing) = self.ready.pop_front() {
                 self.mark_changed();
@@ -155,6 +158,15 @@ impl Connection {
         }
         self.may_have_more = false;
         Ok(None)
+    }
+
+    /// Returns whether nothing is ready and [`Self::refill`] has nothing to read, as for a client that only publishes.
+    fn has_no_source(&self) -> bool {
+        self.subscriber.is_none()
+            && self.shared.is_none()
+            && self.backlog.is_none()
+            && self.replays.is_empty()
+            && self.ready.is_empty()
     }
 
     /// Takes one step towards the next message. Returns `false` if there is nothing to do.
