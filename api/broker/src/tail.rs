@@ -137,6 +137,10 @@ impl Tails {
                 }
             }
         }
+        let next = page.next.get().max(from);
+        if self.skip_if_all_behind(partition, next) {
+            return next;
+        }
         for events in page.events.chunks(DISPATCH_EVENTS) {
             let messages = events
                 .iter()
@@ -150,9 +154,22 @@ impl Tails {
                 state.positions.insert(partition, last.sequence.get() + 1);
             }
         }
-        let next = page.next.get().max(from);
         self.state.lock().positions.insert(partition, next);
         next
+    }
+
+    /// Advances a tail to `next` if every feed reads the partition by itself. A feed rejoins under the same lock, and
+    /// only at the tail's position, so it misses nothing.
+    fn skip_if_all_behind(&self, partition: PartitionId, next: u64) -> bool {
+        let mut state = self.state.lock();
+        let are_behind = state
+            .feeds
+            .values()
+            .all(|feed| feed.state.lock().behind.contains_key(&partition));
+        if are_behind {
+            state.positions.insert(partition, next);
+        }
+        are_behind
     }
 
     fn offer(self: &Arc<Self>, trie: &Trie<Arc<Feed>>, message: Message) {
