@@ -217,7 +217,8 @@ class Client:
     def drop(self):
         """Ends the connection without DISCONNECT."""
         socket.socket.shutdown(self.paho.socket(), socket.SHUT_RDWR)
-        self.closed()
+        # If paho is still writing a PUBACK, its thread ends without calling on_disconnect.
+        self.paho.loop_stop()
 
     def close(self):
         self.paho.disconnect()
