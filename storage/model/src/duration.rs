@@ -41,7 +41,9 @@ pub enum InvalidDuration {
 /// [`InvalidDuration`].
 pub fn parse(text: &str) -> Result<Duration, InvalidDuration> {
     let with_unit = |unit| with_unit_for_m(text, unit);
-    if let (Some(minutes), Some(days)) = (with_unit("min"), with_unit("days")) {
+    if let (Some(minutes), Some(days)) = (with_unit("min"), with_unit("days"))
+        && humantime::parse_duration(&minutes).is_ok()
+    {
         let text = text.to_owned();
         return Err(InvalidDuration::Ambiguous {
             text,
@@ -195,6 +197,7 @@ mod tests {
             "-7s",
             "7 parsecs",
             "30MB",
+            "PT15M",
             "1h;2m",
             "99999999999999years",
         ] {
