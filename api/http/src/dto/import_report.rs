@@ -10,11 +10,8 @@ use crate::error::ApiError;
 /// A line of an import's response: `progress` periodically, `error` for each failed line, and one final `result`.
 #[derive(Debug, Serialize)]
 #[cfg_attr(test, derive(utoipa::ToSchema))]
-#[serde(
-    tag = "type",
-    rename_all = "camelCase",
-    rename_all_fields = "camelCase"
-)]
+// utoipa does not read `rename_all_fields`, so each variant renames its own.
+#[serde(tag = "type", rename_all = "camelCase")]
 pub(crate) enum ImportReport {
     Progress {
         /// Every line up to this one is done.
@@ -25,6 +22,7 @@ pub(crate) enum ImportReport {
         #[serde(skip_serializing_if = "Option::is_none")]
         deleted: Option<u64>,
     },
+    #[serde(rename_all = "camelCase")]
     Error {
         /// Counted from 1, or from the request's `firstLine`.
         line: u64,
@@ -35,6 +33,7 @@ pub(crate) enum ImportReport {
         /// A description of the error.
         error_status: String,
     },
+    #[serde(rename_all = "camelCase")]
     Result {
         /// The last line.
         line: u64,
