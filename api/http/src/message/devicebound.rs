@@ -26,15 +26,28 @@ pub(crate) fn parse_devicebound(
     draft(headers, read_single(headers, body)?)
 }
 
-/// Reads a message from a batch of one, which keeps the case of property names; `iothub-ack` is a
-/// header.
+/// Reads a message from a batch of one, which keeps the case of property names. Headers supply `iothub-ack`, and
+/// the properties that the item lacks.
 ///
 /// Errors: as [`parse_devicebound`]; DeserializationError when it is not a batch of one message.
 pub(crate) fn parse_devicebound_item(
     headers: &HeaderMap,
     body: &[u8],
 ) -> Result<MessageDraft, ApiError> {
-    draft(headers, one_item(body)?)
+    let mut content = one_item(body)?;
+    let defaults = read_single(headers, Bytes::new())?;
+    for (property, value) in defaults.system {
+        if content.system_property(property).is_none() {
+            content.set_system_property(property, value);
+        }
+    }
+    for (name, value) in defaults.properties {
+        let mut given = content.properties.iter();
+        if !given.any(|(given, _)| given.eq_ignore_ascii_case(&name)) {
+            content.properties.push((name, value));
+        }
+    }
+    draft(headers, content)
 }
 
 fn draft(headers: &HeaderMap, mut content: Event) -> Result<MessageDraft, ApiError> {

@@ -89,6 +89,32 @@ fn a_batch_of_one_keeps_the_case_of_names() {
 }
 
 #[test]
+fn headers_supply_what_a_batch_of_one_lacks() {
+    let body =
+        br#"[{"body":"","properties":{"iothub-app-Color":"red","iothub-messageid":"item"}}]"#;
+    let headers = headers(&[
+        ("content-type", "application/vnd.microsoft.iothub.json"),
+        ("iothub-expiry", "1970-01-01T00:00:02Z"),
+        ("iothub-messageid", "header"),
+        ("iothub-app-color", "blue"),
+        ("iothub-app-size", "9"),
+    ]);
+    let draft = parse_devicebound_item(&headers, body).unwrap();
+    assert_eq!(draft.expires_at, Some(Timestamp(2000)));
+    let content = draft.content;
+    assert_eq!(
+        content.system_property(SystemProperty::MessageId),
+        Some("item")
+    );
+    assert_eq!(content.system_property(SystemProperty::ContentType), None);
+    let expected = [
+        ("Color".into(), Some("red".into())),
+        ("size".into(), Some("9".into())),
+    ];
+    assert_eq!(content.properties, expected);
+}
+
+#[test]
 fn a_device_finds_everything_in_the_headers() {
     let message = ReceivedMessage {
         lock: LockToken::new(1, 0, 7),
