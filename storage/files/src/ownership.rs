@@ -150,7 +150,7 @@ impl HubFolder {
     /// Makes the uploads inherited that were written at or after `time`.
     ///
     /// # Errors
-    /// The folder cannot be read or written. After `StorageFull` the folder has been released, which needs no space,
+    /// The folder cannot be read or written. The folder is then released, which works even on a full disk,
     /// so nothing is deleted until [`HubFolder::claim`] has listed all uploads.
     pub fn inherit_since(&self, time: SystemTime) -> io::Result<()> {
         let listed = self.list_uploads_since(time);
