@@ -87,24 +87,12 @@ impl Filter {
 
     /// Returns whether the filter matches a topic name. A leading wildcard matches no topic that begins with `$`.
     pub fn matches(&self, topic: &str) -> bool {
-        if self.excludes_system_topic(topic) {
-            return false;
-        }
-        let mut names = topic.split('/');
-        for level in self.levels() {
-            match (level, names.next()) {
-                ("#", _) => return true,
-                ("+", Some(_)) => {}
-                (level, Some(name)) if level == name => {}
-                _ => return false,
-            }
-        }
-        names.next().is_none()
+        matches(&self.0, topic)
     }
 
     /// Returns the filter that matches exactly the topics which both match, or `None` if there is no such topic.
     pub fn intersect(&self, other: &Self) -> Option<Self> {
-        if self.excludes_system_topic(&other.0) || other.excludes_system_topic(&self.0) {
+        if excludes_system_topic(&self.0, &other.0) || excludes_system_topic(&other.0, &self.0) {
             return None;
         }
         let mut left = self.levels();
@@ -144,10 +132,6 @@ impl Filter {
             None => &self.0,
         }
     }
-
-    fn excludes_system_topic(&self, topic: &str) -> bool {
-        topic.starts_with('$') && self.0.starts_with(['+', '#'])
-    }
 }
 
 impl fmt::Display for Filter {
@@ -162,9 +146,34 @@ impl AsRef<str> for Filter {
     }
 }
 
+fn excludes_system_topic(filter: &str, topic: &str) -> bool {
+    topic.starts_with('$') && filter.starts_with(['+', '#'])
+}
+
+fn matches(filter: &str, topic: &str) -> bool {
+    if excludes_system_topic(filter, topic) {
+        return false;
+    }
+    let mut names = topic.split('/');
+    for level in filter.split('/') {
+        match (level, names.next()) {
+            ("#", _) => return true,
+            ("+", Some(_)) => {}
+            (level, Some(name)) if level == name => {}
+            _ => return false,
+        }
+    }
+    names.next().is_none()
+}
+
 /// Visits the filters that match a topic. They must be sorted and distinct; the search is logarithmic in their number.
 pub(crate) fn visit_matching<T: AsRef<str>>(sorted: &[T], topic: &str, visit: &mut impl FnMut(&T)) {
-    visit_from(sorted, 0, Some(topic), visit);
+    match sorted {
+        // A consumer of a whole fleet usually has one filter, which is faster to match than to search.
+        [only] if matches(only.as_ref(), topic) => visit(only),
+        [_] => {}
+        _ => visit_from(sorted, 0, Some(topic), visit),
+    }
 }
 
 /// Returns whether [`visit_matching`] finds a filter.

@@ -304,14 +304,7 @@ impl Connection {
                 matching.push(subscription.options);
             }
         };
-        match &self.subscriptions[..] {
-            [only] => {
-                if only.filter.matches(topic) {
-                    visit(only);
-                }
-            }
-            sorted => visit_matching(sorted, topic, &mut visit),
-        }
+        visit_matching(&self.subscriptions, topic, &mut visit);
         matching
     }
 

@@ -115,10 +115,7 @@ fn append(
         .events
         .iter()
         .filter_map(|event| Message::of(partition, event));
-    let wanted = messages.filter(|message| match &filters[..] {
-        [only] => only.matches(&message.publish.topic),
-        sorted => any_matches(sorted, &message.publish.topic),
-    });
+    let wanted = messages.filter(|message| any_matches(&filters[..], &message.publish.topic));
     let wanted: Vec<_> = wanted.map(|message| Arc::new(message.detached())).collect();
     let last_at = page
         .events
