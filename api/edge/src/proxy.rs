@@ -8,15 +8,14 @@
 //! The sender of a header chooses the address that logs show, so it is accepted from configured addresses only, and
 //! required from these (HAProxy's `doc/proxy-protocol.txt`, §2).
 
-mod network;
 mod receive;
 
 use std::net::SocketAddr;
 
 use serde::{Deserialize, Serialize};
 
-pub use network::{InvalidNetwork, Network};
 pub use receive::{Arrival, ArrivalError};
+pub use roost_model::network::{InvalidNetwork, Network};
 
 /// The `[proxy]` table: load balancers in front of the listeners.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]

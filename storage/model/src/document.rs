@@ -23,7 +23,7 @@ use std::sync::Arc;
 use bincode::{Decode, Encode};
 use thiserror::Error;
 
-pub use self::access::AccessSettings;
+pub use self::access::{AccessSettings, NetworkList, PolicyList};
 pub use self::ceilings::Ceilings;
 pub use self::device_configuration::{
     AppliedConfiguration, ConfigurationCounts, ConfigurationRemovals, ConfigurationStatus,

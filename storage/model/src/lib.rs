@@ -30,6 +30,7 @@
 //! | [`configuration`], [`byte_size`], [`duration`] | a hub's settings and their notation |
 //! | [`document`] | the kinds of documents that the meta group stores for a hub |
 //! | [`text`] | files, pipes and pasted values as people and programs save them |
+//! | [`network`] | IP networks |
 //! | [`nearest`] | the name that was meant by a mistyped one |
 //! | [`codec`], [`level`] | versioned bincode encoding and cluster feature levels |
 
@@ -59,6 +60,7 @@ pub mod kv;
 pub mod level;
 pub mod limits;
 pub mod nearest;
+pub mod network;
 pub mod partition_hash;
 pub mod permission;
 pub mod plain;

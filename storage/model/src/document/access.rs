@@ -1,10 +1,13 @@
 //! The section `access` of a hub's settings.
 
+mod lists;
+
 use std::time::Duration;
 
 use bincode::{Decode, Encode};
 use serde::{Deserialize, Serialize};
 
+pub use self::lists::{NetworkList, PolicyList};
 use super::{Document, DocumentKind, InvalidDocument, SettingsSection};
 use crate::configuration::InvalidConfiguration;
 
@@ -17,6 +20,14 @@ const MAX_CLOCK_SKEW_SECONDS: u32 = 3600;
 pub struct AccessSettings {
     /// How long after its expiry a shared access signature is still accepted, for clients with slow clocks.
     pub token_clock_skew_seconds: u32,
+    /// Whether policies lose the indirect access that their permissions would otherwise give them.
+    pub least_privilege: bool,
+    /// The policies whose keys open the service API. Does not affect devices' tokens or provisioning links.
+    pub service_policies: PolicyList,
+    /// The networks from which back ends and people may connect.
+    pub service_networks: NetworkList,
+    /// The networks from which devices may connect.
+    pub device_networks: NetworkList,
 }
 
 impl AccessSettings {

@@ -1,13 +1,14 @@
 //! IP networks in CIDR notation.
 
 use std::fmt;
-use std::net::IpAddr;
+use std::net::{IpAddr, Ipv4Addr, Ipv6Addr, SocketAddr};
 use std::str::FromStr;
 
+use bincode::{Decode, Encode};
 use serde::{Deserialize, Serialize};
 
 /// An IP address or CIDR range: `10.0.0.5`, `10.0.0.0/8`, `fd00::/8`.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize, Encode, Decode)]
 #[serde(try_from = "String", into = "String")]
 pub struct Network {
     address: IpAddr,
@@ -30,12 +31,28 @@ impl Network {
             && (bits(address) ^ bits(self.address)) & self.mask() == 0
     }
 
+    /// Returns the same network, with all bits after the prefix cleared.
+    pub(crate) fn without_host_bits(self) -> Network {
+        let masked = bits(self.address) & self.mask();
+        let address = match self.address {
+            IpAddr::V4(_) => IpAddr::V4(Ipv4Addr::from(masked as u32)),
+            IpAddr::V6(_) => IpAddr::V6(Ipv6Addr::from(masked)),
+        };
+        Network { address, ..self }
+    }
+
     fn mask(&self) -> u128 {
         let width = width(self.address);
         u128::MAX
-            .checked_shl(u32::from(width - self.prefix))
+            .checked_shl(u32::from(width.saturating_sub(self.prefix)))
             .unwrap_or(0)
     }
+}
+
+/// Returns the IP address of a peer that is written with or without a port.
+pub fn peer_address(peer: &str) -> Option<IpAddr> {
+    let with_port = peer.parse::<SocketAddr>().map(|peer| peer.ip());
+    with_port.or_else(|_| peer.parse()).ok()
 }
 
 fn width(address: IpAddr) -> u8 {
