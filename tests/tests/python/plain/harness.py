@@ -7,6 +7,7 @@ import hmac
 import json
 import os
 import queue
+import shutil
 import signal
 import socket
 import ssl
@@ -53,7 +54,8 @@ class Hub:
     def __init__(self, binary, folder, first_address):
         self.binary, self.folder = binary, Path(folder)
         self.passwords, self.restarted = {}, []
-        command = [binary, "dev", "--fresh", "--plaintext", "--until-stdin-closes", "--data", folder]
+        shutil.rmtree(folder, ignore_errors=True)
+        command = [binary, "dev", "--plaintext", "--until-stdin-closes", "--data", folder]
         self.process = subprocess.Popen(
             [*command, "--first-address", first_address], stdin=subprocess.PIPE, stdout=subprocess.PIPE, text=True
         )

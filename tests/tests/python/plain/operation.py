@@ -2,7 +2,6 @@
 
 import json
 import os
-import shutil
 import subprocess
 import sys
 
@@ -114,7 +113,6 @@ for topic in ["other/set", "commanded/set"]:
 
 def a_renewed_certificate_can_keep_its_key(hub):
     pki = hub.folder / "renewal"
-    shutil.rmtree(pki, ignore_errors=True)
     hub.run("pki", "init", "--pki", pki, "--hub", "hub.example.com")
     issue = ["pki", "issue", "server", "--pki", pki, "--dns", "hub.example.com"]
     assert "--keep-key" in hub.run(*issue, "--keep-key", fails=True)
