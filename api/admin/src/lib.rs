@@ -18,6 +18,7 @@ mod hub;
 mod hub_move;
 mod login;
 pub mod monitor;
+pub mod oidc;
 mod policy;
 pub mod provisioning;
 mod recovery;
