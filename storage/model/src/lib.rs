@@ -25,6 +25,7 @@
 //! | [`digital_twin`] | the Plug and Play view of a twin |
 //! | [`history`], [`feed`], [`throttle`] | past connections, the feed of operations, shares of rate limits |
 //! | [`kv`] | key-value entries in partitions |
+//! | [`quota`], [`pool`] | the bounds of each kind of stored row; hubs' shares of a node's pools |
 //! | [`partition_hash`] | which partition a device lives in |
 //! | [`error_code`], [`limits`] | the numbers of the service contract |
 //! | [`configuration`], [`byte_size`], [`duration`] | a hub's settings and their notation |
@@ -65,8 +66,10 @@ pub mod partition_hash;
 pub mod permission;
 pub mod plain;
 pub mod policy;
+pub mod pool;
 pub mod query;
 pub mod queue;
+pub mod quota;
 pub mod routing;
 pub mod sas;
 pub mod sequence;
