@@ -5,6 +5,7 @@ mod authorize;
 mod certificate;
 mod connect;
 mod directory;
+mod principal;
 mod receive;
 mod select;
 
@@ -29,8 +30,8 @@ use crate::request::{Protocol, SendRequest};
 use crate::scope::HubScope;
 use crate::tls::ServerTls;
 use admission::Admission;
-pub use authorize::Principal;
 use directory::Directory;
+pub use principal::Principal;
 pub use receive::{QueueRequest, Receive, Settle};
 
 /// A handle to the node's edge. Cheap to clone, usable from any thread.

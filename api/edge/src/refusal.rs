@@ -58,7 +58,7 @@ impl Refusal {
         Refusal::new(ErrorCode::ServiceUnavailable, "the hub is starting")
     }
 
-    /// Returns whether the client addressed the wrong hub, or confused a hub's key with the cluster key. Unlike other
+    /// Returns whether the client addressed the wrong hub, used the wrong kind of key, or lacks an action. Unlike other
     /// authentication failures, the reason does not help an attacker, so it may be shown to the client.
     pub fn is_misdirected(&self) -> bool {
         self.is_misdirected

@@ -4,7 +4,7 @@ use actix_web::http::{Method, header};
 use actix_web::{HttpMessage, HttpRequest, web};
 use roost_actors::auth::AuthError;
 use roost_edge::{Credential, Edge, Principal, Protocol, Refusal};
-use roost_model::{DeviceId, ErrorCode, Identity, ModuleId, SasToken};
+use roost_model::{Actions, DeviceId, ErrorCode, Identity, ModuleId, Permissions, SasToken};
 
 use crate::audit::{self, Pending, Record};
 use crate::call::Call;
@@ -55,7 +55,7 @@ pub(crate) fn begin_audit(request: &HttpRequest, found: &Match) -> Option<Pendin
 /// Converts an error to the format that the route's clients expect.
 fn in_form_of(route: &Route, error: ApiError) -> ApiError {
     match route.access {
-        Access::File => error.for_blob_client(None),
+        Access::File(_) => error.for_blob_client(None),
         Access::Registration => error.for_provisioning_client(),
         _ if route.has_provisioning_errors() => error.for_enrollment_client(),
         _ => error,
@@ -68,7 +68,7 @@ async fn serve(request: HttpRequest, payload: web::Payload, found: Match) -> Ans
         .cloned()
         .ok_or_else(|| ApiError::internal("the application was built without its state"))?;
     let is_link =
-        found.route.access == Access::File && files::link_token(&request, &found.params).is_some();
+        found.route.access.is_for_files() && files::link_token(&request, &found.params).is_some();
     let has_own_token = is_link || has_upload_token(&request, found.route.access);
     let is_device = has_own_token || found.route.access.is_for_devices();
     if is_device && connection::is_spare() {
@@ -139,7 +139,9 @@ fn select_hub(request: &HttpRequest, access: Access, node: &Edge) -> Result<Edge
         return Ok(node.clone());
     }
     let host = headers::host(request);
-    let edge = match node.for_request(&host, authorization(request)) {
+    // The dashboard passes on the hub of its session.
+    let signed_in = request.extensions().get::<Edge>().cloned();
+    let edge = match signed_in.map_or_else(|| node.for_request(&host, authorization(request)), Ok) {
         // Let the hub named by `Host` refuse the device, so that it counts the refusal and records the cause.
         Err(refusal)
             if access == Access::Device && refusal.code() == ErrorCode::IotHubUnauthorized =>
@@ -160,7 +162,7 @@ fn select_hub(request: &HttpRequest, access: Access, node: &Edge) -> Result<Edge
 /// Returns whether the request's credential is the token of an upload.
 fn has_upload_token(request: &HttpRequest, access: Access) -> bool {
     let has_token = |query: Query| !matches!(query.get("sig"), Ok(None));
-    access == Access::File && Query::parse(request.query_string()).is_ok_and(has_token)
+    access.is_for_files() && Query::parse(request.query_string()).is_ok_and(has_token)
 }
 
 fn authorization(request: &HttpRequest) -> Option<&str> {
@@ -213,7 +215,7 @@ fn query(request: &HttpRequest, route: &Route) -> Result<Query, ApiError> {
     Ok(query)
 }
 
-/// Checks that the caller's policy has the permissions that the route requires. A device that manages its own modules
+/// Checks that the caller has the action that the route requires. A device that manages its own modules
 /// is authenticated by its device credential instead.
 async fn guard(
     request: &HttpRequest,
@@ -226,7 +228,7 @@ async fn guard(
     if found.route.access == Access::Gateway {
         return is_gateway(request, found, edge).await.map(|()| None);
     }
-    let Some(needed) = found.route.access.permissions() else {
+    let Some(needed) = found.route.access.actions() else {
         return Ok(None);
     };
     let authorization = authorization(request);
@@ -236,10 +238,21 @@ async fn guard(
         return Ok(None);
     }
     let resource = router::resource(found.route.template, &found.params);
-    Ok(Some(match found.route.access {
-        Access::Operator => edge.authorize_operator(authorization, &resource, needed)?,
-        _ => edge.authorize(authorization, &resource, needed)?,
-    }))
+    let signed_in = request.extensions().get::<Principal>().cloned();
+    let principal = match (found.route.access, signed_in) {
+        (Access::Operator, _) => {
+            return Ok(Some(edge.authorize_operator(
+                authorization,
+                &resource,
+                Permissions::ALL,
+            )?));
+        }
+        (_, Some(principal)) => principal,
+        (_, None) => edge.authorize_actions(authorization, &resource, Actions::NONE)?,
+    };
+    // The audit log also names a caller who lacks the action.
+    Record::set_caller(request, Some(&principal), "");
+    Ok(Some(principal.require(needed)?))
 }
 
 /// Refuses a token that is limited to another endpoint of a device or module. The identity's leader checks the rest.

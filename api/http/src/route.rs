@@ -51,6 +51,7 @@ mod transfer_job;
 mod twin;
 mod twin_query;
 mod web_socket;
+mod whoami;
 
 pub(crate) use self::row::{Access, Route};
 

@@ -161,6 +161,11 @@ impl SymmetricKeys {
 )]
 pub struct KeyFingerprint([u8; 8]);
 
+impl KeyFingerprint {
+    /// The fingerprint of a credential that has no key.
+    pub const NONE: Self = Self([0; 8]);
+}
+
 #[cfg(test)]
 mod tests {
     use proptest::prelude::*;

@@ -13,6 +13,7 @@
 //! | [`exact`] | whole numbers in JSON text that would lose digits |
 //! | [`twin`] | tags, desired and reported properties: documents, patches, their encoding and JSON |
 //! | [`permission`], [`policy`] | shared access policies |
+//! | [`Action`], [`Role`], [`User`] | the callers of the service API, and what they may do |
 //! | [`queue`] | cloud-to-device messages: their life, dead letters and feedback |
 //! | [`mod@file`] | uploads, files and their notifications |
 //! | [`job`] | jobs, rollouts, and the records of their targets |
@@ -35,6 +36,7 @@
 //! | [`nearest`] | the name that was meant by a mistyped one |
 //! | [`codec`], [`level`] | versioned bincode encoding and cluster feature levels |
 
+mod action;
 pub mod byte_size;
 pub mod channel;
 pub mod codec;
@@ -70,6 +72,7 @@ pub mod pool;
 pub mod query;
 pub mod queue;
 pub mod quota;
+mod role;
 pub mod routing;
 pub mod sas;
 pub mod sequence;
@@ -77,8 +80,10 @@ pub mod text;
 pub mod throttle;
 pub mod time;
 pub mod twin;
+mod user;
 pub mod x509;
 
+pub use action::{Action, Actions};
 pub use byte_size::{ByteSize, InvalidByteSize};
 pub use channel::{Channel, Channels};
 pub use codec::CodecError;
@@ -112,10 +117,12 @@ pub use queue::{
     Acknowledge, DeadLetter, DeadLetterReason, FeedbackBatch, FeedbackRecord, FeedbackStatus,
     InvalidLockToken, LockToken, QueuedMessage, Settlement,
 };
+pub use role::{InvalidRole, Role, Roles};
 pub use sas::{SasError, SasToken, encode_resource, sign};
 pub use sequence::SequenceNumber;
 pub use time::{InvalidTimestamp, Timestamp};
 pub use twin::{Patch, Twin, TwinRef, TwinSection, TwinUpdate};
+pub use user::User;
 pub use x509::{
     AuthorityGrant, CertificateAuthority, CertificateChain, CertificateError, CertificateFacts,
     RevocationList, TrustStore,

@@ -1,39 +1,19 @@
-//! Tokens of back ends and operators: a hub's policies, and the cluster key.
+//! Tokens of back ends and operators: a hub's policies, its users, and the cluster key.
 
+use std::sync::Arc;
 use std::time::Duration;
 
 use roost_actors::auth::{self, AuthError};
 use roost_cluster::CLUSTER_KEY_NAME;
 use roost_model::document::AccessSettings;
 use roost_model::{
-    Authentication, ErrorCode, HubName, Identity, KeyFingerprint, Permissions, SasToken,
-    SharedAccessPolicy, SymmetricKey, Timestamp,
+    Actions, Authentication, ErrorCode, HubName, Identity, KeyFingerprint, Permissions, SasToken,
+    SharedAccessPolicy, SymmetricKey, Timestamp, User,
 };
 
 use super::Edge;
+use super::principal::Principal;
 use crate::refusal::Refusal;
-
-/// The authenticated caller of a service request.
-#[derive(Debug, Clone, PartialEq, Eq)]
-pub struct Principal {
-    /// The shared access policy that signed the request.
-    pub policy: String,
-    /// The policy's permissions.
-    pub permissions: Permissions,
-    /// The permissions that the request needs.
-    needed: Permissions,
-    /// Which of the policy's keys signed it.
-    key: KeyFingerprint,
-    /// When the token that came with the request expires.
-    expires_at: Timestamp,
-}
-
-impl Principal {
-    /// The policy's key that signed the request.
-    pub fn key(&self) -> KeyFingerprint {
-        self.key
-    }
-}
 
 impl Edge {
     /// Returns how long after its expiry the hub still accepts a token.
@@ -76,7 +56,49 @@ impl Edge {
         Err(AuthError::WrongSignature.into())
     }
 
-    /// Checks the token of a service-side request.
+    /// Checks that the caller of a service request has the `needed` actions. The token is a policy's or a user's.
+    ///
+    /// # Errors
+    /// 401003 for an invalid token, 401002 for a caller without one of the actions.
+    pub fn authorize_actions(
+        &self,
+        authorization: Option<&str>,
+        resource: &[&str],
+        needed: Actions,
+    ) -> Result<Principal, Refusal> {
+        if let Some(verified) = authorization.and_then(|token| self.verify_bearer(token)) {
+            let (user, expires_at) = verified?;
+            return self.authorize_user(user, expires_at, needed);
+        }
+        let principal = self.authorize(authorization, resource, Permissions::NONE)?;
+        self.check_service_policy(&principal.policy)?;
+        principal.require(needed)
+    }
+
+    /// Looks up the roles of an authenticated user, and checks that they allow the `needed` actions.
+    ///
+    /// # Errors
+    /// Fails if the user is blocked, their issuer was deleted, or they lack one of the actions.
+    pub fn authorize_user(
+        &self,
+        user: User,
+        expires_at: Timestamp,
+        needed: Actions,
+    ) -> Result<Principal, Refusal> {
+        let principal = Principal {
+            policy: String::new(),
+            permissions: self.user_roles(&user)?.into(),
+            user: Some(Arc::new(user)),
+            needed: Actions::NONE,
+            needed_rights: Permissions::NONE,
+            key: KeyFingerprint::NONE,
+            expires_at,
+        };
+        principal.require(needed)
+    }
+
+    /// Checks that a token is signed by a policy with the `needed` rights, which no role replaces. Service requests
+    /// use [`Edge::authorize_actions`].
     ///
     /// # Errors
     /// 401003 for an invalid token, 401002 for a policy without the permission.
@@ -99,7 +121,9 @@ impl Edge {
         Ok(Principal {
             policy: policy.name.clone(),
             permissions: policy.permissions,
-            needed,
+            user: None,
+            needed: Actions::NONE,
+            needed_rights: needed,
             key,
             expires_at,
         })
@@ -122,17 +146,29 @@ impl Edge {
         Ok(())
     }
 
-    /// Checks that a long-running request is still authorized: its policy still has the signing key and the required
-    /// permission. Token expiry is ignored, so that finite requests such as exports can finish.
+    /// Checks that a long-running request is still authorized: its key or user is still valid, and still has the
+    /// needed actions. Token expiry is ignored, so that finite requests such as exports can finish.
     ///
     /// # Errors
-    /// 401003 when the policy has lost either, 401001 when the hub was deleted.
+    /// 401003 when the caller has lost either, 401001 when the hub was deleted.
     pub fn revalidate(&self, principal: &Principal) -> Result<(), Refusal> {
         let settings = self.scope.devices.settings().ok_or_else(|| self.absent())?;
+        if let Some(user) = principal.user() {
+            if Permissions::from(self.user_roles(user)?).allows_all(principal.needed) {
+                return Ok(());
+            }
+            let reason = format!("a role of {principal} was revoked");
+            return Err(Refusal::new(ErrorCode::IotHubUnauthorized, reason));
+        }
+        if !principal.needed.is_empty() {
+            self.check_service_policy(&principal.policy)?;
+        }
         let policy = settings.policies.get(&principal.policy);
         let is_valid = policy.is_some_and(|policy| {
             let mut keys = policy.keys().into_iter().map(SymmetricKey::fingerprint);
-            policy.permissions.contains(principal.needed) && keys.any(|key| key == principal.key)
+            policy.permissions.contains(principal.needed_rights)
+                && policy.permissions.allows_all(principal.needed)
+                && keys.any(|key| key == principal.key)
         });
         if is_valid {
             return Ok(());
@@ -159,11 +195,22 @@ impl Edge {
             return Ok(verify_cluster_token(key, &token, resource, self.now())?);
         }
         let edge = self.for_request("", authorization)?;
+        let principal = edge.authorize_actions(authorization, resource, Actions::NONE)?;
         // A cluster with several hubs should have a key. If it is missing, hub owners must not inherit its rights.
         if meta.cluster_key.is_none() && meta.units.len() <= 1 {
-            return edge.authorize(authorization, resource, of_owner);
+            if principal.user.is_none() && principal.permissions.contains(of_owner) {
+                return Ok(Principal {
+                    needed_rights: of_owner,
+                    ..principal
+                });
+            }
+            let reason =
+                format!("no role manages the cluster: this needs a policy with {of_owner}");
+            return Err(Refusal::misdirected(
+                ErrorCode::IotHubUnauthorizedAccess,
+                reason,
+            ));
         }
-        edge.authorize(authorization, resource, Permissions::NONE)?;
         let reason = "this needs the cluster key, not a policy of a hub (if it is lost, run \
             `roost policy recover --cluster` on a node)";
         Err(Refusal::misdirected(
@@ -201,7 +248,9 @@ fn verify_cluster_token(
     Ok(Principal {
         policy: CLUSTER_KEY_NAME.to_owned(),
         permissions: Permissions::NONE,
-        needed: Permissions::NONE,
+        user: None,
+        needed: Actions::NONE,
+        needed_rights: Permissions::NONE,
         key: key.ok_or(AuthError::WrongSignature)?.fingerprint(),
         expires_at: token.expires_at(),
     })

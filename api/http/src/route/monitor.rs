@@ -13,12 +13,12 @@ use super::row::routes;
 use crate::error::{ApiError, Code};
 
 routes! {
-    GET "/admin/events"           RegistryRead   => feed::get
+    GET "/admin/events"           ReadDevices    => feed::get
         ["device" "category" "level" "text" "from" "last" "cursor" "rate" "max" "wait"] {own},
-    GET "/admin/overview"         RegistryRead   => overview::get {own},
-    GET "/messages/events/merged" ServiceConnect => telemetry::get
+    GET "/admin/overview"         ReadDevices    => overview::get {own},
+    GET "/messages/events/merged" ReadEvents     => telemetry::get
         ["device" "source" "partition" "text" "from" "last" "cursor" "rate" "max" "wait"] {own},
-    GET "/messages/events/lag"    ServiceConnect => lag::get ["consumerGroup"] {own},
+    GET "/messages/events/lag"    ReadEvents     => lag::get ["consumerGroup"] {own},
 }
 
 impl From<MonitorError> for ApiError {

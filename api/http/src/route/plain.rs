@@ -7,18 +7,18 @@ mod retained;
 use super::row::routes;
 
 routes! {
-    GET    "/admin/profiles"                           RegistryRead   => profile::list {own},
-    GET    "/admin/profiles/{name}"                    RegistryRead   => profile::get {own},
-    PUT    "/admin/profiles/{name}"                    Owner          => profile::put
+    GET    "/admin/profiles"                           ReadDevices    => profile::list {own},
+    GET    "/admin/profiles/{name}"                    ReadDevices    => profile::get {own},
+    PUT    "/admin/profiles/{name}"                    ManageHub      => profile::put
         {own, audit("put profile")},
-    DELETE "/admin/profiles/{name}"                    Owner          => profile::delete
+    DELETE "/admin/profiles/{name}"                    ManageHub      => profile::delete
         {own, audit("delete profile")},
-    GET    "/devices/{id}/mqtt"                        RegistryRead   => login::get
+    GET    "/devices/{id}/mqtt"                        ReadDevices    => login::get
         {own, throttle(Registry)},
-    PUT    "/devices/{id}/mqtt"                        RegistryWrite  => login::put
+    PUT    "/devices/{id}/mqtt"                        WriteDevices   => login::put
         {own, throttle(Registry), audit("set MQTT login")},
-    GET    "/messages/retained"                        ServiceConnect => retained::list
+    GET    "/messages/retained"                        ReadEvents     => retained::list
         ["filter" "after" "max"] {own, throttle(Query)},
-    DELETE "/messages/retained"                        ServiceConnect => retained::delete
+    DELETE "/messages/retained"                        SendMessages   => retained::delete
         ["topic"] {own, audit("delete retained message")},
 }

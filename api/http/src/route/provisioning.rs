@@ -24,46 +24,46 @@ use crate::respond::{self, Answer};
 const MAX_PAGE: u32 = 1000;
 
 routes! {
-    POST   "/enrollments/query"                        RegistryRead   => enrollment::query
+    POST   "/enrollments/query"                        ReadDevices    => enrollment::query
         ["includeKeys"] {provisioning_errors, throttle(Query)},
-    POST   "/enrollments"                              RegistryWrite  => enrollment::bulk
+    POST   "/enrollments"                              WriteEnrollments => enrollment::bulk
         {provisioning_errors, throttle(Registry), audit("change enrollments")},
-    GET    "/enrollments/{id}"                         RegistryRead   => enrollment::get
+    GET    "/enrollments/{id}"                         ReadDevices    => enrollment::get
         {provisioning_errors, throttle(Registry)},
-    PUT    "/enrollments/{id}"                         RegistryWrite  => enrollment::put
+    PUT    "/enrollments/{id}"                         WriteEnrollments => enrollment::put
         {provisioning_errors, throttle(Registry), audit("put enrollment")},
-    DELETE "/enrollments/{id}"                         RegistryWrite  => enrollment::delete
+    DELETE "/enrollments/{id}"                         WriteEnrollments => enrollment::delete
         {provisioning_errors, throttle(Registry), audit("delete enrollment")},
-    POST   "/enrollments/{id}/attestationmechanism"    RegistryWrite  => enrollment::attestation
+    POST   "/enrollments/{id}/attestationmechanism"    WriteEnrollments => enrollment::attestation
         {provisioning_errors, throttle(Registry), audit("read enrollment keys")},
-    POST   "/enrollmentGroups/query"                   RegistryRead   => enrollment_group::query
+    POST   "/enrollmentGroups/query"                   ReadDevices    => enrollment_group::query
         ["includeKeys"] {provisioning_errors, throttle(Query)},
-    POST   "/enrollmentGroups"                         RegistryWrite  => enrollment_group::bulk
+    POST   "/enrollmentGroups"                         WriteEnrollments => enrollment_group::bulk
         {provisioning_errors, throttle(Registry), audit("change enrollment groups")},
-    GET    "/enrollmentGroups/{id}"                    RegistryRead   => enrollment_group::get
+    GET    "/enrollmentGroups/{id}"                    ReadDevices    => enrollment_group::get
         {provisioning_errors, throttle(Registry)},
-    PUT    "/enrollmentGroups/{id}"                    RegistryWrite  => enrollment_group::put
+    PUT    "/enrollmentGroups/{id}"                    WriteEnrollments => enrollment_group::put
         {provisioning_errors, throttle(Registry), audit("put enrollment group")},
-    DELETE "/enrollmentGroups/{id}"                    RegistryWrite  => enrollment_group::delete
+    DELETE "/enrollmentGroups/{id}"                    WriteEnrollments => enrollment_group::delete
         {provisioning_errors, throttle(Registry), audit("delete enrollment group")},
     POST   "/enrollmentGroups/{id}/attestationmechanism"
-                                                       RegistryWrite  => enrollment_group::attestation
+                                                       WriteEnrollments => enrollment_group::attestation
         {provisioning_errors, throttle(Registry), audit("read enrollment group keys")},
-    GET    "/registrations/{id}"                       RegistryRead   => registration::get
+    GET    "/registrations/{id}"                       ReadDevices    => registration::get
         {provisioning_errors, throttle(Registry)},
-    DELETE "/registrations/{id}"                       RegistryWrite  => registration::delete
+    DELETE "/registrations/{id}"                       WriteEnrollments => registration::delete
         {provisioning_errors, throttle(Registry), audit("delete registration")},
-    POST   "/registrations/{id}/query"                 RegistryRead   => registration::query
+    POST   "/registrations/{id}/query"                 ReadDevices    => registration::query
         {provisioning_errors, throttle(Query)},
-    GET    "/admin/provisioning"                       RegistryRead   => settings::get
+    GET    "/admin/provisioning"                       ReadDevices    => settings::get
         {own},
-    PATCH  "/admin/provisioning"                       Owner          => settings::patch
+    PATCH  "/admin/provisioning"                       ManageHub      => settings::patch
         {own, audit("change provisioning")},
-    PUT    "/admin/provisioning/links/{name}"          Owner          => settings::link
+    PUT    "/admin/provisioning/links/{name}"          ManageHub      => settings::link
         {own, audit("link hub")},
-    DELETE "/admin/provisioning/links/{name}"          Owner          => settings::unlink
+    DELETE "/admin/provisioning/links/{name}"          ManageHub      => settings::unlink
         {own, audit("unlink hub")},
-    GET    "/admin/provisioning/registrations"         RegistryRead   => registration::list
+    GET    "/admin/provisioning/registrations"         ReadDevices    => registration::list
         ["group" "after" "max"] {own, throttle(Query)},
     PUT    "/{scope}/registrations/{id}/register"      Registration   => register::put,
     GET    "/{scope}/registrations/{id}/operations/{operation}"

@@ -1,15 +1,16 @@
 //! A row of a table of routes, and the macro that writes a table.
 //!
 //! ```text
-//! PUT "/things/{id}" Owner => thing::put ["dryRun"] {own, audit("put thing"), throttle(Registry)},
+//! PUT "/things/{id}" ManageHub => thing::put ["dryRun"] {own, audit("put thing"), throttle(Registry)},
 //! ```
 //!
+//! The word after the path is the [`Action`] that the caller needs, or another kind of [`Access`].
 //! The brackets list the parameters of the query; the braces list methods of [`Options`]. Both may be left out.
 
 use actix_web::http::Method;
 use futures::future::LocalBoxFuture;
-use roost_model::Permissions;
 use roost_model::throttle::OperationClass;
+use roost_model::{Action, Actions};
 
 use crate::call::Call;
 use crate::json::UnknownFields;
@@ -112,29 +113,23 @@ impl std::fmt::Debug for Route {
     }
 }
 
-/// The right that a route requires.
+/// Who may call a route.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) enum Access {
-    /// A shared access policy with RegistryRead.
-    RegistryRead,
-    /// A shared access policy with RegistryWrite.
-    RegistryWrite,
-    /// A shared access policy with RegistryRead, or the device whose modules they are.
-    ModulesRead,
-    /// A shared access policy with RegistryWrite, or the device whose modules they are.
-    ModulesWrite,
-    /// A shared access policy with ServiceConnect.
-    ServiceConnect,
-    /// A shared access policy with every permission, as `iothubowner` has.
-    Owner,
+    /// A policy or user with the action.
+    Service(Action),
+    /// A policy or user with the action, or the device whose modules they are.
+    Modules(Action),
+    /// Any policy or user of the hub.
+    Authenticated,
     /// The cluster key; until there is one, the owner of the only hub.
     Operator,
     /// The device itself; the edge checks the credential where the identity lives.
     Device,
     /// The `$edgeHub` of the IoT Edge gateway in the path. A policy's token is not accepted.
     Gateway,
-    /// The token of an upload in the query, which the handler checks, or else a policy with ServiceConnect.
-    File,
+    /// The token of an upload in the query, which the handler checks, or else a policy or user with the action.
+    File(Action),
     /// Anyone: the protocol inside the WebSocket carries the credential, or the handler checks a stream's token.
     Tunnel,
     /// A device that registers: the handler selects the hub by the id scope, and checks the credential.
@@ -142,31 +137,60 @@ pub(crate) enum Access {
 }
 
 impl Access {
-    /// Returns the permissions that the guard requires, or `None` if the credential is checked elsewhere.
-    pub(crate) fn permissions(self) -> Option<Permissions> {
+    /// Returns the actions that the guard requires, or `None` if the credential is checked elsewhere.
+    pub(crate) fn actions(self) -> Option<Actions> {
         match self {
-            Access::RegistryRead | Access::ModulesRead => Some(Permissions::REGISTRY_READ),
-            Access::RegistryWrite | Access::ModulesWrite => Some(Permissions::REGISTRY_WRITE),
-            Access::ServiceConnect | Access::File => Some(Permissions::SERVICE_CONNECT),
-            Access::Owner | Access::Operator => Some(
-                Permissions::REGISTRY_READ
-                    .union(Permissions::REGISTRY_WRITE)
-                    .union(Permissions::SERVICE_CONNECT)
-                    .union(Permissions::DEVICE_CONNECT),
-            ),
+            Access::Service(action) | Access::Modules(action) | Access::File(action) => {
+                Some(action.into())
+            }
+            Access::Authenticated => Some(Actions::NONE),
+            Access::Operator => Some(Actions::ALL),
             Access::Device | Access::Gateway | Access::Tunnel | Access::Registration => None,
         }
     }
 
     /// Returns whether the callers are devices, whose credentials are checked elsewhere.
     pub(crate) fn is_for_devices(self) -> bool {
-        self.permissions().is_none()
+        self.actions().is_none()
     }
 
     /// Returns whether a device may call with its own credential, for its own modules.
     pub(crate) fn is_for_module_owners(self) -> bool {
-        matches!(self, Access::ModulesRead | Access::ModulesWrite)
+        matches!(self, Access::Modules(_))
     }
+
+    /// Returns whether the route belongs to the blob API.
+    pub(crate) fn is_for_files(self) -> bool {
+        matches!(self, Access::File(_))
+    }
+}
+
+/// The [`Access`] of a row. The name of an action stands for `Service` with that action.
+macro_rules! access {
+    (Authenticated) => {
+        $crate::route::Access::Authenticated
+    };
+    (Operator) => {
+        $crate::route::Access::Operator
+    };
+    (Device) => {
+        $crate::route::Access::Device
+    };
+    (Gateway) => {
+        $crate::route::Access::Gateway
+    };
+    (Tunnel) => {
+        $crate::route::Access::Tunnel
+    };
+    (Registration) => {
+        $crate::route::Access::Registration
+    };
+    ($action:ident) => {
+        $crate::route::Access::Service(roost_model::Action::$action)
+    };
+    ($kind:ident $action:ident) => {
+        $crate::route::Access::$kind(roost_model::Action::$action)
+    };
 }
 
 /// The argument of an option: a string, or the name of an [`OperationClass`].
@@ -181,12 +205,12 @@ macro_rules! argument {
 
 /// Defines the table `ROUTES`, and `Operations`, its part of the OpenAPI document.
 macro_rules! routes {
-    ($($method:ident $template:literal $access:ident => $resource:ident::$handler:ident
+    ($($method:ident $template:literal $access:ident $(($action:ident))? => $resource:ident::$handler:ident
         $([$($query:literal)*])? $({$($option:ident $(($value:tt))?),*})?,)*) => {
         pub(crate) static ROUTES: &[$crate::route::Route] = &[$($crate::route::Route {
             method: actix_web::http::Method::$method,
             template: $template,
-            access: $crate::route::Access::$access,
+            access: $crate::route::row::access!($access $($action)?),
             query: &[$($($query),*)?],
             options: $crate::route::row::Options::NONE $($(.$option($($crate::route::row::argument!($value))?))*)?,
             handler: |call| Box::pin($resource::$handler(call)),
@@ -199,4 +223,4 @@ macro_rules! routes {
     };
 }
 
-pub(super) use {argument, routes};
+pub(super) use {access, argument, routes};

@@ -9,62 +9,62 @@ use crate::route::{
 };
 
 routes! {
-    GET    "/devices"                                  RegistryRead   => device::list
+    GET    "/devices"                                  ReadDevices    => device::list
         ["top"] {throttle(Registry)},
-    POST   "/devices"                                  RegistryWrite  => bulk::post
+    POST   "/devices"                                  WriteDevices   => bulk::post
         {audit("bulk registry call"), throttle(Registry)},
-    GET    "/devices/{id}"                             RegistryRead   => device::get
+    GET    "/devices/{id}"                             ReadDevices    => device::get
         {throttle(Registry)},
-    PUT    "/devices/{id}"                             RegistryWrite  => device::put
+    PUT    "/devices/{id}"                             WriteDevices   => device::put
         {audit("create device"), audit_update("update device"), throttle(Registry)},
-    DELETE "/devices/{id}"                             RegistryWrite  => device::delete
+    DELETE "/devices/{id}"                             WriteDevices   => device::delete
         {audit("delete device"), throttle(Registry)},
-    GET    "/devices/{id}/modules"                     ModulesRead    => module::list
+    GET    "/devices/{id}/modules"                     Modules(ReadDevices) => module::list
         {throttle(Registry)},
-    GET    "/devices/{id}/modules/{mid}"               ModulesRead    => module::get
+    GET    "/devices/{id}/modules/{mid}"               Modules(ReadDevices) => module::get
         {throttle(Registry)},
-    PUT    "/devices/{id}/modules/{mid}"               ModulesWrite   => module::put
+    PUT    "/devices/{id}/modules/{mid}"               Modules(WriteDevices) => module::put
         {audit("create module"), audit_update("update module"), throttle(Registry)},
-    DELETE "/devices/{id}/modules/{mid}"               ModulesWrite   => module::delete
+    DELETE "/devices/{id}/modules/{mid}"               Modules(WriteDevices) => module::delete
         {audit("delete module"), throttle(Registry)},
-    GET    "/twins/{id}"                               ServiceConnect => twin::get_device
+    GET    "/twins/{id}"                               ReadTwins      => twin::get_device
         {throttle(Twin)},
-    PATCH  "/twins/{id}"                               ServiceConnect => twin::patch_device
+    PATCH  "/twins/{id}"                               WriteTwins     => twin::patch_device
         {throttle(Twin)},
-    PUT    "/twins/{id}"                               ServiceConnect => twin::put_device
+    PUT    "/twins/{id}"                               WriteTwins     => twin::put_device
         {throttle(Twin)},
-    GET    "/twins/{id}/modules/{mid}"                 ServiceConnect => twin::get_module
+    GET    "/twins/{id}/modules/{mid}"                 ReadTwins      => twin::get_module
         {throttle(Twin)},
-    PATCH  "/twins/{id}/modules/{mid}"                 ServiceConnect => twin::patch_module
+    PATCH  "/twins/{id}/modules/{mid}"                 WriteTwins     => twin::patch_module
         {throttle(Twin)},
-    PUT    "/twins/{id}/modules/{mid}"                 ServiceConnect => twin::put_module
+    PUT    "/twins/{id}/modules/{mid}"                 WriteTwins     => twin::put_module
         {throttle(Twin)},
-    POST   "/twins/{id}/methods"                       ServiceConnect => method::invoke_device
+    POST   "/twins/{id}/methods"                       InvokeMethods  => method::invoke_device
         {throttle(Method)},
-    POST   "/twins/{id}/modules/{mid}/methods"         ServiceConnect => method::invoke_module
+    POST   "/twins/{id}/modules/{mid}/methods"         InvokeMethods  => method::invoke_module
         {throttle(Method)},
-    GET    "/digitaltwins/{id}"                        ServiceConnect => digital_twin::get
+    GET    "/digitaltwins/{id}"                        ReadTwins      => digital_twin::get
         {throttle(Twin)},
-    PATCH  "/digitaltwins/{id}"                        ServiceConnect => digital_twin::patch
+    PATCH  "/digitaltwins/{id}"                        WriteTwins     => digital_twin::patch
         {throttle(Twin)},
-    POST   "/digitaltwins/{id}/commands/{command}"     ServiceConnect => command::of_device
+    POST   "/digitaltwins/{id}/commands/{command}"     InvokeMethods  => command::of_device
         ["connectTimeoutInSeconds" "responseTimeoutInSeconds"] {throttle(Method)},
     POST   "/digitaltwins/{id}/components/{component}/commands/{command}"
-                                                       ServiceConnect => command::of_component
+                                                       InvokeMethods  => command::of_component
         ["connectTimeoutInSeconds" "responseTimeoutInSeconds"] {throttle(Method)},
-    POST   "/twins/{id}/streams/{name}"                ServiceConnect => stream::request_device
+    POST   "/twins/{id}/streams/{name}"                OpenTunnels    => stream::request_device
         {audit("request device stream")},
-    POST   "/twins/{id}/modules/{mid}/streams/{name}"  ServiceConnect => stream::request_module
+    POST   "/twins/{id}/modules/{mid}/streams/{name}"  OpenTunnels    => stream::request_module
         {audit("request device stream")},
-    GET    "/devices/{id}/connection"                  RegistryRead   => connection::device
+    GET    "/devices/{id}/connection"                  ReadDevices    => connection::device
         {own},
-    GET    "/devices/{id}/modules/{mid}/connection"    RegistryRead   => connection::module
+    GET    "/devices/{id}/modules/{mid}/connection"    ReadDevices    => connection::module
         {own},
-    POST   "/devices/keys/regenerate"                  RegistryWrite  => keys::regenerate
+    POST   "/devices/keys/regenerate"                  WriteDevices   => keys::regenerate
         {audit("regenerate device keys"), throttle(Registry)},
-    GET    "/statistics/devices"                       RegistryRead   => statistics::devices,
-    GET    "/statistics/service"                       RegistryRead   => statistics::service,
-    POST   "/devices/query"                            ServiceConnect => twin_query::post
+    GET    "/statistics/devices"                       ReadDevices    => statistics::devices,
+    GET    "/statistics/service"                       ReadDevices    => statistics::service,
+    POST   "/devices/query"                            ReadTwins      => twin_query::post
         {throttle(Query)},
     POST   "/devices/{id}/messages/events"             Device         => telemetry::post_device,
     POST   "/devices/{id}/modules/{mid}/messages/events"
@@ -75,98 +75,98 @@ routes! {
         ["reject"],
     POST   "/devices/{id}/messages/devicebound/{lock}/abandon"
                                                        Device         => devicebound::abandon,
-    POST   "/devices/{id}/messages/devicebound"        ServiceConnect => devicebound::post
+    POST   "/devices/{id}/messages/devicebound"        SendMessages   => devicebound::post
         {own, throttle(Message)},
-    DELETE "/devices/{id}/commands"                    ServiceConnect => device_queue::purge,
-    GET    "/devices/{id}/messages/queue"              ServiceConnect => device_queue::list
+    DELETE "/devices/{id}/commands"                    SendMessages   => device_queue::purge,
+    GET    "/devices/{id}/messages/queue"              ReadMessages   => device_queue::list
         ["after" "max"] {own},
-    GET    "/devices/{id}/messages/deadletters"        ServiceConnect => device_queue::dead_letters
+    GET    "/devices/{id}/messages/deadletters"        ReadMessages   => device_queue::dead_letters
         ["after" "max"] {own},
-    DELETE "/devices/{id}/messages/deadletters"        ServiceConnect => device_queue::delete_all
+    DELETE "/devices/{id}/messages/deadletters"        SendMessages   => device_queue::delete_all
         {own},
     DELETE "/devices/{id}/messages/deadletters/{sequence}"
-                                                       ServiceConnect => device_queue::delete
+                                                       SendMessages   => device_queue::delete
         {own},
     POST   "/devices/{id}/messages/deadletters/{sequence}/resubmit"
-                                                       ServiceConnect => device_queue::resubmit
+                                                       SendMessages   => device_queue::resubmit
         {own},
-    GET    "/messages/serviceBound/feedback"           ServiceConnect => feedback::get,
-    DELETE "/messages/serviceBound/feedback/{lock}"    ServiceConnect => feedback::delete,
+    GET    "/messages/serviceBound/feedback"           ReceiveFeedback => feedback::get,
+    DELETE "/messages/serviceBound/feedback/{lock}"    ReceiveFeedback => feedback::delete,
     POST   "/messages/serviceBound/feedback/{lock}/abandon"
-                                                       ServiceConnect => feedback::abandon,
+                                                       ReceiveFeedback => feedback::abandon,
     POST   "/devices/{id}/files"                       Device         => file_upload::start,
     POST   "/devices/{id}/files/notifications"         Device         => file_upload::finish,
     POST   "/devices/{id}/files/notifications/{correlationId}"
                                                        Device         => file_upload::finish_named,
-    PUT    "/files/{path}"                             File           => blob::put
+    PUT    "/files/{path}"                             File(WriteFiles) => blob::put
         ["sig" "comp" "blockid"],
-    GET    "/files/{path}"                             File           => blob::get
+    GET    "/files/{path}"                             File(ReadFiles) => blob::get
         ["sig" "comp" "blocklisttype"],
-    HEAD   "/files/{path}"                             File           => blob::head
+    HEAD   "/files/{path}"                             File(ReadFiles) => blob::head
         ["sig"],
-    DELETE "/files/{path}"                             File           => blob::delete
+    DELETE "/files/{path}"                             File(WriteFiles) => blob::delete
         {audit("delete file")},
-    GET    "/messages/serviceBound/fileNotifications"  ServiceConnect => file_notification::get,
+    GET    "/messages/serviceBound/fileNotifications"  ReceiveFileNotifications => file_notification::get,
     DELETE "/messages/serviceBound/fileNotifications/{lock}"
-                                                       ServiceConnect => file_notification::delete,
+                                                       ReceiveFileNotifications => file_notification::delete,
     POST   "/messages/serviceBound/fileNotifications/{lock}/abandon"
-                                                       ServiceConnect => file_notification::abandon,
-    GET    "/jobs/v2/query"                            ServiceConnect => job::list
+                                                       ReceiveFileNotifications => file_notification::abandon,
+    GET    "/jobs/v2/query"                            ReadJobs       => job::list
         ["jobType" "jobStatus"] {throttle(Job)},
-    GET    "/jobs/v2/{id}"                             ServiceConnect => job::get
+    GET    "/jobs/v2/{id}"                             ReadJobs       => job::get
         {throttle(Job)},
-    PUT    "/jobs/v2/{id}"                             ServiceConnect => job::put
+    PUT    "/jobs/v2/{id}"                             WriteJobs      => job::put
         ["dryRun"] {audit("create job"), throttle(Job)},
-    POST   "/jobs/v2/{id}/cancel"                      ServiceConnect => job::cancel
+    POST   "/jobs/v2/{id}/cancel"                      WriteJobs      => job::cancel
         {audit("cancel job"), throttle(Job)},
-    POST   "/jobs/v2/{id}/pause"                       ServiceConnect => job::pause
+    POST   "/jobs/v2/{id}/pause"                       WriteJobs      => job::pause
         {own, audit("pause job"), throttle(Job)},
-    POST   "/jobs/v2/{id}/resume"                      ServiceConnect => job::resume
+    POST   "/jobs/v2/{id}/resume"                      WriteJobs      => job::resume
         {own, audit("resume job"), throttle(Job)},
     GET    "/devices/{id}/jobs/{jobId}/files/{path}"   Device         => job_link::device
         {own},
     GET    "/devices/{id}/modules/{mid}/jobs/{jobId}/files/{path}"
                                                        Device         => job_link::module
         {own},
-    POST   "/jobs/create"                              RegistryRead   => transfer_job::create
+    POST   "/jobs/create"                              ExportDevices  => transfer_job::create
         {audit("create import or export job"), throttle(Job)},
-    GET    "/jobs"                                     RegistryRead   => transfer_job::list
+    GET    "/jobs"                                     ReadDevices    => transfer_job::list
         {throttle(Job)},
-    GET    "/jobs/{id}"                                RegistryRead   => transfer_job::get
+    GET    "/jobs/{id}"                                ReadDevices    => transfer_job::get
         {throttle(Job)},
-    DELETE "/jobs/{id}"                                RegistryWrite  => transfer_job::cancel
+    DELETE "/jobs/{id}"                                WriteDevices   => transfer_job::cancel
         {audit("cancel job"), throttle(Job)},
-    GET    "/configurations"                           ServiceConnect => configuration::list
+    GET    "/configurations"                           ReadConfigurations => configuration::list
         ["top"] {throttle(Job)},
-    POST   "/configurations/testQueries"               ServiceConnect => configuration::test_queries
+    POST   "/configurations/testQueries"               ReadConfigurations => configuration::test_queries
         {throttle(Job)},
-    GET    "/configurations/{id}"                      ServiceConnect => configuration::get
+    GET    "/configurations/{id}"                      ReadConfigurations => configuration::get
         {throttle(Job)},
-    PUT    "/configurations/{id}"                      ServiceConnect => configuration::put
+    PUT    "/configurations/{id}"                      WriteConfigurations => configuration::put
         ["dryRun"] {audit("put configuration"), throttle(Job)},
-    DELETE "/configurations/{id}"                      ServiceConnect => configuration::delete
+    DELETE "/configurations/{id}"                      WriteConfigurations => configuration::delete
         ["removeSettings"] {audit("delete configuration"), throttle(Job)},
-    POST   "/devices/{id}/applyConfigurationContent"   ServiceConnect => configuration::apply
+    POST   "/devices/{id}/applyConfigurationContent"   WriteConfigurations => configuration::apply
         {audit("set modules"), throttle(Job)},
-    GET    "/twins/{id}/configurations"                ServiceConnect => configuration::explain_device
+    GET    "/twins/{id}/configurations"                ReadConfigurations => configuration::explain_device
         {own, throttle(Job)},
-    GET    "/twins/{id}/modules/{mid}/configurations"  ServiceConnect => configuration::explain_module
+    GET    "/twins/{id}/modules/{mid}/configurations"  ReadConfigurations => configuration::explain_module
         {own, throttle(Job)},
-    GET    "/messages/events"                          ServiceConnect => event_stream::get
+    GET    "/messages/events"                          ReadEvents     => event_stream::get
         {own},
-    GET    "/messages/events/partitions/{p}"           ServiceConnect => event_page::get
+    GET    "/messages/events/partitions/{p}"           ReadEvents     => event_page::get
         ["from" "value" "consumerGroup" "max" "wait"] {own},
-    GET    "/messages/events/consumerGroups/{cg}"      ServiceConnect => consumer_group::get
+    GET    "/messages/events/consumerGroups/{cg}"      ReadEvents     => consumer_group::get
         {own},
-    PUT    "/messages/events/consumerGroups/{cg}"      ServiceConnect => consumer_group::put
+    PUT    "/messages/events/consumerGroups/{cg}"      WriteConsumerGroups => consumer_group::put
         {own, audit("create consumer group")},
-    DELETE "/messages/events/consumerGroups/{cg}"      ServiceConnect => consumer_group::delete
+    DELETE "/messages/events/consumerGroups/{cg}"      WriteConsumerGroups => consumer_group::delete
         {own, audit("delete consumer group")},
     GET    "/messages/events/consumerGroups/{cg}/partitions/{p}/checkpoint"
-                                                       ServiceConnect => checkpoint::get
+                                                       ReadEvents     => checkpoint::get
         {own},
     PUT    "/messages/events/consumerGroups/{cg}/partitions/{p}/checkpoint"
-                                                       ServiceConnect => checkpoint::put
+                                                       ConsumeEvents  => checkpoint::put
         {own},
     GET    "/$iothub/websocket"                        Tunnel         => web_socket::open,
     GET    "/$servicebus/websocket"                    Tunnel         => web_socket::open_for_readers,

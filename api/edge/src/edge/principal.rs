@@ -1,0 +1,97 @@
+//! The authenticated caller of a service request.
+
+use std::fmt;
+use std::sync::Arc;
+
+use roost_model::{Action, Actions, ErrorCode, KeyFingerprint, Permissions, Role, Timestamp, User};
+
+use crate::refusal::Refusal;
+
+/// The authenticated caller of a service request: a shared access policy or a user.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct Principal {
+    /// The shared access policy that signed the request; empty for a user.
+    pub policy: String,
+    /// The rights and roles of the policy, or the roles of the user.
+    pub permissions: Permissions,
+    pub(super) user: Option<Arc<User>>,
+    /// The actions that the request needs.
+    pub(super) needed: Actions,
+    /// The rights that the request needs, and that no role replaces.
+    pub(super) needed_rights: Permissions,
+    /// Which of the policy's keys signed it.
+    pub(super) key: KeyFingerprint,
+    pub(super) expires_at: Timestamp,
+}
+
+impl Principal {
+    /// Returns the policy's key that signed the request. For a user, the value matches no key.
+    pub fn key(&self) -> KeyFingerprint {
+        self.key
+    }
+
+    /// Returns the user, unless the caller is a policy.
+    pub fn user(&self) -> Option<&User> {
+        self.user.as_deref()
+    }
+
+    /// Returns when the caller's token expires.
+    pub fn expires_at(&self) -> Timestamp {
+        self.expires_at
+    }
+
+    /// Returns the actions that revalidation checks.
+    pub fn needed(&self) -> Actions {
+        self.needed
+    }
+
+    /// Makes revalidation also check those of `actions` that the caller has now.
+    pub fn rely_on(&mut self, actions: Actions) {
+        self.needed = self
+            .needed
+            .union(self.permissions.actions().intersection(actions));
+    }
+
+    /// Returns whether the caller had the action when it was authorized.
+    pub fn allows(&self, action: Action) -> bool {
+        self.permissions.allows(action)
+    }
+
+    /// Checks that the caller had the action when it was authorized.
+    ///
+    /// # Errors
+    /// 401002, naming a role that has the action.
+    pub fn check(&self, action: Action) -> Result<(), Refusal> {
+        if self.allows(action) {
+            return Ok(());
+        }
+        let requirement = match self.user {
+            Some(_) => format!("the role {}", Role::least_for(action)),
+            None => action.requirement(),
+        };
+        let reason = format!("{self} lacks the permission {action}, which needs {requirement}");
+        Err(Refusal::misdirected(
+            ErrorCode::IotHubUnauthorizedAccess,
+            reason,
+        ))
+    }
+
+    /// Checks that the caller has all of `actions`, and makes revalidation check them too.
+    ///
+    /// # Errors
+    /// As [`Principal::check`].
+    pub fn require(mut self, actions: Actions) -> Result<Self, Refusal> {
+        actions.iter().try_for_each(|action| self.check(action))?;
+        self.needed = self.needed.union(actions);
+        Ok(self)
+    }
+}
+
+impl fmt::Display for Principal {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        match &self.user {
+            Some(user) => write!(f, "the user {user}"),
+            None => write!(f, "the policy {}", self.policy),
+        }
+    }
+}

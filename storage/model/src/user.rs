@@ -1,0 +1,46 @@
+//! A person or program that an identity provider has authenticated.
+
+use std::fmt;
+
+use bincode::{Decode, Encode};
+
+/// The claims that identify a user and select their roles.
+#[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord, Hash, Encode, Decode)]
+#[non_exhaustive]
+pub struct User {
+    /// The name of the issuer in the hub.
+    pub issuer: String,
+    /// The claim `iss`.
+    pub issuer_url: String,
+    /// The claim `sub`.
+    pub subject: String,
+    /// The display name, which may be empty. It identifies nobody.
+    pub name: String,
+    /// The groups by which roles are looked up.
+    pub groups: Vec<String>,
+}
+
+impl User {
+    /// Creates a user from verified claims.
+    pub fn new(
+        issuer: String,
+        issuer_url: String,
+        subject: String,
+        name: String,
+        groups: Vec<String>,
+    ) -> Self {
+        Self {
+            issuer,
+            issuer_url,
+            subject,
+            name,
+            groups,
+        }
+    }
+}
+
+impl fmt::Display for User {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        write!(f, "{} of {}", self.subject.escape_debug(), self.issuer)
+    }
+}
