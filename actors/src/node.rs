@@ -1,5 +1,6 @@
 //! A node's per-hub state that does not depend on leadership, and the requests served from it.
 
+pub(crate) mod access;
 pub(crate) mod admission;
 pub mod auth;
 pub(crate) mod device_stream;
@@ -81,6 +82,7 @@ pub(crate) struct Context {
     pub(crate) sessions: Sessions,
 
     pub(crate) trust: TrustCache,
+    pub(crate) access_cache: access::AccessCache,
     pub(crate) links: DashMap<PartitionId, LinkHandle>,
     pub(crate) invocations: Invocations,
     pub(crate) streams: DeviceStreams,
@@ -196,6 +198,7 @@ impl Context {
             pumps: Population::default(),
             sessions: Sessions::default(),
             trust: TrustCache::default(),
+            access_cache: Default::default(),
             links: DashMap::new(),
             invocations: Invocations::new(first_number),
             streams: DeviceStreams::default(),

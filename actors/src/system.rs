@@ -62,11 +62,12 @@ impl ActorSystem {
         &self.context.hub
     }
 
-    /// Ends the sessions whose credentials have expired.
+    /// Ends the sessions whose credentials have expired, or whose addresses were excluded while this node was unreachable.
     pub(crate) fn expire_sessions(&self) {
         let context = &self.context;
         let now = context.cluster.clock().now();
         context.sessions.expire(now, context.timings.token_grace);
+        context.enforce_networks();
     }
 
     pub(crate) fn gauges(&self) -> Gauges {

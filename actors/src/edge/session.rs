@@ -6,6 +6,8 @@ mod prove;
 use std::sync::Arc;
 use std::time::Duration;
 
+use roost_model::document::AccessSettings;
+use roost_model::network::peer_address;
 use roost_model::throttle::OperationClass;
 use roost_model::{Channel, Channels, Event, Identity};
 
@@ -13,6 +15,7 @@ use super::telemetry::with_model_id;
 use super::twin::desired::forward_due;
 use super::{DeviceClient, close_if_superseded};
 use crate::ask;
+use crate::node::access::close_if_excluded;
 use crate::node::admission::Turn;
 use crate::node::auth::stranger::conceal_identity;
 use crate::node::link::{LinkHandle, LinkMessage};
@@ -49,6 +52,11 @@ pub struct AttachOptions {
 }
 
 impl DeviceClient {
+    /// Returns the hub's `access` settings.
+    pub fn access(&self) -> Arc<AccessSettings> {
+        self.context.access()
+    }
+
     /// Checks the credential at the device's leader and attaches the device here.
     ///
     /// # Errors
@@ -153,10 +161,12 @@ impl DeviceClient {
             }
         };
         let attached = answer.map_err(refused)?;
-        let session = EdgeSession::new(identity, partition, options.model_id, attached);
+        let mut session = EdgeSession::new(identity, partition, options.model_id, attached);
+        session.address = peer_address(peer);
         let session = Arc::new(session);
         context.sessions.insert(Arc::clone(&session));
-        // A deletion closes only the sessions that are in the table by then.
+        // A deletion or a new IP filter closes only the sessions that are in the table by then.
+        close_if_excluded(&session, &context.access().device_networks);
         context.check_not_deleted()?;
         // If the queue is full, the link needs no wake-up.
         let _ = LinkHandle::of(context, partition)

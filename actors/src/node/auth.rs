@@ -8,7 +8,6 @@ use std::time::Duration;
 
 use humantime_serde::re::humantime::format_duration;
 use roost_cluster::HubSettings;
-use roost_model::document::AccessSettings;
 use roost_model::identity::EDGE_HUB;
 use roost_model::{
     AuthKind, AuthMethod, AuthScope, Authentication, CertificateChain, CertificateError, DeviceId,
@@ -86,7 +85,7 @@ impl TokenRules {
     /// Returns the rules for access to everything that an identity may do.
     pub(crate) fn for_identity(context: &Context) -> Self {
         Self {
-            clock_skew: context.stored::<AccessSettings>().token_clock_skew(),
+            clock_skew: context.access().token_clock_skew(),
             allows_endpoint: false,
         }
     }

@@ -28,6 +28,7 @@ impl ServeAtNode for AwaitRevision {
         context.runtime.clone().spawn(async move {
             let is_known = await_revision(&context, self.revision).await;
             close_revoked_streams(&context);
+            context.enforce_networks();
             context.configure_throttle();
             reply.send_result(is_known.then_some(()).ok_or(Refused::Unknown));
         });

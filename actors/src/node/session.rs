@@ -3,6 +3,7 @@
 mod inbox;
 pub(crate) mod table;
 
+use std::net::IpAddr;
 use std::ops::Deref;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU32, Ordering};
@@ -31,6 +32,8 @@ pub struct EdgeSession {
     credential: parking_lot::Mutex<SessionCredential>,
     /// The device's partition.
     pub partition: PartitionId,
+    /// The client's address, for the IP filter.
+    pub(crate) address: Option<IpAddr>,
     /// The Plug and Play model that the device named.
     pub(crate) model_id: Option<Box<str>>,
     /// The last event's sequence number. Locked while an event is queued, so that events are stored in call order.
@@ -80,6 +83,7 @@ impl EdgeSession {
                 expires_at: attached.expires_at,
             }),
             partition,
+            address: None,
             model_id: model_id.map(Into::into),
             sequence: Mutex::new(0),
             channels: Mutex::new(attached.resumed.unwrap_or_default()),

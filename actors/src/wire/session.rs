@@ -191,6 +191,9 @@ impl std::fmt::Display for CloseReason {
             CloseReason::Revoked(ErrorCode::DeviceDisabled) => "the identity was disabled",
             CloseReason::Revoked(ErrorCode::DeviceNotFound) => "the identity was deleted",
             CloseReason::Revoked(ErrorCode::IotHubNotFound) => "the hub was deleted",
+            CloseReason::Revoked(ErrorCode::IotHubUnauthorizedAccess) => {
+                "its address is not in access.device_networks"
+            }
             CloseReason::Revoked(_) => "its credential was changed or revoked",
             CloseReason::TokenExpired => "the token has expired",
             CloseReason::CertificateExpired => "the client certificate has expired",

@@ -150,7 +150,10 @@ impl Connection {
         let now = Instant::now();
         Connection {
             engine: Engine::new(Arc::clone(&context.engine), now),
-            edge: context.edge.pinned(),
+            edge: context
+                .edge
+                .pinned()
+                .for_peer(roost_model::network::peer_address(&peer.address)),
             share: Share::new(Arc::clone(&context.budget), now),
             context,
             peer: peer.address,

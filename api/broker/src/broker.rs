@@ -5,11 +5,12 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use parking_lot::Mutex;
-use roost_edge::{Edge, Refusal};
-use roost_model::UnitId;
+use roost_edge::{ClientKind, Edge, Refusal};
+use roost_model::network::peer_address;
+use roost_model::{ErrorCode, Identity, UnitId};
 use tokio_util::sync::CancellationToken;
 
-use crate::connection::{ConnectRequest, Connection, select_hub};
+use crate::connection::{Candidate, ConnectRequest, Connection, select_hub};
 use crate::hub::Hub;
 use crate::tail::Budget;
 use crate::{sweep, task};
@@ -56,7 +57,25 @@ impl Broker {
         request: ConnectRequest,
         will_expiry: Option<Duration>,
     ) -> Result<Box<Connection>, Refusal> {
-        let (edge, device) = select_hub(&self.edge, &request)?;
+        let (mut candidate, others) = Box::pin(select_hub(&self.edge, &request)).await?;
+        for next in others {
+            match Box::pin(self.open(candidate, request.clone(), will_expiry)).await {
+                Err(refusal) if refusal.code() == ErrorCode::IotHubUnauthorized => candidate = next,
+                opened => return opened,
+            }
+        }
+        Box::pin(self.open(candidate, request, will_expiry)).await
+    }
+
+    async fn open(
+        &self,
+        candidate: Candidate,
+        request: ConnectRequest,
+        will_expiry: Option<Duration>,
+    ) -> Result<Box<Connection>, Refusal> {
+        let Candidate { edge, device } = candidate;
+        edge.check_address(ClientKind::Device, peer_address(&request.peer))
+            .inspect_err(|refusal| edge.note_claim(&Identity::device(device.clone()), refusal))?;
         let hub = self.hub(edge);
         let client = hub.edge.client().clone();
         task::run(

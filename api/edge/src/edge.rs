@@ -5,11 +5,13 @@ mod authorize;
 mod certificate;
 mod connect;
 mod directory;
+mod filter;
 mod principal;
 mod receive;
 mod select;
 
 use std::any::Any;
+use std::net::IpAddr;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -31,6 +33,7 @@ use crate::scope::HubScope;
 use crate::tls::ServerTls;
 use admission::Admission;
 use directory::Directory;
+pub use filter::ClientKind;
 pub use principal::Principal;
 pub use receive::{QueueRequest, Receive, Settle};
 
@@ -44,6 +47,8 @@ pub struct Edge {
     node: Arc<NodeEdge>,
     scope: Arc<HubScope>,
     is_pinned: bool,
+    /// The address of the client that this handle serves.
+    peer: Option<IpAddr>,
 }
 
 /// The parts that all hubs share.
@@ -82,6 +87,7 @@ impl Edge {
             }),
             scope: HubScope::new(first, name, Handle::current()),
             is_pinned: false,
+            peer: None,
         }
     }
 
@@ -236,6 +242,7 @@ impl Edge {
         credential: Credential,
     ) -> Result<Timestamp, Refusal> {
         let edge = self.serving(host)?;
+        edge.check_peer(ClientKind::Device)?;
         edge.check_credential(host, &credential)?;
         let devices = edge.scope.devices.clone();
         edge.unless_given_up(async move { devices.prove(&identity, credential).await })

@@ -23,7 +23,7 @@ pub mod tunnel;
 mod twin;
 
 pub use accept::{Acceptor, Listener};
-pub use edge::{Edge, Principal, QueueRequest, Receive, Settle};
+pub use edge::{ClientKind, Edge, Principal, QueueRequest, Receive, Settle};
 pub use file_budget::{FileBudget, FilePermit};
 pub use listen::listen;
 pub use metrics::describe;

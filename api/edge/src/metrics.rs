@@ -9,6 +9,11 @@ use crate::request::Protocol;
 
 /// Names, units and meanings, for the endpoint's HELP lines.
 pub fn describe() {
+    describe_counter!(
+        "roost_edge_addresses_refused_total",
+        Unit::Count,
+        "connections and requests that a hub's IP filter refused, by list and hub"
+    );
     describe_gauge!(
         "roost_edge_connections",
         Unit::Count,
@@ -69,6 +74,11 @@ pub(crate) fn no_connection_rejected_yet() {
     for listener in ["mqtt", "amqp", "https"] {
         counter!("roost_edge_connections_rejected_total", "listener" => listener).increment(0);
     }
+}
+
+pub(crate) fn address_refused(hub: &str, list: &'static str) {
+    counter!("roost_edge_addresses_refused_total", "list" => list, "hub" => hub.to_owned())
+        .increment(1);
 }
 
 pub(crate) fn connection_rejected(listener: &'static str) {

@@ -25,6 +25,7 @@ mod error;
 mod export;
 mod feed;
 mod files;
+mod filter;
 mod group;
 mod headers;
 mod import;

@@ -1,11 +1,14 @@
 //! Protocol-independent handling of a device's provisioning requests.
 
+mod ownership;
+
 use std::sync::Arc;
 use std::time::Duration;
 
 use roost_admin::provisioning::{RegistrationRequest, RegistrationState};
-use roost_edge::{Credential, Edge};
+use roost_edge::{ClientKind, Credential, Edge};
 use roost_model::exact::check_integers;
+use roost_model::network::peer_address;
 use roost_model::throttle::OperationClass;
 use serde_json::Value;
 use tokio::time::Instant;
@@ -104,7 +107,8 @@ impl Applicant {
         credential: Credential,
         peer: &str,
     ) -> Result<Applicant, Error> {
-        let applicant = Applicant::new(node, address, credential).inspect_err(|error| {
+        let node = node.clone().for_peer(peer_address(peer));
+        let applicant = Applicant::new(&node, address, credential).inspect_err(|error| {
             log_refusal(None, peer, &shortened(address.registration_id), error);
         })?;
         let checked = applicant.authenticate().await;
@@ -217,6 +221,9 @@ impl Applicant {
 
 impl Claim {
     async fn attest(&self) -> Result<Known, Error> {
+        self.edge
+            .check_peer(ClientKind::Device)
+            .map_err(Error::unauthorized)?;
         if matches!(self.credential, Credential::None) {
             return Err(Error::unauthorized(
                 "neither a token nor a certificate was given",
@@ -245,15 +252,18 @@ impl Claim {
     /// Returns the number of the last operation and its state. Resumes the operation if it has stalled.
     async fn state(&self) -> Result<Option<(u64, RegistrationState)>, Error> {
         let known = self.attest().await?;
-        let Some(Row {
-            value: registration,
-            ..
-        }) = known.row
-        else {
-            let is_disabled = !known.attested.enrollment.is_enabled;
-            return Ok(is_disabled.then(|| (0, self.bare_state("disabled"))));
+        let Some(registration) = known.own_registration() else {
+            if !known.attested.enrollment.is_enabled {
+                return Ok(Some((0, self.bare_state("disabled"))));
+            }
+            return Ok(known.takeover_refusal(&self.edge).await?.map(|error| {
+                let mut state = self.bare_state("failed");
+                state.error_code = Some(error.code().number());
+                state.error_message = Some(error.to_string());
+                (0, state)
+            }));
         };
-        operation::resume_if_stalled(&self.edge, &registration);
+        operation::resume_if_stalled(&self.edge, registration);
         let mut state = registration.state_for_device(&self.edge);
         state.registration_id = self.id.as_str().to_owned();
         Ok(Some((registration.number, state)))
@@ -314,11 +324,23 @@ impl Claim {
         let edge = &self.edge;
         let row = known.row.as_ref();
         let before = row.map(|row| &row.value);
+        let enrollment = &known.attested.enrollment;
+        let is_own = known.own_registration().is_some();
+        if !is_own && !enrollment.is_enabled && enrollment.group().is_some() {
+            // A group is disabled when its key has leaked, and that key must neither add rows nor change others'.
+            metrics::finished(edge, Progress::Disabled.name());
+            return Ok(0);
+        }
         if let Some(open) = before.filter(|before| before.operation().is_some()) {
             operation::resume_if_stalled(edge, open);
-            return Ok(open.number);
+            let busy = || Error::unavailable("another enrollment is registering this id");
+            return is_own.then_some(open.number).ok_or_else(busy);
         }
-        let enrollment = &known.attested.enrollment;
+        if let Some(error) = known.takeover_refusal(edge).await? {
+            log_refusal(Some(edge.hub_label()), "", self.id.as_str(), &error);
+            metrics::finished(edge, Progress::Failed(error).name());
+            return Ok(0);
+        }
         let mut after = Registration::begin(
             &self.id,
             enrollment.group(),
@@ -333,10 +355,6 @@ impl Claim {
                 Err(error) if error.is_transient() || error.is_conflict() => return Err(error),
                 Err(error) => after.progress = Progress::Failed(error),
             }
-        } else if before.is_none() && after.group.is_some() {
-            // A group is disabled when its key has leaked, and that key must not add rows.
-            metrics::finished(edge, after.progress.name());
-            return Ok(0);
         }
         if let Some(before) =
             before.filter(|before| !has_written && is_same_outcome(before, &after))

@@ -13,6 +13,7 @@ mod files;
 mod jobs;
 mod mqtt;
 mod mqtt_limits;
+mod original_name;
 mod restore_grace;
 mod section;
 mod throttle;
@@ -33,6 +34,7 @@ pub use self::files::FileStoreSettings;
 pub use self::jobs::JobSettings;
 pub use self::mqtt::MqttSettings;
 pub use self::mqtt_limits::MqttLimits;
+pub use self::original_name::OriginalName;
 pub use self::restore_grace::RestoreGrace;
 pub use self::section::SettingsSection;
 pub use self::throttle::{ThrottleMode, ThrottleSettings};
@@ -171,4 +173,5 @@ kinds! {
     RestoreGrace "grace period", since Level::V0_4;
     AccessSettings "settings of access", since Level::V0_4;
     MqttLimits "limits of plain MQTT", since Level::V0_4;
+    OriginalName "original name", since Level::V0_4;
 }

@@ -85,6 +85,7 @@ async fn unauthenticated_clients_learn_nothing_and_the_log_has_the_cause() {
         "no hub has the id scope",
         "the token is signed with neither key of the enrollment",
         "it must be the registration id",
+        "export enrollment group keys",
     ] {
         assert!(log.contains(cause), "{cause}");
     }

@@ -119,6 +119,9 @@ class Story:
         self.enroll("rights", initialTwin={"tags": {"a": 1}}, customAllocationDefinition=webhook)
         seen = writer.call("GET", path)
         assert "initialTwin" not in seen and "secret" not in json.dumps(seen) and KEY not in json.dumps(seen), seen
+        other_version = {**seen["customAllocationDefinition"], "apiVersion": "1"}
+        for change in [{"allocationPolicy": "hashed"}, {"customAllocationDefinition": other_version}]:
+            assert writer.refusal("PUT", path, {**seen, **change})[0] == 401002
         writer.call("PUT", path, {**seen, "provisioningStatus": "disabled"})
         exported = self.hub.roost("enrollment", "export").splitlines()
         kept = next(json.loads(line) for line in exported if f'"{self.name}-rights"' in line)
@@ -160,6 +163,35 @@ class Story:
             self.hub.call("GET", f"/devices/{self.name}-foreign")["authentication"]["symmetricKey"]["primaryKey"]
             == OTHER_KEY
         )
+
+    def other_enrollments(self):
+        """A group neither sees nor takes what another enrollment has registered."""
+        groups = [f"{self.name}-{suffix}" for suffix in ["good", "leaked"]]
+        good, leaked = (sign(KEY, group) for group in groups)
+        for group, key in zip(groups, [good, leaked], strict=True):
+            self.hub.call("PUT", f"/enrollmentGroups/{group}", {"attestation": with_key(key)})
+        member, other = (self.device("member", sign(key, f"{self.name}-member")) for key in [good, leaked])
+        operation = member.begin()
+        state = member.finish(operation)
+        assert other.request("POST", "").status_code == 404
+        assert other.request("GET", f"/operations/{operation}").status_code == 404
+        self.hub.roost("enrollment", "disable", groups[1])
+        disabled = {"registrationId": member.name, "status": "disabled"}
+        assert other.register() == other.request("POST", "").json() == disabled
+        assert member.request("POST", "").json() == state
+
+        single = self.enroll("single")
+        single.register()
+        self.hub.call("DELETE", f"/enrollments/{single.name}")
+        paths = [f"/devices/{single.name}", f"/registrations/{single.name}"]
+        before = [self.hub.call("GET", path) for path in paths]
+        single.key = sign(good, single.name)
+        assert [single.register().get("errorCode") for _ in range(2)] == [409000] * 2
+        assert [self.hub.call("GET", path) for path in paths] == before
+        self.hub.call("DELETE", paths[0], If_Match="*")
+        assert single.register()["status"] == "assigned"
+        for group in groups:
+            self.hub.call("DELETE", f"/enrollmentGroups/{group}")
 
     def nearest_certificate(self):
         intermediate = pathlib.Path(self.folder, "intermediate.pem")
@@ -241,6 +273,7 @@ def main():
     story.bad_enrollments()
     story.rights()
     story.registering_again()
+    story.other_enrollments()
     story.nearest_certificate()
     story.mqtt_habits()
     story.commands()

@@ -175,7 +175,7 @@ impl Sessions {
         self.for_each(|slot| slot.close(reason));
     }
 
-    fn for_each(&self, mut act: impl FnMut(&EdgeSession)) {
+    pub(crate) fn for_each(&self, mut act: impl FnMut(&EdgeSession)) {
         for held in &self.by_partition {
             held.values().for_each(|slot| act(slot));
         }

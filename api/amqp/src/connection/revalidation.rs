@@ -54,6 +54,10 @@ impl Connection {
         if let Some(refusal) = first_refusal {
             let peer = &self.peer;
             tracing::info!(hub = self.hub_label(), %peer, links = ended, "link ended: {refusal}");
+            let address = roost_model::network::peer_address(peer);
+            if self.devices.is_empty() && !self.edge.access().service_networks.allows(address) {
+                self.close(error::error(&refusal));
+            }
         }
     }
 

@@ -1,14 +1,10 @@
-//! A client's connect request, and the selection of its hub and device.
+//! A client's connect request.
 
 use std::time::Duration;
 
 use bytes::Bytes;
-use roost_edge::{Edge, Refusal};
+use roost_model::CertificateChain;
 use roost_model::plain::Publish;
-use roost_model::{CertificateChain, CertificateFacts, DeviceId, ErrorCode};
-
-use crate::filter::excerpt;
-use crate::user_name::device_of_user;
 
 /// A CONNECT packet, and what is known of its connection.
 #[derive(Clone, Default)]
@@ -55,44 +51,4 @@ impl std::fmt::Debug for ConnectRequest {
             .field("peer", &self.peer)
             .finish_non_exhaustive()
     }
-}
-
-/// Returns the hub and device of a request. The hub is the one after the user name's last `@`, else the one that SNI
-/// names, else the first.
-pub(crate) fn select_hub(
-    edge: &Edge,
-    request: &ConnectRequest,
-) -> Result<(Edge, DeviceId), Refusal> {
-    let unknown = |reason: String| Refusal::new(ErrorCode::IotHubUnauthorized, reason);
-    let name = match request.username.as_deref() {
-        None | Some("") => common_name(request.certificates.as_ref()).ok_or_else(|| {
-            unknown("there is no user name, and no certificate with a common name".into())
-        })?,
-        Some(username) => username.to_owned(),
-    };
-    let qualified = name
-        .rsplit_once('@')
-        .and_then(|(device, host)| Some((edge.named(host).ok()?, device)));
-    let (hub, device) = qualified.unwrap_or_else(|| {
-        let by_sni = request
-            .server_name
-            .as_deref()
-            .and_then(|host| edge.named(host).ok());
-        (by_sni.unwrap_or_else(|| edge.pinned()), name.as_str())
-    });
-    let device = DeviceId::parse(device)
-        .or_else(|_| device_of_user(device))
-        .map_err(|error| {
-            unknown(format!(
-                "the user name {:?} is no device id: {error}",
-                excerpt(device)
-            ))
-        })?;
-    Ok((hub, device))
-}
-
-fn common_name(certificates: Option<&CertificateChain>) -> Option<String> {
-    CertificateFacts::read(certificates?.leaf())
-        .ok()?
-        .common_name
 }

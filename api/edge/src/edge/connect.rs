@@ -5,10 +5,11 @@ use std::sync::Arc;
 use roost_actors::{AttachOptions, Claim, Credential, HubError};
 use roost_model::feed::{Category, Operation};
 use roost_model::limits::MAX_MODEL_ID_CHARS;
+use roost_model::network::peer_address;
 use roost_model::{DeviceId, ErrorCode, Identity, history, plain};
 use tokio_util::task::AbortOnDropHandle;
 
-use super::Edge;
+use super::{ClientKind, Edge};
 use crate::refusal::Refusal;
 use crate::request::{
     Authenticated, ConnectOptions, ConnectRequest, PlainOptions, Protocol, Secret,
@@ -265,6 +266,7 @@ impl Edge {
 
     /// The checks that do not need the registry.
     fn check_connect(&self, request: &ConnectRequest) -> Result<(), Refusal> {
+        self.check_address(ClientKind::Device, peer_address(&request.peer))?;
         self.check_token_host(&request.host, &request.credential)?;
         if let Some(will) = &request.will {
             self.check_size(will.size(), self.limits().max_message_bytes)?;

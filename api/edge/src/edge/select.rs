@@ -7,15 +7,15 @@
 //! | HTTPS and AMQP with a certificate | `Host`; the link's address or the hostname of `open` |
 //!
 //! `Host` and the hostname of `open` are often just the dialed address, which one hub may have as an alias. They
-//! conflict with a token only if they are the *name* of a hub other than the first, so an alias cannot capture other
-//! hubs' clients.
+//! conflict with a token only if they are the name that the operator gave to a hub other than the first, so an owner's
+//! aliases and new names cannot capture other hubs' clients.
 
 use std::net::IpAddr;
 use std::sync::Arc;
 
 use roost_actors::Credential;
 use roost_cluster::MetaState;
-use roost_model::document::{DocumentKey, MqttLimits, SettingsSection as _};
+use roost_model::document::{DocumentKey, MqttLimits, OriginalName, SettingsSection as _};
 use roost_model::{HubName, SasToken, UnitId};
 
 use super::Edge;
@@ -37,11 +37,16 @@ impl Edge {
     }
 
     /// Like [`Edge::named`], but returns `None` for hosts that other hubs' clients may dial: aliases, IP addresses,
-    /// `localhost`, and the first hub's name, by which the nodes are known.
+    /// `localhost`, a name that the owner chose, and the first hub's name, by which the nodes are known.
     pub fn named_exclusively(&self, host: &str) -> Option<Edge> {
         let edge = self.named(host).ok()?;
         let name = &edge.scope.name;
-        (name.matches(host) && !is_node_address(name) && !edge.is_first_hub()).then_some(edge)
+        if !name.matches(host) || is_node_address(name) || edge.is_first_hub() {
+            return None;
+        }
+        let original = edge.client().document::<OriginalName>("").ok()?;
+        let is_original = original.is_none_or(|(original, _)| original.matches(name));
+        is_original.then_some(edge)
     }
 
     /// Returns a handle pinned to this handle's hub.
@@ -149,6 +154,7 @@ impl Edge {
             node: Arc::clone(&self.node),
             scope,
             is_pinned: true,
+            peer: self.peer,
         }
     }
 }

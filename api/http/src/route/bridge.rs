@@ -3,14 +3,16 @@
 use actix_http::ws;
 use actix_web::HttpResponse;
 use actix_web::http::header::{AUTHORIZATION, SEC_WEBSOCKET_KEY, SEC_WEBSOCKET_PROTOCOL};
+use roost_edge::ClientKind;
 use roost_model::ErrorCode;
-use roost_model::device_stream::BridgePath;
+use roost_model::device_stream::{BridgePath, Side};
 use tokio::io::AsyncWriteExt as _;
 
 use crate::call::Call;
 #[cfg(test)]
 use crate::dto::ErrorBody;
 use crate::error::{ApiError, Code};
+use crate::filter;
 use crate::headers::peer;
 use crate::respond::Answer;
 use crate::transport::{Takeover, connection};
@@ -33,7 +35,13 @@ pub(crate) async fn open(call: Call) -> Answer {
     let path = BridgePath::from_segments(segments).ok_or_else(unknown)?;
     let mut hubs = call.edge().all_hubs().into_iter();
     let edge = hubs.find(|edge| edge.unit().id() == path.hub);
-    let hub = edge.ok_or_else(unknown)?.client().clone();
+    let edge = edge.ok_or_else(unknown)?;
+    let kind = match path.side {
+        Side::Service => ClientKind::Service,
+        Side::Device => ClientKind::Device,
+    };
+    filter::check(&call.request, &edge, kind)?;
+    let hub = edge.client().clone();
     let stream = hub.join_stream(path, bearer_token(&call)?, peer(&call.request));
     let stream = stream.await;
     // Always report the actual reason, because retrying with the same token would not help.

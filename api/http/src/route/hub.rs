@@ -1,8 +1,9 @@
 //! `/admin/hub`: a hub's settings.
 
 use actix_web::http::StatusCode;
+use roost_model::document::{OriginalName, SettingsSection as _};
 use roost_model::nearest::{Reach, nearest};
-use roost_model::{ETag, HubName, Precondition};
+use roost_model::{ETag, HubName, Level, Precondition};
 use serde_json::{Map, Value};
 
 use crate::audit::Record;
@@ -10,6 +11,7 @@ use crate::call::Call;
 #[cfg(test)]
 use crate::dto::{ErrorBody, HubSchema};
 use crate::error::{ApiError, Code};
+use crate::filter;
 use crate::headers::if_match;
 use crate::respond::{self, Answer};
 
@@ -25,7 +27,8 @@ pub(crate) async fn get(call: Call) -> Answer {
 
 /// Changes the hub's configuration atomically. Every node has applied it before the response. Roost's own.
 #[cfg_attr(test, utoipa::path(patch, path = "/admin/hub", tag = "admin", operation_id = "updateHub",
-    params(("If-Match" = Option<String>, Header, description = "The ETag of the version to change")),
+    params(("If-Match" = Option<String>, Header, description = "The ETag of the version to change"),
+        ("force" = Option<bool>, Query, description = "Accepts `access` settings that lock the caller out")),
     request_body = HubSchema,
     responses(
         (status = 200, body = HubSchema, headers(("ETag" = String))),
@@ -40,7 +43,69 @@ pub(crate) async fn patch(mut call: Call) -> Answer {
     let changes = named(changes, &present, "")?;
     Record::set_details(&call.request, &assignments(&changes, "").join("; "));
     check_new_name(&call, &changes)?;
+    if !call.query.flag("force")?
+        && let Some(access) = changes.get("access")
+    {
+        check_lock_out(&call, access)?;
+    }
+    if changes
+        .get("name")
+        .is_some_and(|name| *name != present["name"])
+    {
+        Box::pin(store_original_name(&call)).await?;
+    }
     hub_response(&call.hub().change_settings(changes, precondition).await?)
+}
+
+/// Refuses `access` settings that exclude the caller, or that add a policy which does not exist.
+fn check_lock_out(call: &Call, changes: &Value) -> Result<(), ApiError> {
+    let before = call.edge().access();
+    let after = before
+        .changed(changes)
+        .map_err(|error| ApiError::invalid(error.to_string()))?;
+    let address = filter::address(&call.request);
+    let policies = &after.service_policies;
+    let signer = call
+        .principal
+        .as_ref()
+        .filter(|caller| caller.user().is_none());
+    let is_unknown = |name: &&String| {
+        !before.service_policies.names().contains(name) && call.hub().policy(name).is_none()
+    };
+    let problem = if !after.service_networks.allows(address) {
+        let address = address.map(|address| address.to_canonical().to_string());
+        format!(
+            "access.service_networks would lock you out: it lacks your address {}",
+            address.unwrap_or_default()
+        )
+    } else if let Some(signer) = signer.filter(|signer| !policies.allows(&signer.policy)) {
+        format!(
+            "access.service_policies would lock you out: it lacks your policy {}",
+            signer.policy
+        )
+    } else if let Some(name) = policies.names().iter().find(is_unknown) {
+        format!("access.service_policies names the policy {name:?}, which does not exist")
+    } else {
+        return Ok(());
+    };
+    Err(ApiError::invalid(format!(
+        "{problem}. To store it anyway, use --force (force=true)"
+    )))
+}
+
+/// Stores the hub's current name if the operator chose it. This changes nothing while the hub keeps that name.
+async fn store_original_name(call: &Call) -> Result<(), ApiError> {
+    let edge = call.edge();
+    let name = edge.hub();
+    let level = edge.unit().cluster().meta().borrow().level;
+    if level >= Level::V0_4 && edge.has_several_hubs() {
+        let keep =
+            |stored: Option<OriginalName>| Ok(stored.or_else(|| Some(OriginalName::new(&name))));
+        call.hub()
+            .update_document("", Precondition::None, keep)
+            .await?;
+    }
+    Ok(())
 }
 
 /// Refuses a name by which the hub would take over clients of other hubs.

@@ -6,6 +6,7 @@ use roost_admin::provisioning as api;
 use roost_edge::Edge;
 use roost_model::{DeviceId, Identity, SymmetricKey, SymmetricKeys};
 
+use super::show::DEFAULT_API_VERSION;
 use super::{
     AllocationPolicy, Attestation, Certificate, Enrollment, EnrollmentKind, InitialTwin,
     KnownCertificate, WebhookDefinition, next_time,
@@ -66,6 +67,11 @@ impl Parser<'_> {
         };
         if enrollment.policy == AllocationPolicy::Static && enrollment.hubs.len() > 1 {
             return Err(Error::field("iotHubs", "the policy static takes one hub"));
+        }
+        if !self.may_set_webhook && active_webhook(&enrollment) != stored.and_then(active_webhook) {
+            return Err(Error::not_permitted(
+                "only an owner can turn a webhook on or off with allocationPolicy, or change its apiVersion",
+            ));
         }
         Ok(enrollment)
     }
@@ -316,6 +322,16 @@ fn is_enabled(status: Option<String>) -> Result<bool, Error> {
         Error::field("provisioningStatus", problem)
     })?;
     Ok(parsed == roost_model::Status::Enabled)
+}
+
+/// Returns the URL and API version of the webhook that registrations call.
+fn active_webhook(enrollment: &Enrollment) -> Option<(&str, &str)> {
+    let webhook = enrollment.webhook.as_ref()?;
+    let version = webhook
+        .api_version
+        .as_deref()
+        .unwrap_or(DEFAULT_API_VERSION);
+    (enrollment.policy == AllocationPolicy::Custom).then_some((webhook.url.as_str(), version))
 }
 
 fn policy(name: Option<String>, has_webhook: bool) -> Result<AllocationPolicy, Error> {

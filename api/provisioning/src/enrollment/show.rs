@@ -8,7 +8,7 @@ use serde_json::{Map, Value, json};
 use super::{Attestation, Enrollment, EnrollmentKind, InitialTwin, KnownCertificate};
 
 /// The `apiVersion` of a webhook that was defined without one. The SDKs for C# and Python require the field.
-const DEFAULT_API_VERSION: &str = "2021-10-01";
+pub(super) const DEFAULT_API_VERSION: &str = "2021-10-01";
 
 /// The parts of an enrollment that a reader may see.
 #[derive(Debug, Clone, Copy)]

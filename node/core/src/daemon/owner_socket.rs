@@ -2,7 +2,7 @@
 //!
 //! It grants nothing new. Only the node's user and root can open it, and both can read every key in that folder. The
 //! node answers from its own replica of the meta state, so it needs no majority. Request and response are one JSON
-//! document each.
+//! document each. The socket also resets a hub's `access` settings, which does need a majority.
 
 use std::net::Shutdown;
 use std::path::Path;
@@ -10,8 +10,12 @@ use std::time::Duration;
 
 use anyhow::Context;
 use roost_cluster::{CLUSTER_KEY_NAME, Cluster, FIRST_UNIT, MetaState};
-use roost_model::{ConnectionString, HubName, Permissions};
+use roost_edge::Edge;
+use roost_model::document::{AccessSettings, SettingsSection as _};
+use roost_model::{ConnectionString, HubName, Permissions, Precondition};
+use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
+use serde_json::{Map, json};
 use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
 use tokio::net::{UnixListener, UnixStream};
 use tokio_util::sync::CancellationToken;
@@ -31,6 +35,12 @@ pub struct KeyRequest {
     pub hub: Option<HubName>,
     /// A policy, or [`CLUSTER_KEY_NAME`]; by default a policy with all rights.
     pub policy: Option<String>,
+}
+
+/// A request other than a [`KeyRequest`].
+#[derive(Debug, Serialize, Deserialize)]
+enum Command {
+    ResetAccess { hub: Option<HubName> },
 }
 
 /// Why the node has no such connection string.
@@ -70,18 +80,7 @@ impl KeyRequest {
         dir: &Path,
         timeout: Duration,
     ) -> anyhow::Result<Result<ConnectionString, NoSuchKey>> {
-        let path = dir.join(FILE);
-        let stream = std::os::unix::net::UnixStream::connect(&path).with_context(|| {
-            format!(
-                "cannot open {}; the node must run, and only root and its own user may ask",
-                path.display()
-            )
-        })?;
-        stream.set_read_timeout(Some(timeout))?;
-        serde_json::to_writer(&stream, self)?;
-        stream.shutdown(Shutdown::Write)?;
-        let answer: Result<String, NoSuchKey> =
-            serde_json::from_reader(&stream).context("the node does not answer")?;
+        let answer: Result<String, NoSuchKey> = exchange(dir, self, timeout)?;
         Ok(match answer {
             Ok(text) => Ok(text.parse()?),
             Err(missing) => Err(missing),
@@ -130,8 +129,50 @@ impl KeyRequest {
     }
 }
 
-/// Answers requests until `stop`. A node that cannot bind the socket logs that, and serves anyway.
+/// Asks the node that runs on a data folder to reset the `access` settings of a hub, by default the first. Blocks.
+///
+/// # Errors
+/// As [`KeyRequest::send`]; the hub does not exist, or the cluster has no majority.
+pub fn reset_access(dir: &Path, hub: Option<HubName>) -> anyhow::Result<()> {
+    let response: Result<Option<String>, String> =
+        exchange(dir, &Command::ResetAccess { hub }, REQUEST_TIMEOUT)
+            .context("the reset was not confirmed; it needs a majority of the nodes")?;
+    // An older node reads any request as one for the owner's key.
+    let key = response.map_err(anyhow::Error::msg)?;
+    anyhow::ensure!(key.is_none(), "the node's release has no access settings");
+    Ok(())
+}
+
+fn exchange<T: DeserializeOwned>(
+    dir: &Path,
+    request: &impl Serialize,
+    timeout: Duration,
+) -> anyhow::Result<T> {
+    let path = dir.join(FILE);
+    let stream = std::os::unix::net::UnixStream::connect(&path).with_context(|| {
+        format!(
+            "cannot open {}; the node must run, and only root and its own user may ask",
+            path.display()
+        )
+    })?;
+    stream.set_read_timeout(Some(timeout))?;
+    serde_json::to_writer(&stream, request)?;
+    stream.shutdown(Shutdown::Write)?;
+    serde_json::from_reader(&stream).context("the node does not answer")
+}
+
+/// Answers requests for keys until `stop`. A node that cannot bind the socket logs that, and serves anyway.
 pub fn serve(dir: &Path, cluster: &Cluster, stop: CancellationToken) {
+    serve_with(dir, cluster, None, stop);
+}
+
+/// Like [`serve`]. With an `edge`, also answers [`reset_access`].
+pub(crate) fn serve_with(
+    dir: &Path,
+    cluster: &Cluster,
+    edge: Option<Edge>,
+    stop: CancellationToken,
+) {
     let listener = match bind(dir) {
         Ok(listener) => listener,
         Err(error) => {
@@ -144,7 +185,11 @@ pub fn serve(dir: &Path, cluster: &Cluster, stop: CancellationToken) {
             match listener.accept().await {
                 // A failure concerns only the caller, who sees the connection end.
                 Ok((stream, _)) => drop(
-                    tokio::time::timeout(REQUEST_TIMEOUT, answer_request(stream, &cluster)).await,
+                    tokio::time::timeout(
+                        REQUEST_TIMEOUT,
+                        answer_request(stream, &cluster, edge.as_ref()),
+                    )
+                    .await,
                 ),
                 Err(_) => tokio::time::sleep(ACCEPT_BACKOFF).await,
             }
@@ -152,12 +197,50 @@ pub fn serve(dir: &Path, cluster: &Cluster, stop: CancellationToken) {
     }));
 }
 
-async fn answer_request(mut stream: UnixStream, cluster: &Cluster) -> anyhow::Result<()> {
+async fn apply_reset(
+    node: Option<&Edge>,
+    hub: Option<HubName>,
+    uid: Option<u32>,
+) -> anyhow::Result<()> {
+    anyhow::ensure!(
+        !super::log::is_full(),
+        "the node cannot write its audit log; ask another node"
+    );
+    let node = node.context("this node serves no hub")?;
+    let edge = match hub {
+        Some(name) => node.named(name.as_str())?,
+        None => node.pinned(),
+    };
+    let changes = Map::from_iter([(
+        AccessSettings::NAME.to_owned(),
+        json!(AccessSettings::default()),
+    )]);
+    // Spawned, so that the audit line is written even if the request times out.
+    let reset = tokio::spawn(async move {
+        let changed = Box::pin(edge.client().change_settings(changes, Precondition::None)).await;
+        let result = if changed.is_ok() { "done" } else { "unknown" };
+        tracing::info!(target: "audit", result, by = "local user", uid, hub = edge.hub_label(), "reset access");
+        changed.map(drop)
+    });
+    Ok(reset.await??)
+}
+
+async fn answer_request(
+    mut stream: UnixStream,
+    cluster: &Cluster,
+    edge: Option<&Edge>,
+) -> anyhow::Result<()> {
     let mut bytes = Vec::new();
     (&mut stream)
         .take(MAX_REQUEST_BYTES)
         .read_to_end(&mut bytes)
         .await?;
+    let uid = stream.peer_cred().ok().map(|caller| caller.uid());
+    if let Ok(Command::ResetAccess { hub }) = serde_json::from_slice(&bytes) {
+        let result = apply_reset(edge, hub, uid).await;
+        let response = serde_json::to_vec(&result.map_err(|error| error.to_string()))?;
+        return Ok(stream.write_all(&response).await?);
+    }
     let request: KeyRequest = serde_json::from_slice(&bytes)?;
     let found = if super::log::is_full() {
         Err(NoSuchKey::AuditLogFull)
@@ -165,7 +248,6 @@ async fn answer_request(mut stream: UnixStream, cluster: &Cluster) -> anyhow::Re
         request.look_up(&cluster.meta().borrow())
     };
     if let Ok(found) = &found {
-        let uid = stream.peer_cred().ok().map(|caller| caller.uid());
         let whose = if request.is_for_cluster() {
             "cluster"
         } else {

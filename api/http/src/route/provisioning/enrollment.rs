@@ -9,7 +9,7 @@ use serde::de::DeserializeOwned;
 use serde_json::Value;
 
 use super::{page, paging, precondition, query_text, service};
-use crate::audit::{ChangedItem, Effect, Record};
+use crate::audit::{self, ChangedItem, Effect, Record};
 use crate::call::Call;
 #[cfg(test)]
 use crate::dto::ErrorBody;
@@ -100,7 +100,25 @@ pub(crate) async fn attestation(call: Call) -> Answer {
     )
 }
 
-pub(super) async fn serve_query(mut call: Call, kind: EnrollmentKind) -> Answer {
+/// Serves a page of enrollments, and audits the request if it asks for their keys.
+pub(super) async fn serve_query(call: Call, kind: EnrollmentKind) -> Answer {
+    if !call.query.flag("includeKeys")? {
+        return query_page(call, kind).await;
+    }
+    audit::check_room()?;
+    let action = match kind {
+        EnrollmentKind::Individual => "export enrollment keys",
+        EnrollmentKind::Group => "export enrollment group keys",
+    };
+    let record = Record::begin_action(&call.request, action, "");
+    Record::set_hub(&call.request, call.edge().hub_label());
+    Record::set_caller(&call.request, call.principal.as_ref(), "");
+    let answer = query_page(call, kind).await;
+    record.answered(&answer);
+    answer
+}
+
+async fn query_page(mut call: Call, kind: EnrollmentKind) -> Answer {
     let (continuation, size) = paging(&call)?;
     let query = query_text(&mut call).await?;
     let with_keys = call.query.flag("includeKeys")?;

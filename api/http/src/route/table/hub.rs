@@ -41,7 +41,7 @@ routes! {
         ["from" "to"] {own, audit("back up events")},
     GET    "/admin/hub"                                ManageHub      => hub::get
         {own},
-    PATCH  "/admin/hub"                                ManageHub      => hub::patch
+    PATCH  "/admin/hub"                                ManageHub      => hub::patch ["force"]
         {own, audit("change settings")},
     GET    "/admin/hub/certificate"                    ManageHub      => hub_certificate::get
         {own},

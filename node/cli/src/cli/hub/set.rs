@@ -19,6 +19,10 @@ pub(super) struct SetArgs {
     #[arg(value_name = "SETTING=VALUE", required = true, value_parser = assignment)]
     assignments: Vec<(String, String)>,
 
+    /// Store `access` settings even if they exclude your own address or policy
+    #[arg(long)]
+    force: bool,
+
     #[command(flatten)]
     target: TargetArgs,
 }
@@ -31,8 +35,9 @@ impl SetArgs {
         let client = ServiceClient::new(&target)?;
         let before = settings::each(&read_settings(&client).await?);
         let changes = changes(&before, self.assignments)?;
+        let query = self.force.then_some(("force", "true"));
         let answer = client
-            .send_json(Method::PATCH, &["admin", "hub"], &changes)
+            .send_json_with_query(Method::PATCH, &["admin", "hub"], query.as_slice(), &changes)
             .await?;
         let now = settings::each(&answer.json().await?);
         let mut table = Table::new(["setting", "before", "now"]);

@@ -4,7 +4,7 @@ use std::path::PathBuf;
 
 use clap::Args;
 use roost::daemon::config::NodeConfig;
-use roost::daemon::owner_socket::{KeyRequest, REQUEST_TIMEOUT};
+use roost::daemon::owner_socket::{KeyRequest, REQUEST_TIMEOUT, reset_access};
 use roost::output::say;
 use roost_model::HubName;
 
@@ -22,11 +22,21 @@ pub(super) struct RecoverArgs {
     /// Print the cluster key instead
     #[arg(long, conflicts_with = "hub")]
     cluster: bool,
+
+    /// Also reset all `access` settings of the hub, such as an IP filter that excludes everyone
+    #[arg(long, conflicts_with = "cluster")]
+    reset_access: bool,
 }
 
 impl RecoverArgs {
     pub(super) fn execute(self) -> anyhow::Result<()> {
         let config = NodeConfig::load(&self.config)?;
+        if self.reset_access {
+            reset_access(&config.storage.dir, self.hub.clone())?;
+            eprintln!(
+                "All access settings have their defaults again, including access.least_privilege=false."
+            );
+        }
         let request = if self.cluster {
             KeyRequest::cluster_key()
         } else {

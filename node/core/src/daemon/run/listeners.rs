@@ -37,9 +37,10 @@ impl Listeners {
         let certificates = Certificates::new(cluster.clone(), tls.clone());
         tokio::spawn(certificates.clone().follow(shutdown.child_token()));
         tokio::spawn(certificates::measure_hub_certificates(cluster.clone()));
-        owner_socket::serve(&config.storage.dir, cluster, shutdown.child_token());
         let (hubs, edge) = start_hubs(config, cluster, files);
         let edge = edge.presenting(tls.clone());
+        let dir = &config.storage.dir;
+        owner_socket::serve_with(dir, cluster, Some(edge.clone()), shutdown.child_token());
         start_background_tasks(config, &hubs, &edge, shutdown)?;
 
         let (mqtt_config, mqtt_options) = config.mqtt.for_listener();

@@ -1,0 +1,73 @@
+//! Caches the hub's `access` settings, and closes the sessions and streams that its IP filter excludes.
+
+use std::sync::Arc;
+
+use parking_lot::{Mutex, RwLock};
+use roost_model::document::{AccessSettings, DocumentKey, NetworkList};
+use roost_model::network::peer_address;
+use roost_model::{ETag, ErrorCode};
+
+use super::Context;
+use super::device_stream::hosted::StreamCut;
+use super::session::EdgeSession;
+use crate::wire::session::CloseReason;
+
+#[derive(Debug, Default)]
+pub(crate) struct AccessCache {
+    /// The decoded document and its version.
+    latest: RwLock<(Option<ETag>, Arc<AccessSettings>)>,
+    /// The device networks against which all sessions were last checked.
+    enforced: Mutex<NetworkList>,
+}
+
+impl Context {
+    /// Returns the section `access`, which is decoded once for each change.
+    pub(crate) fn access(&self) -> Arc<AccessSettings> {
+        let meta = self.meta.borrow();
+        let stored = meta.document(self.hub.id(), &DocumentKey::of::<AccessSettings>(""));
+        let version = stored.map(|stored| stored.etag);
+        let latest = self.access_cache.latest.read();
+        if latest.0 == version {
+            return Arc::clone(&latest.1);
+        }
+        drop(latest);
+        let access = stored.and_then(|stored| stored.read::<AccessSettings>().ok());
+        let access = Arc::new(access.unwrap_or_default());
+        *self.access_cache.latest.write() = (version, Arc::clone(&access));
+        access
+    }
+
+    /// Closes the sessions and streams of excluded addresses. Sessions are visited only after their list has changed.
+    pub(crate) fn enforce_networks(&self) {
+        let mut enforced = self.access_cache.enforced.lock();
+        let access = self.access();
+        let devices = &access.device_networks;
+        if *enforced != *devices {
+            self.sessions
+                .for_each(|session| close_if_excluded(session, devices));
+            enforced.clone_from(devices);
+        }
+        if devices.is_any() && access.service_networks.is_any() {
+            return;
+        }
+        for stream in self.streams.hosted.all() {
+            let summary = stream.summary();
+            for (peer, networks) in [
+                (summary.service_peer, &access.service_networks),
+                (summary.device_peer, devices),
+            ] {
+                if peer.is_some_and(|peer| !networks.allows(peer_address(&peer))) {
+                    let reason = "the hub's IP filter excludes one end".to_owned();
+                    stream.cut(StreamCut::Revoked(reason));
+                }
+            }
+        }
+    }
+}
+
+/// Closes the session unless `networks` allows its address. A plain gateway's child has none, and ends with the gateway.
+pub(crate) fn close_if_excluded(session: &EdgeSession, networks: &NetworkList) {
+    if session.address.is_some() && !networks.allows(session.address) {
+        session.close(CloseReason::Revoked(ErrorCode::IotHubUnauthorizedAccess));
+    }
+}
