@@ -4,6 +4,7 @@ use std::collections::BTreeMap;
 use std::time::Duration;
 
 use futures::future::try_join_all;
+use roost_cluster::blocking;
 use roost_model::document::JobSettings;
 use roost_model::document::{
     AppliedConfiguration, ConfigurationCounts, ConfigurationRemovals, ContentKind,
@@ -15,7 +16,7 @@ use roost_model::{ETag, ErrorCode, Identity, Precondition};
 use tokio::time::Instant;
 
 use super::HubClient;
-use crate::node::jobs::{layering, stored_configurations};
+use crate::node::jobs::stored_configurations;
 use crate::node::random;
 use crate::wire::error::HubError;
 use crate::wire::jobs::{CountConfigurations, Preview, ReadAppliedConfigurations};
@@ -56,16 +57,16 @@ pub struct ConfigurationExplanation {
 impl HubClient {
     /// Returns this node's view of all configurations, sorted by id.
     pub fn device_configurations(&self) -> Vec<ConfigurationView> {
-        let meta = self.context.meta.borrow().clone();
-        let views =
-            stored_configurations(&meta, self.context.hub.id()).filter_map(|(id, stored)| {
-                Some(ConfigurationView {
-                    id: id.to_owned(),
-                    etag: stored.etag,
-                    configuration: stored.read().ok()?,
-                })
-            });
-        views.collect()
+        self.iter_device_configurations().collect()
+    }
+
+    /// Like [`HubClient::device_configurations`], but reads each on demand. Skips those that are deleted in between.
+    pub fn iter_device_configurations(
+        &self,
+    ) -> impl Iterator<Item = ConfigurationView> + Send + use<> {
+        let hub = self.clone();
+        let versions = self.document_versions::<DeviceConfiguration>().into_iter();
+        versions.filter_map(move |(id, _)| hub.device_configuration(&id).ok())
     }
 
     /// # Errors
@@ -107,7 +108,7 @@ impl HubClient {
                     );
                     return Err(HubError::new(ErrorCode::ConfigurationAlreadyExists, reason));
                 }
-                None if self.device_configurations().len() >= limit => {
+                None if self.document_versions::<DeviceConfiguration>().len() >= limit => {
                     return Err(invalid(format!(
                         "the hub has {limit} configurations, the limit jobs.max_configurations"
                     )));
@@ -257,14 +258,24 @@ impl HubClient {
                 ReadAppliedConfigurations(identity.clone()),
             )
             .await?;
-        let meta = self.context.meta.borrow().clone();
-        let all = layering(&meta, self.context.hub.id()).unwrap_or_default();
-        let layers = all
-            .layers
-            .iter()
-            .filter(|layer| matches.iter().any(|one| one.instance == layer.instance));
-        let paths = Layering::explain(&Vec::from_iter(layers), decode_twin(twin)?.view().desired);
-        Ok(ConfigurationExplanation { matches, paths })
+        let twin = decode_twin(twin)?;
+        let hub = self.clone();
+        let explained = blocking::run(move || {
+            let matching = matches
+                .iter()
+                .filter(|one| !one.is_deployment)
+                .filter_map(|one| {
+                    let view = hub.device_configuration(&one.id).ok()?;
+                    (view.configuration.instance == one.instance)
+                        .then_some((view.id, view.configuration))
+                });
+            let layering = Layering::new(matching.collect(), Vec::new());
+            let paths = Layering::explain(&Vec::from_iter(&layering.layers), twin.view().desired);
+            ConfigurationExplanation { matches, paths }
+        });
+        explained
+            .await
+            .map_err(|_| HubError::unavailable("the node is stopping"))
     }
 
     /// Returns the configurations that a twin lists: its own and, for a module, its device's deployments that set it.
@@ -306,10 +317,14 @@ impl HubClient {
         DeviceConfiguration::check_id(id).map_err(invalid)?;
         let now = self.context.cluster.clock().now();
         let is_new = before.is_none();
+        if let Some((kind, content)) = draft.content.as_ref().filter(|_| is_new) {
+            kind.check_size(content, &self.limits()).map_err(invalid)?;
+        }
         let as_json = |text: &str| serde_json::from_str::<serde_json::Value>(text).ok();
         let (instance, created_at, (kind, content)) = match (before, &draft.content) {
             (Some(one), Some((kind, content)))
-                if (*kind, as_json(content)) != (one.kind, as_json(&one.content)) =>
+                if *kind != one.kind
+                    || (*content != one.content && as_json(content) != as_json(&one.content)) =>
             {
                 return Err(invalid(
                     "the content of a configuration cannot be changed: create another one",

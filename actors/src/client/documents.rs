@@ -35,6 +35,15 @@ impl HubClient {
             .collect()
     }
 
+    /// Returns the id and version of each document of a kind, sorted by id, without decoding any.
+    pub fn document_versions<D: Document>(&self) -> Vec<(String, ETag)> {
+        let meta = self.context.meta.borrow().clone();
+        let all = meta.documents.get(&self.context.hub.id()).into_iter();
+        let all = all.flat_map(|all| all.of_kind(D::KIND));
+        all.map(|(id, stored)| (id.to_owned(), stored.etag))
+            .collect()
+    }
+
     /// Returns a counter that increases with every change to the hub's settings or documents. Useful as a cache key.
     pub fn revision(&self) -> u64 {
         self.context

@@ -7,18 +7,22 @@
 //! A removal also deletes the objects that it leaves empty, so it is conditional on the version that was read, and is
 //! computed again after a concurrent write. Other patches merge with such a write, and cannot be starved by it.
 
+mod page;
+
+use std::cell::RefCell;
 use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
 
 use roost_model::document::{AppliedConfiguration, ConfigurationStatus, Deployment, Layering};
 use roost_model::twin::{Object, TwinUpdate, Value};
-use roost_model::{ETag, Generation, Identity, Level, Limits, Patch, identity_key};
+use roost_model::{ETag, Generation, Identity, Level, Limits, Patch};
 use roost_partition::{
     DeployModules, JobCommand, Reader, ReconcileTwins, ReconciledTwin, RegistryLimits, TwinRow,
 };
 use tokio::time::{Instant, sleep};
 
+use self::page::{MAX_UPDATE_BYTES, Page};
 use super::deployments::{self, applies};
 use super::identity_quota::remaining_quota;
 use super::{Leadership, ServeAtLeader};
@@ -28,7 +32,6 @@ use crate::wire::jobs::{CountConfigurations, ReadAppliedConfigurations};
 use crate::wire::request::Answer;
 
 const IDLE_INTERVAL: Duration = Duration::from_millis(100);
-const RESTART_BACKOFF: Duration = Duration::from_millis(500);
 const PAGE_TWINS: usize = 512;
 /// Limits per log entry: the number of twins, and the total size of their patches.
 const BATCH_TWINS: usize = 256;
@@ -75,8 +78,9 @@ pub(super) async fn reconcile_configurations(leadership: Leadership) {
             Ok(false) if meta.changed().await.is_ok() => {}
             Ok(false) => return,
             Err(refused) => {
-                tracing::debug!(?refused, "restarting configuration reconciliation");
-                sleep(RESTART_BACKOFF).await;
+                leadership
+                    .back_off("applying configurations", &refused)
+                    .await;
             }
         }
     }
@@ -99,7 +103,9 @@ async fn reconcile(leadership: &Leadership) -> Result<bool, Refused> {
         .get(&context.hub.id())
         .map_or(0, |hub| hub.settings.revision);
     let is_current = revision >= reader.reconciled_revision().map_err(damaged)?;
-    let Some(layering) = layering(&state, context.hub.id()).filter(|_| is_current) else {
+    let hub = context.hub.id();
+    let compiled = leadership.read(move |_| Ok(layering(&state, hub))).await?;
+    let Some(layering) = compiled.filter(|_| is_current) else {
         return Ok(false);
     };
     let reconciler = Arc::new(Reconciler {
@@ -126,7 +132,8 @@ async fn reconcile(leadership: &Leadership) -> Result<bool, Refused> {
             cursor = Some(Vec::new());
         }
         // Take two pages, because the feed also reports the twins that the last page updated.
-        let mut changed = reconciler.with_devices(feed.take_classified(2 * PAGE_TWINS));
+        let room = (2 * PAGE_TWINS).saturating_sub(conflicts.len());
+        let mut changed = reconciler.with_devices(feed.take_classified(room));
         changed.extend(conflicts.drain(..).map(|identity| (identity, false)));
         let begun = Instant::now();
         if changed.is_empty() && cursor.is_none() {
@@ -135,15 +142,17 @@ async fn reconcile(leadership: &Leadership) -> Result<bool, Refused> {
         }
         let own = Arc::clone(&reconciler);
         let after = cursor.take();
-        let updates;
-        (updates, cursor) = leadership
+        let page;
+        (page, cursor) = leadership
             .read(move |reader| own.find_updates(reader, &changed, after))
             .await?;
+        let updates = page.updates;
         if updates.is_empty() {
             // Throttle a scan that finds no work, as after a leader change, when devices need the CPU more.
             sleep(begun.elapsed()).await;
         }
         conflicts = reconciler.log(leadership, revision, updates).await?;
+        conflicts.extend(page.deferred);
     }
     Ok(false)
 }
@@ -178,26 +187,30 @@ impl Reconciler {
         reader: &Reader,
         changed: &Changes,
         after: Option<Vec<u8>>,
-    ) -> Result<(Vec<Update>, Option<Vec<u8>>), roost_partition::PartitionError> {
+    ) -> Result<(Page, Option<Vec<u8>>), roost_partition::PartitionError> {
+        let page = RefCell::new(Page::default());
+        let examine = |row: &TwinRow<'_>, is_report: bool| {
+            page.borrow_mut()
+                .add(row.identity(), || self.update_of(reader, row, is_report));
+        };
         let identities = Vec::from_iter(changed.keys().cloned());
-        let updates = reader.map_twins(&identities, |index, row| {
-            // A scan skips the changed twins, so they get the full comparison here.
-            let is_report = after.is_none() && changed[&identities[index]];
-            self.update_of(reader, row?, is_report)
-        })?;
-        let mut updates = Vec::from_iter(updates.into_iter().flatten());
-        let Some(after) = after else {
-            return Ok((updates, None));
-        };
-        let look = |row: &TwinRow<'_>| {
-            if changed.contains_key(row.identity()) {
-                return None;
+        reader.map_twins(&identities, |index, row| {
+            if let Some(row) = row {
+                // A scan skips the changed twins, so they get the full comparison here.
+                examine(row, after.is_none() && changed[&identities[index]]);
             }
-            self.update_of(reader, row, false)
+        })?;
+        let is_full = !page.borrow().deferred.is_empty();
+        let cursor = match after {
+            Some(after) if !is_full => {
+                let look = |row: &TwinRow<'_>| {
+                    (!changed.contains_key(row.identity())).then(|| examine(row, false))
+                };
+                reader.scan_twins(&after, PAGE_TWINS, look)?.1
+            }
+            unchanged => unchanged,
         };
-        let (page, cursor) = reader.scan_twins(&after, PAGE_TWINS, look)?;
-        updates.extend(page);
-        Ok((updates, cursor))
+        Ok((page.into_inner(), cursor))
     }
 
     /// `is_report` means that no desired properties have changed, so that only the conditions need evaluating.
@@ -213,16 +226,29 @@ impl Reconciler {
         if change.is_none() && deployment.is_none() && after == before {
             return None;
         }
-        Some(Update {
+        let no_change = || Patch::new(Object::default(), &self.limits).ok();
+        let mut update = Update {
             identity: row.identity().clone(),
             generation: row.generation(),
-            result: (
-                change.or_else(|| Patch::new(Object::default(), &self.limits).ok())?,
-                after,
-            ),
+            result: (change.or_else(no_change)?, after),
             deployment,
             expected,
-        })
+        };
+        let bytes = update.size();
+        if bytes > MAX_UPDATE_BYTES {
+            let refused = Layering::refuse(&before, update.result.1);
+            if refused == before {
+                return None;
+            }
+            tracing::warn!(
+                twin = %update.identity, bytes, limit = MAX_UPDATE_BYTES,
+                "configurations were refused: their paths and values are too large for one twin"
+            );
+            update.result = (no_change()?, refused);
+            update.deployment = None;
+            update.expected.clear();
+        }
+        Some(update)
     }
 
     /// Returns the patch for the twin's desired properties, and the new statuses of its configurations.
@@ -340,20 +366,10 @@ impl Reconciler {
             while let Some(update) =
                 updates.next_if(|_| twins.len() < BATCH_TWINS && bytes < BATCH_BYTES)
             {
-                let paths = update.result.1.iter().flat_map(|one| &one.paths);
-                bytes += update.result.0.encoded_len() + paths.map(String::len).sum::<usize>();
-                bytes += update
-                    .deployment
-                    .as_ref()
-                    .map_or(0, DeployModules::size_hint);
+                bytes += update.size();
                 let known = results.iter().position(|result| *result == update.result);
                 let result = known.unwrap_or(results.len()) as u32;
                 results.extend(known.is_none().then_some(update.result));
-                bytes += update
-                    .expected
-                    .iter()
-                    .map(|(one, _)| identity_key(one).len())
-                    .sum::<usize>();
                 expected.push(update.expected);
                 twins.push(ReconciledTwin {
                     identity: update.identity,

@@ -143,6 +143,22 @@ pub(super) fn plan(
 
 impl ServeAtLeader for ApplyContent {
     async fn serve(self, leadership: &Leadership) -> Answer<Self> {
+        leadership.barrier().await?;
+        let registry = remaining_quota(leadership).await;
+        let own = leadership.clone();
+        let planned = leadership.read(move |_| Ok(self.into_command(&own, registry)));
+        let command = JobCommand::Deploy(planned.await??);
+        leadership.propose_batch(command).await.map(drop)
+    }
+}
+
+impl ApplyContent {
+    /// Merges the content with the device's deployments. Blocks, because it compiles all configurations.
+    fn into_command(
+        self,
+        leadership: &Leadership,
+        registry: RegistryLimits,
+    ) -> Result<DeployModules, Refused> {
         let invalid = |error: InvalidDocument| {
             Refused::rejected(ErrorCode::ArgumentInvalid, error.to_string())
         };
@@ -150,8 +166,8 @@ impl ServeAtLeader for ApplyContent {
         let reader = leadership.reader();
         let device = Identity::device(self.device);
         let mut content = ModulesContent::parse(&self.content).map_err(invalid)?;
-        leadership.barrier().await?;
-        let all = layering(&context.meta.borrow().clone(), context.hub.id()).unwrap_or_default();
+        let meta = context.meta.borrow().clone();
+        let all = layering(&meta, context.hub.id()).unwrap_or_default();
         let found = reader.map_twins(std::slice::from_ref(&device), |_, row| {
             row.map(|row| {
                 (
@@ -176,7 +192,6 @@ impl ServeAtLeader for ApplyContent {
             tracing::info!(%device, "setting the modules of a device whose deployments take precedence");
             content.override_with(deployed);
         }
-        let registry = remaining_quota(leadership).await;
         let planned = plan(
             reader,
             (&device, generation),
@@ -185,7 +200,6 @@ impl ServeAtLeader for ApplyContent {
             &context.limits(),
             registry,
         );
-        let command = JobCommand::Deploy(planned.map_err(damaged)?.map_err(invalid)?);
-        leadership.propose_batch(command).await.map(drop)
+        planned.map_err(damaged)?.map_err(invalid)
     }
 }

@@ -29,6 +29,7 @@ mod soak;
 use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
+use std::time::Duration;
 
 use parking_lot::Mutex;
 use roost_model::job::{Job, JobShare, ShareReport};
@@ -40,7 +41,7 @@ use self::conflicts::Conflicts;
 use super::desired::notify_desired;
 use super::{Leadership, ServeAtLeader};
 use crate::node::jobs::targets_ended;
-use crate::wire::error::{Refused, damaged};
+use crate::wire::error::{HubError, Refused, damaged};
 use crate::wire::jobs::{
     CatalogAnswer, ChangeCatalog, JobView, ListJobFiles, ListJobs, ListTransfers, ReadJob,
     RemoveShare, SyncShares,
@@ -49,6 +50,9 @@ use crate::wire::request::Answer;
 
 /// A page of jobs ends once it reaches this size.
 const PAGE_BYTES: usize = 2 << 20;
+/// How long background work waits after a transient error, and after any other.
+const RESTART_BACKOFF: Duration = Duration::from_millis(500);
+const REJECTION_BACKOFF: Duration = Duration::from_secs(5);
 
 /// The in-memory job state of one term.
 #[derive(Debug, Default)]
@@ -93,6 +97,20 @@ impl Leadership {
             notify_desired(self, identity, change);
         }
         Ok(taken)
+    }
+
+    /// Logs why `work` was interrupted, and waits before it restarts. An error that is not transient is a warning.
+    pub(super) async fn back_off(&self, work: &str, refused: &Refused) {
+        let error = HubError::from(refused.clone());
+        let hub = self.context.hub.label();
+        let backoff = if error.code().is_transient() {
+            tracing::debug!(%hub, %error, "{work} was interrupted");
+            RESTART_BACKOFF
+        } else {
+            tracing::warn!(%hub, %error, "{work} has failed, and will be retried");
+            REJECTION_BACKOFF
+        };
+        tokio::time::sleep(backoff).await;
     }
 
     /// Proposes steps of a job's targets. Returns whether each was applied.

@@ -6,11 +6,11 @@ use std::time::Duration;
 
 use parking_lot::Mutex;
 use roost_edge::{Edge, Refusal};
-use roost_model::Level;
 use roost_model::document::{MqttLimits, MqttSettings};
+use roost_model::{ETag, Level};
 use tokio_util::sync::CancellationToken;
 
-use crate::profile::{Offline, Profile, list_profiles};
+use crate::profile::{Offline, Profile, get_profile, profile_versions};
 use crate::tail::{Budget, Tails};
 
 /// One hub at this node.
@@ -39,6 +39,8 @@ pub(crate) struct Settings {
 #[derive(Debug, Clone)]
 pub(crate) struct ActiveProfile {
     pub(crate) profile: Arc<Profile>,
+    /// The version that was last parsed; `None` for a built-in profile.
+    etag: Option<ETag>,
     /// Cancelled when the profile's rules change.
     pub(crate) revoked: CancellationToken,
     /// Also cancelled when the hub stops allowing plaintext.
@@ -71,18 +73,35 @@ impl Hub {
         let retention = client.configuration()?.0.retention.age;
         let mut profiles = BTreeMap::new();
         let mut before = current.profiles.clone();
-        for named in list_profiles(client)? {
-            let is_unchanged = before
-                .get(&named.name)
-                .is_some_and(|old| old.profile.has_same_rules(&named.profile));
-            let kept = is_unchanged.then(|| before.remove(&named.name)).flatten();
-            let mut active = kept.unwrap_or_else(|| ActiveProfile::new(named.profile));
+        for (name, etag) in profile_versions(client) {
+            let mut active = match before.get(&name) {
+                Some(old) if old.etag == etag => old.clone(),
+                old => {
+                    let Some(named) = get_profile(client, &name)? else {
+                        continue;
+                    };
+                    let kept = old
+                        .filter(|old| old.profile.has_same_rules(&named.profile))
+                        .cloned();
+                    let active = kept.unwrap_or_else(|| ActiveProfile::new(named.profile));
+                    ActiveProfile {
+                        etag: named.etag,
+                        ..active
+                    }
+                }
+            };
+            if before
+                .get(&name)
+                .is_some_and(|old| Arc::ptr_eq(&old.profile, &active.profile))
+            {
+                before.remove(&name);
+            }
             if !mqtt.plaintext {
                 active.plaintext_revoked.cancel();
             } else if active.plaintext_revoked.is_cancelled() {
                 active.plaintext_revoked = active.revoked.child_token();
             }
-            profiles.insert(named.name, active);
+            profiles.insert(name, active);
         }
         for changed in before.values() {
             changed.revoked.cancel();
@@ -126,6 +145,7 @@ impl ActiveProfile {
         let revoked = CancellationToken::new();
         Self {
             profile,
+            etag: None,
             plaintext_revoked: revoked.child_token(),
             revoked,
         }

@@ -54,8 +54,8 @@ pub use self::filter::{Filter, InvalidTopic, check_topic};
 pub use self::login::{LoginChange, change_login, hash_password, read_logins};
 pub use self::metrics::describe;
 pub use self::profile::{
-    InvalidProfile, NamedProfile, Profile, Rights, delete_profile, get_profile, list_profiles,
-    put_profile,
+    InvalidProfile, NamedProfile, Profile, Rights, delete_profile, get_profile, iter_profiles,
+    list_profiles, put_profile,
 };
 pub use self::retained::{RetainedMessage, RetainedScan, delete_retained};
 pub use self::subscription::{RetainHandling, SubscriptionOptions};

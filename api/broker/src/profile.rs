@@ -11,8 +11,11 @@ use serde_json::Value;
 pub use self::parse::InvalidProfile;
 pub use self::rights::Rights;
 pub(crate) use self::rights::{HUB_EVENTS_LEVEL, TELEMETRY_LEVEL};
+pub(crate) use self::store::profile_versions;
 pub(crate) use self::store::require_upgraded;
-pub use self::store::{NamedProfile, delete_profile, get_profile, list_profiles, put_profile};
+pub use self::store::{
+    NamedProfile, delete_profile, get_profile, iter_profiles, list_profiles, put_profile,
+};
 use crate::template::{CHILD, Template};
 
 /// A valid profile.

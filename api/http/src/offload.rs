@@ -34,6 +34,13 @@ pub(crate) async fn wait<T: Send + 'static>(
     if bytes <= SMALL {
         return work.await;
     }
+    always_wait(work).await
+}
+
+/// Like [`always`], for a future.
+pub(crate) async fn always_wait<T: Send + 'static>(
+    work: impl Future<Output = Result<T, ApiError>> + Send + 'static,
+) -> Result<T, ApiError> {
     let runtime = Handle::current();
     let done = tokio::task::spawn_blocking(move || runtime.block_on(work)).await;
     done.map_err(ApiError::internal)?

@@ -1,5 +1,7 @@
 //! Builds the responses of handlers.
 
+mod array;
+
 use actix_web::HttpResponse;
 use actix_web::ResponseError as _;
 use actix_web::http::ConnectionType;
@@ -8,6 +10,7 @@ use actix_web::http::header;
 use roost_model::ErrorCode;
 use serde::Serialize;
 
+pub(crate) use self::array::array;
 use crate::error::{ApiError, ERROR_CODE_HEADER, JSON, REQUEST_ID_HEADER};
 use crate::observe::Expected;
 use crate::offload;

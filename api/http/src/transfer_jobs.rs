@@ -83,8 +83,13 @@ async fn coordinate(hub: HubClient, audit: JobAudit) {
         };
         let status = match outcome {
             Ok(()) => TransferStatus::Completed,
-            Err(Stop::Fenced | Stop::Hub(_)) => continue,
-            Err(Stop::Failed(reason)) => {
+            Err(Stop::Fenced) => {
+                failures = 0;
+                continue;
+            }
+            Err(Stop::Hub(error)) if matches!(error.code().http_status(), 429 | 503) => continue,
+            Err(stop @ (Stop::Hub(_) | Stop::Failed(_))) => {
+                let reason = stop.to_string();
                 failures += 1;
                 if failures < ATTEMPTS {
                     continue;

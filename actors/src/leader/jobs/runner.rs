@@ -22,6 +22,7 @@ use roost_partition::{AddTargets, ChangeFeed, JobCommand, Reader};
 use tokio::task::{AbortHandle, JoinSet};
 use tokio::time::{Instant, sleep};
 
+use super::RESTART_BACKOFF;
 use super::call::CallResult;
 use super::conflicts::Conflicts;
 use super::rules::Rules;
@@ -30,7 +31,6 @@ use crate::leader::Leadership;
 use crate::wire::error::{Refused, damaged};
 
 const IDLE_INTERVAL: Duration = Duration::from_millis(100);
-const RESTART_BACKOFF: Duration = Duration::from_millis(500);
 /// Limits per log entry: the number of targets, and the total size of their twin updates.
 const BATCH_TARGETS: usize = 256;
 const BATCH_BYTES: usize = 256 << 10;
@@ -103,8 +103,8 @@ async fn run_share(leadership: Leadership, share: JobShare) {
     let result = async { Runner::open(leadership.clone(), share).await?.run().await }.await;
     leadership.state.jobs.demand.lock().remove(&number);
     if let Err(refused) = result {
-        tracing::debug!(job = %id, ?refused, "restarting a job's runner");
-        sleep(RESTART_BACKOFF).await;
+        let work = format!("running the job {id}");
+        leadership.back_off(&work, &refused).await;
     }
 }
 

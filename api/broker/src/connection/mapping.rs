@@ -303,8 +303,17 @@ async fn start_report(
             "the payload is neither JSON nor UTF-8 text",
         )
     })?;
-    let nest = |json: String, name: &String| format!("{{{}:{json}}}", Value::from(name.as_str()));
-    let json = path.iter().rev().fold(as_json(text), nest);
+    // An earlier release stored profiles with paths of any length.
+    if path.len() > roost_model::limits::MAX_CONFIGURABLE_TWIN_DEPTH + 1 {
+        let reason = "the path in the profile's \"reported\" is deeper than a twin can be";
+        return Err(Refusal::new(ErrorCode::ArgumentInvalid, reason));
+    }
+    let mut json = String::new();
+    json.extend(
+        path.iter()
+            .map(|name| format!("{{{}:", Value::from(name.as_str()))),
+    );
+    json.extend([as_json(text), "}".repeat(path.len())]);
     let patch = session.parse_report(json.into()).await?;
     Ok(session.report_patch(patch, None))
 }

@@ -1,11 +1,13 @@
 //! Reads and checks the JSON of a profile.
 
+use roost_model::Limits;
 use roost_model::nearest::{Reach, nearest};
 use serde::Deserialize;
 use serde_json::Value;
 use thiserror::Error;
 
 use super::{Methods, Offline, Profile, Reported};
+use crate::filter::Filter;
 use crate::template::{CHILD, CLIENT, DEVICE, METHOD, RID, Template, USER, is_pattern};
 
 /// Maximum number of entries per list. Each publish is compared with all of them.
@@ -145,6 +147,23 @@ impl Profile {
         Ok(())
     }
 
+    /// Refuses a path of reported properties that no twin can hold. Parsing accepts it, as stored profiles may have one.
+    pub(super) fn check_paths(&self, limits: &Limits) -> Result<(), InvalidProfile> {
+        // The last name holds a value, and adds no level.
+        let max_names = limits.max_twin_depth + 1;
+        let max_bytes = limits.max_twin_key_bytes;
+        for Reported { path, .. } in &self.reported {
+            if path.len() > max_names || path.iter().any(|name| name.len() > max_bytes) {
+                let problem = format!(
+                    "a path must have at most {max_names} names (limits.max_twin_depth) \
+                     of {max_bytes} bytes (limits.max_twin_key_bytes)"
+                );
+                return Err(invalid("reported", problem));
+            }
+        }
+        Ok(())
+    }
+
     fn set(&mut self, name: &str, value: &Value) -> Result<(), String> {
         let rights = || list(value, |entry| template(&read::<String>(entry)?, &[DEVICE]));
         let mappings = |allowed| list(value, |entry| mapping(&read::<String>(entry)?, allowed));
@@ -215,8 +234,10 @@ impl Profile {
     }
 
     fn check_mappings(&self) -> Result<(), InvalidProfile> {
-        let publish = ("publish", self.publish.as_slice());
-        let subscribe = ("subscribe", self.subscribe.as_slice());
+        let publish = Vec::from_iter(self.publish.iter().filter_map(symbolic_filter));
+        let subscribe = Vec::from_iter(self.subscribe.iter().filter_map(symbolic_filter));
+        let publish = ("publish", publish.as_slice());
+        let subscribe = ("subscribe", subscribe.as_slice());
         for command in &self.commands {
             self.check_mapping("commands", command, subscribe)?;
             require(command, DEVICE).map_err(|problem| invalid("commands", problem))?;
@@ -243,28 +264,26 @@ impl Profile {
         &self,
         field: &str,
         template: &Template,
-        (rights_field, rights): (&str, &[Template]),
+        (rights_field, rights): (&str, &[Filter]),
     ) -> Result<(), InvalidProfile> {
         let text = template.as_str();
         if template.has(CHILD) && self.children.is_empty() {
             let problem = format!("{CHILD} in {text:?} requires a template in \"children\"");
             return Err(invalid(field, problem));
         }
-        // Leave `{device}` unsubstituted: no literal level can equal it.
-        let filter =
-            |template: &Template| template.with_user_as_device().filter(&[(DEVICE, DEVICE)]);
-        let is_covered = filter(template).is_some_and(|mapped| {
-            rights
-                .iter()
-                .filter_map(filter)
-                .any(|right| right.covers(&mapped))
-        });
+        let is_covered = symbolic_filter(template)
+            .is_some_and(|mapped| rights.iter().any(|right| right.covers(&mapped)));
         if is_covered {
             return Ok(());
         }
         let problem = format!("{text:?} must lie within one template of {rights_field:?}");
         Err(invalid(field, problem))
     }
+}
+
+/// Returns a template's filter with `{device}` left in place: no literal level can equal it.
+fn symbolic_filter(template: &Template) -> Option<Filter> {
+    template.with_user_as_device().filter(&[(DEVICE, DEVICE)])
 }
 
 fn read<'a, T: Deserialize<'a>>(value: &'a Value) -> Result<T, String> {
@@ -401,6 +420,23 @@ mod tests {
         ] {
             let error = Profile::from_json(profile).unwrap_err().to_string();
             assert!(error.contains(expected), "{error}");
+        }
+    }
+
+    #[test]
+    fn a_path_that_no_twin_can_hold_is_readable_but_not_accepted() {
+        let check = |path: String| {
+            let json = json!({"publish": "a", "reported": {"topic": "a", "path": path}});
+            parse(json).check_paths(&Limits::default())
+        };
+        check("a.".repeat(10) + "a").unwrap();
+        for path in [
+            "a.".repeat(11) + "a",
+            "a.".repeat(200_000) + "a",
+            "a".repeat(1025),
+        ] {
+            let error = check(path).unwrap_err().to_string();
+            assert!(error.contains("at most 11 names"), "{error}");
         }
     }
 

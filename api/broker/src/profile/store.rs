@@ -1,5 +1,6 @@
 //! A hub's profiles, as documents of the meta group.
 
+use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use bincode::{Decode, Encode};
@@ -78,13 +79,24 @@ fn invalid(reason: String) -> Refusal {
 /// # Errors
 /// 500001 when a stored one cannot be read.
 pub fn list_profiles(client: &HubClient) -> Result<Vec<NamedProfile>, Refusal> {
-    let mut profiles: Vec<_> = BUILT_IN.iter().map(built_in).collect();
-    for (name, stored, etag) in client.documents::<StoredProfile>()? {
-        profiles.retain(|profile| profile.name != name);
-        profiles.push(stored.named(&name, etag)?);
-    }
-    profiles.sort_by(|one, another| one.name.cmp(&another.name));
-    Ok(profiles)
+    iter_profiles(client).collect()
+}
+
+/// Like [`list_profiles`], but reads each on demand. Skips those that are deleted in between.
+pub fn iter_profiles(
+    client: &HubClient,
+) -> impl Iterator<Item = Result<NamedProfile, Refusal>> + Send + use<> {
+    let client = client.clone();
+    let names = profile_versions(&client).into_keys();
+    names.filter_map(move |name| get_profile(&client, &name).transpose())
+}
+
+/// Returns the version of each profile by name, without parsing any. A built-in profile has none.
+pub(crate) fn profile_versions(client: &HubClient) -> BTreeMap<String, Option<ETag>> {
+    let mut versions = BTreeMap::from_iter(BUILT_IN.keys().map(|name| (name.clone(), None)));
+    let stored = client.document_versions::<StoredProfile>().into_iter();
+    versions.extend(stored.map(|(name, etag)| (name, Some(etag))));
+    versions
 }
 
 /// One profile, as this node knows it.
@@ -125,12 +137,13 @@ pub async fn put_profile(
     }
     profile
         .check_patterns()
+        .and_then(|()| profile.check_paths(&client.limits()))
         .map_err(|error| invalid(error.to_string()))?;
     if let Some(field) = profile.field_requiring_upgrade() {
         require_upgraded(client, &format!("the profile field {field:?}"))?;
     }
     let limit = client.mqtt_settings().max_profiles as usize;
-    let stored = client.documents::<StoredProfile>()?;
+    let stored = client.document_versions::<StoredProfile>();
     if stored.len() >= limit && stored.iter().all(|(other, ..)| other != name) {
         return Err(invalid(format!(
             "the hub has {limit} profiles already (mqtt.max_profiles): delete one"

@@ -7,6 +7,10 @@ use serde::Serialize;
 use super::LineName;
 use crate::error::ApiError;
 
+/// Reports are queued and stored, so they repeat only the start of an invalid line's text. Any valid id fits.
+const MAX_ID_CHARS: usize = 256;
+const MAX_STATUS_CHARS: usize = 2048;
+
 /// A line of an import's response: `progress` periodically, `error` for each failed line, and one final `result`.
 #[derive(Debug, Serialize)]
 #[cfg_attr(test, derive(utoipa::ToSchema))]
@@ -66,10 +70,13 @@ impl ImportReport {
     pub(crate) fn error(line: u64, name: &LineName, error: &ApiError) -> Self {
         ImportReport::Error {
             line,
-            device_id: name.device.clone(),
-            module_id: name.module.clone(),
+            device_id: format!("{:.MAX_ID_CHARS$}", name.device),
+            module_id: name
+                .module
+                .as_ref()
+                .map(|id| format!("{id:.MAX_ID_CHARS$}")),
             error_code: error.code().name,
-            error_status: error.text().to_owned(),
+            error_status: format!("{:.MAX_STATUS_CHARS$}", error.text()),
         }
     }
 

@@ -4,8 +4,10 @@
 pub(super) const MAX_LINE_BYTES: usize = 1 << 20;
 
 /// A line splitter that works across chunk boundaries.
-#[derive(Debug, Default)]
+#[derive(Debug)]
 pub(super) struct Lines {
+    /// The length of the longest line, in bytes.
+    limit: usize,
     /// The start of an unterminated line.
     rest: Vec<u8>,
     /// A line reassembled from several chunks.
@@ -18,10 +20,20 @@ pub(super) struct Lines {
 #[derive(Debug, PartialEq, Eq)]
 pub(super) enum Line<'a> {
     Text(&'a [u8]),
-    TooLong,
+    /// The line is longer than this limit.
+    TooLong(usize),
 }
 
 impl Lines {
+    pub(super) fn new(limit: usize) -> Self {
+        Self {
+            limit,
+            rest: Vec::new(),
+            whole: Vec::new(),
+            skipping: false,
+        }
+    }
+
     /// Consumes and returns the next complete line of `bytes`. If there is none, buffers the rest and returns `None`.
     pub(super) fn next<'l, 'b: 'l>(&'l mut self, bytes: &mut &'b [u8]) -> Option<Line<'l>> {
         let Some(end) = bytes.iter().position(|byte| *byte == b'\n') else {
@@ -31,9 +43,9 @@ impl Lines {
         let (line, rest) = bytes.split_at(end);
         *bytes = rest.get(1..).unwrap_or_default();
         let skips = std::mem::take(&mut self.skipping);
-        if skips || self.rest.len() + line.len() > MAX_LINE_BYTES {
+        if skips || self.rest.len() + line.len() > self.limit {
             self.rest.clear();
-            return Some(Line::TooLong);
+            return Some(Line::TooLong(self.limit));
         }
         if self.rest.is_empty() {
             return Some(Line::Text(line));
@@ -47,7 +59,7 @@ impl Lines {
     /// Returns the final, unterminated line.
     pub(super) fn last(&self) -> Option<Line<'_>> {
         if self.skipping {
-            Some(Line::TooLong)
+            Some(Line::TooLong(self.limit))
         } else if self.rest.is_empty() {
             None
         } else {
@@ -56,7 +68,7 @@ impl Lines {
     }
 
     fn keep(&mut self, bytes: &[u8]) {
-        if self.skipping || self.rest.len() + bytes.len() > MAX_LINE_BYTES {
+        if self.skipping || self.rest.len() + bytes.len() > self.limit {
             self.skipping = true;
             self.rest.clear();
         } else {
@@ -74,10 +86,10 @@ mod tests {
     fn lines(chunks: &[&[u8]]) -> Vec<Option<String>> {
         let told = |line: Line<'_>| match line {
             Line::Text(text) => Some(String::from_utf8(text.to_vec()).unwrap()),
-            Line::TooLong => None,
+            Line::TooLong(_) => None,
         };
         let mut found = Vec::new();
-        let mut lines = Lines::default();
+        let mut lines = Lines::new(MAX_LINE_BYTES);
         for chunk in chunks {
             let mut bytes: &[u8] = chunk;
             while let Some(line) = lines.next(&mut bytes) {

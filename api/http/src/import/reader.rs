@@ -68,9 +68,18 @@ impl Reader {
     pub(crate) fn new(first_line: u64) -> Self {
         Reader {
             encoding: Encoding::Unknown(Vec::new()),
-            lines: Lines::default(),
+            lines: Lines::new(MAX_LINE_BYTES),
             line: first_line.saturating_sub(1),
             form: Form::Unknown,
+        }
+    }
+
+    /// Creates a reader for one document on each line, of at most `limit` bytes.
+    pub(crate) fn of_lines(limit: usize) -> Self {
+        Reader {
+            lines: Lines::new(limit),
+            form: Form::Lines,
+            ..Self::new(1)
         }
     }
 
@@ -185,8 +194,8 @@ impl Form {
                     ""
                 }
             },
-            Line::TooLong => {
-                let text = format!("a line has at most {MAX_LINE_BYTES} bytes");
+            Line::TooLong(limit) => {
+                let text = format!("a line has at most {limit} bytes");
                 let error = ApiError::new(ErrorCode::MessageTooLarge, text);
                 items.push(Item::wrong(number, error));
                 ""

@@ -3,10 +3,10 @@
 use std::collections::BTreeMap;
 
 use actix_web::http::StatusCode;
-use roost_model::document::{ContentKind, DeviceConfiguration, ModulesContent};
+use roost_model::document::{ContentKind, DeviceConfiguration, ModulesContent, PathOwner};
 use roost_model::query::{Query, Source};
 use roost_model::{Identity, Precondition};
-use serde::Deserialize;
+use serde::{Deserialize, Serialize};
 use serde_json::json;
 
 use super::job::document::preview_document;
@@ -18,8 +18,8 @@ use crate::dto::configuration::{
     ConfigurationContent, ConfigurationDocument, ConfigurationRequest,
 };
 use crate::error::ApiError;
-use crate::headers;
 use crate::respond::{self, Answer};
+use crate::{headers, offload};
 
 #[derive(Deserialize)]
 #[cfg_attr(test, derive(utoipa::ToSchema))]
@@ -27,6 +27,12 @@ use crate::respond::{self, Answer};
 struct ConfigurationQueries {
     target_condition: Option<String>,
     custom_metric_queries: Option<BTreeMap<String, String>>,
+}
+
+#[derive(Serialize)]
+struct Explanation {
+    configurations: Vec<serde_json::Value>,
+    paths: Vec<PathOwner>,
 }
 
 /// Lists configurations by id, without the results of their custom metrics.
@@ -40,13 +46,11 @@ pub(crate) async fn list(call: Call) -> Answer {
         .query
         .number("top", 0..=u32::MAX.into(), u32::MAX.into())?;
     let counts = call.hub().configuration_counts().await?;
-    let views = call
-        .hub()
-        .device_configurations()
-        .into_iter()
-        .take(top as usize);
-    let documents = views.map(|view| ConfigurationDocument::new(view, &counts, BTreeMap::new()));
-    respond::document(&Vec::from_iter(documents))
+    let views = call.hub().iter_device_configurations().take(top as usize);
+    respond::array(
+        views.map(move |view| Ok(ConfigurationDocument::new(view, &counts, BTreeMap::new()))),
+    )
+    .await
 }
 
 /// Reads a configuration with its metrics.
@@ -86,25 +90,41 @@ pub(crate) async fn get(call: Call) -> Answer {
         (status = 412, body = ErrorBody), (status = 503, body = ErrorBody))))]
 pub(crate) async fn put(mut call: Call) -> Answer {
     let request: ConfigurationRequest = call.json_to_pass_on().await?;
-    let hub = call.hub();
-    let id = call.params.get("id");
-    let draft = request.into_draft(id)?;
+    let hub = call.hub().clone();
+    let id = call.params.get("id").to_owned();
+    let draft = request.into_draft(&id)?;
+    let bytes = draft
+        .content
+        .as_ref()
+        .map_or(0, |(_, content)| content.len())
+        + hub
+            .device_configuration(&id)
+            .map_or(0, |stored| stored.configuration.content.len());
     if call.query.flag("dryRun")? {
         Record::set_details(&call.request, "dry run");
-        let mut preview = preview_document(&hub.preview_device_configuration(id, &draft).await?);
-        if let Some((ContentKind::Modules, content)) = &draft.content {
-            preview["warnings"] = ModulesContent::parse(content)
-                .unwrap_or_default()
-                .warnings()
-                .into();
-        }
-        return respond::document(&preview);
+        let preview = Box::pin(async move {
+            let mut preview =
+                preview_document(&hub.preview_device_configuration(&id, &draft).await?);
+            if let Some((ContentKind::Modules, content)) = &draft.content {
+                preview["warnings"] = ModulesContent::parse(content)
+                    .unwrap_or_default()
+                    .warnings()
+                    .into();
+            }
+            Ok::<_, ApiError>(preview)
+        });
+        return respond::document(&offload::wait(bytes, preview).await?);
     }
-    let view = hub
-        .put_device_configuration(id, &draft, precondition(&call))
-        .await?;
+    let precondition = precondition(&call);
+    let stored = Box::pin(async move {
+        let stored = hub
+            .put_device_configuration(&id, &draft, precondition)
+            .await;
+        stored.map_err(ApiError::from)
+    });
+    let view = offload::wait(bytes, stored).await?;
     // The configuration is already stored, so a partition without a leader must not fail the request.
-    let counts = hub.configuration_counts().await.unwrap_or_default();
+    let counts = call.hub().configuration_counts().await.unwrap_or_default();
     let document = ConfigurationDocument::new(view, &counts, BTreeMap::new());
     respond::tagged(StatusCode::OK, &document.etag, &document)
 }
@@ -157,16 +177,21 @@ pub(crate) async fn apply(mut call: Call) -> Answer {
         (status = 200, description = "`targetConditionError` and `customMetricQueryErrors`", body = serde_json::Value),
         (status = 400, body = ErrorBody), (status = 401, body = ErrorBody))))]
 pub(crate) async fn test_queries(mut call: Call) -> Answer {
-    let queries: ConfigurationQueries = call.json().await?;
+    Ok(respond::json(call.json_as(check_queries).await?))
+}
+
+/// Returns the serialized errors of the queries.
+fn check_queries(queries: ConfigurationQueries) -> Result<Vec<u8>, ApiError> {
     let condition = queries.target_condition.unwrap_or_default();
     let condition = DeviceConfiguration::compile_condition(&condition, Source::Devices);
     let metrics = queries.custom_metric_queries.into_iter().flatten();
     let errors =
         metrics.filter_map(|(name, query)| Some((name, Query::parse(&query).err()?.to_string())));
-    respond::document(&json!({
+    let document = json!({
         "targetConditionError": condition.err().map(|error| error.to_string()),
         "customMetricQueryErrors": BTreeMap::from_iter(errors),
-    }))
+    });
+    serde_json::to_vec(&document).map_err(ApiError::internal)
 }
 
 /// Shows which configuration set each path of a device's twin, and which ones it overrides. Roost's own.
@@ -196,7 +221,12 @@ async fn explain(call: &Call, identity: Identity) -> Answer {
         json!({"id": one.id, "status": one.status, "isDeployment": one.is_deployment,
             "isOverwritten": one.is_overwritten()})
     });
-    respond::document(&json!({"configurations": Vec::from_iter(matches), "paths": found.paths}))
+    let document = Explanation {
+        configurations: matches.collect(),
+        paths: found.paths,
+    };
+    let bytes = document.paths.iter().map(|one| one.path.len()).sum();
+    respond::long_document(bytes, move || Ok(document)).await
 }
 
 fn precondition(call: &Call) -> Precondition {

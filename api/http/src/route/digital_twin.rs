@@ -55,7 +55,8 @@ pub(crate) async fn get(call: Call) -> Answer {
 pub(crate) async fn patch(mut call: Call) -> Answer {
     let device = call.device()?;
     let given = if_match(call.headers()).filter(|given| *given != Precondition::Any);
-    let operations: Value = call.json().await?;
+    let body = call.json_body().await?;
+    let unknown_fields = call.unknown_fields;
     for _ in 0..MAX_ATTEMPTS {
         let view = call.hub().twin(&device).await?;
         let read = Precondition::Matches(view.etag());
@@ -66,9 +67,14 @@ pub(crate) async fn patch(mut call: Call) -> Answer {
             );
             return Err(ApiError::new(ErrorCode::PreconditionFailed, text));
         }
-        let operations = operations.clone();
+        let body = body.clone();
         let limits = call.edge().limits();
-        let change = offload::run(size(&view), move || change(&view, &operations, &limits)).await?;
+        // The parsed operations are far larger than their text, so they are not kept between attempts.
+        let change = offload::run(size(&view) + body.len(), move || {
+            let operations: Value = unknown_fields.read("the body", &crate::json::text(&body)?)?;
+            change(&view, &operations, &limits)
+        })
+        .await?;
         match call.hub().update_twin(&device, change).await {
             Err(error) if error.code() == ErrorCode::PreconditionFailed => {}
             changed => {

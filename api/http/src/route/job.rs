@@ -20,6 +20,8 @@ use crate::offload;
 use crate::respond::{self, Answer};
 
 const MAX_PAGE_JOBS: u32 = 100;
+/// A page ends early once its jobs reach this size.
+const PAGE_BYTES: usize = 2 << 20;
 const STATUSES: [&str; 8] = [
     "queued",
     "running",
@@ -120,13 +122,14 @@ pub(crate) async fn list(call: Call) -> Answer {
     {
         return Err(ApiError::unknown_value("jobStatus", status, &STATUSES));
     }
-    let limit = page_size(call.headers(), MAX_PAGE_JOBS)? as usize;
+    let mut limit = page_size(call.headers(), MAX_PAGE_JOBS)? as usize;
     let before = text(call.headers(), &CONTINUATION)?
         .map(|token| token.parse())
         .transpose();
     let mut before =
         before.map_err(|_| ApiError::invalid("x-ms-continuation is not from a list of jobs"))?;
     let mut found = Vec::new();
+    let mut bytes = 0;
     // Fetch one extra job to learn whether there is another page.
     while found.len() <= limit {
         let mut page = call.hub().list_jobs(before, MAX_PAGE_JOBS).await?;
@@ -136,16 +139,21 @@ pub(crate) async fn list(call: Call) -> Answer {
         page.retain(|view| {
             status.is_none_or(|status| status.eq_ignore_ascii_case(status_of(view)))
         });
-        found.append(&mut page);
+        for view in page {
+            bytes += roost_model::codec::encode(1, &view).len();
+            found.push(view);
+            if bytes >= PAGE_BYTES {
+                limit = limit.min(found.len());
+            }
+        }
     }
     let next = found.get(limit).map(|view| view.job.number + 1);
-    let documents = Vec::from_iter(
-        found
-            .into_iter()
-            .take(limit)
-            .map(|view| JobDocument::new(view, now(&call))),
-    );
-    let mut response = respond::document(&documents)?;
+    found.truncate(limit);
+    let now = now(&call);
+    let documents = found
+        .into_iter()
+        .map(move |view| Ok(JobDocument::new(view, now)));
+    let mut response = respond::array(documents).await?;
     let mut add = |name: HeaderName, value| response.headers_mut().insert(name, value);
     add(ITEM_TYPE, HeaderValue::from_static("JobResponse"));
     if let Some(next) = next {

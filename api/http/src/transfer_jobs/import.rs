@@ -25,6 +25,8 @@ use crate::{metrics, offload};
 
 const BATCH_LINES: u64 = 8192;
 const BATCH_BYTES: usize = 8 << 20;
+/// The limit on the size of listed errors, and separately of warnings. A checkpoint must fit into a log entry.
+const MAX_LISTED_BYTES: usize = 1 << 20;
 const ERRORS_BLOB: &str = "importErrors.log";
 const WARNINGS_BLOB: &str = "importWarnings.log";
 
@@ -45,6 +47,9 @@ struct Checkpoint {
 #[derive(Debug, Default, Serialize, Deserialize)]
 struct Findings {
     listed: Vec<Value>,
+    /// The size of `listed` as JSON.
+    #[serde(default)]
+    bytes: usize,
     unlisted: u64,
 }
 
@@ -236,7 +241,10 @@ impl Import<'_> {
 impl Findings {
     fn add(&mut self, report: &ImportReport) {
         match serde_json::to_value(report) {
-            Ok(line) if self.listed.len() < MAX_LISTED => self.listed.push(line),
+            Ok(line) if self.listed.len() < MAX_LISTED && self.bytes < MAX_LISTED_BYTES => {
+                self.bytes += line.to_string().len();
+                self.listed.push(line);
+            }
             _ => self.unlisted += 1,
         }
     }

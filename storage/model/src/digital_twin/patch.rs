@@ -1,5 +1,7 @@
 //! Turns a JSON Patch of a digital twin into a merge patch of its desired properties.
 
+use std::collections::BTreeSet;
+
 use serde_json::{Map, Value};
 use thiserror::Error;
 
@@ -22,6 +24,7 @@ pub fn desired_patch(twin: &TwinRef<'_>, operations: &Value) -> Result<Object, I
     let not_an_array =
         || InvalidPatch("the body must be a JSON Patch: an array of operations".to_owned());
     let current = to_json(twin.desired);
+    let reported = to_json(twin.reported);
     let mut wanted = current.clone();
     for (index, operation) in operations
         .as_array()
@@ -29,7 +32,7 @@ pub fn desired_patch(twin: &TwinRef<'_>, operations: &Value) -> Result<Object, I
         .iter()
         .enumerate()
     {
-        apply(twin, &mut wanted, operation)
+        apply(twin, &reported, &mut wanted, operation)
             .map_err(|problem| InvalidPatch(format!("operation {index}: {problem}")))?;
     }
     let read = |value| {
@@ -37,14 +40,11 @@ pub fn desired_patch(twin: &TwinRef<'_>, operations: &Value) -> Result<Object, I
     };
     let wanted = read(wanted)?;
     let mut patch = read(current)?.difference(wanted.clone());
-    for operation in operations.as_array().into_iter().flatten() {
-        let path = Vec::from_iter(
-            operation["path"]
-                .as_str()
-                .unwrap_or_default()
-                .split('/')
-                .skip(1),
-        );
+    // Each path is restated once, however many operations name it.
+    let paths = operations.as_array().into_iter().flatten();
+    let paths = BTreeSet::from_iter(paths.filter_map(|operation| operation["path"].as_str()));
+    for path in paths {
+        let path = Vec::from_iter(path.split('/').skip(1));
         patch.restate(&wanted, &path);
         if let [component, _] = path[..] {
             patch.restate(&wanted, &[component, COMPONENT.0]);
@@ -53,7 +53,13 @@ pub fn desired_patch(twin: &TwinRef<'_>, operations: &Value) -> Result<Object, I
     Ok(patch)
 }
 
-fn apply(twin: &TwinRef<'_>, desired: &mut Value, operation: &Value) -> Result<(), String> {
+/// Applies one operation. `reported` is a copy of the twin's section in which names are found without a scan.
+fn apply(
+    twin: &TwinRef<'_>,
+    reported: &Value,
+    desired: &mut Value,
+    operation: &Value,
+) -> Result<(), String> {
     let value = match operation["op"].as_str() {
         Some("add" | "replace") => Some(operation.get("value").ok_or("value is missing")?),
         Some("remove") => None,
@@ -71,7 +77,7 @@ fn apply(twin: &TwinRef<'_>, desired: &mut Value, operation: &Value) -> Result<(
             check_name(component)?;
             if desired[component][COMPONENT.0] != COMPONENT.1 {
                 let is_property =
-                    !desired[component].is_null() || twin.reported.get(component).is_some();
+                    !desired[component].is_null() || reported.get(component).is_some();
                 let can_merge = desired[component].is_null() || desired[component].is_object();
                 if !can_merge || is_property && component_in(twin.reported, component).is_none() {
                     return Err(format!(

@@ -98,3 +98,13 @@ fn a_component_without_its_marker_keeps_its_other_desired_values() {
         json!({"th": {"__t": "c", "target": 22, "mode": "eco"}})
     );
 }
+
+#[test]
+fn the_last_of_many_operations_on_one_path_wins() {
+    let value = Value::from_iter((0..20_000).map(|number| (format!("p{number}"), 1)));
+    let mut operations = vec![json!({"op": "remove", "path": "/a"}); 24_000];
+    operations.push(json!({"op": "add", "path": "/a", "value": value}));
+    let patch = desired_patch(&Twin::default().view(), &operations.into()).unwrap();
+    let expected: Object = serde_json::from_value(json!({"a": value})).unwrap();
+    assert!(patch == expected);
+}

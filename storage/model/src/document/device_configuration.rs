@@ -18,7 +18,7 @@ pub use self::applied::{AppliedConfiguration, ConfigurationStatus};
 pub use self::deployment::{Deployment, ModulesContent};
 pub use self::layers::{Layer, Layering, PathOwner};
 use super::{Document, DocumentKind, InvalidDocument};
-use crate::limits::{Limits, MAX_CONFIGURATION_METRICS};
+use crate::limits::{Limits, MAX_CONFIGURATION_METRICS, MAX_DOCUMENT_BYTES};
 use crate::query::{Lookup, Program, Query, RootField, Source};
 use crate::time::Timestamp;
 use crate::twin::{Object, Patch, TwinRef, TwinUpdate, Value};
@@ -105,6 +105,58 @@ impl Document for ConfigurationRemovals {
     fn validate(&self) -> Result<(), InvalidDocument> {
         Ok(())
     }
+}
+
+impl ContentKind {
+    /// Checks the size of `content` without building its values, which can take a hundred times its length.
+    ///
+    /// # Errors
+    /// Fails if no document can store it, or if it has more objects than a twin can hold.
+    pub fn check_size(self, content: &str, limits: &Limits) -> Result<(), InvalidDocument> {
+        if content.len() > MAX_DOCUMENT_BYTES {
+            return Err(invalid(format!(
+                "the content has {} bytes; at most {MAX_DOCUMENT_BYTES} are allowed",
+                content.len()
+            )));
+        }
+        let objects = if self == Self::Modules {
+            let modules: BTreeMap<String, &RawValue> =
+                serde_json::from_str(content).unwrap_or_default();
+            modules
+                .values()
+                .map(|one| count_objects(one.get()))
+                .max()
+                .unwrap_or(0)
+        } else {
+            count_objects(content)
+        };
+        // Each has a name of at least one byte, except for the content itself and the section.
+        if objects.saturating_sub(2) > limits.max_desired_bytes {
+            return Err(invalid(format!(
+                "no twin can hold the content: it has {objects} objects, and limits.max_desired_bytes is {}",
+                limits.max_desired_bytes
+            )));
+        }
+        Ok(())
+    }
+}
+
+/// Counts the objects of a JSON text that are not empty.
+fn count_objects(json: &str) -> usize {
+    let mut count = 0;
+    let mut previous = 0;
+    let mut is_in_string = false;
+    let mut bytes = json.bytes().filter(|byte| !byte.is_ascii_whitespace());
+    while let Some(byte) = bytes.next() {
+        if byte == b'\\' {
+            bytes.next();
+        } else if byte == b'"' {
+            count += usize::from(!is_in_string && previous == b'{');
+            is_in_string = !is_in_string;
+        }
+        previous = byte;
+    }
+    count
 }
 
 impl ConfigurationRemovals {

@@ -2,7 +2,7 @@
 
 use actix_web::http::StatusCode;
 use roost_broker::{
-    NamedProfile, Profile, delete_profile, get_profile, list_profiles, put_profile,
+    NamedProfile, Profile, delete_profile, get_profile, iter_profiles, put_profile,
 };
 use roost_model::Precondition;
 use serde::Serialize;
@@ -13,6 +13,7 @@ use crate::call::Call;
 use crate::dto::ErrorBody;
 use crate::error::{ApiError, Code};
 use crate::headers::if_match;
+use crate::offload;
 use crate::respond::{self, Answer};
 
 /// The tag of every built-in profile.
@@ -59,8 +60,7 @@ impl From<NamedProfile> for ProfileDocument {
         (status = 200, body = Vec<ProfileDocument>),
         (status = 400, body = ErrorBody), (status = 401, body = ErrorBody))))]
 pub(crate) async fn list(call: Call) -> Answer {
-    let profiles = list_profiles(call.hub())?.into_iter();
-    respond::document(&profiles.map(ProfileDocument::from).collect::<Vec<_>>())
+    respond::array(iter_profiles(call.hub()).map(|named| Ok(ProfileDocument::from(named?)))).await
 }
 
 /// Reads a profile of plain MQTT devices. Roost's own.
@@ -71,7 +71,7 @@ pub(crate) async fn list(call: Call) -> Answer {
         (status = 400, body = ErrorBody), (status = 401, body = ErrorBody),
         (status = 404, body = ErrorBody))))]
 pub(crate) async fn get(call: Call) -> Answer {
-    response(StatusCode::OK, existing(&call)?)
+    response(StatusCode::OK, existing(&call).await?)
 }
 
 /// Creates or replaces a profile of plain MQTT devices. A change of its rules closes the connections that use it.
@@ -90,13 +90,18 @@ pub(crate) async fn get(call: Call) -> Answer {
 pub(crate) async fn put(mut call: Call) -> Answer {
     let precondition = if_match(call.headers()).unwrap_or(Precondition::None);
     let profile = call.json_as(parse).await?;
-    let name = call.params.get("name");
-    let status = match get_profile(call.hub(), name)?.and_then(|named| named.etag) {
-        Some(_) => StatusCode::OK,
-        None => StatusCode::CREATED,
-    };
-    put_profile(call.hub(), name, &profile, precondition).await?;
-    response(status, existing(&call)?)
+    let hub = call.hub().clone();
+    let name = call.params.get("name").to_owned();
+    let stored = Box::pin(async move {
+        let status = match get_profile(&hub, &name)?.and_then(|named| named.etag) {
+            Some(_) => StatusCode::OK,
+            None => StatusCode::CREATED,
+        };
+        put_profile(&hub, &name, &profile, precondition).await?;
+        Ok::<_, ApiError>(status)
+    });
+    let status = offload::always_wait(stored).await?;
+    response(status, existing(&call).await?)
 }
 
 /// Deletes a profile that no device has. Roost's own.
@@ -111,7 +116,7 @@ pub(crate) async fn put(mut call: Call) -> Answer {
         (status = 412, body = ErrorBody), (status = 503, body = ErrorBody))))]
 pub(crate) async fn delete(call: Call) -> Answer {
     let precondition = if_match(call.headers()).unwrap_or(Precondition::None);
-    delete_profile(call.hub(), &existing(&call)?.name, precondition).await?;
+    delete_profile(call.hub(), &existing(&call).await?.name, precondition).await?;
     respond::nothing()
 }
 
@@ -123,9 +128,12 @@ fn parse(mut json: Value) -> Result<Profile, ApiError> {
     Profile::from_json(json).map_err(|error| ApiError::invalid(error.to_string()))
 }
 
-fn existing(call: &Call) -> Result<NamedProfile, ApiError> {
+async fn existing(call: &Call) -> Result<NamedProfile, ApiError> {
     let name = call.params.get("name");
-    get_profile(call.hub(), name)?.ok_or_else(|| {
+    let hub = call.hub().clone();
+    let owned_name = name.to_owned();
+    let found = offload::always(move || Ok(get_profile(&hub, &owned_name)?)).await?;
+    found.ok_or_else(|| {
         let name: String = name.chars().take(64).collect();
         ApiError::new(
             Code::NOT_FOUND,

@@ -12,7 +12,7 @@ use crate::dto::ErrorBody;
 use crate::error::{ApiError, Code};
 use crate::respond::{self, Answer};
 
-/// A page ends once its payloads reach this size.
+/// A page ends once its topics and payloads reach this size.
 const PAGE_BYTES: usize = 1 << 20;
 
 /// Retained messages in the order of their topics.
@@ -85,7 +85,13 @@ pub(crate) async fn list(call: Call) -> Answer {
         .spawn(read_page(scan, max))
         .await
         .map_err(ApiError::internal)?;
-    respond::document(&page?)
+    let page = page?;
+    let bytes = page
+        .value
+        .iter()
+        .map(|one| one.topic.len() + one.size)
+        .sum();
+    respond::long_document(bytes, move || Ok(page)).await
 }
 
 async fn read_page(mut scan: RetainedScan, max: usize) -> Result<Page, ApiError> {
@@ -96,7 +102,7 @@ async fn read_page(mut scan: RetainedScan, max: usize) -> Result<Page, ApiError>
             page.next = page.value.last().map(|last| last.topic.clone());
             break;
         }
-        bytes += message.publish.payload.len();
+        bytes += message.publish.topic.len() + message.publish.payload.len();
         page.value.push(message.into());
     }
     Ok(page)

@@ -246,16 +246,21 @@ impl Deployment {
         desired: &BTreeMap<ModuleId, Object>,
     ) {
         let combined = Self::combine(matches);
+        let expected = BTreeMap::from_iter(
+            combined
+                .modules()
+                .map(|module| (module, combined.desired(module))),
+        );
         for (one, status) in matches.iter().zip(statuses) {
             if !status.was_applied() {
                 continue;
             }
             let is_current = one.content.0.iter().all(|(module, (_, values))| {
-                let expected = combined.desired(module);
+                let expected = expected.get(module);
                 desired.get(module).is_some_and(|current| {
-                    values
-                        .iter()
-                        .all(|(path, _)| get(current, path) == get(&expected, path))
+                    values.iter().all(|(path, _)| {
+                        get(current, path) == expected.and_then(|all| get(all, path))
+                    })
                 })
             });
             status.set_current(is_current);

@@ -1,10 +1,11 @@
 //! Merges the configurations that match a twin by priority and computes the resulting patch.
 
 use std::cmp::Reverse;
+use std::collections::{BTreeMap, BTreeSet};
 
 use super::applied::{AppliedConfiguration, ConfigurationStatus};
 use super::deployment::{Deployment, ModulesContent};
-use super::paths::{get, merge_patch, set, split, with_values, without_nulls};
+use super::paths::{get, merge_patch, set, split, with_values};
 use super::{ContentKind, DeviceConfiguration};
 use crate::query::Program;
 use crate::twin::{Object, ObjectRef, Value};
@@ -109,11 +110,12 @@ impl Layering {
             set(&mut wanted, &split(path), None);
         }
         let values = matches.iter().rev().flat_map(|layer| &layer.paths);
+        let index = PathIndex::new(matches);
         let statuses = matches.iter().enumerate().map(|(rank, layer)| {
             let won = layer
                 .paths
                 .iter()
-                .filter(|(path, _)| !is_covered(path, &matches[..rank]));
+                .filter(|(path, _)| !index.is_covered(path, rank));
             let paths = Vec::from_iter(won.map(|(path, _)| path.join(".")));
             AppliedConfiguration {
                 id: layer.id.clone(),
@@ -205,33 +207,23 @@ impl Layering {
     /// Returns the winning configuration for each path that `matches` set.
     pub fn explain(matches: &[&Layer], desired: ObjectRef<'_>) -> Vec<PathOwner> {
         let current = Object::from(desired);
+        let values = matches.iter().rev().flat_map(|layer| &layer.paths);
+        let expected = with_values(Object::default(), values);
+        let index = PathIndex::new(matches);
         let mut owners = Vec::new();
         for (rank, layer) in matches.iter().enumerate() {
             for (path, _) in layer
                 .paths
                 .iter()
-                .filter(|(path, _)| !is_covered(path, &matches[..rank]))
+                .filter(|(path, _)| !index.is_covered(path, rank))
             {
-                let mut wanted = current.clone();
-                let paths = matches.iter().rev().flat_map(|layer| &layer.paths);
-                for (inner, value) in paths.filter(|(other, _)| other.starts_with(path)) {
-                    set(&mut wanted, inner, Some(value.clone()));
-                }
-                let losers = matches[rank + 1..].iter();
-                let losers = losers.filter(|loser| {
-                    loser.paths.iter().any(|(other, value)| {
-                        other.starts_with(path)
-                            || path
-                                .strip_prefix(&other[..])
-                                .is_some_and(|rest| has_path(value, rest))
-                    })
-                });
+                let losers = index.overridden(path, rank).into_iter();
                 owners.push(PathOwner {
                     path: format!("{}.{}", super::DESIRED, path.join(".")),
                     configuration: layer.id.clone(),
                     priority: layer.priority,
-                    is_current: without_nulls(wanted) == current,
-                    overridden: losers.map(|loser| loser.id.clone()).collect(),
+                    is_current: get(&current, path) == get(&expected, path),
+                    overridden: losers.map(|loser| matches[loser].id.clone()).collect(),
                 });
             }
         }
@@ -250,8 +242,45 @@ fn has_path(value: &Value, path: &[String]) -> bool {
     }
 }
 
-/// Returns whether any layer sets `path` or an ancestor of it.
-fn is_covered(path: &[String], layers: &[&Layer]) -> bool {
-    let mut paths = layers.iter().flat_map(|layer| &layer.paths);
-    paths.any(|(outer, _)| path.starts_with(outer))
+/// For each path, the rank and value of each layer that sets it. Rank 0 has the highest priority, and comes first.
+struct PathIndex<'a>(BTreeMap<&'a [String], Vec<(usize, &'a Value)>>);
+
+impl<'a> PathIndex<'a> {
+    fn new(layers: &[&'a Layer]) -> Self {
+        let mut index = Self(BTreeMap::new());
+        for (rank, &layer) in layers.iter().enumerate() {
+            for (path, value) in &layer.paths {
+                index
+                    .0
+                    .entry(path.as_slice())
+                    .or_default()
+                    .push((rank, value));
+            }
+        }
+        index
+    }
+
+    /// Returns whether a layer before `rank` sets `path` or an ancestor of it.
+    fn is_covered(&self, path: &[String], rank: usize) -> bool {
+        (1..=path.len())
+            .filter_map(|length| self.0.get(&path[..length])?.first())
+            .any(|(first, _)| *first < rank)
+    }
+
+    /// Returns the ranks after `rank` whose layers have a value at `path` or inside it.
+    fn overridden(&self, path: &'a [String], rank: usize) -> BTreeSet<usize> {
+        let inner = self.0.range::<&[String], _>(path..);
+        let inner = inner.take_while(|(other, _)| other.starts_with(path));
+        let mut ranks =
+            BTreeSet::from_iter(inner.flat_map(|(_, all)| all).map(|(other, _)| *other));
+        for length in 1..path.len() {
+            let (ancestor, rest) = path.split_at(length);
+            for (other, value) in self.0.get(ancestor).into_iter().flatten() {
+                if has_path(value, rest) {
+                    ranks.insert(*other);
+                }
+            }
+        }
+        ranks.split_off(&(rank + 1))
+    }
 }

@@ -1,5 +1,7 @@
 //! Reads and sets values at paths of an object.
 
+use std::collections::BTreeSet;
+
 use crate::digital_twin::COMPONENT;
 use crate::twin::{Object, Value};
 
@@ -39,7 +41,8 @@ pub(super) fn merge_patch<'a>(
     let wanted = with_values(kept, values.clone());
     let changes = current.difference(wanted.clone());
     let mut patch = changes.clone();
-    for (path, _) in values.filter(|(path, _)| get(&changes, path).is_some()) {
+    let changed = values.filter(|(path, _)| get(&changes, path).is_some());
+    for path in BTreeSet::from_iter(changed.map(|(path, _)| path)) {
         patch.restate(&wanted, &Vec::from_iter(path.iter().map(String::as_str)));
     }
     for name in changes.0.keys() {
@@ -72,7 +75,7 @@ pub(super) fn set(object: &mut Object, path: &[String], value: Option<Value>) {
 }
 
 /// Removes nulls recursively. In configuration content, null means that the property is absent.
-pub(super) fn without_nulls(Object(entries): Object) -> Object {
+fn without_nulls(Object(entries): Object) -> Object {
     let kept = entries.into_iter().filter_map(|(name, value)| match value {
         Value::Null => None,
         Value::Object(inner) => Some((name, Value::Object(without_nulls(inner)))),

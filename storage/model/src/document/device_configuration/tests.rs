@@ -263,3 +263,54 @@ fn a_configuration_is_applied_only_while_the_twin_has_its_values() {
     device.applied[0].invalidate();
     assert!(!Layering::is_settled(&matches, &device.applied));
 }
+
+#[test]
+fn content_with_more_objects_than_a_twin_holds_is_refused_by_its_text() {
+    assert_eq!(count_objects(r#"{ "a": [{}, {"b": "\"{"}, "{"] }"#), 2);
+    let content = |count| {
+        format!(
+            r#"{{"properties.desired.a":[{}0]}}"#,
+            r#"{"a":0},"#.repeat(count)
+        )
+    };
+    let limits = Limits::default();
+    ContentKind::Device
+        .check_size(&content(3000), &limits)
+        .unwrap();
+    for (kind, content, cause) in [
+        (ContentKind::Device, content(100_000), "100001 objects"),
+        (
+            ContentKind::Modules,
+            format!(r#"{{"m":{}}}"#, content(100_000)),
+            "100001 objects",
+        ),
+        (ContentKind::Device, content(200_000), "at most 1048576"),
+    ] {
+        let error = kind.check_size(&content, &limits).unwrap_err().to_string();
+        assert!(error.contains(cause), "{error}");
+    }
+}
+
+#[test]
+fn thousands_of_overridden_paths_are_explained() {
+    let layer = |priority: u8| {
+        let paths = (0..3000).map(|number| (format!("properties.desired.p{number}"), true));
+        (
+            priority.to_string(),
+            configuration(priority.into(), priority.into(), paths.collect()),
+        )
+    };
+    let layering = Layering::new(vec![layer(1), layer(2), layer(3)], Vec::new());
+    let mut device = Device::default();
+    device.meet(&layering, &["1", "2", "3"]);
+    device.write(serde_json::from_value(json!({"p7": false})).unwrap());
+    let owners = Layering::explain(
+        &Vec::from_iter(&layering.layers),
+        device.twin.view().desired,
+    );
+    assert_eq!(owners.len(), 3000);
+    for owner in owners {
+        assert_eq!(owner.overridden, ["2", "1"]);
+        assert_eq!(owner.is_current, owner.path != "properties.desired.p7");
+    }
+}
