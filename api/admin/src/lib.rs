@@ -28,6 +28,7 @@ mod routing;
 mod routing_health;
 mod status;
 mod stream;
+mod whoami;
 
 pub use address::{AddressMove, AddressStatus};
 pub use certificate::{CertificateAuthority, HubCertificate, NewHubCertificate, RevocationList};
@@ -38,7 +39,7 @@ pub use file::{File, FileObjectStoreStatus, FilePage, FileReplicaStatus, FileRep
 pub use hub::{Ceiling, CeilingChanges, Ceilings, CreatedHub, HubStatus, NewHub};
 pub use hub_move::{AcceptedMove, HubMove, MovePhase, MoveProgress};
 pub use login::MqttLogin;
-pub use policy::{Policy, PolicyUpdate};
+pub use policy::{Policy, PolicyDocument, PolicyRequest, PolicyUpdate};
 pub use recovery::{HubRescue, RescuePlan, RescuedPartition, RestoredHub};
 pub use routing::{Endpoint, Enrichment, Route, RouteTestMessage, RouteTestResult, Routing};
 pub use routing_health::{
@@ -47,3 +48,4 @@ pub use routing_health::{
 };
 pub use status::{ClusterStatus, NodeStatus, PartitionStatus, TimeSource};
 pub use stream::DeviceStream;
+pub use whoami::WhoAmI;

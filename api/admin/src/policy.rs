@@ -9,6 +9,88 @@ use utoipa::ToSchema;
 /// A shared access policy, in the form of IoT Hub's management interface.
 #[derive(Clone, Serialize, Deserialize, ToSchema)]
 #[serde(rename_all = "camelCase")]
+#[schema(as = Policy)]
+#[non_exhaustive]
+pub struct PolicyDocument {
+    pub key_name: String,
+    /// Base64. Absent in lists.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub primary_key: Option<String>,
+    /// Base64. Absent in lists.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub secondary_key: Option<String>,
+    /// For example `RegistryRead, ServiceConnect`.
+    pub rights: String,
+    /// Absent if the policy has no role.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub roles: Vec<String>,
+    pub etag: String,
+}
+
+impl PolicyDocument {
+    /// Describes a policy without its keys, for listings.
+    pub fn without_keys(policy: &SharedAccessPolicy) -> Self {
+        Self {
+            key_name: policy.name.clone(),
+            primary_key: None,
+            secondary_key: None,
+            rights: policy.permissions.to_string(),
+            roles: policy.permissions.roles().names(),
+            etag: policy.etag().to_string(),
+        }
+    }
+
+    /// Describes a policy with both its keys.
+    pub fn with_keys(policy: &SharedAccessPolicy) -> Self {
+        Self {
+            primary_key: Some(policy.primary.to_base64()),
+            secondary_key: Some(policy.secondary.to_base64()),
+            ..Self::without_keys(policy)
+        }
+    }
+}
+
+impl fmt::Debug for PolicyDocument {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.debug_struct("PolicyDocument")
+            .field("key_name", &self.key_name)
+            .finish_non_exhaustive()
+    }
+}
+
+/// A request to create or update a shared access policy.
+#[derive(Clone, Default, Serialize, Deserialize, ToSchema)]
+#[serde(rename_all = "camelCase")]
+#[schema(as = PolicyUpdate)]
+#[non_exhaustive]
+pub struct PolicyRequest {
+    /// If present, must match the name in the path.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub key_name: Option<String>,
+    /// A comma-separated subset of `RegistryRead`, `RegistryWrite`, `ServiceConnect` and `DeviceConnect`.
+    pub rights: Option<String>,
+    /// For example `reader`. Rights and roles add up, and replace all that the policy had.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub roles: Option<Vec<String>>,
+    /// Base64 of 16 to 64 bytes. When absent, the existing key is kept or a new one is generated.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub primary_key: Option<String>,
+    /// The same rules as for the primary key.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub secondary_key: Option<String>,
+}
+
+impl fmt::Debug for PolicyRequest {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.debug_struct("PolicyRequest")
+            .field("rights", &self.rights)
+            .finish_non_exhaustive()
+    }
+}
+
+/// A [`PolicyDocument`] without roles.
+#[derive(Clone, Serialize, Deserialize, ToSchema)]
+#[serde(rename_all = "camelCase")]
 pub struct Policy {
     pub key_name: String,
     /// Base64. Absent in lists.
@@ -52,7 +134,7 @@ impl fmt::Debug for Policy {
     }
 }
 
-/// A request to create or update a shared access policy.
+/// A [`PolicyRequest`] without roles.
 #[derive(Clone, Default, Serialize, Deserialize, ToSchema)]
 #[serde(rename_all = "camelCase")]
 pub struct PolicyUpdate {

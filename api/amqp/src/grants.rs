@@ -9,7 +9,9 @@ use std::collections::{HashMap, HashSet};
 use std::sync::Arc;
 
 use roost_edge::{Credential, Edge, Principal, Refusal};
-use roost_model::{CertificateChain, ErrorCode, Identity, Permissions, SasToken, Timestamp};
+use roost_model::{
+    Action, Actions, CertificateChain, ErrorCode, Identity, Permissions, SasToken, Timestamp,
+};
 
 pub(crate) use audience::on_behalf_of;
 use endpoint_tokens::EndpointTokens;
@@ -17,9 +19,6 @@ pub(crate) use endpoint_tokens::Signer;
 pub(crate) use policy_tokens::PolicyToken;
 use policy_tokens::PolicyTokens;
 pub(crate) use renewals::Renewals;
-
-/// The permission that every service link needs.
-const NEEDED: Permissions = Permissions::SERVICE_CONNECT;
 
 /// The result of verifying a device's token.
 #[derive(Debug)]
@@ -56,9 +55,9 @@ pub(crate) struct LinkGrant {
     principal: Principal,
 }
 
-/// The tokens found valid in one revalidation pass, by pointer. Thousands of links may share a token.
+/// The tokens found valid in one revalidation pass, by pointer and actions. Thousands of links may share a token.
 #[derive(Debug, Default)]
-pub(crate) struct ValidTokens(HashSet<usize>);
+pub(crate) struct ValidTokens(HashSet<(usize, Actions)>);
 
 /// The subject of a token.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -313,6 +312,7 @@ impl Grants {
         &self,
         edge: &Edge,
         resource: &[&str],
+        action: Action,
     ) -> Result<LinkGrant, Refusal> {
         let mut refusal = Refusal::new(
             ErrorCode::IotHubUnauthorized,
@@ -321,7 +321,7 @@ impl Grants {
         // Always try the oldest token too, to get a specific reason for the refusal.
         let oldest = self.policies.oldest();
         for token in self.policies.candidates(resource).chain(oldest) {
-            match edge.authorize(Some(&token.text), resource, NEEDED) {
+            match edge.authorize_actions(Some(&token.text), resource, action.into()) {
                 Ok(principal) => {
                     return Ok(LinkGrant {
                         token: Arc::clone(token),
@@ -346,7 +346,11 @@ impl Grants {
         grant: &mut LinkGrant,
         valid: &mut ValidTokens,
     ) -> Result<(), Refusal> {
-        if valid.0.contains(&Arc::as_ptr(&grant.token).addr()) {
+        let needed = grant.principal.needed();
+        if valid
+            .0
+            .contains(&(Arc::as_ptr(&grant.token).addr(), needed))
+        {
             return Ok(());
         }
         let now = edge.now();
@@ -357,11 +361,11 @@ impl Grants {
             .ok_or_else(|| Refusal::new(ErrorCode::IotHubUnauthorized, "the token has expired"))?;
         if !Arc::ptr_eq(token, &grant.token) {
             let resource: Vec<&str> = grant.resource.iter().map(String::as_str).collect();
-            grant.principal = edge.authorize(Some(&token.text), &resource, NEEDED)?;
+            grant.principal = edge.authorize_actions(Some(&token.text), &resource, needed)?;
             grant.token = Arc::clone(token);
         }
         edge.revalidate(&grant.principal)?;
-        valid.0.insert(Arc::as_ptr(&grant.token).addr());
+        valid.0.insert((Arc::as_ptr(&grant.token).addr(), needed));
         Ok(())
     }
 

@@ -163,10 +163,10 @@ impl Record {
         Pending(request.clone())
     }
 
-    /// Records the authenticated caller: a policy, or the device in the path.
+    /// Records the authenticated caller: a policy, a user, or the device in the path.
     pub(crate) fn set_caller(request: &HttpRequest, principal: Option<&Principal>, device: &str) {
         let by = match principal {
-            Some(principal) => format!("policy {}", principal.policy),
+            Some(principal) => caller_name(principal),
             None => format!("device {}", shortened(device)),
         };
         update_record(request, |record| record.by = Some(by.clone()));
@@ -384,6 +384,18 @@ impl Refused {
             }
         }
     }
+}
+
+/// Names a policy, or a user by subject and issuer. The display name is last, because users can choose it.
+fn caller_name(principal: &Principal) -> String {
+    let Some(user) = principal.user() else {
+        return format!("policy {}", principal.policy);
+    };
+    let identity = format!("user {} at {}", shortened(&user.subject), user.issuer_url);
+    if user.name.is_empty() {
+        return identity;
+    }
+    format!("{identity} ({})", shortened(&user.name))
 }
 
 fn update_record(request: &HttpRequest, note: impl FnOnce(&mut Record)) {

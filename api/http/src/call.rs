@@ -9,7 +9,7 @@ use actix_web::{HttpMessage, HttpRequest};
 use roost_actors::client::HubClient;
 use roost_cluster::Cluster;
 use roost_edge::{Credential, Edge, Principal, Refusal};
-use roost_model::{DeviceId, ErrorCode, Identity, ModuleId, PartitionId, Permissions};
+use roost_model::{Action, Actions, DeviceId, ErrorCode, Identity, ModuleId, PartitionId};
 use roost_monitor::Monitor;
 use serde::de::DeserializeOwned;
 use tokio_util::sync::CancellationToken;
@@ -40,6 +40,10 @@ pub(crate) struct Call {
     payload: Option<web::Payload>,
     shared: web::Data<Shared>,
 }
+
+/// Marks a request whose response must contain no keys, whatever its caller may read.
+#[derive(Debug, Clone, Copy)]
+pub(crate) struct HideKeys;
 
 /// The caller of a long-running request, whose rights are revalidated while it runs.
 #[derive(Debug, Clone)]
@@ -93,10 +97,11 @@ impl Caller {
         }
     }
 
-    /// Returns whether the caller has the permission that `/twins` requires.
-    pub(crate) fn has_twins(&self) -> bool {
-        let principal = self.principal.as_ref();
-        principal.is_some_and(|one| one.permissions.contains(Permissions::SERVICE_CONNECT))
+    /// Returns whether the caller is a policy or user with the action.
+    pub(crate) fn allows(&self, action: Action) -> bool {
+        self.principal
+            .as_ref()
+            .is_some_and(|one| one.allows(action))
     }
 }
 
@@ -143,6 +148,35 @@ impl Call {
                 .headers()
                 .get(USER_AGENT)
                 .is_some_and(|agent| agent == "roost/0.1.0"),
+        }
+    }
+
+    /// Returns whether the caller is a policy or user with the action.
+    pub(crate) fn allows(&self, action: Action) -> bool {
+        let is_hidden =
+            action == Action::ReadKeys && self.request.extensions().contains::<HideKeys>();
+        !is_hidden
+            && self
+                .principal
+                .as_ref()
+                .is_some_and(|one| one.allows(action))
+    }
+
+    /// Checks an action that the request needs besides that of its route.
+    ///
+    /// Errors: IotHubUnauthorizedAccess, naming a role that has the action.
+    pub(crate) fn require(&self, action: Action) -> Result<(), ApiError> {
+        let Some(principal) = &self.principal else {
+            let text = format!("this needs {}", action.requirement());
+            return Err(ApiError::new(ErrorCode::IotHubUnauthorizedAccess, text));
+        };
+        Ok(principal.check(action)?)
+    }
+
+    /// Makes a long-running request end if its caller loses one of these actions. Call it before [`Call::caller`].
+    pub(crate) fn rely_on(&mut self, actions: Actions) {
+        if let Some(principal) = &mut self.principal {
+            principal.rely_on(actions);
         }
     }
 

@@ -18,7 +18,7 @@ pub(crate) fn check_twin(operation: &BulkOperation, has_twins: bool) -> Result<(
         return Ok(());
     }
     let text = "tags and properties need a policy with ServiceConnect as well, leave them out or \
-        use one that has it";
+        use one that has it or the role twin-contributor";
     Err(ApiError::new(ErrorCode::IotHubUnauthorizedAccess, text))
 }
 

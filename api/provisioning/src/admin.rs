@@ -10,7 +10,7 @@ use std::sync::atomic::{AtomicBool, Ordering};
 
 use roost_edge::Edge;
 use roost_model::document::Document;
-use roost_model::{ETag, ErrorCode, Permissions, Precondition};
+use roost_model::{Action, ETag, ErrorCode, Permissions, Precondition};
 
 use crate::enrollment::Detail;
 use crate::error::Error;
@@ -64,15 +64,15 @@ impl Administration {
     }
 
     fn has_twins(&self) -> bool {
-        self.permissions.contains(Permissions::SERVICE_CONNECT)
+        self.permissions.allows(Action::ReadTwins)
+    }
+
+    fn may_set_twin(&self) -> bool {
+        self.permissions.allows(Action::WriteTwins)
     }
 
     fn is_owner(&self) -> bool {
-        let all = Permissions::REGISTRY_READ
-            .union(Permissions::REGISTRY_WRITE)
-            .union(Permissions::SERVICE_CONNECT)
-            .union(Permissions::DEVICE_CONNECT);
-        self.permissions.contains(all)
+        self.permissions.allows(Action::ManageHub)
     }
 
     fn detail(&self, with_secrets: bool) -> Detail {

@@ -5,7 +5,7 @@ use std::net::IpAddr;
 use bincode::{Decode, Encode};
 use roost_edge::Edge;
 use roost_model::document::{Document, DocumentKind, InvalidDocument};
-use roost_model::{ErrorCode, HubName, KeyFingerprint, Permissions, Timestamp};
+use roost_model::{Action, Actions, ErrorCode, HubName, KeyFingerprint, Timestamp};
 
 use crate::error::Error;
 use crate::id::check_scope;
@@ -13,9 +13,8 @@ use crate::id::check_scope;
 /// The name of the first hub of `roost dev` by default.
 const DEVELOPMENT_NAME: &str = "roost.local";
 
-/// The permissions that a link needs at the other hub.
-const LINK_PERMISSIONS: Permissions =
-    Permissions::REGISTRY_WRITE.union(Permissions::SERVICE_CONNECT);
+/// The actions that a link needs at the other hub.
+const LINK_ACTIONS: Actions = Actions::of(&[Action::WriteDevices, Action::WriteTwins]);
 
 #[derive(Debug, Clone, PartialEq, Eq, Encode, Decode)]
 pub(crate) struct Settings {
@@ -139,7 +138,7 @@ impl Link {
         }
         let is_valid = |edge: &Edge| {
             edge.client().policy(&self.policy).is_some_and(|policy| {
-                policy.permissions.contains(LINK_PERMISSIONS)
+                policy.permissions.allows_all(LINK_ACTIONS)
                     && policy
                         .keys()
                         .iter()

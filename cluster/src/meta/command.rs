@@ -169,6 +169,13 @@ impl MetaCommand {
     /// Returns the level that introduced the command.
     pub(crate) fn level(&self) -> Level {
         match self {
+            MetaCommand::Access {
+                change: AccessCommand::PutPolicy { policy, .. },
+                ..
+            } => policy.permissions.level(),
+            MetaCommand::Restore(RestoreCommand::Commit(_, hub)) => {
+                hub.unit.policy_level().max(Level::DOCUMENTS)
+            }
             MetaCommand::Form { .. }
             | MetaCommand::Announce { .. }
             | MetaCommand::Join { .. }
@@ -177,8 +184,7 @@ impl MetaCommand {
             | MetaCommand::DeleteConsumerGroup { .. }
             | MetaCommand::Access {
                 change:
-                    AccessCommand::PutPolicy { .. }
-                    | AccessCommand::DeletePolicy { .. }
+                    AccessCommand::DeletePolicy { .. }
                     | AccessCommand::ReplacePolicyKey { .. }
                     | AccessCommand::PutAuthority { .. }
                     | AccessCommand::DeleteAuthority { .. }
@@ -212,11 +218,7 @@ impl MetaCommand {
                 | PlacementCommand::SetHome(..)
                 | PlacementCommand::SetRate(..),
             )
-            | MetaCommand::Restore(
-                RestoreCommand::Reserve(_)
-                | RestoreCommand::Commit(..)
-                | RestoreCommand::Release(_),
-            )
+            | MetaCommand::Restore(RestoreCommand::Reserve(_) | RestoreCommand::Release(_))
             | MetaCommand::Topology(
                 TopologyCommand::SetZone(..)
                 | TopologyCommand::InitializeHealing
@@ -245,4 +247,15 @@ pub struct NewUnit {
     pub replication: u8,
     /// The hub's first settings.
     pub settings: HubSettings,
+}
+
+impl NewUnit {
+    /// Returns the cluster level that is needed to store the hub's policies.
+    pub(crate) fn policy_level(&self) -> Level {
+        let policies = self.settings.policies.values();
+        policies
+            .map(|policy| policy.permissions.level())
+            .max()
+            .unwrap_or_default()
+    }
 }

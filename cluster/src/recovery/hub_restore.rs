@@ -45,7 +45,9 @@ impl HubRestore {
     /// [`HubAdminError`], as when another hub has one of its names or the cluster has no key of its own.
     pub async fn begin(cluster: &Cluster, hub: &HubRecord) -> Result<HubRestore, HubAdminError> {
         let shared = cluster.shared();
-        cluster.require_level(Level::DOCUMENTS).await?;
+        cluster
+            .require_level(hub.unit.policy_level().max(Level::DOCUMENTS))
+            .await?;
         plan(shared, hub)?;
         let reservation = Reservation {
             node: shared.me,

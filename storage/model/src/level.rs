@@ -19,7 +19,7 @@ use std::fmt;
 /// | 4 | hubs on chosen nodes, moves, addresses of hubs, placement by measured usage |
 /// | 5 | routes, and the offsets of their endpoints in each partition |
 /// | 6 | hub documents, and a row for each hub; restore and rescue of one hub; replicas compare their logs and rows |
-/// | 7 | health reports of stores; blocks rebuilt from damaged replicas; the grace period and suspended jobs of a restored hub; imports reapply configurations |
+/// | 7 | health reports of stores; blocks rebuilt from damaged replicas; the grace period and suspended jobs of a restored hub; imports reapply configurations; roles of policies |
 #[derive(
     Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, bincode::Encode, bincode::Decode,
 )]

@@ -2,7 +2,7 @@
 
 use roost_actors::client::HubClient;
 use roost_edge::Refusal;
-use roost_model::ErrorCode;
+use roost_model::{Action, ErrorCode};
 use roost_provisioning::DeviceAddress;
 
 use super::Connection;
@@ -43,7 +43,8 @@ impl Connection {
             Address::Management => self.attach_service(attaching, Service::Management),
             Address::Device(identity, node) => self.attach_device(identity, node, attaching)?,
             Address::Commands if sends => {
-                let grant = self.authorize_link(&["messages", "devicebound"])?;
+                let grant =
+                    self.authorize_link(&["messages", "devicebound"], Action::SendMessages)?;
                 let ids = Ids::of(attaching.properties.as_ref());
                 self.accept(attaching, Kind::Commands(ids), Some(grant));
             }
@@ -86,11 +87,13 @@ impl Connection {
     }
 
     fn attach_queue(&mut self, queue: ServiceQueue, attaching: Attaching) -> Result<(), Refusal> {
-        let name = match queue {
-            ServiceQueue::Feedback => "feedback",
-            ServiceQueue::FileNotifications => "filenotifications",
+        let (name, action) = match queue {
+            ServiceQueue::Feedback => ("feedback", Action::ReceiveFeedback),
+            ServiceQueue::FileNotifications => {
+                ("filenotifications", Action::ReceiveFileNotifications)
+            }
         };
-        let grant = self.authorize_link(&["messages", "servicebound", name])?;
+        let grant = self.authorize_link(&["messages", "servicebound", name], action)?;
         self.accept(
             attaching,
             Kind::ServiceQueue(QueueLink::new(queue)),
@@ -100,8 +103,12 @@ impl Connection {
     }
 
     /// Returns the authorization for a service link to `resource`.
-    pub(super) fn authorize_link(&self, resource: &[&str]) -> Result<LinkGrant, Refusal> {
-        self.grants.authorize_link(&self.edge, resource)
+    pub(super) fn authorize_link(
+        &self,
+        resource: &[&str],
+        action: Action,
+    ) -> Result<LinkGrant, Refusal> {
+        self.grants.authorize_link(&self.edge, resource, action)
     }
 
     pub(super) fn attach_service(&mut self, attaching: Attaching, service: Service) {
@@ -118,7 +125,7 @@ impl Connection {
 
     /// Redirects an Event Hubs client that uses the hub's connection string to the event stream, on the same host.
     fn redirect(&mut self, attaching: Attaching, path: &str) -> Result<(), Refusal> {
-        self.authorize_link(&["messages", "events"])?;
+        self.authorize_link(&["messages", "events"], Action::ReadEvents)?;
         let hub = self.edge.hub();
         let known = Some(self.host.as_str()).filter(|host| self.edge.is_hub(host));
         let known = known.unwrap_or(hub.as_str());

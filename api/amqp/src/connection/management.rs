@@ -4,7 +4,7 @@
 
 use roost_actors::client::{HubClient, HubError, PartitionInfo};
 use roost_edge::Refusal;
-use roost_model::{ErrorCode, PartitionId, Timestamp};
+use roost_model::{Action, ErrorCode, PartitionId, Timestamp};
 
 use super::{Connection, Done};
 use crate::backlog::Held;
@@ -114,7 +114,7 @@ impl Connection {
             return shown;
         }
         self.check_stream(name)?;
-        let grant = self.authorize_link(&[name, "$management"]);
+        let grant = self.authorize_link(&[name, "$management"], Action::ReadEvents);
         grant
             .map(drop)
             .map_err(|refusal| shown.err().unwrap_or(refusal))

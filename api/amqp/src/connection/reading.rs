@@ -10,7 +10,7 @@ use std::time::Duration;
 
 use roost_actors::client::{EventFollower, EventPage, HubError};
 use roost_edge::Refusal;
-use roost_model::ErrorCode;
+use roost_model::{Action, ErrorCode};
 
 use super::attach::{events_path, find_group};
 use super::devices::number;
@@ -36,7 +36,14 @@ impl Connection {
     ) -> Result<(), Refusal> {
         self.check_stream(&node.entity)?;
         let path = events_path(node);
-        let grant = self.authorize_link(&path.each_ref().map(String::as_str))?;
+        let level = number(&attaching, "com.microsoft:epoch");
+        // An owner level evicts other readers.
+        let action = if level.is_some() {
+            Action::ConsumeEvents
+        } else {
+            Action::ReadEvents
+        };
+        let grant = self.authorize_link(&path.each_ref().map(String::as_str), action)?;
         let group = find_group(self.edge.client(), &node.group)?;
         entity::check_partition(node.partition, self.edge.client().partition_count())?;
         let filter = attaching
@@ -50,7 +57,6 @@ impl Connection {
             .contains("com.microsoft:enable-receiver-runtime-metric");
         let hub = self.edge.client().clone();
         let partition = node.partition;
-        let level = number(&attaching, "com.microsoft:epoch");
         let name = name_of(&attaching).to_owned();
         self.start_work(async move {
             let result = async {

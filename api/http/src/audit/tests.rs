@@ -1,6 +1,7 @@
 use actix_web::HttpMessage;
 use actix_web::http::Method;
 use actix_web::test::TestRequest;
+use roost_model::Action;
 
 use super::Record;
 use crate::dispatch::begin_audit;
@@ -20,8 +21,13 @@ fn changes_and_reads_of_keys_are_audited() {
                     .any(|start| route.template.starts_with(start))
             }
             _ if route.template.contains("/$test") => false,
-            Access::RegistryWrite | Access::ModulesWrite | Access::Owner | Access::Operator => true,
-            Access::ServiceConnect => {
+            _ if route.template == "/admin/token-test" => false,
+            Access::Service(
+                Action::WriteDevices | Action::WriteEnrollments | Action::ManageHub,
+            )
+            | Access::Modules(_)
+            | Access::Operator => true,
+            Access::Service(_) => {
                 let ends = [
                     "/consumerGroups/{cg}",
                     "/files/{path}",
@@ -33,9 +39,8 @@ fn changes_and_reads_of_keys_are_audited() {
                     || route.template.contains("/streams/")
                     || route.template.starts_with("/jobs/")
             }
-            Access::RegistryRead => route.template == "/jobs/create",
             Access::Gateway => route.method == Method::PUT || route.template.contains("/delete"),
-            Access::File => route.method == Method::DELETE,
+            Access::File(_) => route.method == Method::DELETE,
             _ => false,
         };
         assert_eq!(told.is_some(), is_change, "{route:?}");

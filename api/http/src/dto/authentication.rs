@@ -37,6 +37,14 @@ pub(crate) struct ThumbprintDocument {
 }
 
 impl AuthenticationDocument {
+    /// Describes the credentials, with null in place of the keys unless `with_keys`. Thumbprints are not secret.
+    pub(crate) fn new(authentication: &Authentication, with_keys: bool) -> Self {
+        match authentication {
+            Authentication::Sas(_) if !with_keys => Self::without_secrets(authentication),
+            _ => Self::from(authentication),
+        }
+    }
+
     /// Returns only the authentication type, without keys or thumbprints.
     pub(crate) fn without_secrets(authentication: &Authentication) -> Self {
         AuthenticationDocument {

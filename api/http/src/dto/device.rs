@@ -33,8 +33,13 @@ pub(crate) struct DeviceDocument {
     parent_scopes: Vec<String>,
 }
 
-impl From<&IdentityView> for DeviceDocument {
-    fn from(view: &IdentityView) -> Self {
+impl DeviceDocument {
+    /// Describes the device to a caller that always gets its keys.
+    pub(crate) fn with_keys(view: &IdentityView) -> Self {
+        Self::new(view, true)
+    }
+
+    pub(crate) fn new(view: &IdentityView, with_keys: bool) -> Self {
         let record = &view.record;
         DeviceDocument {
             device_id: record.identity.device.to_string(),
@@ -47,7 +52,7 @@ impl From<&IdentityView> for DeviceDocument {
             status_updated_time: record.status_updated_at.to_iso(),
             last_activity_time: record.last_activity_at.to_iso(),
             cloud_to_device_message_count: view.cloud_to_device_message_count,
-            authentication: AuthenticationDocument::from(&record.authentication),
+            authentication: AuthenticationDocument::new(&record.authentication, with_keys),
             capabilities: Capabilities {
                 iot_edge: record.iot_edge,
             },

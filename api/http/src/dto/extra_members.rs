@@ -113,7 +113,7 @@ pub(crate) fn extra_members(type_name: &str) -> &'static ExtraMembers {
             }],
             ..NOTHING
         },
-        "PolicyUpdate" => &ExtraMembers {
+        "PolicyRequest" => &ExtraMembers {
             passed_over: &["etag"],
             ..NOTHING
         },

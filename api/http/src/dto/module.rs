@@ -26,8 +26,13 @@ pub(crate) struct ModuleDocument {
     authentication: AuthenticationDocument,
 }
 
-impl From<&IdentityView> for ModuleDocument {
-    fn from(view: &IdentityView) -> Self {
+impl ModuleDocument {
+    /// Describes the module to a caller that always gets its keys.
+    pub(crate) fn with_keys(view: &IdentityView) -> Self {
+        Self::new(view, true)
+    }
+
+    pub(crate) fn new(view: &IdentityView, with_keys: bool) -> Self {
         let record = &view.record;
         let module = record.identity.module.as_ref();
         ModuleDocument {
@@ -40,7 +45,7 @@ impl From<&IdentityView> for ModuleDocument {
             connection_state_updated_time: record.connection_state_updated_at.to_iso(),
             last_activity_time: record.last_activity_at.to_iso(),
             cloud_to_device_message_count: view.cloud_to_device_message_count,
-            authentication: AuthenticationDocument::from(&record.authentication),
+            authentication: AuthenticationDocument::new(&record.authentication, with_keys),
         }
     }
 }

@@ -1,21 +1,29 @@
 //! Checks the body of `PUT /admin/policies/{name}`.
 
 use roost_actors::client::PolicyDraft;
-use roost_admin::PolicyUpdate;
-use roost_model::{Permissions, SymmetricKey};
+use roost_admin::PolicyRequest;
+use roost_model::{Permissions, Role, SymmetricKey};
 
 use crate::error::ApiError;
 
-/// Validates a policy. Errors: ArgumentNull without rights, ArgumentInvalid for an invalid name, right or key.
-pub(crate) fn check_policy(request: PolicyUpdate, name: &str) -> Result<PolicyDraft, ApiError> {
+/// Validates a policy. Errors: ArgumentNull without rights or roles, ArgumentInvalid for an invalid field.
+pub(crate) fn check_policy(request: PolicyRequest, name: &str) -> Result<PolicyDraft, ApiError> {
     if request.key_name.is_some_and(|given| given != name) {
         return Err(ApiError::invalid("keyName is not the name in the path"));
     }
-    let rights = request
-        .rights
-        .ok_or_else(|| ApiError::missing("rights is required"))?;
-    let permissions =
-        Permissions::parse(&rights).map_err(|error| ApiError::invalid(error.to_string()))?;
+    if request.rights.is_none() && request.roles.is_none() {
+        return Err(ApiError::missing(
+            "rights is required, unless roles is given",
+        ));
+    }
+    let rights = Permissions::parse(&request.rights.unwrap_or_default());
+    let mut permissions = rights.map_err(|error| ApiError::invalid(error.to_string()))?;
+    for role in request.roles.iter().flatten() {
+        let role = role
+            .parse::<Role>()
+            .map_err(|error| ApiError::invalid(error.to_string()))?;
+        permissions = permissions.union(role.into());
+    }
     Ok(PolicyDraft {
         name: name.to_owned(),
         permissions,
@@ -36,7 +44,7 @@ mod tests {
     use super::*;
 
     fn check(json: &str) -> Result<PolicyDraft, u32> {
-        let request: PolicyUpdate = serde_json::from_str(json).unwrap();
+        let request: PolicyRequest = serde_json::from_str(json).unwrap();
         check_policy(request, "p").map_err(|error| error.code().number)
     }
 
@@ -56,6 +64,7 @@ mod tests {
     #[test]
     fn an_invalid_request_is_refused() {
         assert_eq!(check("{}"), Err(400_005));
+        assert_eq!(check(r#"{"roles": ["admin"]}"#), Err(400_004));
         assert_eq!(check(r#"{"rights": "Everything"}"#), Err(400_004));
         assert_eq!(check(r#"{"rights": "", "keyName": "q"}"#), Err(400_004));
         assert_eq!(

@@ -6,7 +6,7 @@ use actix_web::web::Bytes;
 use roost_actors::client::{BulkOperation, HubClient, ImportProgress, Importer};
 use roost_broker::LoginChange;
 use roost_edge::TimeSlice;
-use roost_model::Limits;
+use roost_model::{Action, Limits};
 use tokio::sync::mpsc;
 
 use super::feed::BodyEnd;
@@ -52,7 +52,7 @@ pub(super) async fn run(
         importer,
         reports,
         hub,
-        has_twins: caller.has_twins(),
+        has_twins: caller.allows(Action::WriteTwins),
         slice: TimeSlice::default(),
         failed_logins: 0,
     };

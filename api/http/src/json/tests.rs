@@ -1,4 +1,4 @@
-use roost_admin::{JoinNode, PolicyUpdate};
+use roost_admin::{JoinNode, PolicyRequest};
 use roost_model::ErrorCode;
 use serde::Deserialize;
 use serde::de::DeserializeOwned;
@@ -44,7 +44,7 @@ fn own_routes_refuse_an_unknown_field_by_its_path() {
         assert_eq!(told, expected);
     }
     for told in [
-        refusal::<PolicyUpdate>(r#"{"right":"ServiceConnect"}"#),
+        refusal::<PolicyRequest>(r#"{"right":"ServiceConnect"}"#),
         refusal::<CheckpointRequest>(r#"{"sequence_nr":1}"#),
         refusal::<JoinNode>(r#"{"id":1,"adress":"a:1"}"#),
     ] {
@@ -122,7 +122,7 @@ fn read_only_fields_from_sdks_are_ignored() {
         read::<T>("the body", &json).unwrap();
     }
     check::<ImportRequest>("ImportRequest");
-    check::<PolicyUpdate>("PolicyUpdate");
+    check::<PolicyRequest>("PolicyRequest");
     check::<CheckpointRequest>("CheckpointRequest");
 }
 

@@ -1,6 +1,7 @@
 //! Generates `docs/openapi.json` from the handlers and the route table.
 
 use actix_web::http::StatusCode;
+use roost_model::Action;
 use utoipa::openapi::RefOr;
 use utoipa::openapi::security::{ApiKey, ApiKeyValue, SecurityRequirement, SecurityScheme};
 use utoipa::{Modify, OpenApi};
@@ -73,6 +74,11 @@ impl Modify for Security {
         let key =
             ApiKeyValue::with_description("sig", "From `sasToken` of POST /devices/{id}/files");
         components.add_security_scheme("UploadToken", SecurityScheme::ApiKey(ApiKey::Query(key)));
+        let key = ApiKeyValue::with_description(
+            "Authorization",
+            "`Bearer <JWT>` of a user, or the signature of a policy, with a role that has the listed action",
+        );
+        components.add_security_scheme("Role", SecurityScheme::ApiKey(ApiKey::Header(key)));
         let description = "A device's certificate, as its identity's record asks for it";
         components.add_security_scheme(
             "ClientCertificate",
@@ -125,23 +131,29 @@ fn requirements(access: Access) -> Vec<SecurityRequirement> {
             "DeviceConnect",
         ])
     };
+    let service = |action: Action| {
+        let rights = match action.rights() {
+            roost_model::Permissions::ALL => owner(),
+            roost_model::Permissions::REGISTRY_WRITE => signature(&["RegistryWrite"]),
+            right => signature(&[right.to_string().as_str()]),
+        };
+        vec![rights, SecurityRequirement::new("Role", [action.name()])]
+    };
     match access {
-        Access::RegistryRead => vec![signature(&["RegistryRead"])],
-        Access::RegistryWrite => vec![signature(&["RegistryWrite"])],
+        Access::Service(action) => service(action),
         // A device, for its own modules.
-        Access::ModulesRead => [vec![signature(&["RegistryRead"])], device()].concat(),
-        Access::ModulesWrite => [vec![signature(&["RegistryWrite"])], device()].concat(),
-        Access::ServiceConnect => vec![signature(&["ServiceConnect"])],
-        Access::Owner => vec![owner()],
+        Access::Modules(action) => [service(action), device()].concat(),
+        Access::Authenticated => vec![signature(&[]), SecurityRequirement::new("Role", [""; 0])],
         // The owner only until there is a cluster key.
         Access::Operator => vec![owner(), SecurityRequirement::new("ClusterKey", [""; 0])],
         Access::Device | Access::Registration => device(),
         Access::Gateway => vec![signature(&["DeviceConnect"])],
-        Access::File => vec![
-            signature(&["ServiceConnect"]),
-            SecurityRequirement::new("UploadToken", [""; 0]),
-        ],
-        Access::Tunnel => vec![SecurityRequirement::default()],
+        Access::File(action) => [
+            service(action),
+            vec![SecurityRequirement::new("UploadToken", [""; 0])],
+        ]
+        .concat(),
+        Access::Tunnel | Access::Public => vec![SecurityRequirement::default()],
     }
 }
 

@@ -1,7 +1,7 @@
 use std::collections::BTreeSet;
 use std::path::Path;
 
-use roost_model::Permissions;
+use roost_model::{Action, Permissions};
 use serde_json::Value;
 
 use super::generate::generate;
@@ -39,16 +39,18 @@ fn the_tags_tell_who_may_call() {
     for route in route::all() {
         let operation = &document["paths"][route.template][route.method.as_str().to_lowercase()];
         let tag = match route.access {
-            Access::ServiceConnect if !route.template.starts_with("/messages/events") => "service",
-            Access::RegistryRead
-            | Access::RegistryWrite
-            | Access::ModulesRead
-            | Access::ModulesWrite => "registry",
-            Access::ServiceConnect => "events",
-            Access::Owner | Access::Operator => "admin",
+            Access::Service(action) | Access::Modules(action) => match action.rights() {
+                Permissions::SERVICE_CONNECT if route.template.starts_with("/messages/events") => {
+                    "events"
+                }
+                Permissions::SERVICE_CONNECT => "service",
+                Permissions::ALL => "admin",
+                _ => "registry",
+            },
+            Access::Authenticated | Access::Public | Access::Operator => "admin",
             Access::Device
             | Access::Gateway
-            | Access::File
+            | Access::File(_)
             | Access::Tunnel
             | Access::Registration => "device",
         };
@@ -87,7 +89,12 @@ fn the_page_names_for_every_route_the_permissions_that_the_guard_asks_for() {
                 Access::Device | Access::Gateway | Access::Registration => {
                     Some(Permissions::DEVICE_CONNECT)
                 }
-                access => access.permissions(),
+                access => access.actions().map(|actions| {
+                    actions
+                        .iter()
+                        .map(Action::rights)
+                        .fold(Permissions::NONE, Permissions::union)
+                }),
             };
             let method = route.method.to_string();
             (

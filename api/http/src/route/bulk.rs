@@ -5,7 +5,7 @@ use std::collections::HashSet;
 use actix_web::http::StatusCode;
 use actix_web::http::header::{HeaderName, HeaderValue};
 use roost_actors::client::BulkOperation;
-use roost_model::{ErrorCode, Identity, Limits};
+use roost_model::{Action, ErrorCode, Identity, Limits};
 use serde::de::IgnoredAny;
 
 use crate::audit::{ChangedItem, Record};
@@ -32,7 +32,7 @@ const READ_AS_RESULT: HeaderName = HeaderName::from_static("iothuberrorcode");
         (status = 401, body = ErrorBody))))]
 pub(crate) async fn post(mut call: Call) -> Answer {
     let limits = call.edge().limits();
-    let has_twins = call.caller().has_twins();
+    let has_twins = call.allows(Action::WriteTwins);
     let body = call.json_body().await?;
     let size = body.len();
     let unknown_fields = call.unknown_fields;

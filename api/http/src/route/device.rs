@@ -3,7 +3,7 @@
 use actix_web::http::StatusCode;
 use actix_web::http::header::HeaderValue;
 use roost_actors::client::{IdentityDraft, IdentityView};
-use roost_model::{Identity, Precondition};
+use roost_model::{Action, Identity, Precondition};
 
 use crate::audit::Record;
 use crate::call::Call;
@@ -41,7 +41,13 @@ pub(crate) async fn list(call: Call) -> Answer {
     // A full page may be the last one: then the next is empty.
     let last = views.last().filter(|_| views.len() == top);
     let last = last.map(|last| last.record.identity.device.clone());
-    let documents = move || Ok(views.iter().map(DeviceDocument::from).collect::<Vec<_>>());
+    let with_keys = call.allows(Action::ReadKeys);
+    let documents = move || {
+        Ok(views
+            .iter()
+            .map(|view| DeviceDocument::new(view, with_keys))
+            .collect::<Vec<_>>())
+    };
     let mut response = respond::long_document(views_bytes, documents).await?;
     if let Some(last) = last {
         let token = HeaderValue::from_str(last.as_str()).map_err(ApiError::internal)?;
@@ -65,7 +71,7 @@ pub(crate) async fn get(call: Call) -> Answer {
     if if_none_match(call.headers(), view.record.etag) {
         return respond::not_modified(&view.record.etag.to_string());
     }
-    device_response(&view)
+    device_response(&call, &view)
 }
 
 /// Creates a device, or updates one when the request has `If-Match`.
@@ -103,7 +109,7 @@ pub(crate) async fn put(mut call: Call) -> Answer {
         &call.request,
         &format!("status={}", view.record.status.name()),
     );
-    device_response(&view)
+    device_response(&call, &view)
 }
 
 /// Deletes a device, its modules and its keys; its connections end.
@@ -161,7 +167,7 @@ fn draft(
     draft
 }
 
-fn device_response(view: &IdentityView) -> Answer {
-    let document = DeviceDocument::from(view);
+fn device_response(call: &Call, view: &IdentityView) -> Answer {
+    let document = DeviceDocument::new(view, call.allows(Action::ReadKeys));
     respond::tagged(StatusCode::OK, &document.etag, &document)
 }

@@ -2,7 +2,7 @@
 
 use actix_web::http::StatusCode;
 use roost_actors::client::{IdentityDraft, IdentityView};
-use roost_model::{Authentication, DeviceId, Identity, ModuleId, Precondition};
+use roost_model::{Action, Authentication, DeviceId, Identity, ModuleId, Precondition};
 
 use crate::call::Call;
 #[cfg(test)]
@@ -28,7 +28,12 @@ const IDENTITY_SERVICE_VERSION: &str = "2017-11-08-preview";
         (status = 404, body = ErrorBody))))]
 pub(crate) async fn list(call: Call) -> Answer {
     let views = call.hub().modules(&call.device()?).await?;
-    respond::document(&views.iter().map(ModuleDocument::from).collect::<Vec<_>>())
+    respond::document(
+        &views
+            .iter()
+            .map(|view| document(&call, view))
+            .collect::<Vec<_>>(),
+    )
 }
 
 /// Reads a module.
@@ -48,7 +53,7 @@ pub(crate) async fn get(call: Call) -> Answer {
     if if_none_match(call.headers(), view.record.etag) {
         return respond::not_modified(&view.record.etag.to_string());
     }
-    module_response(StatusCode::OK, &view)
+    module_response(&call, StatusCode::OK, &view)
 }
 
 /// Creates a module, or updates one when the request has `If-Match`.
@@ -78,8 +83,8 @@ pub(crate) async fn put(mut call: Call) -> Answer {
             Ok(Some(IDENTITY_SERVICE_VERSION))
         );
     match if_match(call.headers()) {
-        None if !is_identity_service => module_response(StatusCode::CREATED, &view),
-        _ => module_response(StatusCode::OK, &view),
+        None if !is_identity_service => module_response(&call, StatusCode::CREATED, &view),
+        _ => module_response(&call, StatusCode::OK, &view),
     }
 }
 
@@ -140,7 +145,15 @@ fn draft(
     }
 }
 
-pub(super) fn module_response(status: StatusCode, view: &IdentityView) -> Answer {
-    let document = ModuleDocument::from(view);
+/// Describes a module. A caller without a principal is its device or a gateway above it, and gets the keys.
+fn document(call: &Call, view: &IdentityView) -> ModuleDocument {
+    ModuleDocument::new(
+        view,
+        call.principal.is_none() || call.allows(Action::ReadKeys),
+    )
+}
+
+pub(super) fn module_response(call: &Call, status: StatusCode, view: &IdentityView) -> Answer {
+    let document = document(call, view);
     respond::tagged(status, &document.etag, &document)
 }

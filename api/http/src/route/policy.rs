@@ -2,8 +2,8 @@
 
 use actix_web::http::StatusCode;
 use roost_actors::client::PolicyDraft;
-use roost_admin::{Policy, PolicyUpdate};
-use roost_model::{KeySlot, Precondition, SharedAccessPolicy};
+use roost_admin::{PolicyDocument, PolicyRequest};
+use roost_model::{Action, KeySlot, Precondition, SharedAccessPolicy};
 
 use crate::audit::Record;
 use crate::call::Call;
@@ -17,11 +17,11 @@ use crate::respond::{self, Answer};
 /// Lists the shared access policies, without their keys. Roost's own.
 #[cfg_attr(test, utoipa::path(get, path = "/admin/policies", tag = "admin", operation_id = "listPolicies",
     responses(
-        (status = 200, body = Vec<Policy>),
+        (status = 200, body = Vec<PolicyDocument>),
         (status = 400, body = ErrorBody), (status = 401, body = ErrorBody))))]
 pub(crate) async fn list(call: Call) -> Answer {
     let policies = call.hub().policies();
-    let documents: Vec<_> = policies.iter().map(Policy::without_keys).collect();
+    let documents: Vec<_> = policies.iter().map(PolicyDocument::without_keys).collect();
     respond::document(&documents)
 }
 
@@ -29,11 +29,11 @@ pub(crate) async fn list(call: Call) -> Answer {
 #[cfg_attr(test, utoipa::path(get, path = "/admin/policies/{name}", tag = "admin", operation_id = "getPolicy",
     params(("name" = String, Path, description = "Name of the policy, case-sensitive")),
     responses(
-        (status = 200, body = Policy, headers(("ETag" = String))),
+        (status = 200, body = PolicyDocument, headers(("ETag" = String))),
         (status = 400, body = ErrorBody), (status = 401, body = ErrorBody),
         (status = 404, body = ErrorBody))))]
 pub(crate) async fn get(call: Call) -> Answer {
-    policy_response(StatusCode::OK, &existing(&call)?)
+    policy_response(&call, StatusCode::OK, &existing(&call)?)
 }
 
 /// Creates or changes a shared access policy. Omitted keys are kept or generated. Before the response, every node has
@@ -43,17 +43,17 @@ pub(crate) async fn get(call: Call) -> Answer {
         ("name" = String, Path, description = "1 to 64 letters, digits, `-`, `.` or `_`"),
         ("If-Match" = Option<String>, Header,
             description = "`*`: change any version. An ETag: change that version")),
-    request_body = PolicyUpdate,
+    request_body = PolicyRequest,
     responses(
-        (status = 200, description = "Changed", body = Policy, headers(("ETag" = String))),
-        (status = 201, description = "Created", body = Policy, headers(("ETag" = String))),
+        (status = 200, description = "Changed", body = PolicyDocument, headers(("ETag" = String))),
+        (status = 201, description = "Created", body = PolicyDocument, headers(("ETag" = String))),
         (status = 400, description = "An invalid policy, too many policies, or no policy could \
             change policies any more", body = ErrorBody),
         (status = 401, body = ErrorBody), (status = 412, body = ErrorBody),
         (status = 503, body = ErrorBody))))]
 pub(crate) async fn put(mut call: Call) -> Answer {
     let precondition = if_match(call.headers()).unwrap_or(Precondition::None);
-    let request: PolicyUpdate = call.json().await?;
+    let request: PolicyRequest = call.json().await?;
     let name = call.params.get("name");
     let status = match call.hub().policy(name) {
         Some(_) => StatusCode::OK,
@@ -61,7 +61,8 @@ pub(crate) async fn put(mut call: Call) -> Answer {
     };
     let draft = check_policy(request, name)?;
     Record::set_details(&call.request, &audit_details(&draft));
-    policy_response(status, &call.hub().put_policy(draft, precondition).await?)
+    let policy = call.hub().put_policy(draft, precondition).await?;
+    policy_response(&call, status, &policy)
 }
 
 /// Deletes a shared access policy; the last one with all permissions cannot be deleted. Roost's own.
@@ -90,7 +91,7 @@ pub(crate) async fn delete(call: Call) -> Answer {
         ("key" = String, Path, description = "`primary` or `secondary`"),
         ("If-Match" = Option<String>, Header, description = "`*` or an ETag")),
     responses(
-        (status = 200, body = Policy, headers(("ETag" = String))),
+        (status = 200, body = PolicyDocument, headers(("ETag" = String))),
         (status = 400, body = ErrorBody), (status = 401, body = ErrorBody),
         (status = 404, body = ErrorBody), (status = 412, body = ErrorBody),
         (status = 503, body = ErrorBody))))]
@@ -103,7 +104,7 @@ pub(crate) async fn regenerate(call: Call) -> Answer {
     let policy = hub
         .regenerate_policy_key(&policy.name, slot, precondition)
         .await?;
-    policy_response(StatusCode::OK, &policy)
+    policy_response(&call, StatusCode::OK, &policy)
 }
 
 /// Returns the permissions, and which keys the caller has chosen.
@@ -114,7 +115,11 @@ fn audit_details(draft: &PolicyDraft) -> String {
         (None, Some(_)) => "; secondary key given",
         (Some(_), Some(_)) => "; both keys given",
     };
-    format!("rights={}{keys}", draft.permissions)
+    let roles = draft.permissions.roles();
+    if roles.is_empty() {
+        return format!("rights={}{keys}", draft.permissions);
+    }
+    format!("rights={}; roles={roles}{keys}", draft.permissions)
 }
 
 fn existing(call: &Call) -> Result<SharedAccessPolicy, ApiError> {
@@ -126,7 +131,11 @@ fn existing(call: &Call) -> Result<SharedAccessPolicy, ApiError> {
     })
 }
 
-fn policy_response(status: StatusCode, policy: &SharedAccessPolicy) -> Answer {
-    let document = Policy::with_keys(policy);
+fn policy_response(call: &Call, status: StatusCode, policy: &SharedAccessPolicy) -> Answer {
+    let document = if call.allows(Action::ReadKeys) {
+        PolicyDocument::with_keys(policy)
+    } else {
+        PolicyDocument::without_keys(policy)
+    };
     respond::tagged(status, &document.etag, &document)
 }

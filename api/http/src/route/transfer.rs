@@ -2,6 +2,7 @@
 
 use actix_web::HttpResponse;
 use actix_web::http::header::{CONTENT_TYPE, HeaderName};
+use roost_model::{Action, Actions};
 
 use crate::audit::Record;
 use crate::call::Call;
@@ -29,12 +30,16 @@ const LEFT_OUT: HeaderName = HeaderName::from_static("roost-left-out");
                 description = "`twins` for a policy without ServiceConnect"))),
         (status = 400, body = ErrorBody), (status = 401, body = ErrorBody),
         (status = 503, body = ErrorBody))))]
-pub(crate) async fn export(call: Call) -> Answer {
+pub(crate) async fn export(mut call: Call) -> Answer {
+    call.rely_on(Action::ReadTwins.into());
     let caller = call.caller();
     let contents = Contents {
         keys: !call.query.flag("excludeKeys")?,
-        twins: caller.has_twins(),
+        twins: caller.allows(Action::ReadTwins),
     };
+    if contents.keys {
+        call.require(Action::ReadKeys)?;
+    }
     let details = format!("keys={}; twins={}", contents.keys, contents.twins);
     Record::set_details(&call.request, &details);
     let stream = export::start(call.hub(), caller, contents)?;
@@ -62,6 +67,11 @@ pub(crate) async fn export(call: Call) -> Answer {
         (status = 400, body = ErrorBody), (status = 401, body = ErrorBody),
         (status = 503, body = ErrorBody))))]
 pub(crate) async fn import(mut call: Call) -> Answer {
+    call.rely_on(Actions::of(&[
+        Action::WriteTwins,
+        Action::ReadEvents,
+        Action::SendMessages,
+    ]));
     let first = call.query.number("firstLine", 1..=u64::MAX, 1)?;
     body::refuse_compressed(&call.request)?;
     let payload = call.take_payload()?;

@@ -3,7 +3,7 @@
 use std::collections::BTreeSet;
 
 use roost_model::feed::{Category, Operation, Severity};
-use roost_model::{DeviceId, ErrorCode, Permissions};
+use roost_model::{Action, DeviceId, ErrorCode, Permissions};
 
 use crate::error::MonitorError;
 
@@ -25,11 +25,13 @@ impl FeedFilter {
     /// # Errors
     /// 401002 if the filter explicitly requests a forbidden category.
     pub(super) fn for_caller(mut self, permissions: Permissions) -> Result<Self, MonitorError> {
-        let may_see = |category: &Category| permissions.contains(required(*category));
+        let may_see = |category: &Category| {
+            permissions.allows(Action::ReadDevices) && permissions.allows(required(*category))
+        };
         if let Some(denied) = self.categories.iter().find(|category| !may_see(category)) {
             let reason = format!(
-                "the category {denied:?} requires a policy with {}",
-                required(*denied)
+                "the category {denied:?} requires {}",
+                required(*denied).requirement()
             );
             return Err(MonitorError::new(
                 ErrorCode::IotHubUnauthorizedAccess,
@@ -56,25 +58,22 @@ impl FeedFilter {
     }
 }
 
-/// Returns the permissions needed to see a category: those of the API routes that expose the same data.
-fn required(category: Category) -> Permissions {
-    let service = Permissions::REGISTRY_READ.union(Permissions::SERVICE_CONNECT);
+/// Returns the action needed to see a category: that of the API routes that expose the same data.
+fn required(category: Category) -> Action {
     match category {
         Category::Connections | Category::DeviceTelemetry | Category::DeviceIdentityOperations => {
-            Permissions::REGISTRY_READ
+            Action::ReadDevices
         }
-        Category::C2DCommands
-        | Category::D2CTwinOperations
-        | Category::C2DTwinOperations
-        | Category::TwinQueries
-        | Category::DirectMethods
-        | Category::JobsOperations
-        | Category::Configurations
-        | Category::DeviceStreams
-        | Category::FileUploadOperations => service,
-        _ => service
-            .union(Permissions::REGISTRY_WRITE)
-            .union(Permissions::DEVICE_CONNECT),
+        Category::C2DCommands => Action::ReadMessages,
+        Category::D2CTwinOperations | Category::C2DTwinOperations | Category::TwinQueries => {
+            Action::ReadTwins
+        }
+        Category::DirectMethods => Action::InvokeMethods,
+        Category::JobsOperations => Action::ReadJobs,
+        Category::Configurations => Action::ReadConfigurations,
+        Category::DeviceStreams => Action::ManageTunnels,
+        Category::FileUploadOperations => Action::ReadFiles,
+        _ => Action::ManageHub,
     }
 }
 

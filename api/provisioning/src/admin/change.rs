@@ -79,7 +79,8 @@ impl Administration {
             settings: &settings,
             authorities: &catalog.authorities,
             kind,
-            may_set_twin: self.has_twins(),
+            may_read_twin: self.has_twins(),
+            may_set_twin: self.may_set_twin(),
             may_set_webhook: self.is_owner(),
         };
         if kind == EnrollmentKind::Group {

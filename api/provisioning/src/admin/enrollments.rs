@@ -5,7 +5,7 @@ use std::ops::Bound;
 
 use roost_admin::provisioning as api;
 use roost_model::kv::Keyspace;
-use roost_model::{ErrorCode, Permissions, Precondition};
+use roost_model::{Action, ErrorCode, Precondition};
 use serde_json::{Value, json};
 
 use super::change::{Change, Mode};
@@ -171,9 +171,9 @@ impl Administration {
         with_secrets: bool,
     ) -> Result<Page<Value>, Error> {
         check_query(query)?;
-        if with_secrets && !self.permissions.contains(Permissions::REGISTRY_WRITE) {
+        if with_secrets && !self.permissions.allows(Action::WriteEnrollments) {
             return Err(Error::not_permitted(
-                "includeKeys needs a policy with the permission RegistryWrite",
+                "includeKeys needs a policy with the permission RegistryWrite, or the role registry-contributor",
             ));
         }
         let detail = self.detail(with_secrets);

@@ -29,6 +29,7 @@ pub(crate) struct Parser<'a> {
     /// The hub's CAs by name.
     pub(crate) authorities: &'a BTreeMap<String, Certificate>,
     pub(crate) kind: EnrollmentKind,
+    pub(crate) may_read_twin: bool,
     pub(crate) may_set_twin: bool,
     pub(crate) may_set_webhook: bool,
 }
@@ -99,8 +100,12 @@ impl Parser<'_> {
             (true, _) => Ok(twin),
             // The caller was not shown the stored twin.
             (false, true) => Ok(stored.map(|one| one.twin.clone()).unwrap_or_default()),
+            // The caller writes back the twin that it has read.
+            (false, false) if self.may_read_twin && stored.is_some_and(|one| one.twin == twin) => {
+                Ok(twin)
+            }
             (false, false) => Err(Error::not_permitted(
-                "initialTwin needs a policy with the permission ServiceConnect",
+                "initialTwin needs a policy with the permission ServiceConnect, or the role twin-contributor",
             )),
         }
     }

@@ -8,7 +8,7 @@ mod show;
 use clap::{Args, Subcommand};
 use reqwest::Method;
 use roost::output::{Paint, Table, one_line, pretty_json, say, tell};
-use roost_admin::{Policy, PolicyUpdate};
+use roost_admin::{PolicyDocument, PolicyRequest};
 
 use crate::service::{Received, ServiceClient, TargetArgs};
 
@@ -16,6 +16,7 @@ const EXAMPLES: &str = "\
 Examples:
   roost policy list
   roost policy create dashboards --rights ServiceConnect
+  roost policy create grafana --role reader        read-only, without devices' keys
   roost policy show dashboards                     its connection strings
   roost policy rotate-key dashboards secondary     then move its users, then rotate primary
   roost policy update dashboards --rights ServiceConnect,RegistryRead
@@ -24,6 +25,8 @@ Examples:
   roost policy recover --config node.toml --cluster
 
 Rights: RegistryRead, RegistryWrite (includes RegistryRead), ServiceConnect, DeviceConnect.
+Roles: reader, consumer, twin-contributor, registry-contributor, contributor, tunnel-user, owner.
+Rights and roles add up. An update replaces both.
 A change is applied on all nodes when the command exits. It closes connections of devices that were
 opened with a key that is gone.";
 
@@ -91,7 +94,7 @@ impl ListArgs {
         }
         let mut table = Table::new(["policy", "rights"]);
         for policy in policies.iter() {
-            table.row([policy.key_name.clone(), policy.rights.clone()]);
+            table.row([policy.key_name.clone(), permissions(policy)]);
         }
         tell!("{table}");
         Ok(())
@@ -107,7 +110,7 @@ impl DeleteArgs {
     }
 }
 
-async fn list(client: &ServiceClient) -> anyhow::Result<Received<Vec<Policy>>> {
+async fn list(client: &ServiceClient) -> anyhow::Result<Received<Vec<PolicyDocument>>> {
     Ok(client
         .get(&["admin", "policies"], &[])
         .await?
@@ -115,11 +118,11 @@ async fn list(client: &ServiceClient) -> anyhow::Result<Received<Vec<Policy>>> {
         .await?)
 }
 
-async fn put(client: &ServiceClient, name: &str, rights: &[String]) -> anyhow::Result<Policy> {
-    let body = PolicyUpdate {
-        rights: Some(rights.join(", ")),
-        ..PolicyUpdate::default()
-    };
+async fn put(
+    client: &ServiceClient,
+    name: &str,
+    body: PolicyRequest,
+) -> anyhow::Result<PolicyDocument> {
     let path = ["admin", "policies", name];
     Ok(client
         .send_json(Method::PUT, &path, &body)
@@ -128,11 +131,18 @@ async fn put(client: &ServiceClient, name: &str, rights: &[String]) -> anyhow::R
         .await?)
 }
 
+/// Lists a policy's rights and roles.
+fn permissions(policy: &PolicyDocument) -> String {
+    let rights = Some(policy.rights.clone()).filter(|rights| !rights.is_empty());
+    let roles = policy.roles.iter().map(|role| format!("role {role}"));
+    Vec::from_iter(rights.into_iter().chain(roles)).join(", ")
+}
+
 /// Prints a policy with the connection strings of its keys.
-fn print(client: &ServiceClient, policy: &Policy) {
+fn print(client: &ServiceClient, policy: &PolicyDocument) {
     let paint = Paint::stdout();
     say!("{}", paint.strong(&policy.key_name));
-    say!("  {:<11}{}", "rights", one_line(&policy.rights));
+    say!("  {:<11}{}", "rights", one_line(&permissions(policy)));
     for (label, key) in [
         ("primary", &policy.primary_key),
         ("secondary", &policy.secondary_key),

@@ -61,7 +61,7 @@ pub(crate) async fn list(mut call: Call) -> Answer {
     let request: ListModulesOnBehalf = call.json().await?;
     let device = Identity::device(target_of(&call, &request.auth_chain).await?);
     let views = call.hub().modules(&device).await?;
-    respond::document(&Vec::from_iter(views.iter().map(ModuleDocument::from)))
+    respond::document(&Vec::from_iter(views.iter().map(ModuleDocument::with_keys)))
 }
 
 /// Reads a module of a device below the calling gateway.
@@ -80,7 +80,7 @@ pub(crate) async fn get(mut call: Call) -> Answer {
         .hub()
         .identity(&Identity::module(device, module))
         .await?;
-    module_response(StatusCode::OK, &view)
+    module_response(&call, StatusCode::OK, &view)
 }
 
 /// Creates a module of a device below the calling gateway, or updates one when the request has `If-Match`.
@@ -102,7 +102,7 @@ pub(crate) async fn put(mut call: Call) -> Answer {
     Record::set_subject(&call.request, &format!("{device}/{module}"));
     let view = store(&call, device, module, request.module).await?;
     // The status is passed on to the identity service, which does not accept 201.
-    module_response(StatusCode::OK, &view)
+    module_response(&call, StatusCode::OK, &view)
 }
 
 /// Deletes a module of a device below the calling gateway.

@@ -140,12 +140,12 @@ async fn page(call: &Call, gateway: &DeviceId, after: Option<DeviceId>) -> Resul
     if after.is_none() {
         scope
             .devices
-            .push(DeviceDocument::from(&for_runtime(device.clone())));
+            .push(DeviceDocument::with_keys(&for_runtime(device.clone())));
         scope.modules = hub
             .modules(&own)
             .await?
             .into_iter()
-            .map(|view| ModuleDocument::from(&for_runtime(view)))
+            .map(|view| ModuleDocument::with_keys(&for_runtime(view)))
             .collect();
     }
     if device.record.status != Status::Enabled {
@@ -157,7 +157,7 @@ async fn page(call: &Call, gateway: &DeviceId, after: Option<DeviceId>) -> Resul
     scope.devices.extend(
         children
             .into_iter()
-            .map(|view| DeviceDocument::from(&for_runtime(view))),
+            .map(|view| DeviceDocument::with_keys(&for_runtime(view))),
     );
     Ok(scope)
 }
@@ -170,11 +170,15 @@ async fn identity(call: &Call, gateway: &DeviceId, device: &str, module: Option<
         .hub()
         .identity(&Identity::device(device.clone()))
         .await?;
-    scope.devices.push(DeviceDocument::from(&for_runtime(view)));
+    scope
+        .devices
+        .push(DeviceDocument::with_keys(&for_runtime(view)));
     if let Some(module) = module.filter(|module| !module.is_empty()) {
         let module = Identity::module(device, module_id("targetModuleId", module)?);
         let view = call.hub().identity(&module).await?;
-        scope.modules.push(ModuleDocument::from(&for_runtime(view)));
+        scope
+            .modules
+            .push(ModuleDocument::with_keys(&for_runtime(view)));
     }
     respond::document(&scope)
 }

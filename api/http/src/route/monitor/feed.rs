@@ -5,8 +5,8 @@ use std::time::Duration;
 use roost_admin::monitor::StreamPosition;
 #[cfg(test)]
 use roost_admin::monitor::{Operation, OperationPage};
-use roost_model::Permissions;
 use roost_model::feed::{Category, Severity};
+use roost_model::{Actions, Permissions};
 use roost_monitor::{Batch, FeedFilter, FeedReader};
 
 use super::merged::{self, Records};
@@ -47,7 +47,9 @@ const LEVELS: [Severity; 3] = [Severity::Information, Severity::Warning, Severit
     responses(
         (status = 200, content((OperationPage = "application/json"), (Operation = "text/event-stream"))),
         (status = 400, body = ErrorBody), (status = 401, body = ErrorBody), (status = 429, body = ErrorBody))))]
-pub(crate) async fn get(call: Call) -> Answer {
+pub(crate) async fn get(mut call: Call) -> Answer {
+    // The visible categories are chosen once, from all that the caller may do.
+    call.rely_on(Actions::ALL);
     let parameters = Parameters::of(&call)?;
     let category = |given| named("category", given, &Category::ALL, |one| format!("{one:?}"));
     let level = |given| named("level", given, &LEVELS, |one| format!("{one:?}"));

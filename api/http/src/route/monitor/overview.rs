@@ -1,6 +1,7 @@
 //! `/admin/overview`: the statistics of a hub from all nodes.
 
 use roost_admin::monitor::Overview;
+use roost_model::Action;
 
 use crate::call::Call;
 #[cfg(test)]
@@ -15,8 +16,7 @@ use crate::respond::{self, Answer};
 pub(crate) async fn get(call: Call) -> Answer {
     let shared = Box::pin(call.monitor().overview(call.edge())).await;
     let mut overview = Overview::clone(&shared);
-    if !call.caller().has_twins() {
-        // Consumer groups require ServiceConnect, as twins do.
+    if !call.allows(Action::ReadEvents) {
         overview.consumer_groups.clear();
     }
     respond::document(&overview)

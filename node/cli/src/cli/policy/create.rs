@@ -2,7 +2,8 @@
 
 use anyhow::bail;
 use clap::Args;
-use roost_model::Permissions;
+use roost_admin::PolicyRequest;
+use roost_model::{Permissions, Role};
 
 use super::{list, print, put};
 use crate::service::{ServiceClient, TargetArgs};
@@ -27,8 +28,13 @@ struct Rights {
     name: String,
 
     /// Its rights, comma-separated
-    #[arg(long, value_name = "RIGHTS", required = true, value_delimiter = ',', value_parser = right)]
+    #[arg(long, value_name = "RIGHTS", required_unless_present = "role", value_delimiter = ',', value_parser = right)]
     rights: Vec<String>,
+
+    /// Its roles, comma-separated or repeated: reader, consumer, twin-contributor, registry-contributor, contributor,
+    /// tunnel-user, owner
+    #[arg(long, value_name = "ROLE", value_delimiter = ',')]
+    role: Vec<Role>,
 
     #[command(flatten)]
     target: TargetArgs,
@@ -56,7 +62,13 @@ impl Rights {
             (false, true) => bail!("there is no policy named {}", self.name),
             _ => {}
         }
-        print(&client, &put(&client, &self.name, &self.rights).await?);
+        let mut request = PolicyRequest::default();
+        request.rights = Some(self.rights.join(", "));
+        // Earlier releases refuse the field.
+        if !self.role.is_empty() {
+            request.roles = Some(self.role.iter().map(Role::to_string).collect());
+        }
+        print(&client, &put(&client, &self.name, request).await?);
         Ok(())
     }
 }

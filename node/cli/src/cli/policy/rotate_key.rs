@@ -2,7 +2,7 @@
 
 use clap::Args;
 use reqwest::Method;
-use roost_admin::Policy;
+use roost_admin::PolicyDocument;
 
 use super::print;
 use crate::service::{KeyKind, ServiceClient, TargetArgs};
@@ -33,7 +33,7 @@ impl RotateKeyArgs {
         };
         let path = ["admin", "policies", &self.name, "keys", key, "regenerate"];
         let answer = client.send_bytes(Method::POST, &path, Vec::new()).await?;
-        let policy: Policy = answer.json().await?;
+        let policy: PolicyDocument = answer.json().await?;
         print(&client, &policy);
         Ok(())
     }

@@ -2,7 +2,7 @@
 
 use clap::Args;
 use roost::output::{pretty_json, say};
-use roost_admin::Policy;
+use roost_admin::PolicyDocument;
 
 use super::print;
 use crate::service::{Received, ServiceClient, TargetArgs};
@@ -25,7 +25,7 @@ impl ShowArgs {
     pub(super) async fn execute(self) -> anyhow::Result<()> {
         let client = ServiceClient::new(&self.target.resolve()?)?;
         let path = ["admin", "policies", &self.name];
-        let policy: Received<Policy> = client.get(&path, &[]).await?.json().await?;
+        let policy: Received<PolicyDocument> = client.get(&path, &[]).await?.json().await?;
         if self.json {
             say!("{}", pretty_json(&policy)?);
         } else {

@@ -1,0 +1,34 @@
+//! The response of `/admin/whoami`.
+
+use serde::{Deserialize, Serialize};
+use utoipa::ToSchema;
+
+/// The caller of a request, and what it may do.
+#[derive(Debug, Clone, Default, Serialize, Deserialize, ToSchema)]
+#[serde(rename_all = "camelCase")]
+#[non_exhaustive]
+pub struct WhoAmI {
+    /// The hub's host name.
+    pub hub: String,
+    /// The shared access policy. Absent for a user.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub policy: Option<String>,
+    /// The name of a user's issuer.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub issuer: Option<String>,
+    /// A user's claim `sub`.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub subject: Option<String>,
+    /// A user's display name.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub name: Option<String>,
+    /// The groups through which a user has roles.
+    pub groups: Vec<String>,
+    /// A policy's rights, for example `RegistryRead, ServiceConnect`.
+    pub rights: String,
+    pub roles: Vec<String>,
+    /// Everything that the rights and roles allow, for example `read-twins`.
+    pub actions: Vec<String>,
+    /// When the hub stops accepting the token, in ISO 8601.
+    pub expires_at: String,
+}

@@ -1,0 +1,40 @@
+//! `/admin/whoami`: the caller and its actions.
+
+use roost_admin::WhoAmI;
+
+use crate::call::Call;
+#[cfg(test)]
+use crate::dto::ErrorBody;
+use crate::error::ApiError;
+use crate::respond::{self, Answer};
+
+/// Describes the calling policy or user, with its roles and actions. Needs no permission. Roost's own.
+#[cfg_attr(test, utoipa::path(get, path = "/admin/whoami", tag = "admin", operation_id = "whoAmI",
+    responses(
+        (status = 200, body = WhoAmI),
+        (status = 400, body = ErrorBody), (status = 401, body = ErrorBody))))]
+pub(crate) async fn get(call: Call) -> Answer {
+    let principal = call.principal.as_ref();
+    let principal = principal.ok_or_else(|| ApiError::internal("the caller is not known"))?;
+    let permissions = principal.permissions;
+    let mut caller = WhoAmI::default();
+    caller.hub = call.edge().hub().to_string();
+    caller.rights = permissions.to_string();
+    caller.roles = permissions.roles().names();
+    caller.actions = permissions
+        .actions()
+        .iter()
+        .map(|action| action.to_string())
+        .collect();
+    caller.expires_at = principal.expires_at().to_iso();
+    match principal.user() {
+        Some(user) => {
+            caller.issuer = Some(user.issuer.clone());
+            caller.subject = Some(user.subject.clone());
+            caller.name = Some(user.name.clone()).filter(|name| !name.is_empty());
+            caller.groups.clone_from(&user.groups);
+        }
+        None => caller.policy = Some(principal.policy.clone()),
+    }
+    respond::document(&caller)
+}
