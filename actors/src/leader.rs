@@ -42,7 +42,7 @@ mod twin;
 use std::sync::{Arc, OnceLock};
 
 use ractor::ActorRef;
-use roost_cluster::{PartitionHandle, blocking};
+use roost_cluster::{BackgroundBudget, PartitionHandle, blocking};
 use roost_model::document::RestoreGrace;
 use roost_model::{Identity, IdentityRecord, PartitionId, Timestamp};
 use roost_partition::{PartitionError, Reader, SessionState};
@@ -112,6 +112,10 @@ impl Leadership {
 
     pub(crate) fn reader(&self) -> &Reader {
         self.handle.reader()
+    }
+
+    fn budget(&self) -> &BackgroundBudget {
+        self.context.cluster.budget()
     }
 
     /// Reads many rows on a blocking thread.

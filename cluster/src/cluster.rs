@@ -27,6 +27,7 @@ use tokio::time::{Instant, sleep};
 use tokio_util::sync::CancellationToken;
 
 use crate::blocking;
+use crate::budget::BackgroundBudget;
 use crate::clock::Clock;
 use crate::config::{ClusterSettings, NodeSettings, StorageConfig};
 use crate::control::{
@@ -209,6 +210,11 @@ impl Cluster {
         &self.shared.lateness
     }
 
+    /// Returns the budget that all background work on this node shares.
+    pub fn budget(&self) -> &BackgroundBudget {
+        &self.shared.budget
+    }
+
     /// The links to the other nodes.
     pub fn network(&self) -> &Network {
         &self.shared.network
@@ -312,13 +318,15 @@ impl Shared {
             let inbound = Arc::new(Inbound::new(shared.clone(), other_runtime));
             let network = Network::start(me, transport, inbound, network_options);
             let first_unit = HostedUnit::new(FIRST_UNIT);
+            let budget = BackgroundBudget::default();
             Shared {
                 me,
                 time: clock.clone(),
                 clock,
                 confirmer: Arc::new(Confirmer::new(network.clone(), me)),
                 network,
-                server: RaftServer::default(),
+                server: RaftServer::new(budget.clone()),
+                budget,
                 meta: OnceLock::new(),
                 meta_state,
                 units: RwLock::new([(FIRST_UNIT, first_unit.clone())].into()),
@@ -377,6 +385,7 @@ impl Shared {
         self.spawn(healing::report_zone(self.clone()));
         self.spawn(healing::run(self.clone()));
         self.spawn(redundancy::run(self.clone()));
+        self.spawn(self.budget.clone().regulate());
         self.spawn_on(&self.serving, scrub::run(self.clone()));
         self.spawn_on(&self.serving, moves::run(self.clone()));
         self.spawn_on(&self.serving, self.lateness.clone().measure());

@@ -25,6 +25,7 @@
 mod address_daemon;
 mod backup;
 pub mod blocking;
+mod budget;
 mod clock;
 mod cluster;
 mod config;
@@ -52,6 +53,7 @@ pub use address_daemon::{
     AddressKeeper, ClientConnection, KeeperError, Kept, MAX_LISTED_CONNECTIONS,
 };
 pub use backup::{BackupPart, BackupUnavailable, HubRecord, HubRecordReader, InvalidHubRecord};
+pub use budget::{BackgroundBudget, LatencySource, TransferMeter};
 pub use clock::{Clock, SystemClock};
 pub use cluster::{LaunchOptions, StartError};
 pub use config::{ClusterSettings, NodeSettings, PeerConfig, RaftTimings, StorageConfig};

@@ -146,6 +146,10 @@ fn describe_healing() {
 
 fn describe_moves() {
     describe_gauge!(
+        "roost_background_share",
+        "the budget for background work, from 0.05 to 1, which is unlimited"
+    );
+    describe_gauge!(
         "roost_hub_moving",
         Unit::Count,
         "1 while the hub moves to other nodes"
@@ -192,6 +196,10 @@ pub(crate) fn clock_offsets<'a>(
         let seconds = offset.map_or(f64::NAN, |offset| *offset as f64 / 1000.0);
         gauge!("roost_clock_offset_seconds", "peer" => node.to_string()).set(seconds);
     }
+}
+
+pub(crate) fn background_share(percent: u32) {
+    gauge!("roost_background_share").set(f64::from(percent) / 100.0);
 }
 
 pub(crate) fn lateness(consensus: Duration, serving: Duration) {

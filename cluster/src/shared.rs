@@ -14,6 +14,7 @@ use tokio::sync::watch;
 use tokio::time::Instant;
 use tokio_util::sync::CancellationToken;
 
+use crate::budget::BackgroundBudget;
 use crate::clock::Clock;
 use crate::config::ClusterSettings;
 use crate::ids::partition_of_group;
@@ -54,6 +55,7 @@ pub(crate) struct Shared {
     pub(crate) serving: Handle,
     /// Timer delay of the serving runtime. The network measures its own runtime.
     pub(crate) lateness: Lateness,
+    pub(crate) budget: BackgroundBudget,
     pub(crate) clock: Arc<ClusterClock>,
     /// `clock` as a trait object, for the layers above.
     pub(crate) time: Arc<dyn Clock>,

@@ -15,6 +15,7 @@ mod progress;
 use std::sync::Arc;
 
 use futures::future::join_all;
+use roost_cluster::BackgroundBudget;
 use roost_model::{Identity, partition_of};
 use tokio::sync::{Semaphore, mpsc};
 use tokio::task::JoinHandle;
@@ -39,6 +40,7 @@ const GROUPS_IN_FLIGHT: usize = 4;
 #[derive(Debug)]
 pub struct Importer {
     lanes: Vec<Lane>,
+    budget: BackgroundBudget,
     tracker: Arc<Tracker>,
 }
 
@@ -99,7 +101,12 @@ impl HubClient {
         if lanes.is_empty() {
             return Err(self.context.absent());
         }
-        Ok(Importer { lanes, tracker })
+        let budget = self.context.cluster.budget().clone();
+        Ok(Importer {
+            lanes,
+            budget,
+            tracker,
+        })
     }
 }
 
@@ -117,7 +124,9 @@ impl Importer {
         lane.group.lines.push(line);
         lane.group.operations.push(operation);
         lane.group.bytes += bytes;
-        if lane.group.lines.len() >= GROUP_OPERATIONS || lane.group.bytes >= GROUP_BYTES {
+        if lane.group.lines.len() >= self.budget.batch_size(GROUP_OPERATIONS)
+            || lane.group.bytes >= self.budget.batch_size(GROUP_BYTES)
+        {
             lane.send().await;
         }
     }

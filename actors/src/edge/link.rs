@@ -19,10 +19,12 @@ mod pipe;
 #[cfg(test)]
 mod tests;
 
+use std::collections::VecDeque;
 use std::collections::vec_deque::Iter;
 use std::sync::Arc;
 use std::time::Duration;
 
+use roost_cluster::LatencySource;
 use roost_model::{NodeId, PartitionId};
 use tokio::sync::mpsc;
 use tokio::time::Instant;
@@ -55,6 +57,8 @@ struct LinkTask {
     queue: mpsc::Receiver<LinkMessage>,
     confirming: Population,
     pipe: Option<Pipe>,
+    /// When each unanswered frame was sent through the current pipe.
+    sent_at: VecDeque<Instant>,
     /// The background task that confirms and catches up sessions for the current pipe.
     pass: Option<AbortOnDropHandle<()>>,
 }
@@ -76,6 +80,7 @@ impl LinkHandle {
                     queue: waiting,
                     confirming: confirming.clone(),
                     pipe: None,
+                    sent_at: VecDeque::new(),
                     pass: None,
                 };
                 context.spawn(link.run());
@@ -160,6 +165,7 @@ impl LinkTask {
             }
             LinkAction::Disconnect => {
                 (self.pipe, self.pass) = (None, None);
+                self.sent_at.clear();
                 tokio::time::sleep(RECONNECT_DELAY).await;
                 self.ready_event()
             }
@@ -175,12 +181,20 @@ impl LinkTask {
         let pipe = self.pipe.as_mut().ok_or(PipeEnd)?;
         for frame in frames {
             let encoded = append_frame(frame.iter().map(|submission| &submission.record));
+            self.sent_at.push_back(Instant::now());
             pipe.send(frame.len() as u32, encoded).await?;
         }
         let mut messages = Vec::new();
         Ok(tokio::select! {
             biased;
-            answer = pipe.next() => Some(LinkEvent::Answered(answer?)),
+            answer = pipe.next() => {
+                let exceptions = answer?;
+                if let Some(sent_at) = self.sent_at.pop_front() {
+                    let budget = self.context.cluster.budget();
+                    budget.record_latency(LatencySource::Edge, sent_at.elapsed());
+                }
+                Some(LinkEvent::Answered(exceptions))
+            }
             count = self.queue.recv_many(&mut messages, FRAME_RECORDS), if has_room => {
                 (count > 0).then_some(LinkEvent::Queued(messages))
             }

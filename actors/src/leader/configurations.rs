@@ -147,8 +147,10 @@ async fn reconcile(leadership: &Leadership) -> Result<bool, Refused> {
             .read(move |reader| own.find_updates(reader, &changed, after))
             .await?;
         let updates = page.updates;
-        if updates.is_empty() {
-            // Throttle a scan that finds no work, as after a leader change, when devices need the CPU more.
+        if cursor.is_some() {
+            leadership.budget().spend(begun.elapsed()).await;
+        } else if updates.is_empty() {
+            // Let changes accumulate. The budget's longer delays could overflow the feed, which causes another scan.
             sleep(begun.elapsed()).await;
         }
         conflicts = reconciler.log(leadership, revision, updates).await?;
@@ -358,13 +360,17 @@ impl Reconciler {
     ) -> Result<Vec<Identity>, Refused> {
         let mut conflicts = Vec::new();
         let mut updates = updates.into_iter().peekable();
+        let budget = leadership.budget();
         while updates.peek().is_some() {
+            let begun = Instant::now();
+            let max_twins = budget.batch_size(BATCH_TWINS);
+            let max_bytes = budget.batch_size(BATCH_BYTES);
             let mut results = Vec::new();
             let mut twins = Vec::new();
             let mut expected = Vec::new();
             let mut bytes = 0;
             while let Some(update) =
-                updates.next_if(|_| twins.len() < BATCH_TWINS && bytes < BATCH_BYTES)
+                updates.next_if(|_| twins.len() < max_twins && bytes < max_bytes)
             {
                 bytes += update.size();
                 let known = results.iter().position(|result| *result == update.result);
@@ -400,6 +406,7 @@ impl Reconciler {
                 }
             }
             twins_reconciled(&leadership.context.hub, count);
+            budget.spend(begun.elapsed()).await;
         }
         Ok(conflicts)
     }

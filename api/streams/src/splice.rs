@@ -120,6 +120,7 @@ impl Splice {
         sender: &mut PipeSender,
     ) -> End {
         let mut next_turn = Instant::now();
+        let mut meter = self.hub.unit().cluster().budget().meter();
         loop {
             let message = match early.take() {
                 Some(message) => message,
@@ -142,6 +143,7 @@ impl Splice {
                 next_turn += Duration::from_secs_f64(payload_bytes as f64 / rate as f64);
                 tokio::time::sleep_until(next_turn).await;
             }
+            meter.spend(message.len()).await;
             match sender.send(message).await {
                 Ok(()) => {
                     self.stream.count_bytes(from, payload_bytes);

@@ -176,6 +176,7 @@ async fn open(
         unit.id,
         shared.clock.clone(),
         shared.meta_state.clone(),
+        shared.budget.clone(),
     );
     tokio::spawn(initialize(shared.me, unit.id, group.clone(), initial));
     let hosted = Hosted {

@@ -238,6 +238,7 @@ pub(crate) async fn run(shared: Arc<Shared>) {
         }
         let away = |node: &&NodeId| **node != shared.me && !shared.network.is_up(**node);
         metrics::nodes_down(meta.nodes.keys().filter(away).count());
+        metrics::background_share(shared.budget.share());
         metrics::lateness(shared.network.lateness().recent(), shared.lateness.recent());
         for (id, record) in &meta.units {
             if let Some(unit) = shared.unit(*id) {

@@ -24,6 +24,7 @@ use roost_partition::{AppendEvents, AppendRejection, Command, Envelope, HubEvent
 use tokio::sync::{mpsc, oneshot, watch};
 use tokio::time::Instant;
 
+use crate::budget::{BackgroundBudget, LatencySource, has_device_write};
 use crate::clock::Clock;
 use crate::meta::{MetaState, UPGRADE_UNFINISHED};
 use crate::metrics;
@@ -120,9 +121,10 @@ impl Proposer {
         unit: UnitId,
         clock: Arc<dyn Clock>,
         meta: watch::Receiver<Arc<MetaState>>,
+        budget: BackgroundBudget,
     ) -> Proposer {
         let (queue, waiting) = mpsc::channel(QUEUE);
-        tokio::spawn(run(raft, unit, clock, meta.clone(), waiting));
+        tokio::spawn(run(raft, unit, clock, meta.clone(), budget, waiting));
         Proposer { queue, meta }
     }
 
@@ -215,6 +217,7 @@ async fn run(
     unit: UnitId,
     clock: Arc<dyn Clock>,
     meta: watch::Receiver<Arc<MetaState>>,
+    budget: BackgroundBudget,
     mut queue: mpsc::Receiver<Item>,
 ) {
     let mut in_flight = FuturesUnordered::new();
@@ -223,7 +226,10 @@ async fn run(
     loop {
         tokio::select! {
             biased;
-            Some(took) = in_flight.next(), if !in_flight.is_empty() => {
+            Some((took, is_for_device)) = in_flight.next(), if !in_flight.is_empty() => {
+                if is_for_device {
+                    budget.record_latency(LatencySource::Leader, took);
+                }
                 limit = if took > SLOW_COMMIT_THRESHOLD { 1 } else { IN_FLIGHT };
             }
             count = queue.recv_many(&mut items, QUEUE), if in_flight.len() < limit => {
@@ -232,8 +238,9 @@ async fn run(
                 }
                 for entry in pack(items.drain(..)) {
                     let begun = Instant::now();
+                    let is_for_device = has_device_write(&entry.commands);
                     let answered = submit(&raft, unit, clock.as_ref(), &meta, entry).await;
-                    in_flight.push(answered.map(move |()| begun.elapsed()));
+                    in_flight.push(answered.map(move |()| (begun.elapsed(), is_for_device)));
                 }
             }
         }

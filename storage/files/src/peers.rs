@@ -29,6 +29,11 @@ pub trait Peers: Send + Sync + 'static {
     fn level(&self) -> Level {
         Level::DOCUMENTS
     }
+
+    /// Waits until a repair that has fetched this many more bytes may continue. By default it does not wait.
+    fn pace_repair(&self, _bytes: usize) -> BoxFuture<'_, ()> {
+        Box::pin(std::future::ready(()))
+    }
 }
 
 /// The nodes that hold a partition.

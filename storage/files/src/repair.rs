@@ -131,7 +131,9 @@ async fn fetch_block(
         read.chunks
             .iter()
             .for_each(|chunk| hasher.update(&chunk.data()));
+        let bytes: usize = read.chunks.iter().map(|chunk| chunk.data().len()).sum();
         incoming.append(read.chunks).await?;
+        shared.peers.pace_repair(bytes).await;
     }
     if finish_digest(hasher) != block.digest {
         return Err(ReadError::Unavailable(

@@ -256,7 +256,8 @@ impl OpenUpload {
         let store = self.hub.context.files.store()?;
         let room = self.room(body.length).await?;
         let expect = self.expect(room, body.md5);
-        let block = store.stage_block(self.partition, self.upload.id, id, body.bytes, expect);
+        let bytes = self.hub.context.cluster.budget().pace(body.bytes);
+        let block = store.stage_block(self.partition, self.upload.id, id, bytes, expect);
         let (block, record) = Box::pin(block).await.map_err(|error| room.explain(error))?;
         Box::pin(self.stage(record)).await?;
         Ok(block)
@@ -321,7 +322,8 @@ impl OpenUpload {
         let store = self.hub.context.files.store()?;
         let room = self.room(body.length).await?;
         let expect = self.expect(room, body.md5);
-        let written = store.put_whole(self.partition, self.upload.id, body.bytes, expect);
+        let bytes = self.hub.context.cluster.budget().pace(body.bytes);
+        let written = store.put_whole(self.partition, self.upload.id, bytes, expect);
         let (content, block) = Box::pin(written)
             .await
             .map_err(|error| room.explain(error))?;

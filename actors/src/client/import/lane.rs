@@ -28,6 +28,7 @@ pub(super) async fn run(
     while let Some(group) = groups.recv().await {
         // The semaphore is never closed.
         let _permit = in_flight.acquire().await;
+        let begun = Instant::now();
         let operations = Arc::new(group.operations);
         let failures: Vec<(usize, HubError)> =
             match import_with_retries(&hub, partition, &operations).await {
@@ -50,6 +51,7 @@ pub(super) async fn run(
             }
         }
         tracker.done(lane, group.lines.len(), failed);
+        hub.context.cluster.budget().spend(begun.elapsed()).await;
     }
 }
 

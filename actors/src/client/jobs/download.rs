@@ -42,7 +42,7 @@ impl HubClient {
                 piece
             }
         });
-        Ok(paced.boxed())
+        Ok(self.context.cluster.budget().pace(paced).boxed())
     }
 }
 

@@ -144,7 +144,8 @@ async fn copy(
     let store = leadership.context.files.store().map_err(internal)?;
     let body = async || {
         let bytes = store.read(leadership.partition(), file.content, 0..file.content.size);
-        bytes.await.map(|bytes| bytes.boxed()).map_err(internal)
+        let opened = bytes.await.map_err(internal);
+        opened.map(|bytes| leadership.budget().pace(bytes).boxed())
     };
     let (plain, unique) = file.object_keys();
     if let Some(plain) = plain

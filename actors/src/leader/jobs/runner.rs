@@ -26,6 +26,7 @@ use super::RESTART_BACKOFF;
 use super::call::CallResult;
 use super::conflicts::Conflicts;
 use super::rules::Rules;
+use super::selection::PAGE_TARGETS;
 use super::soak::{WATCHER_IDLE_TIMEOUT, drop_idle_watchers};
 use crate::leader::Leadership;
 use crate::wire::error::{Refused, damaged};
@@ -146,6 +147,7 @@ impl Runner {
     async fn run(mut self) -> Result<(), Refused> {
         let mut directives = self.leadership.state.jobs.directives.subscribe();
         while self.refresh()? {
+            let begun = Instant::now();
             let has_worked = self.round().await?;
             self.leadership
                 .state
@@ -154,6 +156,7 @@ impl Runner {
                 .lock()
                 .insert(self.share.number, self.ready.len() as u64);
             if has_worked {
+                self.leadership.budget().spend(begun.elapsed()).await;
                 continue;
             }
             tokio::select! {
@@ -223,8 +226,9 @@ impl Runner {
     async fn select(&mut self, after: Vec<u8>, is_first: bool) -> Result<Option<Vec<u8>>, Refused> {
         let rules = Arc::clone(&self.rules);
         let id = self.share.id.clone();
+        let limit = self.leadership.budget().batch_size(PAGE_TARGETS);
         let page = self.leadership.read(move |reader| {
-            let (mut found, cursor) = rules.selection.page(reader, &after)?;
+            let (mut found, cursor) = rules.selection.page(reader, &after, limit)?;
             found
                 .retain(|target| is_first || matches!(reader.target_record(&id, target), Ok(None)));
             Ok((found, cursor))
@@ -311,8 +315,9 @@ impl Runner {
     /// Returns how many targets can be examined at once, assuming that all of them start.
     fn capacity(&self) -> usize {
         let by_size = BATCH_BYTES / self.rules.spec.action.template().len().max(1);
-        by_size
-            .clamp(1, BATCH_TARGETS)
+        self.leadership
+            .budget()
+            .batch_size(by_size.clamp(1, BATCH_TARGETS))
             .min(MAX_CALLS.saturating_sub(self.calling.len()))
     }
 

@@ -12,7 +12,7 @@ use crate::wire::jobs::{Preview, PreviewTargets, PreviewWindow};
 use crate::wire::request::Answer;
 
 /// The maximum number of targets added per log entry.
-const PAGE_TARGETS: usize = 2048;
+pub(super) const PAGE_TARGETS: usize = 2048;
 
 /// A job's targets with their condition compiled.
 #[derive(Debug)]
@@ -38,20 +38,25 @@ impl Selection {
     }
 
     /// Returns the page of targets after the cursor, or the first page if it is empty. Performs blocking I/O.
-    pub(super) fn page(&self, reader: &Reader, after: &[u8]) -> Result<TargetPage, PartitionError> {
+    pub(super) fn page(
+        &self,
+        reader: &Reader,
+        after: &[u8],
+        limit: usize,
+    ) -> Result<TargetPage, PartitionError> {
         match (&self.targets, &self.condition) {
-            (JobTargets::FailedOf(id), _) => reader.failed_targets(id, after, PAGE_TARGETS),
+            (JobTargets::FailedOf(id), _) => reader.failed_targets(id, after, limit),
             // The list is sorted.
             (JobTargets::Devices(all), _) => {
                 let rest = all
                     .iter()
                     .filter(|device| device.as_str().as_bytes() > after);
-                let page = Vec::from_iter(rest.take(PAGE_TARGETS).cloned().map(Identity::device));
-                let last = page.last().filter(|_| page.len() == PAGE_TARGETS);
+                let page = Vec::from_iter(rest.take(limit).cloned().map(Identity::device));
+                let last = page.last().filter(|_| page.len() == limit);
                 let cursor = last.map(|last| last.device.as_str().into());
                 Ok((page, cursor))
             }
-            (_, Some(condition)) => reader.select_targets(condition, after, PAGE_TARGETS as u32),
+            (_, Some(condition)) => reader.select_targets(condition, after, limit as u32),
             (_, None) => Ok((Vec::new(), None)),
         }
     }
@@ -107,7 +112,7 @@ impl PreviewTargets {
         leadership.barrier().await?;
         let now = leadership.now();
         let counted = leadership.read(move |reader| {
-            let (targets, cursor) = selection.page(reader, &after)?;
+            let (targets, cursor) = selection.page(reader, &after, PAGE_TARGETS)?;
             let fits = reader.map_twins(&targets, |_, row| {
                 row.is_some_and(|row| {
                     TwinUpdate::check_merge(row.twin(), tags.as_ref(), desired.as_ref(), limits)

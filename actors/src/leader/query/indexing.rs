@@ -13,7 +13,7 @@ use tokio::sync::Notify;
 use crate::leader::Leadership;
 use crate::node::metrics;
 
-/// The number of twins indexed per log entry.
+/// The maximum number of twins indexed per log entry.
 const TWINS_PER_STEP: u32 = 2048;
 /// An index that was used within this time is not evicted.
 const MIN_IDLE_TIME: Duration = Duration::from_secs(600);
@@ -111,12 +111,15 @@ pub(crate) async fn build_indexes(leadership: Leadership) {
 
 /// Proposes steps until the index is built or a proposal fails; then the next query requests it
 /// again.
-async fn build_index(leadership: &Leadership, command: BuildIndex) {
+async fn build_index(leadership: &Leadership, mut command: BuildIndex) {
+    let budget = leadership.budget();
     let partition = leadership.partition();
     tracing::info!(%partition, path = %command.path, "building an index");
     loop {
+        let begun = tokio::time::Instant::now();
+        command.step = budget.batch_size(TWINS_PER_STEP as usize) as u32;
         match leadership.propose(command.clone()).await {
-            Ok(IndexStep::Unfinished) => {}
+            Ok(IndexStep::Unfinished) => budget.spend(begun.elapsed()).await,
             Ok(IndexStep::Built) => {
                 metrics::index_built(&leadership.context.hub);
                 return tracing::info!(%partition, path = %command.path, "index built");

@@ -21,6 +21,10 @@ impl Peers for HubPeers {
         self.0.cluster().meta().borrow().level
     }
 
+    fn pace_repair(&self, bytes: usize) -> BoxFuture<'_, ()> {
+        Box::pin(self.0.cluster().budget().spend_on_repair(bytes))
+    }
+
     /// Uses the placement as the voters, because it lists the nodes that will keep the partition. A removed node keeps
     /// its files until those have them, so every reachable node is a possible source.
     fn replicas(&self, partition: PartitionId) -> Replicas {

@@ -8,9 +8,11 @@ use bytes::{Buf as _, Bytes, BytesMut};
 use dashmap::DashMap;
 use futures::StreamExt as _;
 use futures::stream::FuturesOrdered;
+use openraft::EntryPayload;
 use openraft::raft::{AppendEntriesRequest, StreamAppendResult, VoteRequest};
 use roost_engine::GroupId;
 use roost_model::NodeId;
+use roost_partition::Envelope;
 use tokio::sync::Mutex;
 use tokio::task::unconstrained;
 use tokio::time::Instant;
@@ -25,8 +27,10 @@ use super::log_store::LogStore;
 use super::pacemaker::Pacemaker;
 use super::snapshot::SnapshotData;
 use super::throttle::Throttle;
-use super::types::{LogId, TypeConfig};
+use super::types::{LogId, Proposal, TypeConfig};
 use crate::blocking;
+use crate::budget::{BackgroundBudget, LatencySource, has_device_write};
+use crate::ids::META_GROUP;
 use crate::lateness::Lateness;
 use crate::metrics;
 use crate::net::message_kinds;
@@ -44,6 +48,9 @@ const CATCH_UP_BYTES: usize = 64 << 10;
 /// Requests of one append stream that may wait for the disk.
 const MAX_PIPELINED: usize = 64;
 
+/// One in this many append requests is decoded and timed for the background budget.
+const REQUESTS_PER_SAMPLE: u32 = 4;
+
 /// The replicas that this node hosts, by group.
 #[derive(Clone, Default)]
 pub(crate) struct RaftServer {
@@ -53,6 +60,7 @@ pub(crate) struct RaftServer {
     /// A separate lock for rate-limited snapshots, so that they do not delay repairs.
     importing_slowly: Arc<Mutex<()>>,
     throttle: Throttle,
+    budget: BackgroundBudget,
     /// Bytes received so far of each incoming snapshot.
     received: Arc<DashMap<GroupId, u64>>,
 }
@@ -77,6 +85,13 @@ impl std::fmt::Debug for RaftServer {
 // === impl RaftServer ===
 
 impl RaftServer {
+    pub(crate) fn new(budget: BackgroundBudget) -> Self {
+        Self {
+            budget,
+            ..Self::default()
+        }
+    }
+
     pub(crate) fn insert(
         &self,
         group: GroupId,
@@ -208,6 +223,7 @@ impl RaftServer {
         // wake-up.
         let mut results = FuturesOrdered::new();
         let mut is_open = true;
+        let mut unsampled = 0;
         loop {
             tokio::select! {
                 biased;
@@ -223,16 +239,34 @@ impl RaftServer {
                     }
                 }
                 request = requests.next(), if is_open && results.len() < MAX_PIPELINED => {
-                    match request {
-                        // The cooperative budget could let a later request reach the replica first.
-                        Some(request) => results.push_back(unconstrained(append(&raft, request))),
-                        None => is_open = false,
-                    }
+                    let Some(request) = request else {
+                        is_open = false;
+                        continue;
+                    };
+                    let is_timed = group != META_GROUP && is_sample(&request, &mut unsampled);
+                    // The cooperative budget could let a later request reach the replica first.
+                    results.push_back(unconstrained(self.append_timed(&raft, request, is_timed)));
                 }
                 else => break,
             }
         }
         let _ = sender.finish().await;
+    }
+
+    /// Appends a request's entries, and reports the latency to the background budget if `is_timed`.
+    async fn append_timed(
+        &self,
+        raft: &Raft,
+        request: AppendEntriesRequest<TypeConfig>,
+        is_timed: bool,
+    ) -> Result<StreamAppendResult<TypeConfig>, Refused> {
+        let begun = is_timed.then(Instant::now);
+        let result = append(raft, request).await;
+        if let Some(begun) = begun {
+            self.budget
+                .record_latency(LatencySource::Follower, begun.elapsed());
+        }
+        result
     }
 
     /// Returns the bytes received so far of a group's incoming snapshot.
@@ -281,6 +315,7 @@ impl RaftServer {
             .await
             .map_err(io::Error::other)??;
         let (mut sender, mut receiver) = stream.split();
+        let mut meter = self.budget.meter();
         while let Some(chunk) = receiver.recv().await.map_err(io::Error::other)? {
             let bytes = chunk.len();
             let since = Instant::now();
@@ -289,7 +324,10 @@ impl RaftServer {
             import =
                 blocking::run_in_background(move || import.push(chunk).map(|()| import)).await??;
             if let Some(rate) = rate_of(group) {
+                meter.spend(bytes).await;
                 self.throttle.admit(bytes, rate, since).await;
+            } else {
+                self.budget.spend_on_repair(bytes).await;
             }
         }
         let import = blocking::run(move || import.finish().map(|()| import)).await??;
@@ -345,6 +383,19 @@ fn requests(
             }
         },
     )
+}
+
+/// Returns whether a partition's request is due for sampling and ends with a device's write. `unsampled` counts the
+/// stream's requests since the last one that was due.
+fn is_sample(request: &AppendEntriesRequest<TypeConfig>, unsampled: &mut u32) -> bool {
+    let last = request.entries.last().map(|entry| &entry.payload);
+    let Some(EntryPayload::Normal(Proposal(bytes))) = last else {
+        return false;
+    };
+    *unsampled = (*unsampled + 1) % REQUESTS_PER_SAMPLE;
+    *unsampled == 0
+        && bytes.len() < CATCH_UP_BYTES
+        && Envelope::decode(bytes).is_ok_and(|envelope| has_device_write(&envelope.commands))
 }
 
 async fn vote(raft: &Raft, request: VoteRequest<TypeConfig>) -> Result<Bytes, Refused> {

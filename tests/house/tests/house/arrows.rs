@@ -51,6 +51,7 @@ const CLUSTER: Floors = &[
     &[
         "address_daemon",
         "blocking",
+        "budget",
         "clock",
         "ids",
         "lateness",

@@ -1,0 +1,107 @@
+//! Sets the share of background work by additive increase and multiplicative decrease. Uses no clock.
+
+use std::time::Duration;
+
+/// The time between two updates.
+pub(super) const INTERVAL: Duration = Duration::from_millis(100);
+/// The number of latency sources.
+pub(super) const SOURCES: usize = 3;
+
+/// At this share, work is unlimited.
+pub(super) const FULL_SHARE: u32 = 100;
+/// This share allows one second of work per second.
+pub(super) const SERIAL_SHARE: u32 = 50;
+/// Work that begins under heavy traffic starts at this share.
+pub(super) const INITIAL_SHARE: u32 = 12;
+pub(super) const MIN_SHARE: u32 = 5;
+/// The largest increase in one interval.
+const MAX_INCREASE: u32 = 12;
+/// Traffic is heavy from this many samples in an interval.
+pub(super) const HEAVY_SAMPLES: u32 = 25;
+
+/// Latency has risen if it exceeds twice the baseline by this much.
+const LATENCY_MARGIN: Duration = Duration::from_millis(2);
+/// A baseline is an exponential moving average over about this many intervals.
+const BASELINE_INTERVALS: u32 = 8;
+/// An interval with less work than this counts as one without any.
+const NEGLIGIBLE_COST: Duration = Duration::from_millis(2);
+/// Work counts as running for this many intervals after a step, which covers the longest delay between steps.
+const COOLDOWN_INTERVALS: u32 = 10;
+
+/// One source's latencies in one interval.
+#[derive(Debug, Clone, Copy)]
+pub(super) struct Window {
+    pub(super) count: u32,
+    pub(super) peak: Duration,
+}
+
+#[derive(Debug)]
+pub(super) struct Controller {
+    share: u32,
+    /// Each source's average peak latency without background work.
+    baselines: [Option<Duration>; SOURCES],
+    /// The intervals left until background work counts as ended.
+    cooldown: u32,
+}
+
+impl Default for Controller {
+    fn default() -> Self {
+        Self {
+            share: FULL_SHARE,
+            baselines: [None; SOURCES],
+            cooldown: 0,
+        }
+    }
+}
+
+impl Controller {
+    pub(super) fn share(&self) -> u32 {
+        self.share
+    }
+
+    /// Ends an interval in which background work cost `spent`.
+    pub(super) fn update(&mut self, windows: [Window; SOURCES], spent: Duration) {
+        self.cooldown = if spent < NEGLIGIBLE_COST {
+            self.cooldown.saturating_sub(1)
+        } else {
+            COOLDOWN_INTERVALS
+        };
+        let mut has_risen = false;
+        let mut samples = 0_u32;
+        for (source, window) in windows.into_iter().enumerate() {
+            has_risen |= window.count > 0 && self.observe_peak(source, window.peak);
+            samples += window.count;
+        }
+        self.share = if self.cooldown == 0 && samples >= HEAVY_SAMPLES {
+            INITIAL_SHARE
+        } else if self.cooldown == 0 {
+            FULL_SHARE
+        } else if has_risen {
+            (self.share.min(SERIAL_SHARE) / 2).max(MIN_SHARE)
+        } else {
+            // The more writes an overshoot would delay, the more slowly the share grows.
+            let increase = (HEAVY_SAMPLES / samples.max(1)).clamp(1, MAX_INCREASE);
+            (self.share + increase).min(FULL_SHARE)
+        };
+        debug_assert!((MIN_SHARE..=FULL_SHARE).contains(&self.share));
+    }
+
+    /// Updates a source's baseline, and returns whether background work should yield.
+    fn observe_peak(&mut self, source: usize, peak: Duration) -> bool {
+        let is_working = self.cooldown > 0;
+        let Some(baseline) = self.baselines[source] else {
+            // If the work began before the traffic, slow it down before measuring.
+            let must_yield = is_working && self.share > INITIAL_SHARE;
+            self.baselines[source] = (!must_yield).then_some(peak);
+            return must_yield;
+        };
+        let limit = baseline * 2 + LATENCY_MARGIN;
+        // During work, only a baseline that is far too high changes. Following every lower peak would turn the average
+        // into a minimum.
+        if !is_working || peak < baseline / 2 {
+            let sum = baseline * (BASELINE_INTERVALS - 1) + peak.min(limit);
+            self.baselines[source] = Some(sum / BASELINE_INTERVALS);
+        }
+        peak > limit
+    }
+}
