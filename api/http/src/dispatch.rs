@@ -3,7 +3,7 @@
 use actix_web::http::{Method, header};
 use actix_web::{HttpMessage, HttpRequest, web};
 use roost_actors::auth::AuthError;
-use roost_edge::{Credential, Edge, Principal, Protocol, Refusal};
+use roost_edge::{ClientKind, Credential, Edge, Principal, Protocol, Refusal};
 use roost_model::{Actions, DeviceId, ErrorCode, Identity, ModuleId, Permissions, SasToken};
 
 use crate::audit::{self, Pending, Record};
@@ -18,7 +18,7 @@ use crate::route::{Access, Route};
 use crate::router::{self, Match};
 use crate::state::Shared;
 use crate::transport::connection;
-use crate::{certificate, files, headers, respond};
+use crate::{certificate, files, filter, headers, respond};
 
 /// Handles every request: finds its route, authorizes the caller and runs the handler.
 pub(crate) async fn dispatch(request: HttpRequest, payload: web::Payload) -> Answer {
@@ -76,6 +76,10 @@ async fn serve(request: HttpRequest, payload: web::Payload, found: Match) -> Ans
         return respond::node_is_full();
     }
     let edge = select_hub(&request, found.route.access, &shared.state.edge)?;
+    let edge = edge.for_peer(filter::address(&request));
+    if let Some(kind) = client_kind(&request, found.route.access, has_own_token) {
+        filter::check(&request, &edge, kind)?;
+    }
     let token = request.headers().get(header::AUTHORIZATION).cloned();
     let token = token.filter(|_| {
         !matches!(
@@ -112,6 +116,19 @@ async fn serve(request: HttpRequest, payload: web::Payload, found: Match) -> Ans
         edge.name_refusal(&device, code, &error.tracking().id());
     }
     answer
+}
+
+/// Returns which networks apply, or `None` if the route selects its hub later and applies the IP filter then.
+fn client_kind(request: &HttpRequest, access: Access, has_own_token: bool) -> Option<ClientKind> {
+    match access {
+        Access::Operator | Access::Tunnel | Access::Registration => None,
+        Access::Device | Access::Gateway => Some(ClientKind::Device),
+        _ if has_own_token => Some(ClientKind::Device),
+        _ if access.is_for_module_owners() && is_of_a_device(request, authorization(request)) => {
+            Some(ClientKind::Device)
+        }
+        _ => Some(ClientKind::Service),
+    }
 }
 
 /// Tells a refused client that its token has expired. That follows from the token alone, so it reveals nothing.

@@ -40,9 +40,11 @@ impl Connection {
     /// Binds the connection to the hub in a token's resource.
     ///
     /// # Errors
-    /// 401001 if there is no such hub, 401003 if the connection is for another one.
+    /// 401001 if there is no such hub, 401003 if the connection is for another one, 401002 if the hub's IP filter
+    /// excludes the client.
     pub(super) fn bind_by_token(&mut self, token: &str) -> Result<(), Refusal> {
         if self.is_bound {
+            self.edge.check_peer_of_any_kind()?;
             return self.edge.check_token_hub(self.edge.hub_label(), token);
         }
         match self.edge.for_request(&self.host, Some(token)) {
@@ -51,7 +53,7 @@ impl Connection {
             Err(_) if self.edge.all_hubs().is_empty() => self.bind(self.edge.clone()),
             Err(refusal) => return Err(refusal),
         }
-        Ok(())
+        self.edge.check_peer_of_any_kind()
     }
 
     /// Binds a connection that presented a raw policy key, which names no resource. Uses the hub of the client's host

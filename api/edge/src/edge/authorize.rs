@@ -5,21 +5,19 @@ use std::time::Duration;
 
 use roost_actors::auth::{self, AuthError};
 use roost_cluster::CLUSTER_KEY_NAME;
-use roost_model::document::AccessSettings;
 use roost_model::{
     Actions, Authentication, ErrorCode, HubName, Identity, KeyFingerprint, Permissions, SasToken,
     SharedAccessPolicy, SymmetricKey, Timestamp, User,
 };
 
-use super::Edge;
 use super::principal::Principal;
+use super::{ClientKind, Edge};
 use crate::refusal::Refusal;
 
 impl Edge {
     /// Returns how long after its expiry the hub still accepts a token.
     pub fn token_clock_skew(&self) -> Duration {
-        let access: AccessSettings = self.client().section().unwrap_or_default();
-        access.token_clock_skew()
+        self.access().token_clock_skew()
     }
 
     /// Returns the policy, if any, and the key that signed a token which [`Edge::prove`] has accepted for `identity`.
@@ -66,6 +64,7 @@ impl Edge {
         resource: &[&str],
         needed: Actions,
     ) -> Result<Principal, Refusal> {
+        self.check_peer(ClientKind::Service)?;
         if let Some(verified) = authorization.and_then(|token| self.verify_bearer(token)) {
             let (user, expires_at) = verified?;
             return self.authorize_user(user, expires_at, needed);
@@ -152,6 +151,7 @@ impl Edge {
     /// # Errors
     /// 401003 when the caller has lost either, 401001 when the hub was deleted.
     pub fn revalidate(&self, principal: &Principal) -> Result<(), Refusal> {
+        self.check_peer(ClientKind::Service)?;
         let settings = self.scope.devices.settings().ok_or_else(|| self.absent())?;
         if let Some(user) = principal.user() {
             if Permissions::from(self.user_roles(user)?).allows_all(principal.needed) {

@@ -11,6 +11,7 @@ use roost_model::{
 
 use super::credential::prepare_authentication;
 use crate::assignment::Assignment;
+use crate::attest::Proof;
 use crate::catalog::Catalog;
 use crate::error::Error;
 use crate::id::Id;
@@ -106,6 +107,24 @@ impl Placement<'_> {
         Err(Error::new(ErrorCode::GenericConflict, cause))
     }
 
+    /// Under `access.least_privilege`, refuses to overwrite a plain MQTT device with a certificate, which would open
+    /// its login.
+    async fn protect_login(&self, hub: &Edge, record: &IdentityRecord) -> Result<(), Error> {
+        let is_certificate = matches!(self.operation.proof, Proof::Certificate { .. });
+        if !is_certificate || !hub.access().least_privilege || self.accepts_proof(hub, record)? {
+            return Ok(());
+        }
+        let device = &record.identity.device;
+        let view = Box::pin(hub.client().login(device)).await?;
+        if view.login.is_none() {
+            return Ok(());
+        }
+        let cause = format!(
+            "{device} has an MQTT login, so access.least_privilege forbids overwriting its credential"
+        );
+        Err(Error::new(ErrorCode::GenericConflict, cause))
+    }
+
     /// Returns the identity with the device's id in a hub.
     pub(super) async fn read(&self, hub: &Edge) -> Result<Option<IdentityRecord>, Error> {
         read(hub, &Identity::device(self.operation.device.clone())).await
@@ -160,6 +179,8 @@ impl Placement<'_> {
                 hub.hub()
             );
             return Err(Error::new(ErrorCode::GenericConflict, cause));
+        } else {
+            self.protect_login(hub, record).await?;
         }
         if is_locked(hub, record).await? {
             self.write_lock(hub, record, None).await?;
