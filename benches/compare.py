@@ -1,68 +1,212 @@
 #!/usr/bin/env python3
-"""Compares binaries of Roost: each serves three nodes in turn, again and again, and gets the same loads."""
+"""Compares binaries and settings of Roost. In every round, each contender gets the same loads on three new nodes."""
 
 import argparse
+import json
+import os
 import shutil
+import signal
+import subprocess
 import sys
+import time
+from collections.abc import Iterator
+from concurrent.futures import ThreadPoolExecutor
+from contextlib import ExitStack, contextmanager, suppress
+from dataclasses import dataclass
 from pathlib import Path
 from statistics import median
+from threading import Event
 
-sys.path.insert(0, str(Path(__file__).with_name("side_by_side")))
-import table  # noqa: E402
-from measure import Throughput, requests, throughput, visits  # noqa: E402
-from systems import CACHE, Roost  # noqa: E402
+from compare_loads import LOADS, Load, Work
+from dev_hub import DevHub, print_head, print_row
+from node_counters import POLL_SECONDS, metrics, rates, wait_until_idle
+from side_by_side.systems import CACHE, Roost
 
-MESSAGE_BYTES = 256
+WARM_UP_SECONDS = 0.5
+# Costs are sampled over this part of a run, so that they exclude its disconnects.
+SAMPLED_PART = 0.8
+# The name of each cost, its counter, and the factor to its unit.
+COSTS = [
+    ("CPU µs/msg", "cpu_seconds", 1e6),
+    ("switches/msg", "context_switches", 1),
+    ("entries/msg", "roost_raft_entries_proposed_total", 1),
+    ("fsyncs/msg", "roost_log_syncs_total", 1),
+]
 
-
-def measure(contender: str, generator: Path, seconds: float) -> dict[str, Throughput]:
-    binary, _, partitions = contender.partition(":")
-    hub = Roost(Path(binary).resolve(), int(partitions) if partitions else None)
-    hub.start()
-    try:
-        # Not measured: leaders settle, and a development cluster makes its RSA key.
-        throughput(generator, hub, 50, 1, 1, MESSAGE_BYTES)
-        return {
-            "telemetry, 50 × 1": throughput(generator, hub, 50, 1, seconds, MESSAGE_BYTES),
-            "twins, 50 × 1": requests(generator, "twins", hub, 50, 1, seconds, MESSAGE_BYTES),
-            "connects, 50 devices": visits(generator, hub, 50, seconds, MESSAGE_BYTES),
-            # Last, because the flushes that it causes go on afterwards.
-            "telemetry, 50 × 16": throughput(generator, hub, 50, 16, seconds, MESSAGE_BYTES),
-        }
-    finally:
-        hub.stop()
-        shutil.rmtree(hub.folder)
+Figures = dict[str, float]
 
 
-def cell(results: list[Throughput], first: list[Throughput]) -> str:
-    """The median rate, and the median and range of the rounds' ratios to the first contender."""
-    text = f"{median(result.acked_per_second for result in results):,.0f}"
-    if results != first:
-        ratios = [one.acked_per_second / other.acked_per_second for one, other in zip(results, first)]
+class Contender:
+    """A binary with its settings, and its figures for each load and round."""
+
+    def __init__(self, text: str) -> None:
+        self.name = text
+        program, *settings = text.split(",")
+        binary, _, partitions = program.partition(":")
+        if not Path(binary).is_file():
+            raise argparse.ArgumentTypeError(f"{binary} is not a file")
+        self.system = Roost(Path(binary).resolve(), int(partitions) if partitions else None)
+        self.hub_settings: list[str] = []
+        self.rounds: dict[str, list[Figures]] = {name: [] for name in LOADS}
+        for setting in settings:
+            key, has_value, value = setting.partition("=")
+            if not has_value or "." not in key:
+                raise argparse.ArgumentTypeError(f"{setting!r} is not SECTION.KEY=VALUE")
+            if key.startswith("hub:"):
+                self.hub_settings.append(setting.removeprefix("hub:"))
+            else:
+                self.system.environment["ROOST_" + key.upper().replace(".", "__")] = value
+
+    @contextmanager
+    def serve(self, first_address: str) -> Iterator[DevHub]:
+        self.system.first_address = first_address
+        try:
+            self.system.start()
+            hub = DevHub(self.system.binary.parent, self.system)
+            if self.hub_settings:
+                hub.roost("hub", "set", *self.hub_settings)
+            yield hub
+            # The data is discarded, so a graceful shutdown would only take time.
+            for pid in self.system.pids():
+                with suppress(ProcessLookupError):
+                    os.kill(pid, signal.SIGKILL)
+        finally:
+            self.system.stop()
+            shutil.rmtree(self.system.folder, ignore_errors=True)
+
+
+@dataclass
+class Bench:
+    hub: DevHub
+    generator: Path
+    seconds: float
+
+    def measure(self, load: Load) -> Figures:
+        if load.prepare:
+            load.prepare(self.hub)
+        if not load.beside:
+            return self.run(load)
+        with load.beside(self.hub) as work:
+            alone = self.run(load)
+            figures = self.run(load, work)
+        figures["errors"] += alone["errors"]
+        return figures | {"p99 ms alone": alone["p99 ms"], "p99 against alone": figures["p99 ms"] / alone["p99 ms"]}
+
+    def run(self, load: Load, work: Work | None = None) -> Figures:
+        wait_until_idle(self.hub)
+        command = [str(self.generator), *load.arguments, *self.hub.target, "--json", "--connect-rate", "2000"]
+        command += ["--warm-up", str(WARM_UP_SECONDS), "--seconds", str(self.seconds)]
+        before = metrics(self.hub)[load.counter]
+        with ExitStack() as stack:
+            process = stack.enter_context(subprocess.Popen(command, stdout=subprocess.PIPE))
+            stack.callback(process.kill)
+            # Messages begin once the generator has registered and connected its devices.
+            while process.poll() is None and metrics(self.hub)[load.counter] == before:
+                time.sleep(POLL_SECONDS)
+            time.sleep(WARM_UP_SECONDS - 2 * POLL_SECONDS)
+            begun = time.monotonic()
+            stop = Event()
+            working = stack.enter_context(ThreadPoolExecutor(1)).submit(work, stop) if work else None
+            stack.callback(stop.set)
+            growth = {} if work else rates(self.hub, SAMPLED_PART * self.seconds)
+            output = process.communicate()[0]
+            elapsed = time.monotonic() - begun
+        if process.returncode:
+            raise SystemExit(f"{' '.join(command)} failed with status {process.returncode}")
+        figures = reported_figures(output)
+        if working:
+            return figures | {"work/s": working.result() / elapsed}
+        if not (messages := growth[load.counter] / load.counting_nodes):
+            raise SystemExit(f"{load.counter} did not grow during {' '.join(command)}")
+        return figures | {name: growth[counter] * factor / messages for name, counter, factor in COSTS}
+
+
+def reported_figures(output: bytes) -> Figures:
+    report = json.loads(output)
+    if report["errors"]:
+        print(f"{report['errors']} errors, the first: {report['first_error']}", file=sys.stderr)
+    delivered = report.get("delivered_per_second")
+    return {
+        "msg/s": report["acked_per_second"] if delivered is None else delivered,
+        "p50 ms": report["p50_us"] / 1000,
+        "p99 ms": report["p99_us"] / 1000,
+        "errors": report["errors"],
+    }
+
+
+def rounded(value: float) -> str:
+    return f"{value:,.0f}" if value >= 100 else f"{value:.3g}"
+
+
+def cell(values: list[float], first: list[float]) -> str:
+    """Returns the median, and the median and range of the rounds' ratios to the first contender."""
+    text = rounded(median(values))
+    if values is not first and all(first):
+        ratios = [one / other for one, other in zip(values, first, strict=True)]
         text += f", × {median(ratios):.2f} ({min(ratios):.2f} to {max(ratios):.2f})"
-    errors = sum(result.errors for result in results)
-    return f"{text}, {errors} errors" if errors else text
+    return text
 
 
-def main() -> None:
+def print_summary(contenders: list[Contender], loads: list[str]) -> None:
+    print_head("median", *(contender.name for contender in contenders))
+    for load in loads:
+        for figure in contenders[0].rounds[load][0]:
+            columns = [[figures[figure] for figures in contender.rounds[load]] for contender in contenders]
+            if figure != "errors":
+                print_row(f"{load}: {figure}", *(cell(column, columns[0]) for column in columns))
+            elif any(map(any, columns)):
+                print_row(f"{load}: errors in all rounds", *(rounded(sum(column)) for column in columns))
+
+
+def parse_loads(text: str) -> list[str]:
+    names = list(LOADS) if text == "all" else text.split(",")
+    if unknown := [name for name in names if name not in LOADS]:
+        raise argparse.ArgumentTypeError(f"unknown load {unknown[0]!r}; choose from {', '.join(LOADS)}")
+    return [name for name in LOADS if name in names]
+
+
+def parse_arguments() -> argparse.Namespace:
     parser = argparse.ArgumentParser(description=__doc__)
-    parser.add_argument("contenders", nargs="+", metavar="BINARY[:PARTITIONS]")
+    parser.add_argument(
+        "contenders",
+        nargs="+",
+        type=Contender,
+        metavar="BINARY[:PARTITIONS][,SETTING...]",
+        help="a setting is SECTION.KEY=VALUE for the nodes, or hub:SECTION.KEY=VALUE for the hub",
+    )
+    parser.add_argument(
+        "--loads",
+        type=parse_loads,
+        default="steady,50x1,500x1,twins,connects,50x16",
+        help=f"all, or some of {','.join(LOADS)} (default: %(default)s)",
+    )
     parser.add_argument("--rounds", type=int, default=6)
     parser.add_argument("--seconds", type=float, default=3, help="of each load")
     parser.add_argument("--generator", type=Path, default=CACHE / "target/release/roost-load")
+    parser.add_argument("--first-address", default=Roost.first_address, help="loopback address of the first node")
     arguments = parser.parse_args()
-    contenders = arguments.contenders
-    rounds: list[list[dict[str, Throughput]]] = [[] for _ in contenders]
+    if arguments.rounds < 1 or arguments.seconds <= 0:
+        parser.error("--rounds and --seconds must be positive")
+    if not shutil.which(arguments.generator.absolute()):
+        parser.error(f"--generator: {arguments.generator} is not a program")
+    return arguments
+
+
+def main() -> None:
+    arguments = parse_arguments()
+    contenders: list[Contender] = arguments.contenders
     for number in range(arguments.rounds):
-        print(f"round {number + 1} of {arguments.rounds}", file=sys.stderr)
-        for turn in range(len(contenders)):
-            place = (number + turn) % len(contenders)
-            rounds[place].append(measure(contenders[place], arguments.generator, arguments.seconds))
-    print(table.row("a second", *contenders))
-    print(table.row("---", *["---:"] * len(contenders)))
-    for load in rounds[0][0]:
-        columns = [[results[load] for results in own] for own in rounds]
-        print(table.row(load, *(cell(column, columns[0]) for column in columns)))
+        first = number % len(contenders)
+        for contender in contenders[first:] + contenders[:first]:
+            print(f"round {number + 1} of {arguments.rounds}: {contender.name}", file=sys.stderr)
+            with contender.serve(arguments.first_address) as hub:
+                bench = Bench(hub, arguments.generator.absolute(), arguments.seconds)
+                for load in arguments.loads:
+                    figures = bench.measure(LOADS[load])
+                    contender.rounds[load].append(figures)
+                    shown = (f"{rounded(value)} {name}" for name, value in figures.items() if value or name != "errors")
+                    print(f"  {load:<10}{'; '.join(shown)}", file=sys.stderr)
+    print_summary(contenders, arguments.loads)
 
 
 if __name__ == "__main__":

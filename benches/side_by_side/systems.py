@@ -47,6 +47,8 @@ class Roost(System):
     def __init__(self, binary: Path, partitions: int | None = None):
         self.binary = binary
         self.shape = ["--partitions", str(partitions)] if partitions else []
+        # Additional variables for the nodes.
+        self.environment: dict[str, str] = {}
         self.folder = DATA / "roost"
         self.log = DATA / "roost.log"
         self.file = self.folder / "dev.json"
@@ -72,7 +74,7 @@ class Roost(System):
         command += ["--data", self.folder, "--until-stdin-closes", *more]
         with open(self.log, "wb") as log:
             self.process = subprocess.Popen(
-                command, stdin=subprocess.PIPE, stdout=log, stderr=subprocess.STDOUT
+                command, stdin=subprocess.PIPE, stdout=log, stderr=subprocess.STDOUT, env=os.environ | self.environment
             )
         deadline = time.monotonic() + 300
         while not self.file.exists():
