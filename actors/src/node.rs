@@ -5,6 +5,7 @@ pub(crate) mod admission;
 pub mod auth;
 pub(crate) mod device_stream;
 pub(crate) mod drain;
+pub(crate) mod entry_quota;
 pub(crate) mod events;
 pub(crate) mod export;
 pub(crate) mod feed;
@@ -38,11 +39,12 @@ use bytes::Bytes;
 use dashmap::DashMap;
 use roost_cluster::{Cluster, Hub, MetaState, PartitionHandle, Role};
 use roost_model::document::{Ceilings, Document, DocumentKey, SettingsSection};
+use roost_model::pool::SharedPool;
 use roost_model::routing::HubRouting;
 use roost_model::{
     ConnectionEpoch, ErrorCode, Identity, Level, Limits, NodeId, PartitionId, partition_of,
 };
-use tokio::sync::{Semaphore, watch};
+use tokio::sync::watch;
 
 use crate::wire::Call;
 use crate::wire::error::HubError;
@@ -93,6 +95,7 @@ pub(crate) struct Context {
 
     pub(crate) index_reports: IndexUseReports,
     pub(crate) identity_counts: IdentityCounts,
+    pub(crate) entry_credits: entry_quota::EntryCredits,
     pub(crate) troubles: Troubles,
     pub(crate) files: Files,
     pub(crate) admission: admission::Admission,
@@ -107,7 +110,7 @@ pub(crate) struct Context {
 #[derive(Debug)]
 pub(crate) struct NodeResources {
     /// One permit for each query that may run at once.
-    pub(crate) query_permits: Semaphore,
+    pub(crate) query_permits: SharedPool,
     pub(crate) drain: DrainPacer,
     pub(crate) passwords: passwords::PasswordHasher,
     /// Sessions of all hubs, counted once a second.
@@ -126,7 +129,7 @@ impl NodeResources {
         // Two at least, so that a long query leaves room for another.
         let processors = std::thread::available_parallelism().map_or(2, |count| count.get().max(2));
         NodeResources {
-            query_permits: Semaphore::new(processors),
+            query_permits: SharedPool::new(processors),
             drain: DrainPacer::default(),
             passwords: passwords::PasswordHasher::new(processors),
             sessions: AtomicUsize::new(0),
@@ -187,6 +190,7 @@ impl Context {
         let first_number = cluster.incarnation().get() << 40;
         Context {
             meta: cluster.meta(),
+            entry_credits: Default::default(),
             files: Files::open(&hub, node.file_storage.as_ref()),
             runtime: tokio::runtime::Handle::current(),
             cluster,

@@ -42,7 +42,7 @@ pub(crate) mod twin;
 use roost_model::device_stream::StreamSummary;
 use roost_model::document::{AppliedConfiguration, ConfigurationCounts};
 use roost_model::feed::FeedPage;
-use roost_model::file::{FileName, StagedUploads, StoredFile, UploadId};
+use roost_model::file::{FileName, FileOverhead, StagedUploads, StoredFile, UploadId};
 use roost_model::history::Connection;
 use roost_model::job::{JobFile, JobId, LinkToken, ShareReport, TransferJob};
 use roost_model::kv::Entry;
@@ -148,6 +148,7 @@ request::requests! {
         ReadAppliedIndex [27, 6] -> [0] u64, AtLeader, Always, 6;
         ListLostFiles [27, 7] -> [0] Vec<FileName>, AtLeader, Always, 7;
         ListStagedUploads [27, 8] -> [0] StagedUploads, AtLeader, Always, 7;
+        ReadFileFootprint [27, 12] -> [0] (files::FileUsage, FileOverhead), AtLeader, Always, 7;
         CheckFileReplica [20, 0] -> [0] Option<files::MissingFiles>, AtNode, Always, 6;
         HoldFiles [20, 1] -> [0] (), AtNode, Always, 6;
     }

@@ -1,6 +1,8 @@
 //! [Key-value entries](roost_model::kv) in the hub's partitions. All reads are linearizable, and all calls fail with
 //! 503001 when the partition has no leader. Before the cluster's upgrade is finished there are no entries.
 
+mod quota;
+
 use roost_model::kv::{Entry, Key, Keyspace, Transaction};
 use roost_model::{DeviceId, ETag, ErrorCode, Level, PartitionId, partition_of};
 use roost_partition::EntryCommand;
@@ -85,11 +87,14 @@ impl HubClient {
     ///
     /// # Errors
     /// 412001 when a condition fails, 409000 before the cluster's upgrade is finished. After 503001 it may have run.
+    /// 413001 and 403002 past the size limit and the quota of a keyspace.
     pub async fn commit(
         &self,
         partition: PartitionId,
         transaction: Transaction,
     ) -> Result<ETag, HubError> {
+        self.context.require_documents("stores this")?;
+        let _counted = Box::pin(self.check_bounds(&transaction)).await?;
         let written = self
             .write_entries(partition, EntryCommand::Commit(transaction))
             .await;

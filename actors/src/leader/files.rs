@@ -12,7 +12,7 @@ use crate::node::files::FileMetrics;
 use crate::wire::error::{Refused, damaged};
 use crate::wire::files::{
     ChangeFiles, FileUsage, FilterOpenUploads, ListFiles, ListLostFiles, ListStagedUploads,
-    ReadAppliedIndex, ReadFile, ReadFileUsage, ReadUpload, UploadView,
+    ReadAppliedIndex, ReadFile, ReadFileFootprint, ReadFileUsage, ReadUpload, UploadView,
 };
 use crate::wire::request::Answer;
 
@@ -126,6 +126,13 @@ impl ServeAtLeader for ReadAppliedIndex {
     async fn serve(self, leadership: &Leadership) -> Answer<Self> {
         leadership.barrier().await?;
         Ok(leadership.reader().position().map_or(0, |at| at.index))
+    }
+}
+
+impl ServeAtLeader for ReadFileFootprint {
+    async fn serve(self, leadership: &Leadership) -> Answer<Self> {
+        let usage = ReadFileUsage.serve(leadership).await?;
+        Ok((usage, leadership.reader().file_overhead().map_err(damaged)?))
     }
 }
 

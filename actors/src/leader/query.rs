@@ -75,10 +75,14 @@ async fn run_blocking(
 ) -> Result<(QueryRun, Duration), Refused> {
     let turn = tokio::time::timeout(
         PERMIT_TIMEOUT,
-        leadership.context.node.query_permits.acquire(),
+        leadership
+            .context
+            .node
+            .query_permits
+            .acquire(leadership.context.hub.id()),
     )
     .await;
-    let (Ok(Ok(_turn)), true) = (turn, request.wanted.is_wanted()) else {
+    let (Ok(_turn), true) = (turn, request.wanted.is_wanted()) else {
         return Err(Refused::NotLeader(None));
     };
     let reader = leadership.reader().clone();

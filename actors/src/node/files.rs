@@ -7,13 +7,14 @@ mod peers;
 use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
+use std::sync::atomic::AtomicU64;
 
 use parking_lot::Mutex;
 use roost_cluster::Hub;
 use roost_cluster::rpc::Stream;
 use roost_files::{FileStore, HubFolder};
 use roost_model::document::FileStoreSettings;
-use roost_model::file::UploadId;
+use roost_model::file::{FileOverhead, UploadId};
 use roost_model::routing::{Endpoint, EndpointKind, Failure, FailureKind};
 use roost_model::{ETag, ErrorCode, NodeId, PartitionId, Timestamp, UnitId};
 use roost_partition::NotificationLimits;
@@ -56,8 +57,13 @@ pub(crate) struct Files {
     /// When each hold ends.
     holds: Mutex<BTreeMap<u64, Instant>>,
     /// The partition leaders' latest usage reports, and when they were requested.
-    pub(crate) usage: tokio::sync::Mutex<Option<(Instant, Vec<FileUsage>)>>,
+    pub(crate) usage: tokio::sync::Mutex<Option<(Instant, UsageReports)>>,
+    /// The size of the bodies that this node is receiving.
+    pub(crate) reserved_bytes: AtomicU64,
 }
+
+/// The leaders' reports, by partition.
+pub(crate) type UsageReports = Vec<(FileUsage, FileOverhead)>;
 
 /// How far a replica has compared its disk with its rows.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
@@ -113,6 +119,7 @@ impl Files {
             holds: Mutex::default(),
             last_stamp: Mutex::default(),
             usage: Default::default(),
+            reserved_bytes: AtomicU64::new(0),
         }
     }
 

@@ -44,6 +44,10 @@ pub(crate) struct ListFiles {
 #[derive(Debug, Clone, Encode, Decode)]
 pub(crate) struct ReadFileUsage;
 
+/// Like [`ReadFileUsage`], with the overhead of the partition's uploads.
+#[derive(Debug, Clone, Encode, Decode)]
+pub(crate) struct ReadFileFootprint;
+
 /// Asks for the names of the files that no reachable node has.
 #[derive(Debug, Clone, Encode, Decode)]
 pub(crate) struct ListLostFiles;

@@ -9,6 +9,7 @@
 mod id;
 mod name;
 mod notification;
+mod overhead;
 mod piece;
 mod refusal;
 mod staged;
@@ -18,6 +19,7 @@ mod upload;
 pub use id::{FileContent, InvalidUploadId, UploadId, UploadToken};
 pub use name::{FileName, InvalidFileName};
 pub use notification::FileNotification;
+pub use overhead::FileOverhead;
 pub use piece::FilePiece;
 pub use refusal::FileRefusal;
 pub use staged::{BlockRecord, StagedUploads};

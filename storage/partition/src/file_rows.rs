@@ -1,5 +1,7 @@
 //! Changes the [rows of files](crate::table::file), and keeps their indexes and counters in step.
 
+mod charge;
+
 use bincode::Decode;
 use roost_model::Timestamp;
 use roost_model::file::{
@@ -75,11 +77,36 @@ impl<'t, 'a> FileRows<'t, 'a> {
             self.index_upload(&before, false);
         }
         self.index_upload(upload, true);
+        self.update_charge(upload.id)
+    }
+
+    /// Finishes the uploads of a deleted device, and frees their uncommitted blocks.
+    pub(crate) fn end_uploads_of(mut self, uploader: &Uploader) -> Result<(), PartitionError> {
+        if self.counters == Counters::default() {
+            return Ok(());
+        }
+        for id in self.uploads_of(uploader)? {
+            let Some(mut upload) = self.upload(id)? else {
+                continue;
+            };
+            upload.is_finished = true;
+            self.put_upload(&upload)?;
+            match self.file(&upload.name)? {
+                // Reindex the file, which may now be copied to an object store.
+                Some(stored) if stored.content.upload == id => self.put_file(&stored)?,
+                _ => self.counters.releases += 1,
+            }
+        }
+        for staged in self.staged_of(uploader)? {
+            self.remove_staged(&staged)?;
+        }
+        self.save();
         Ok(())
     }
 
     pub(crate) fn remove_upload(&mut self, upload: &Upload) -> Result<(), PartitionError> {
         self.index_upload(upload, false);
+        self.update_charge(upload.id)?;
         let url_expiry = Kind::UrlExpiry.tail(upload.id.as_bytes());
         if self.get::<Timestamp>(&url_expiry)?.is_some() {
             self.tx.delete(PARTITION, &url_expiry);
@@ -143,26 +170,29 @@ impl<'t, 'a> FileRows<'t, 'a> {
             self.tx
                 .delete(PARTITION, &file::bucket_tail(staged.upload, bucket));
         }
-        Ok(())
+        self.update_charge(staged.upload)
     }
 
-    /// Records a block unless its id has a newer record. Returns `false` if its bucket is full.
+    /// Charges a block once, and records it unless its id has a newer record. Returns `false` if its bucket is full.
     pub(crate) fn record_block(
         &mut self,
-        upload: UploadId,
+        upload: &Upload,
         block: BlockRecord,
+        size: u64,
     ) -> Result<bool, PartitionError> {
-        let tail = file::bucket_tail(upload, block.id_hash.to_le_bytes()[0]);
+        let tail = file::bucket_tail(upload.id, block.id_hash.to_le_bytes()[0]);
         let mut records: Vec<BlockRecord> = self.get(&tail)?.unwrap_or_default();
         match records
             .iter()
             .position(|known| known.id_hash == block.id_hash)
         {
+            Some(index) if records[index] == block => return Ok(true),
             Some(index) => records[index] = records[index].max(block),
             None if records.len() < MAX_BUCKET_RECORDS => records.push(block),
             None => return Ok(false),
         }
         self.tx.put(PARTITION, &tail, file::encode(&records));
+        self.charge(upload, Some(size))?;
         Ok(true)
     }
 
@@ -170,16 +200,21 @@ impl<'t, 'a> FileRows<'t, 'a> {
     pub(crate) fn put_file(&mut self, stored: &StoredFile) -> Result<(), PartitionError> {
         if let Some(before) = self.file(&stored.name)? {
             self.index_file(&before, false)?;
+            if before.content.upload != stored.content.upload {
+                self.update_charge(before.content.upload)?;
+            }
             let is_released = before.content != stored.content || before.object != stored.object;
             self.counters.releases += u64::from(is_released);
         }
         self.counters.last_etag = self.counters.last_etag.max(stored.etag);
-        self.index_file(stored, true)
+        self.index_file(stored, true)?;
+        self.update_charge(stored.content.upload)
     }
 
     pub(crate) fn remove_file(&mut self, stored: &StoredFile) -> Result<(), PartitionError> {
         self.counters.releases += 1;
-        self.index_file(stored, false)
+        self.index_file(stored, false)?;
+        self.update_charge(stored.content.upload)
     }
 
     /// Adds a notification at the end of the queue.

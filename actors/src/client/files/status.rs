@@ -3,14 +3,17 @@
 use std::time::Duration;
 
 use futures::future::{join_all, try_join_all};
-use roost_model::file::{FileName, FileTotals};
+use roost_model::file::{FileName, FileOverhead, FileTotals};
 use roost_model::{Level, NodeId, PartitionId, Timestamp};
 use tokio::time::Instant;
 
 use crate::ask;
 use crate::client::HubClient;
+use crate::node::files::UsageReports;
 use crate::wire::error::HubError;
-use crate::wire::files::{CheckFileReplica, FileUsage, ListLostFiles, MissingFiles, ReadFileUsage};
+use crate::wire::files::{
+    CheckFileReplica, FileUsage, ListLostFiles, MissingFiles, ReadFileFootprint, ReadFileUsage,
+};
 
 const USAGE_LIFETIME: Duration = Duration::from_secs(1);
 /// After this timeout a partition's cached usage is used, so that it does not delay uploads to other partitions.
@@ -40,7 +43,7 @@ pub struct FileReplicaStatus {
 }
 
 /// The leaders' reports, by partition.
-pub(super) struct HubUsage(Vec<FileUsage>);
+pub(super) struct HubUsage(UsageReports);
 
 impl HubClient {
     /// Returns the names of the files that no reachable node has, sorted, and at most 1,000 for each partition.
@@ -101,6 +104,8 @@ impl HubClient {
         let settings = self.file_settings();
         let endpoint = routing.document.endpoints.named(&settings.object_store);
         let mut totals: FileTotals = usage.iter().map(|one| one.totals).sum();
+        let unlisted = self.file_usage(true).await.unlisted_bytes();
+        totals.local_bytes = totals.local_bytes.saturating_add(unlisted);
         if settings.object_store.is_empty() {
             totals.uncopied_files = 0;
         }
@@ -127,9 +132,7 @@ impl HubClient {
             && !cache.as_ref().is_some_and(|(asked, _)| is_recent(*asked))
         {
             let asked = Instant::now();
-            let requests = self.all_partitions();
-            let requests =
-                requests.map(|id| ask::leader(&self.context, id, ReadFileUsage, USAGE_TIMEOUT));
+            let requests = self.all_partitions().map(|id| self.read_usage(id));
             let answers = join_all(requests).await;
             let mut known = cache
                 .take()
@@ -147,10 +150,30 @@ impl HubClient {
         )
     }
 
+    async fn read_usage(
+        &self,
+        partition: PartitionId,
+    ) -> Result<(FileUsage, FileOverhead), HubError> {
+        if self.level() >= Level::V0_4 {
+            return ask::leader(&self.context, partition, ReadFileFootprint, USAGE_TIMEOUT).await;
+        }
+        let usage = ask::leader(&self.context, partition, ReadFileUsage, USAGE_TIMEOUT).await?;
+        Ok((usage, FileOverhead::default()))
+    }
+
+    /// Adds bytes that are not a file's content to the cached usage, until the next refresh.
+    pub(super) async fn note_overhead(&self, partition: PartitionId, bytes: u64) {
+        if let Some((_, known)) = self.context.files.usage.lock().await.as_mut()
+            && let Some((_, overhead)) = known.get_mut(usize::from(partition.get()))
+        {
+            overhead.block_bytes = overhead.block_bytes.saturating_add(bytes);
+        }
+    }
+
     /// Adds a committed file's size to the cached usage, until the next refresh.
     pub(super) async fn note_commit(&self, partition: PartitionId, bytes: u64) {
         let mut cache = self.context.files.usage.lock().await;
-        if let Some(usage) = cache
+        if let Some((usage, _)) = cache
             .as_mut()
             .and_then(|(_, known)| known.get_mut(usize::from(partition.get())))
         {
@@ -164,14 +187,32 @@ impl HubUsage {
     pub(super) fn local_bytes(&self, except: Option<PartitionId>) -> u64 {
         let all = (0..).map(PartitionId).zip(&self.0);
         let counted = all.filter(|(id, _)| Some(*id) != except);
-        counted.fold(0, |sum, (_, one)| {
+        counted.fold(0, |sum, (_, (one, _))| {
             sum.saturating_add(one.totals.local_bytes)
         })
+    }
+
+    /// Returns the size of the files stored on the nodes, with their overhead.
+    pub(super) fn footprint(&self) -> u64 {
+        let sizes = self.0.iter().map(|(_, overhead)| overhead.total());
+        sizes.fold(self.local_bytes(None), u64::saturating_add)
+    }
+
+    /// Returns the size of the blocks that are part of no file.
+    pub(super) fn unlisted_bytes(&self) -> u64 {
+        let sizes = self.0.iter().map(|(_, overhead)| overhead.block_bytes);
+        sizes.fold(0, u64::saturating_add)
+    }
+
+    pub(super) fn partitions_with_unlisted_blocks(&self) -> Vec<PartitionId> {
+        let all = (0..).map(PartitionId).zip(&self.0);
+        let found = all.filter(|(_, (_, overhead))| overhead.block_bytes > 0);
+        found.map(|(id, _)| id).collect()
     }
 
     pub(super) fn is_disk_full(&self, partition: PartitionId) -> bool {
         self.0
             .get(usize::from(partition.get()))
-            .is_some_and(|one| one.is_disk_full)
+            .is_some_and(|(one, _)| one.is_disk_full)
     }
 }

@@ -1,5 +1,6 @@
 //! Starting, writing, committing and finishing uploads.
 
+mod quota;
 mod resume;
 
 use std::io;
@@ -21,6 +22,7 @@ use roost_partition::{
 };
 use tokio::time::Instant;
 
+use self::quota::Reservation;
 use super::{ELECTION_TIMEOUT, FileError, RETRY_BACKOFF};
 use crate::client::HubClient;
 use crate::node::files::notification_limits;
@@ -170,7 +172,7 @@ impl HubClient {
             length: body.length,
             md5: body.md5,
         };
-        let content = upload.write_whole(body, &mut headers, condition).await?;
+        let (content, _reservation) = upload.write_whole(body, &mut headers, condition).await?;
         headers.sha256 = sha256.finish().as_ref().try_into().ok();
         let file = upload.commit(content, headers, condition).await?;
         abort.0 = None;
@@ -188,6 +190,7 @@ impl HubClient {
         if self.check_room(partition, &settings, false).await.is_err() {
             self.check_room(partition, &settings, true).await?;
         }
+        Box::pin(self.reserve_space(MAX_FILE_HEADER_BYTES as u64)).await?;
         let start = StartUpload {
             id: UploadId::from_bytes(random::sixteen_bytes()?),
             secret: random::sixteen_bytes()?,
@@ -259,7 +262,7 @@ impl OpenUpload {
         let bytes = self.hub.context.cluster.budget().pace(body.bytes);
         let block = store.stage_block(self.partition, self.upload.id, id, bytes, expect);
         let (block, record) = Box::pin(block).await.map_err(|error| room.explain(error))?;
-        Box::pin(self.stage(record)).await?;
+        Box::pin(self.stage(record, block.size)).await?;
         Ok(block)
     }
 
@@ -308,8 +311,20 @@ impl OpenUpload {
         mut headers: FileHeaders,
         condition: FileCondition,
     ) -> Result<StoredFile, FileError> {
-        let content = self.write_whole(body, &mut headers, condition).await?;
-        self.commit(content, headers, condition).await
+        let (content, _reservation) = self.write_whole(body, &mut headers, condition).await?;
+        if self
+            .upload
+            .content
+            .is_some_and(|earlier| earlier != content)
+        {
+            // An open upload also keeps the content that it replaces.
+            self.charge(content.size).await;
+        }
+        let committed = self.commit(content, headers, condition).await;
+        if committed.is_err() && self.upload.content.is_none() {
+            self.charge(content.size).await;
+        }
+        committed
     }
 
     async fn write_whole(
@@ -317,7 +332,7 @@ impl OpenUpload {
         body: FileBody<impl Stream<Item = io::Result<Bytes>>>,
         headers: &mut FileHeaders,
         condition: FileCondition,
-    ) -> Result<FileContent, FileError> {
+    ) -> Result<(FileContent, Reservation), FileError> {
         self.check(headers, condition)?;
         let store = self.hub.context.files.store()?;
         let room = self.room(body.length).await?;
@@ -328,7 +343,7 @@ impl OpenUpload {
             .await
             .map_err(|error| room.explain(error))?;
         headers.md5 = headers.md5.or(block.md5);
-        Ok(content)
+        Ok((content, reservation))
     }
 
     /// Runs the commit's checks early, except `If-Match`: an earlier attempt of the request may have changed the tag.
@@ -417,6 +432,9 @@ impl OpenUpload {
         {
             FileOutcome::Committed(file) => {
                 self.hub.note_commit(self.partition, content.size).await;
+                self.hub
+                    .note_overhead(self.partition, MAX_FILE_HEADER_BYTES as u64)
+                    .await;
                 Ok(*file)
             }
             _ => Err(Refused::Unknown.into()),
@@ -428,6 +446,10 @@ impl Room {
     fn explain(self, error: WriteError) -> FileError {
         match error {
             WriteError::TooLarge { .. } => self.refusal.into(),
+            WriteError::Body(error) => match error.downcast::<FileRefusal>() {
+                Ok(refusal) => refusal.into(),
+                Err(error) => WriteError::Body(error).into(),
+            },
             error => error.into(),
         }
     }

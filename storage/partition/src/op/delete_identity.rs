@@ -1,9 +1,11 @@
 //! Removes a device with its modules, or a module.
 
-use roost_model::{DetachReason, Identity, IdentityRecord, Precondition, identity_key};
+use roost_model::file::Uploader;
+use roost_model::{DetachReason, Identity, IdentityRecord, Level, Precondition, identity_key};
 
 use crate::context::{Context, Stop};
 use crate::error::PartitionError;
+use crate::file_rows::FileRows;
 use crate::rejection::Rejection;
 use crate::session::EndedSession;
 use crate::table::IDENTITY;
@@ -42,6 +44,12 @@ impl DeleteIdentity {
         if record.identity.is_module() {
             context.row.modules -= 1;
             return Ok(Deleted { record, ended });
+        }
+        if context.level >= Level::V0_4 {
+            FileRows::open(&mut context.tx)?.end_uploads_of(&Uploader {
+                device: record.identity.device.clone(),
+                generation: record.generation,
+            })?;
         }
         context.row.devices -= 1;
         context.row.disabled_devices -= u64::from(!record.is_enabled());

@@ -53,6 +53,7 @@ pub enum FileCommand {
     Stage {
         upload: UploadId,
         block: BlockRecord,
+        size: u64,
         retention: Duration,
     },
     /// Keeps an upload open for `ttl` from now, and its name's staged blocks for `retention` longer, for a request in
@@ -61,6 +62,15 @@ pub enum FileCommand {
         upload: UploadId,
         ttl: Duration,
         retention: Duration,
+    },
+    /// Adds a block that was stored but not staged to its upload's overhead.
+    Charge {
+        upload: UploadId,
+        size: u64,
+    },
+    /// Frees about this many bytes of the staged blocks of ended uploads.
+    EvictStaged {
+        bytes: u64,
     },
 }
 
@@ -105,8 +115,11 @@ impl FileCommand {
             Self::Stage {
                 upload,
                 block,
+                size,
                 retention,
-            } => resume::stage(context, upload, block, retention),
+            } => resume::stage(context, upload, block, size, retention),
+            Self::Charge { upload, size } => resume::charge(context, upload, size),
+            Self::EvictStaged { bytes } => resume::evict(context, bytes),
             Self::Extend {
                 upload,
                 ttl,
@@ -135,6 +148,7 @@ impl FileCommand {
     pub(crate) fn level(&self) -> Level {
         match self {
             Self::Report(_) | Self::Stage { .. } | Self::Extend { .. } => Level::V0_4,
+            Self::Charge { .. } | Self::EvictStaged { .. } => Level::V0_4,
             _ => Level::DOCUMENTS,
         }
     }

@@ -2,8 +2,8 @@
 
 use bincode::Decode;
 use roost_model::file::{
-    BlockRecord, FileName, FileNotification, FileTotals, StagedUploads, StoredFile, Upload,
-    UploadId,
+    BlockRecord, FileName, FileNotification, FileOverhead, FileTotals, StagedUploads, StoredFile,
+    Upload, UploadId,
 };
 use roost_model::{ETag, Timestamp};
 
@@ -26,6 +26,12 @@ pub struct FileMarks {
 impl Reader {
     pub fn file_totals(&self) -> Result<FileTotals, PartitionError> {
         self.read(|rows, _| Ok(counters(rows)?.totals))
+    }
+
+    pub fn file_overhead(&self) -> Result<FileOverhead, PartitionError> {
+        let sum: Option<FileOverhead> =
+            self.read(|rows, _| get(rows, &Kind::Overhead.tail(&[])))?;
+        Ok(sum.unwrap_or_default())
     }
 
     pub fn file_marks(&self) -> Result<FileMarks, PartitionError> {

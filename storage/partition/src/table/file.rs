@@ -15,13 +15,16 @@
 //! 5, 10, device id, 0, generation, upload id    nothing: StagedBlocks of a device
 //! 5, 11, upload id                              Timestamp: the expiry of the URL of an extended upload
 //! 5, 12, upload id, bucket (u8)                 the BlockRecords of StagedBlocks, by a hash of their ids
+//! 5, 13, upload id                              Charge
+//! 5, 14                                         FileOverhead: the sum of all Charges
 //! ```
 //!
 //! Numbers are u64, big-endian.
 
 use bincode::{Decode, Encode};
 use roost_model::file::{
-    BlockRecord, FileName, FileNotification, FileTotals, StoredFile, Upload, UploadId, Uploader,
+    BlockRecord, FileName, FileNotification, FileOverhead, FileTotals, StoredFile, Upload,
+    UploadId, Uploader,
 };
 use roost_model::{ETag, Timestamp, codec};
 
@@ -48,6 +51,8 @@ pub(crate) enum Kind {
     StagedOfDevice = 10,
     UrlExpiry = 11,
     BlockRecords = 12,
+    Charge = 13,
+    Overhead = 14,
 }
 
 /// Records that an upload has uncommitted blocks. They are kept as long as this row, which outlives the upload, and the
@@ -59,6 +64,18 @@ pub(crate) struct StagedBlocks {
     pub(crate) uploader: Uploader,
     pub(crate) staged_at: Timestamp,
     pub(crate) expires_at: Timestamp,
+}
+
+/// The space that an upload takes. The row lasts as long as the upload, its staged blocks or its file.
+#[derive(Debug, Clone, PartialEq, Eq, Encode, Decode)]
+pub(crate) struct Charge {
+    pub(crate) name: FileName,
+    /// The size of all its blocks, replaced ones included.
+    pub(crate) written: u64,
+    /// The unused part of the pages of its small blocks.
+    pub(crate) padding: u64,
+    /// Its part of the partition's sum.
+    pub(crate) overhead: FileOverhead,
 }
 
 /// The partition's file totals and counters.
@@ -183,6 +200,8 @@ pub(crate) fn check(tail: &[u8], value: &[u8], highest: u64) -> Result<(), Parti
         }
         Some(12) => decode::<Vec<BlockRecord>>(value).is_ok(),
         Some(11) => decode::<Timestamp>(value).is_ok() && id_of(tail).is_ok(),
+        Some(13) => is_name(&decode::<Charge>(value)?.name) && id_of(tail).is_ok(),
+        Some(14) => decode::<FileOverhead>(value).is_ok(),
         _ => false,
     };
     is_sound

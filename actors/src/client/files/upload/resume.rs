@@ -52,14 +52,19 @@ impl OpenUpload {
     }
 
     /// Records a block in the log. This must succeed before the block is acknowledged.
-    pub(super) async fn stage(&self, block: BlockRecord) -> Result<(), FileError> {
+    pub(super) async fn stage(&self, block: BlockRecord, size: u64) -> Result<(), FileError> {
         if self.hub.resumes_uploads() {
             let stage = FileCommand::Stage {
                 upload: self.upload.id,
                 block,
+                size,
                 retention: self.retention(),
             };
-            self.hub.change_files(self.partition, stage).await?;
+            if let Err(error) = self.hub.change_files(self.partition, stage).await {
+                self.charge(size).await;
+                return Err(error);
+            }
+            self.hub.note_overhead(self.partition, size).await;
         }
         Ok(())
     }

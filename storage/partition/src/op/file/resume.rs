@@ -18,11 +18,12 @@ pub(super) fn stage(
     context: &mut Context<'_>,
     id: UploadId,
     block: BlockRecord,
+    size: u64,
     retention: Duration,
 ) -> Result<FileOutcome, Halt> {
     let (upload, uploader) = open_upload(context, id)?;
     let mut rows = FileRows::open(&mut context.tx)?;
-    if !rows.record_block(id, block)? {
+    if !rows.record_block(&upload, block, size)? {
         return Err(FileRefusal::NoSpace.into());
     }
     if rows.staged(id)?.is_some() {
@@ -61,6 +62,26 @@ pub(super) fn extend(
     retain_blocks(&mut rows, &upload, retention)?;
     rows.save();
     Ok(FileOutcome::Started(Box::new(upload)))
+}
+
+/// Applies [`FileCommand::Charge`](super::FileCommand::Charge).
+pub(super) fn charge(
+    context: &mut Context<'_>,
+    id: UploadId,
+    size: u64,
+) -> Result<FileOutcome, Halt> {
+    let mut rows = FileRows::open(&mut context.tx)?;
+    let upload = rows.upload(id)?.ok_or(FileRefusal::UnknownUpload)?;
+    rows.charge(&upload, Some(size))?;
+    Ok(FileOutcome::Done)
+}
+
+/// Applies [`FileCommand::EvictStaged`](super::FileCommand::EvictStaged).
+pub(super) fn evict(context: &mut Context<'_>, bytes: u64) -> Result<FileOutcome, Halt> {
+    let mut rows = FileRows::open(&mut context.tx)?;
+    rows.evict_staged(bytes)?;
+    rows.save();
+    Ok(FileOutcome::Done)
 }
 
 /// Discards the staged blocks of an upload's name, as a commit does in Blob storage.

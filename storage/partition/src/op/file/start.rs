@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use bincode::{Decode, Encode};
 use roost_model::file::{FileName, FileRefusal, Upload, UploadId, Uploader};
-use roost_model::{DeviceId, Identity};
+use roost_model::{DeviceId, Identity, Level};
 
 use super::{FileOutcome, Halt, check_uploader};
 use crate::context::Context;
@@ -50,6 +50,9 @@ impl StartUpload {
             is_finished: false,
         };
         rows.put_upload(&upload)?;
+        if context.level >= Level::V0_4 {
+            rows.charge(&upload, None)?;
+        }
         rows.save();
         Ok(FileOutcome::Started(Box::new(upload)))
     }

@@ -10,6 +10,7 @@ fn stage(replica: &mut Replica, upload: u8) -> Result<FileOutcome, FileRefusal> 
     replica.change(FileCommand::Stage {
         upload: id(upload),
         block: BlockRecord::new(7, upload.into(), 0),
+        size: 5000,
         retention: RETENTION,
     })
 }
@@ -122,4 +123,46 @@ fn a_report_without_data_ends_the_upload_and_succeeds_if_the_file_exists() {
     assert_eq!(replica.totals().open_uploads, 0);
     assert_eq!(replica.totals().notifications, 2);
     assert_eq!(replica.reader().local_file(id(1)).unwrap(), Some(file));
+}
+
+#[test]
+fn blocks_are_charged_once_and_until_they_are_evicted_or_their_device_is_deleted() {
+    let mut replica = Replica::with_camera();
+    let overhead = |replica: &Replica| replica.reader().file_overhead().unwrap();
+    interrupt(&mut replica, 1, "cam/a");
+    replica.start(2, "cam/b").unwrap();
+    for _ in 0..2 {
+        stage(&mut replica, 2).unwrap();
+        assert_eq!(overhead(&replica).block_bytes, 10_000);
+    }
+    replica
+        .change(FileCommand::EvictStaged { bytes: u64::MAX })
+        .unwrap();
+    assert!(!is_kept(&replica, 1) && is_kept(&replica, 2));
+    assert_eq!(overhead(&replica).block_bytes, 5000);
+
+    replica.run(crate::DeleteIdentity {
+        identity: support::id("cam"),
+        precondition: roost_model::Precondition::None,
+    });
+    assert!(!is_kept(&replica, 2));
+    replica.wait_and_sweep(MINUTE * 2);
+    assert_eq!(overhead(&replica).total(), 0);
+}
+
+#[test]
+fn the_headers_of_an_empty_file_are_charged_until_it_is_deleted() {
+    let mut replica = Replica::with_camera();
+    replica.start(1, "cam/a").unwrap();
+    let mut empty = commit(1, 0);
+    empty.headers.content_type = Some("x".repeat(8000));
+    replica.commit_file(empty).unwrap();
+    replica.wait_and_sweep(MINUTE * 2);
+    assert!(replica.reader().file_overhead().unwrap().total() > 8000);
+    let delete = DeleteFile {
+        name: name("cam/a"),
+        condition: FileCondition::None,
+    };
+    replica.change(FileCommand::Delete(delete)).unwrap();
+    assert_eq!(replica.reader().file_overhead().unwrap().total(), 0);
 }

@@ -1,0 +1,123 @@
+//! Limits the footprint of a hub's files: their content, their overhead, and the bodies that are being received.
+
+use std::io;
+use std::sync::atomic::{AtomicU64, Ordering};
+
+use bytes::Bytes;
+use futures::future::join_all;
+use futures::{Stream, StreamExt as _};
+use roost_model::file::FileRefusal;
+use roost_partition::FileCommand;
+
+use super::OpenUpload;
+use crate::ask;
+use crate::client::HubClient;
+use crate::wire::files::ChangeFiles;
+
+/// The footprint may reach this multiple of `files.max_total_size`, so that a full hub can still replace a file.
+const FOOTPRINT_FACTOR: u64 = 2;
+/// Leaves room for metadata under a tiny limit.
+const FOOTPRINT_SLACK_BYTES: u64 = 64 << 10;
+
+/// Bytes that count toward the footprint on this node until they are charged in the log.
+pub(super) struct Reservation {
+    hub: HubClient,
+    bytes: u64,
+    /// What all reservations of the hub on this node may add up to.
+    free: u64,
+    refusal: FileRefusal,
+}
+
+impl HubClient {
+    /// Reserves space for a write. If there is none, the blocks that are kept for resuming are evicted first.
+    pub(super) async fn reserve_space(&self, bytes: u64) -> Result<Reservation, FileRefusal> {
+        let limit = self.file_settings().max_total_size.bytes();
+        let allowed = limit
+            .saturating_mul(FOOTPRINT_FACTOR)
+            .saturating_add(FOOTPRINT_SLACK_BYTES);
+        let mut reservation = Reservation {
+            hub: self.clone(),
+            bytes: 0,
+            free: 0,
+            refusal: FileRefusal::QuotaExceeded(limit),
+        };
+        let reserved = reservation.grow(bytes);
+        let mut usage = self.file_usage(false).await;
+        if usage.footprint().saturating_add(reserved) > limit {
+            usage = self.file_usage(true).await;
+        }
+        let excess = usage
+            .footprint()
+            .saturating_add(reserved)
+            .saturating_sub(allowed);
+        if (1..=usage.unlisted_bytes()).contains(&excess) {
+            let evictions = usage
+                .partitions_with_unlisted_blocks()
+                .into_iter()
+                .map(|partition| {
+                    let evict = ChangeFiles(FileCommand::EvictStaged { bytes: excess });
+                    ask::leader(&self.context, partition, evict, ask::NODE_DEADLINE)
+                });
+            join_all(evictions).await;
+            usage = self.file_usage(true).await;
+        }
+        if usage.footprint().saturating_add(reserved) > allowed {
+            return Err(reservation.refusal);
+        }
+        reservation.free = allowed - usage.footprint();
+        Ok(reservation)
+    }
+}
+
+impl OpenUpload {
+    /// Charges a stored block that neither a staged record nor the upload's file accounts for.
+    pub(super) async fn charge(&self, size: u64) {
+        if !self.hub.resumes_uploads() {
+            return;
+        }
+        let upload = self.upload.id;
+        let charged = self
+            .hub
+            .change_files(self.partition, FileCommand::Charge { upload, size });
+        if let Err(error) = Box::pin(charged).await {
+            tracing::debug!(%upload, ?error, "cannot charge a block to its upload");
+        }
+        self.hub.note_overhead(self.partition, size).await;
+    }
+}
+
+impl Reservation {
+    /// Extends the reservation as a body of unknown length arrives. The error wraps a [`FileRefusal`].
+    pub(super) fn meter(
+        &mut self,
+        body: impl Stream<Item = io::Result<Bytes>>,
+    ) -> impl Stream<Item = io::Result<Bytes>> {
+        let mut received = 0;
+        body.map(move |bytes| {
+            let bytes = bytes?;
+            received += bytes.len() as u64;
+            if received > self.bytes && self.grow(received - self.bytes) > self.free {
+                return Err(io::Error::other(self.refusal));
+            }
+            Ok(bytes)
+        })
+    }
+
+    /// Returns the new sum of the hub's reservations on this node.
+    fn grow(&mut self, bytes: u64) -> u64 {
+        self.bytes += bytes;
+        self.sum()
+            .fetch_add(bytes, Ordering::SeqCst)
+            .saturating_add(bytes)
+    }
+
+    fn sum(&self) -> &AtomicU64 {
+        &self.hub.context.files.reserved_bytes
+    }
+}
+
+impl Drop for Reservation {
+    fn drop(&mut self) {
+        self.sum().fetch_sub(self.bytes, Ordering::SeqCst);
+    }
+}

@@ -1,0 +1,120 @@
+//! Accounts for the [`FileOverhead`] of each upload and its file. Uploads from before level 7 have no [`Charge`].
+
+use roost_model::file::{FileOverhead, Upload, UploadId};
+
+use super::{FileRows, count};
+use crate::error::PartitionError;
+use crate::table::PARTITION;
+use crate::table::file::{self, Charge, Kind, StagedBlocks};
+
+/// The least space that a block takes on disk.
+const PAGE_BYTES: u64 = 4096;
+/// The estimated size of an upload's or file's rows, without its name and headers.
+const ROW_BYTES: u64 = 256;
+/// The maximum number of uploads that one eviction considers.
+const EVICTION_WINDOW: usize = 1024;
+
+impl FileRows<'_, '_> {
+    /// Starts accounting for an upload if necessary, and adds a block of this size, if any.
+    pub(crate) fn charge(
+        &mut self,
+        upload: &Upload,
+        block: Option<u64>,
+    ) -> Result<(), PartitionError> {
+        let mut charge = self.charge_of(upload.id)?.unwrap_or_else(|| Charge {
+            name: upload.name.clone(),
+            written: 0,
+            padding: 0,
+            overhead: FileOverhead::default(),
+        });
+        if let Some(size) = block {
+            count(&mut charge.written, size, true);
+            count(&mut charge.padding, PAGE_BYTES.saturating_sub(size), true);
+        }
+        self.put_charge(upload.id, charge)
+    }
+
+    /// Frees the staged blocks of ended uploads, the oldest first, until they add up to `bytes`.
+    pub(crate) fn evict_staged(&mut self, mut bytes: u64) -> Result<(), PartitionError> {
+        let from = Kind::Staged.tail(&[]);
+        let mut candidates: Vec<StagedBlocks> = Vec::new();
+        for row in self
+            .tx
+            .rows(PARTITION, &from, &Kind::Staged.end())
+            .take(EVICTION_WINDOW)
+        {
+            candidates.push(file::decode(&row?.1)?);
+        }
+        candidates.sort_by_key(|staged| (staged.expires_at, staged.staged_at));
+        for staged in candidates {
+            if bytes > 0
+                && self
+                    .upload(staged.upload)?
+                    .is_none_or(|upload| upload.is_finished)
+            {
+                let charge = self.charge_of(staged.upload)?;
+                count(
+                    &mut bytes,
+                    charge.map_or(0, |charge| charge.overhead.block_bytes),
+                    false,
+                );
+                self.remove_staged(&staged)?;
+            }
+        }
+        Ok(())
+    }
+
+    /// Recomputes the overhead of an upload after a change of its row, its staged blocks or its file.
+    pub(super) fn update_charge(&mut self, id: UploadId) -> Result<(), PartitionError> {
+        self.charge_of(id)?
+            .map_or(Ok(()), |charge| self.put_charge(id, charge))
+    }
+
+    fn charge_of(&self, id: UploadId) -> Result<Option<Charge>, PartitionError> {
+        self.get(&Kind::Charge.tail(id.as_bytes()))
+    }
+
+    fn put_charge(&mut self, id: UploadId, mut charge: Charge) -> Result<(), PartitionError> {
+        let upload = self.upload(id)?;
+        let stored = self
+            .file(&charge.name)?
+            .filter(|stored| stored.content.upload == id);
+        let local = stored.as_ref().filter(|stored| stored.object.is_none());
+        let listed = local.map_or(0, |stored| stored.content.size);
+        charge.written = charge.written.max(listed);
+
+        let is_staged = self.staged(id)?.is_some();
+        let keeps_blocks = is_staged || upload.as_ref().is_some_and(|upload| !upload.is_finished);
+        let mut overhead = FileOverhead::default();
+        if keeps_blocks {
+            overhead.block_bytes = charge.written - listed;
+        }
+        if upload.is_some() || is_staged || stored.is_some() {
+            let headers = stored.as_ref().map_or(0, |stored| stored.headers.size());
+            overhead.metadata_bytes = ROW_BYTES + (charge.name.as_str().len() + headers) as u64;
+        }
+        if keeps_blocks || local.is_some() {
+            let of_file = local.map_or(0, |_| PAGE_BYTES.saturating_sub(listed));
+            count(
+                &mut overhead.metadata_bytes,
+                charge.padding.max(of_file),
+                true,
+            );
+        }
+
+        let tail = Kind::Overhead.tail(&[]);
+        let mut sum: FileOverhead = self.get(&tail)?.unwrap_or_default();
+        for (part, is_added) in [(charge.overhead, false), (overhead, true)] {
+            count(&mut sum.block_bytes, part.block_bytes, is_added);
+            count(&mut sum.metadata_bytes, part.metadata_bytes, is_added);
+        }
+        self.set(&tail, file::encode(&sum), sum.total() > 0);
+        charge.overhead = overhead;
+        self.set(
+            &Kind::Charge.tail(id.as_bytes()),
+            file::encode(&charge),
+            overhead.total() > 0,
+        );
+        Ok(())
+    }
+}
