@@ -91,6 +91,12 @@ impl HubClient {
             let changed = before.unwrap_or_default().changed(changes);
             let changed = changed
                 .map_err(|error| HubError::new(ErrorCode::ArgumentInvalid, error.to_string()))?;
+            if let Some(setting) = changed.unknown_at(self.level()) {
+                let reason = format!(
+                    "{setting} can have no ceiling before the cluster's upgrade is finished"
+                );
+                return Err(HubError::new(ErrorCode::GenericConflict, reason));
+            }
             Ok(Some(changed).filter(|ceilings| *ceilings != Ceilings::default()))
         };
         let ceilings = self

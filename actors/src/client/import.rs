@@ -16,6 +16,7 @@ use std::sync::Arc;
 
 use futures::future::join_all;
 use roost_cluster::BackgroundBudget;
+use roost_model::throttle::OperationClass;
 use roost_model::{Identity, partition_of};
 use tokio::sync::{Semaphore, mpsc};
 use tokio::task::JoinHandle;
@@ -39,6 +40,7 @@ const GROUPS_IN_FLIGHT: usize = 4;
 /// Batches registry operations by partition and runs them.
 #[derive(Debug)]
 pub struct Importer {
+    hub: HubClient,
     lanes: Vec<Lane>,
     budget: BackgroundBudget,
     tracker: Arc<Tracker>,
@@ -116,6 +118,13 @@ impl Importer {
     /// Queues an operation, waiting if the queue is full. `line` must increase with each call; `bytes` estimates the
     /// operation's memory use. Operations on a device and its modules run in the order pushed.
     pub async fn push(&mut self, line: u64, operation: BulkOperation, bytes: usize) {
+        if !self.hub.context.try_pace(OperationClass::Registry) {
+            // At a low rate, a group would take minutes to fill.
+            for lane in &mut self.lanes {
+                lane.send().await;
+            }
+            self.hub.pace(OperationClass::Registry).await;
+        }
         let identity: &Identity = operation.identity();
         // Use the lane count, not the hub's partition count, so that a deleted hub still reports each line as failed.
         let home = usize::from(partition_of(&identity.device, self.lanes.len() as u16).get());

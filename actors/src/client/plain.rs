@@ -123,7 +123,9 @@ impl HubClient {
         self.context
             .node
             .passwords
-            .run(false, move || PasswordHash::of_chosen(&password, salt))
+            .run(self.context.hub.id(), move || {
+                PasswordHash::of_chosen(&password, salt)
+            })
             .await
     }
 

@@ -3,6 +3,7 @@
 use std::sync::Arc;
 
 use futures::future::join_all;
+use roost_model::Identity;
 use roost_model::throttle::OperationClass;
 use tokio::time::{Instant, sleep_until};
 
@@ -19,12 +20,26 @@ impl HubClient {
     /// # Errors
     /// 429001 above the limit.
     pub fn throttle(&self, class: OperationClass) -> Result<(), HubError> {
-        Ok(self.context.try_throttle(Demand {
-            class,
-            count: 1,
-            identity: None,
-            device: None,
-        })?)
+        Ok(self.context.try_throttle(Demand::one(class, None))?)
+    }
+
+    /// Like [`Self::throttle`], for a device. It gets only the part of the rate that back ends leave.
+    ///
+    /// # Errors
+    /// 429001 above the limit.
+    pub fn throttle_device(
+        &self,
+        class: OperationClass,
+        device: &Identity,
+    ) -> Result<(), HubError> {
+        Ok(self
+            .context
+            .try_throttle(Demand::one(class, Some(device)))?)
+    }
+
+    /// Waits until the hub's limit admits one operation of accepted work. Back ends' requests have priority.
+    pub async fn pace(&self, class: OperationClass) {
+        self.context.pace(class).await;
     }
 }
 

@@ -5,7 +5,9 @@ use std::time::Duration;
 use roost_model::{DeviceId, ErrorCode, Identity};
 
 use super::DeviceClient;
+use super::session::THROTTLE_TIMEOUT;
 use crate::ask;
+use crate::node::throttle::Demand;
 use crate::wire::credential::Credential;
 use crate::wire::entries::ReadLogin;
 use crate::wire::error::HubError;
@@ -19,8 +21,29 @@ impl DeviceClient {
     ///
     /// # Errors
     /// 401003 for both an unknown device and a wrong secret. With a valid secret, 403012 if the device is disabled and
-    /// 401002 if it has no profile. 503001 if the hub is busy.
+    /// 401002 if it has no profile. 503001 if the hub is busy. A password counts against the rate of connections
+    /// before it is hashed: 429001 above it.
     pub async fn authenticate(
+        &self,
+        device: &DeviceId,
+        password: Option<Vec<u8>>,
+        credential: Credential,
+    ) -> Result<(String, Claim), HubError> {
+        let is_charged = password.is_some() && self.context.is_throttling();
+        if is_charged {
+            let identity = Identity::device(device.clone());
+            self.context
+                .wait_for_rate(&Demand::connect(&identity), THROTTLE_TIMEOUT)
+                .await?;
+        }
+        let checked = self.check_login(device, password, credential).await;
+        if is_charged && checked.is_err() {
+            self.context.refund_connect();
+        }
+        checked
+    }
+
+    async fn check_login(
         &self,
         device: &DeviceId,
         password: Option<Vec<u8>>,
@@ -57,7 +80,7 @@ impl DeviceClient {
                 let found = context
                     .node
                     .passwords
-                    .verify(device, login, password)
+                    .verify(context.hub.id(), device, login, password)
                     .await?;
                 Some(found.ok_or_else(|| refused(wrong()))?)
             }

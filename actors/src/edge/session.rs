@@ -8,7 +8,6 @@ use std::time::Duration;
 
 use roost_model::document::AccessSettings;
 use roost_model::network::peer_address;
-use roost_model::throttle::OperationClass;
 use roost_model::{Channel, Channels, Event, Identity};
 
 use super::telemetry::with_model_id;
@@ -32,7 +31,7 @@ use crate::wire::session::{
 use crate::wire::trouble::TroubleKind;
 
 /// How long a connection may wait for the hub's connect rate limit.
-const THROTTLE_TIMEOUT: Duration = Duration::from_secs(5);
+pub(super) const THROTTLE_TIMEOUT: Duration = Duration::from_secs(5);
 const SUBSCRIBE_DEADLINE: Duration = Duration::from_secs(8);
 
 /// The parameters of a device's connection.
@@ -99,13 +98,33 @@ impl DeviceClient {
         Ok(self.context.multiplexed_turn(partition).await)
     }
 
+    /// Like [`DeviceClient::wait_for_turn`], for a password login that [`DeviceClient::authenticate`] has counted
+    /// against the rate already.
+    ///
+    /// # Errors
+    /// As [`DeviceClient::wait_for_turn`].
+    pub async fn wait_for_login_turn(&self, identity: &Identity) -> Result<Turn, HubError> {
+        self.context.check_quota(&Demand::connect(identity))?;
+        self.context
+            .newcomer_turn(self.context.home(identity)?)
+            .await
+    }
+
+    /// Returns whether the day's quota has room for a will. If not, records that the will is dropped.
+    fn admits_will(&self, identity: &Identity) -> bool {
+        if self.context.is_throttling()
+            && let Err(throttled) = self.context.check_quota(&Demand::will(identity))
+        {
+            let error = HubError::from(throttled);
+            let error = HubError::new(error.code(), format!("the will is dropped: {error}"));
+            self.refused(identity, TroubleKind::MessageRefused, &error);
+            return false;
+        }
+        true
+    }
+
     async fn throttle_connect(&self, identity: &Identity) -> Result<(), HubError> {
-        let demand = Demand {
-            class: OperationClass::Connect,
-            count: 1,
-            identity: Some(identity),
-            device: None,
-        };
+        let demand = Demand::connect(identity);
         Ok(self.context.throttle(demand, THROTTLE_TIMEOUT).await?)
     }
 
@@ -127,7 +146,9 @@ impl DeviceClient {
         let model_id = options.model_id.as_deref();
         let will = options
             .will
+            .filter(|_| self.admits_will(&identity))
             .map(|will| with_model_id(will, model_id).into());
+        let has_will = will.is_some();
         let credential = options.credential.clone();
         let request = AttachSession {
             identity: options.identity,

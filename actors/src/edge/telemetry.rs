@@ -27,7 +27,40 @@ const SEND_DEADLINE: Duration = Duration::from_secs(10);
 /// Resolves when an event is durable on a majority.
 pub type Receipt = oneshot::Receiver<Result<(), SendFailure>>;
 
+/// How an event passes the rate limits.
+#[derive(Debug, Clone, Copy)]
+enum Throttling {
+    Wait,
+    Refuse,
+    Admitted,
+}
+
 impl DeviceClient {
+    /// Counts one event against the limits ahead of [`DeviceClient::send_admitted`].
+    ///
+    /// # Errors
+    /// As [`DeviceClient::send`].
+    pub async fn admit_event(&self, session: &EdgeSession) -> Result<(), SendFailure> {
+        let passed = self.context.throttle(demand(session), THROTTLE_TIMEOUT);
+        passed.await.map_err(SendFailure::Throttled)?;
+        session
+            .close_reason()
+            .map(SendFailure::Closed)
+            .map_or(Ok(()), Err)
+    }
+
+    /// Like [`DeviceClient::send`], for an event that [`DeviceClient::admit_event`] has counted.
+    ///
+    /// # Errors
+    /// The session is closed.
+    pub async fn send_admitted(
+        &self,
+        session: &Arc<EdgeSession>,
+        event: Event,
+    ) -> Result<Receipt, SendFailure> {
+        self.queue_event(session, event, Throttling::Admitted).await
+    }
+
     /// Queues an event after the session's earlier ones. Waits for queue capacity and the device and hub rate limits.
     ///
     /// # Errors
@@ -37,7 +70,7 @@ impl DeviceClient {
         session: &Arc<EdgeSession>,
         event: Event,
     ) -> Result<Receipt, SendFailure> {
-        self.queue_event(session, event, true).await
+        self.queue_event(session, event, Throttling::Wait).await
     }
 
     /// Like [`DeviceClient::send`], but fails immediately if a rate limit is exceeded.
@@ -49,14 +82,14 @@ impl DeviceClient {
         session: &Arc<EdgeSession>,
         event: Event,
     ) -> Result<Receipt, SendFailure> {
-        self.queue_event(session, event, false).await
+        self.queue_event(session, event, Throttling::Refuse).await
     }
 
     async fn queue_event(
         &self,
         session: &Arc<EdgeSession>,
         event: Event,
-        may_wait: bool,
+        throttling: Throttling,
     ) -> Result<Receipt, SendFailure> {
         let event = with_model_id(event, session.model_id.as_deref());
         let link = LinkHandle::of(&self.context, session.partition);
@@ -65,18 +98,14 @@ impl DeviceClient {
         if let Some(reason) = session.close_reason() {
             return Err(SendFailure::Closed(reason));
         }
-        let identity = Some(&session.identity);
-        let device = Some(&session.telemetry_rate);
-        let demand = Demand {
-            class: OperationClass::Telemetry,
-            count: 1,
-            identity,
-            device,
-        };
-        let passed = match may_wait && self.context.is_throttling() {
+        let demand = demand(session);
+        let passed = match throttling {
+            Throttling::Admitted => Ok(()),
             // Boxed, so that the future of a send without limits stays small.
-            true => Box::pin(self.context.throttle(demand, THROTTLE_TIMEOUT)).await,
-            false => self.context.try_throttle(demand),
+            Throttling::Wait if self.context.is_throttling() => {
+                Box::pin(self.context.throttle(demand, THROTTLE_TIMEOUT)).await
+            }
+            Throttling::Wait | Throttling::Refuse => self.context.try_throttle(demand),
         };
         passed.map_err(SendFailure::Throttled)?;
         let permit = link
@@ -127,6 +156,15 @@ pub(crate) fn with_model_id(mut event: Event, model_id: Option<&str>) -> Event {
         event.system.push(schema);
     }
     event
+}
+
+fn demand(session: &EdgeSession) -> Demand<'_> {
+    Demand {
+        class: OperationClass::Telemetry,
+        count: 1,
+        identity: Some(&session.identity),
+        device: Some(&session.telemetry_rate),
+    }
 }
 
 fn record(session: &EdgeSession, event: &Event, sequence: u64) -> Bytes {

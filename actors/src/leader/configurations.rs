@@ -15,6 +15,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use roost_model::document::{AppliedConfiguration, ConfigurationStatus, Deployment, Layering};
+use roost_model::throttle::OperationClass;
 use roost_model::twin::{Object, TwinUpdate, Value};
 use roost_model::{ETag, Generation, Identity, Level, Limits, Patch};
 use roost_partition::{
@@ -361,7 +362,9 @@ impl Reconciler {
         let mut conflicts = Vec::new();
         let mut updates = updates.into_iter().peekable();
         let budget = leadership.budget();
+        let is_admitted = || leadership.context.try_pace(OperationClass::Twin);
         while updates.peek().is_some() {
+            leadership.context.pace(OperationClass::Twin).await;
             let begun = Instant::now();
             let max_twins = budget.batch_size(BATCH_TWINS);
             let max_bytes = budget.batch_size(BATCH_BYTES);

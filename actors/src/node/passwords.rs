@@ -10,7 +10,8 @@ use parking_lot::Mutex;
 use ring::digest;
 use roost_cluster::blocking;
 use roost_model::plain::{Login, PasswordHash};
-use roost_model::{DeviceId, KeyFingerprint};
+use roost_model::pool::SharedPool;
+use roost_model::{DeviceId, KeyFingerprint, UnitId};
 use tokio::sync::Semaphore;
 use tokio::time::{Instant, sleep, timeout};
 
@@ -26,13 +27,13 @@ const SUSPECT_SLEEP_FACTOR: u32 = 3;
 
 #[derive(Debug)]
 pub(crate) struct PasswordHasher {
-    regular: Semaphore,
-    suspect: Semaphore,
+    regular: SharedPool,
+    suspect: SharedPool,
     /// One permit for each KiB that Argon2id hashes may use at a time.
     memory: Arc<Semaphore>,
     verified: Arc<VerifiedPasswords>,
     /// Devices whose password is being verified, or was wrong the last time.
-    suspects: Mutex<HashSet<DeviceId>>,
+    suspects: Mutex<HashSet<(UnitId, DeviceId)>>,
 }
 
 /// Digests of stored hashes with their correct passwords, so that clients that share a login cost one slow hash.
@@ -68,8 +69,8 @@ impl std::fmt::Debug for VerifiedPasswords {
 impl PasswordHasher {
     pub(crate) fn new(processors: usize) -> Self {
         PasswordHasher {
-            regular: Semaphore::new((processors / 2).max(1)),
-            suspect: Semaphore::new(1),
+            regular: SharedPool::new((processors / 2).max(1)),
+            suspect: SharedPool::new(1),
             memory: Arc::new(Semaphore::new(PasswordHash::MAX_MEMORY_KIB as usize)),
             verified: Arc::default(),
             suspects: Mutex::default(),
@@ -82,6 +83,7 @@ impl PasswordHasher {
     /// 503001 if the wait for the hash queue times out.
     pub(crate) async fn verify(
         &self,
+        hub: UnitId,
         device: &DeviceId,
         login: &Login,
         password: Vec<u8>,
@@ -103,27 +105,28 @@ impl PasswordHasher {
             if suspects.len() >= MAX_SUSPECTS {
                 suspects.clear();
             }
-            !suspects.insert(device.clone())
+            !suspects.insert((hub, device.clone()))
         };
         let found = self
-            .run_with_memory(is_suspect, memory_kib.unwrap_or(0), verify)
+            .run_with_memory(hub, is_suspect, memory_kib.unwrap_or(0), verify)
             .await?;
         if found.is_some() {
-            self.suspects.lock().remove(device);
+            self.suspects.lock().remove(&(hub, device.clone()));
         }
         Ok(found)
     }
 
     pub(crate) async fn run<T: Send + 'static>(
         &self,
-        is_suspect: bool,
+        hub: UnitId,
         hash: impl FnOnce() -> T + Send + 'static,
     ) -> Result<T, HubError> {
-        self.run_with_memory(is_suspect, 0, hash).await
+        self.run_with_memory(hub, false, 0, hash).await
     }
 
     async fn run_with_memory<T: Send + 'static>(
         &self,
+        hub: UnitId,
         is_suspect: bool,
         memory_kib: u32,
         hash: impl FnOnce() -> T + Send + 'static,
@@ -139,7 +142,7 @@ impl PasswordHasher {
             &self.regular
         };
         let permits = async {
-            let turn = queue.acquire().await;
+            let turn = queue.acquire(hub).await;
             (
                 turn,
                 Arc::clone(&self.memory)

@@ -48,6 +48,7 @@ pub struct EdgeSession {
 
     pub(crate) telemetry_rate: DeviceRate,
     pub(crate) twin_rate: DeviceRate,
+    pub(crate) has_will: bool,
     /// The number of records in flight to the partition.
     open_records: AtomicU32,
     records_answered: Notify,
@@ -94,6 +95,7 @@ impl EdgeSession {
 
             telemetry_rate: DeviceRate::default(),
             twin_rate: DeviceRate::default(),
+            has_will: false,
             open_records: AtomicU32::new(0),
             records_answered: Notify::new(),
             closed: watch::channel(None).0,

@@ -68,6 +68,30 @@ pub struct Throttled {
     limit: u64,
 }
 
+impl<'a> Demand<'a> {
+    /// One operation that has no per-device limit.
+    pub(crate) fn one(class: OperationClass, identity: Option<&'a Identity>) -> Self {
+        Self {
+            class,
+            count: 1,
+            identity,
+            device: None,
+        }
+    }
+
+    pub(crate) fn connect(identity: &'a Identity) -> Self {
+        Self::one(OperationClass::Connect, Some(identity))
+    }
+
+    pub(crate) fn will(identity: &'a Identity) -> Self {
+        Self::one(OperationClass::Telemetry, Some(identity))
+    }
+
+    fn is_of_back_end(&self) -> bool {
+        self.identity.is_none() && self.class != OperationClass::Connect
+    }
+}
+
 impl Default for Throttle {
     fn default() -> Self {
         Throttle {
@@ -93,7 +117,7 @@ impl Context {
         if let Err((setting, limit, _)) = self.take_of_device(&demand) {
             self.exceeded(&demand, setting, limit)?;
         }
-        if let Err(limit) = self.take_first(&demand) {
+        if let Err(limit) = self.take_first(&demand, demand.is_of_back_end()) {
             self.exceeded(&demand, demand.class.setting(), limit)?;
         }
         self.count_messages(&demand);
@@ -121,15 +145,52 @@ impl Context {
                     .map_or(Duration::ZERO, |(.., wait)| wait);
             }
         }
-        if let Err(limit) = self.take_first(&demand)
-            && let Err(throttled) = self.exceeded(&demand, demand.class.setting(), limit)
-        {
-            timeout(longest_wait, self.wait_for_token(&demand))
+        self.wait_for_rate(&demand, longest_wait).await?;
+        self.count_messages(&demand);
+        Ok(())
+    }
+
+    /// Waits for the hub's rate limit alone. Back ends have priority.
+    pub(crate) async fn wait_for_rate(
+        &self,
+        demand: &Demand<'_>,
+        longest_wait: Duration,
+    ) -> Result<(), Throttled> {
+        if let Err(throttled) = self.try_rate(demand) {
+            timeout(longest_wait, self.wait_for_token(demand))
                 .await
                 .map_err(|_| throttled)?;
         }
-        self.count_messages(&demand);
         Ok(())
+    }
+
+    /// Waits until the hub's rate admits one operation of accepted work, such as a line of an import.
+    pub(crate) async fn pace(&self, class: OperationClass) {
+        if !self.try_pace(class) {
+            Box::pin(self.wait_for_token(&Demand::one(class, None))).await;
+        }
+    }
+
+    /// Like [`Self::pace`], but returns `false` instead of waiting.
+    pub(crate) fn try_pace(&self, class: OperationClass) -> bool {
+        !self.is_throttling() || self.try_rate(&Demand::one(class, None)).is_ok()
+    }
+
+    /// Counts operations that cannot be refused. They delay later ones by a second at most.
+    pub(crate) fn charge(&self, demand: &Demand<'_>) {
+        if !self.is_throttling() {
+            return;
+        }
+        self.count_messages(demand);
+        if let Some(bucket) = &mut self.throttle.state.lock().buckets[demand.class as usize] {
+            bucket.ask(demand.count);
+            bucket.borrow_tokens(demand.count, Instant::now());
+        }
+    }
+
+    fn try_rate(&self, demand: &Demand<'_>) -> Result<(), Throttled> {
+        self.take_first(demand, false)
+            .or_else(|limit| self.exceeded(demand, demand.class.setting(), limit))
     }
 
     /// Refunds the token of a refused connection, so that unauthenticated clients cannot use up the limit.
@@ -142,7 +203,7 @@ impl Context {
         }
     }
 
-    fn check_quota(&self, demand: &Demand<'_>) -> Result<(), Throttled> {
+    pub(crate) fn check_quota(&self, demand: &Demand<'_>) -> Result<(), Throttled> {
         let state = self.throttle.state.lock();
         let (setting, limit, used) = match (demand.class, state.connections, state.daily_messages) {
             (OperationClass::Connect, ..)
@@ -203,15 +264,20 @@ impl Context {
         taken.map_err(|wait| (setting, limit, wait))
     }
 
-    /// Counts the demand, and takes its tokens unless others wait for them.
-    fn take_first(&self, demand: &Demand<'_>) -> Result<(), Limit> {
+    /// Counts the demand, and takes its tokens unless others wait for them and it has no priority.
+    fn take_first(&self, demand: &Demand<'_>, has_priority: bool) -> Result<(), Limit> {
         let class = demand.class as usize;
         let Some(bucket) = &mut self.throttle.state.lock().buckets[class] else {
             return Ok(());
         };
         bucket.ask(demand.count);
-        let is_taken =
-            self.throttle.queues[class].1.count() == 0 && bucket.take(demand.count, Instant::now());
+        let now = Instant::now();
+        let has_waiters = self.throttle.queues[class].1.count() > 0;
+        if has_waiters || !has_priority {
+            bucket.contended_at = Some(now);
+        }
+        let is_taken = (!has_waiters && bucket.take(demand.count, now))
+            || (has_priority && bucket.overdraw(demand.count, now));
         is_taken.then_some(()).ok_or(bucket.limit)
     }
 

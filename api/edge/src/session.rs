@@ -140,6 +140,27 @@ impl Session {
         Ok(Receipt(receipt))
     }
 
+    /// Applies the limits of [`Session::send`] to an event without sending it, for a caller that has other effects to
+    /// cause before [`Session::send_admitted`].
+    ///
+    /// # Errors
+    /// As [`Session::send`].
+    pub async fn admit(&self, event: &Event) -> Result<(), Refusal> {
+        self.check_size(event)?;
+        Ok(self.scope.devices.admit_event(&self.slot).await?)
+    }
+
+    /// Queues an event that has passed [`Session::admit`].
+    ///
+    /// # Errors
+    /// The close reason once closed.
+    pub async fn send_admitted(&self, event: Event) -> Result<Receipt, Refusal> {
+        let size = event.size();
+        let receipt = self.scope.devices.send_admitted(&self.slot, event).await?;
+        self.scope.metrics.event_received(self.protocol, size);
+        Ok(Receipt(receipt))
+    }
+
     /// Returns the size in bytes of the largest message that the session may send.
     pub fn max_message_bytes(&self) -> usize {
         match self.plain_limit {

@@ -6,8 +6,9 @@ use bincode::{Decode, Encode};
 use roost_model::document::{
     Document as _, DocumentKey, DocumentKind, RestoreGrace, StoredDocument,
 };
-use roost_model::limits::{MAX_DOCUMENT_BYTES, MAX_HUB_DOCUMENTS_BYTES};
-use roost_model::{ETag, codec};
+use roost_model::limits::MAX_HUB_DOCUMENTS_BYTES;
+use roost_model::quota::Quota;
+use roost_model::{ETag, Level, codec};
 
 use super::outcome::MetaRejection;
 
@@ -50,12 +51,17 @@ impl Documents {
         }
     }
 
-    /// Stores a document, unless it is too large or lets the hub grow past its budget.
+    /// Stores a document, unless it is too large or lets the hub grow past its budget. From level 7, settings and
+    /// ceilings are outside the budget.
     pub(super) fn put(
         &mut self,
         key: DocumentKey,
         document: StoredDocument,
+        level: Level,
     ) -> Result<(), MetaRejection> {
+        let is_reserved = |key: &DocumentKey| {
+            level >= Level::V0_4 && key.id.is_empty() && key.kind.bounds().quota == Quota::Reserved
+        };
         let cost = |key: &DocumentKey, one: &StoredDocument| {
             OVERHEAD_BYTES + key.id.len() + one.bytes.len()
         };
@@ -63,11 +69,14 @@ impl Documents {
         let new = cost(&key, &document);
         // A full budget must not fail a restore.
         if new > old && key.kind != DocumentKind::RestoreGrace {
-            if document.bytes.len() > MAX_DOCUMENT_BYTES {
+            if document.bytes.len() > key.kind.bounds().max_bytes {
                 return Err(MetaRejection::DocumentTooLarge(document.bytes.len()));
             }
-            let all = self.iter().map(|(key, one)| cost(key, one)).sum::<usize>() - old + new;
-            if all > MAX_HUB_DOCUMENTS_BYTES {
+            let others = self
+                .iter()
+                .filter(|(other, _)| **other != key && !is_reserved(other));
+            let all = others.map(|(key, one)| cost(key, one)).sum::<usize>() + new;
+            if all > MAX_HUB_DOCUMENTS_BYTES && !is_reserved(&key) {
                 return Err(MetaRejection::DocumentsTooLarge(all));
             }
         }

@@ -10,6 +10,7 @@ use crate::ask;
 use crate::edge::DeviceClient;
 use crate::node::Context;
 use crate::node::session::EdgeSession;
+use crate::node::throttle::Demand;
 use crate::wire::error::HubError;
 use crate::wire::session::{CloseReason, DetachSession};
 
@@ -38,6 +39,9 @@ impl DeviceClient {
         {
             let identity = &session.identity;
             tracing::warn!(%identity, "timed out storing a disconnected device's last events");
+        }
+        if session.has_will && (lost || session.close_reason().is_some()) {
+            self.context.charge(&Demand::will(&session.identity));
         }
         let why = match session.close_reason() {
             // Only the edge tracks credential expiry, so the leader must be told.

@@ -62,6 +62,8 @@ struct Runner {
     calls: JoinSet<(Identity, TargetRecord, CallResult)>,
     /// The targets whose calls are in flight, or whose results are not yet committed.
     calling: BTreeSet<Identity>,
+    /// Whether the hub's rate limit has held back a target in this round.
+    is_throttled: bool,
 }
 
 /// A scan that is done page by page.
@@ -139,6 +141,7 @@ impl Runner {
             due_from: Timestamp(0),
             calls: JoinSet::new(),
             calling: BTreeSet::new(),
+            is_throttled: false,
         };
         runner.want_all_passes();
         Ok(runner)
@@ -155,7 +158,8 @@ impl Runner {
                 .demand
                 .lock()
                 .insert(self.share.number, self.ready.len() as u64);
-            if has_worked {
+            let is_throttled = std::mem::take(&mut self.is_throttled);
+            if has_worked && !is_throttled {
                 self.leadership.budget().spend(begun.elapsed()).await;
                 continue;
             }

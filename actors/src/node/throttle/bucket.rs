@@ -8,6 +8,8 @@ use tokio::time::Instant;
 
 /// Rounds per second. Demand is measured over this many rounds.
 pub(super) const ROUNDS: usize = 4;
+/// How long back ends may overdraw after a device or job has used the bucket.
+const PRIORITY_PERIOD: Duration = Duration::from_secs(2);
 const NANOS_PER_SECOND: u64 = 1_000_000_000;
 
 /// A limit, and whether it is enforced or only counted.
@@ -30,6 +32,8 @@ pub(super) struct Bucket {
     depth: f64,
     pub(super) tokens: f64,
     refilled_at: Instant,
+    /// When a device or job last asked for tokens.
+    pub(super) contended_at: Option<Instant>,
     /// The number of operations requested in the current round.
     asked: u32,
     rounds: [u32; ROUNDS],
@@ -48,6 +52,7 @@ impl Bucket {
             depth: whole,
             tokens: whole,
             refilled_at: now,
+            contended_at: None,
             asked: 0,
             rounds: [0; ROUNDS],
         }
@@ -70,6 +75,24 @@ impl Bucket {
             self.tokens -= f64::from(count);
         }
         has_one
+    }
+
+    /// Lets a back end borrow up to one second of the limit while devices or jobs compete with it. They get no tokens
+    /// until the debt is repaid, so the rate holds.
+    pub(super) fn overdraw(&mut self, count: u32, now: Instant) -> bool {
+        self.contended_at
+            .is_some_and(|at| now < at + PRIORITY_PERIOD)
+            && self.borrow_tokens(count, now)
+    }
+
+    /// Takes tokens unless the debt would exceed one second of the limit.
+    pub(super) fn borrow_tokens(&mut self, count: u32, now: Instant) -> bool {
+        self.refill(now);
+        let fits = self.tokens + self.limit.value as f64 >= f64::from(count);
+        if fits {
+            self.tokens -= f64::from(count);
+        }
+        fits
     }
 
     /// The seconds until there is a token, at the present rate.
@@ -187,6 +210,29 @@ mod tests {
             settled.all(|count| (950..=1050).contains(count)),
             "{seconds:?}"
         );
+    }
+
+    #[test]
+    fn a_polling_device_gets_only_what_back_ends_leave() {
+        let start = Instant::now();
+        let mut bucket = Bucket::new(
+            Limit {
+                value: 5,
+                is_enforced: true,
+            },
+            1,
+            start,
+        );
+        let mut polls = 0;
+        for step in 0..1000 {
+            let now = start + Duration::from_millis(10 * step);
+            bucket.contended_at = Some(now);
+            polls += u32::from(bucket.take(1, now));
+            if step % 25 == 24 {
+                assert!(bucket.take(1, now) || bucket.overdraw(1, now));
+            }
+        }
+        assert!((10..=16).contains(&polls), "{polls}");
     }
 
     #[test]

@@ -5,6 +5,7 @@ use std::sync::Arc;
 use roost_actors::MessageDraft;
 use roost_edge::{Edge, Refusal};
 use roost_model::plain::Publish;
+use roost_model::throttle::OperationClass;
 use roost_model::{Acknowledge, DeviceId, ErrorCode, Identity, Timestamp};
 
 use super::tag::Tag;
@@ -118,6 +119,7 @@ async fn enqueue(
     is_away: bool,
 ) -> Result<u64, Refusal> {
     let client = edge.client();
+    client.pace(OperationClass::Message).await;
     let draft = |publish: Publish, expires_at: Option<Timestamp>| MessageDraft {
         content: publish.into_event(),
         acknowledge: Acknowledge::None,

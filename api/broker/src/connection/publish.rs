@@ -92,6 +92,8 @@ impl Connection {
         let is_command =
             publish.qos > 0 && queueing_devices(settings, &publish.topic).next().is_some();
         if is_command {
+            // A publish that is refused must not leave a command in a queue.
+            Box::pin(async { sender.admit(&publish.clone().into_event()).await }).await?;
             let edge = &self.hub.edge;
             let from = sender.identity().clone();
             let enqueued = Box::pin(enqueue_commands(
@@ -116,7 +118,11 @@ impl Connection {
         if let Some(id) = unreleased {
             self.track_unreleased(id, sender.identity(), &mut event);
         }
-        let stored = Some(sender.send(event).await?);
+        let stored = Some(if is_command {
+            sender.send_admitted(event).await?
+        } else {
+            sender.send(event).await?
+        });
         let Some(publish) = mapped else {
             return Ok((stored, Vec::new()));
         };

@@ -2,6 +2,7 @@
 
 use std::sync::Arc;
 
+use roost_model::pool::SharedPool;
 use tokio::sync::Semaphore;
 
 /// Maximum number of such subscribers without a kept session.
@@ -14,16 +15,17 @@ const MAX_READ_AHEAD_BYTES: usize = 128 << 20;
 /// The permits that all hubs of a node share.
 #[derive(Debug, Clone)]
 pub(crate) struct Budget {
-    pub(super) subscribers: Arc<Semaphore>,
-    pub(super) reads: Arc<Semaphore>,
+    pub(super) subscribers: SharedPool,
+    pub(super) reads: SharedPool,
+    /// Needs no share for each hub, because every subscriber can read a little without it.
     pub(super) bytes: Arc<Semaphore>,
 }
 
 impl Default for Budget {
     fn default() -> Self {
         Self {
-            subscribers: Arc::new(Semaphore::new(MAX_LAGGING_SUBSCRIBERS)),
-            reads: Arc::new(Semaphore::new(MAX_READS)),
+            subscribers: SharedPool::new(MAX_LAGGING_SUBSCRIBERS),
+            reads: SharedPool::new(MAX_READS),
             bytes: Arc::new(Semaphore::new(MAX_READ_AHEAD_BYTES)),
         }
     }

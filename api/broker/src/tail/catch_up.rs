@@ -6,8 +6,8 @@ use std::time::Duration;
 
 use roost_actors::EventPage;
 use roost_edge::Refusal;
+use roost_model::pool::PoolPermit;
 use roost_model::{ErrorCode, PartitionId, Timestamp};
-use tokio::sync::SemaphorePermit;
 use tokio::time::sleep;
 
 use super::feed::Feed;
@@ -21,9 +21,13 @@ pub(super) fn start(tails: &Arc<Tails>, feed: &Arc<Feed>) {
     let permit = if feed.is_durable {
         None
     } else {
-        match Arc::clone(&tails.budget.subscribers).try_acquire_owned() {
-            Ok(permit) => Some(permit),
-            Err(_) => {
+        match tails
+            .budget
+            .subscribers
+            .try_acquire(tails.client.unit().id(), 1)
+        {
+            Some(permit) => Some(permit),
+            None => {
                 return feed.fail(too_slow(
                     "the node serves too many slow subscribers already",
                 ));
@@ -65,15 +69,15 @@ async fn catch_up(tails: &Tails, feed: &Feed) {
 }
 
 /// Reads a page, and returns it with the permit that covers its memory. Returns `None` when the feed has ended.
-async fn read_page<'a>(
-    tails: &'a Tails,
+async fn read_page(
+    tails: &Tails,
     feed: &Feed,
     partition: PartitionId,
     cursor: u64,
-) -> Option<(EventPage, SemaphorePermit<'a>)> {
+) -> Option<(EventPage, PoolPermit)> {
     let mut follower = follower_from(&tails.client, partition, cursor);
     loop {
-        let permit = tails.budget.reads.acquire().await.ok()?;
+        let permit = tails.budget.reads.acquire(tails.client.unit().id()).await;
         if feed.state.lock().failure.is_some() {
             return None;
         }

@@ -224,8 +224,17 @@ impl Edge {
             None => {
                 let devices = scope.devices.clone();
                 let identity = identity.clone();
+                let has_password = matches!(
+                    claim,
+                    Claim::Login {
+                        password: Some(_),
+                        ..
+                    }
+                );
                 self.unless_given_up(async move {
-                    if is_multiplexed {
+                    if has_password {
+                        devices.wait_for_login_turn(&identity).await
+                    } else if is_multiplexed {
                         devices.wait_for_multiplexed_turn(&identity).await
                     } else {
                         devices.wait_for_turn(&identity).await

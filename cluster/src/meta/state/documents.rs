@@ -45,7 +45,7 @@ impl MetaState {
     ) -> Result<(), MetaRejection> {
         let documents = Arc::make_mut(self.documents.entry(unit).or_default());
         let result = match document {
-            Some(document) => documents.put(key, document),
+            Some(document) => documents.put(key, document, self.level),
             None => {
                 documents.0.remove(&key);
                 Ok(())
@@ -133,5 +133,12 @@ mod tests {
         let refused = put(0, fit, MAX_DOCUMENT_BYTES);
         assert!(matches!(refused, Err(MetaRejection::DocumentsTooLarge(_))));
         assert!(put(1, 0, MAX_DOCUMENT_BYTES).is_ok());
+
+        // The one document of a reserved kind has no id, and fits beside a full budget.
+        for (level, fits) in [(Level::DOCUMENTS, false), (Level::V0_4, true)] {
+            state.level = level;
+            let ceilings = put_document(UnitId(0), "", Some(MAX_DOCUMENT_BYTES), None);
+            assert_eq!(state.try_apply(ceilings).is_ok(), fits);
+        }
     }
 }

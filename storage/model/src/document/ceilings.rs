@@ -14,6 +14,7 @@ use crate::byte_size::ByteSize;
 use crate::configuration::{HubConfiguration, InvalidConfiguration};
 use crate::duration;
 use crate::id::HubName;
+use crate::level::Level;
 
 const AGE: &str = "retention.age";
 const SIZE: &str = "retention.partition_size";
@@ -33,6 +34,14 @@ const COUNTS: [&str; 8] = [
     "tunnels.max_new_per_second",
     "tunnels.max_open",
     "tunnels.max_per_device",
+];
+/// Those that can have one from level 7.
+const COUNTS_SINCE_V0_4: [&str; 5] = [
+    "files.max_uploads_per_device",
+    "jobs.job_history_seconds",
+    "jobs.max_active_jobs",
+    "jobs.max_downloads",
+    "mqtt.max_subscription_bytes",
 ];
 /// Settings that are bounded by the ceiling of another setting.
 const SHARED: [(&str, &str); 2] = [
@@ -86,8 +95,11 @@ impl Ceilings {
                 && !is_rate
                 && !SIZES.contains(&name)
                 && !COUNTS.contains(&name)
+                && !COUNTS_SINCE_V0_4.contains(&name)
             {
-                let others = [&SIZES[1..], &COUNTS[..]].concat().join(", ");
+                let others = [&SIZES[1..], &COUNTS[..], &COUNTS_SINCE_V0_4[..]]
+                    .concat()
+                    .join(", ");
                 let problem = format!(
                     "has no ceiling: name retention.age, retention.partition_size, one of limits.* or throttle.*, or {others}"
                 );
@@ -111,6 +123,12 @@ impl Ceilings {
         changed.lower(ThrottleSettings::default())?;
         changed.lower(TunnelSettings::default())?;
         Ok(changed)
+    }
+
+    /// Returns a setting whose ceiling the nodes of a cluster at `level` may not know.
+    pub fn unknown_at(&self, level: Level) -> Option<&'static str> {
+        let mut settings = COUNTS_SINCE_V0_4.into_iter();
+        settings.find(|setting| level < Level::V0_4 && self.0.contains_key(*setting))
     }
 
     /// Returns the ceiling of a setting, such as `throttle.max_connections`.
@@ -331,6 +349,15 @@ mod tests {
         let limit = ceilings(&json!({"limits.max_message_bytes": 300_000})).unwrap();
         let lowered = limit.lower(MqttLimits::default()).unwrap();
         assert_eq!(lowered.max_message_bytes, 300_000);
+    }
+
+    #[test]
+    fn the_history_of_jobs_has_a_ceiling_once_the_upgrade_is_finished() {
+        let limit = ceilings(&json!({"jobs.job_history_seconds": 60})).unwrap();
+        let lowered = limit.lower(JobSettings::default()).unwrap();
+        assert_eq!(lowered.job_history_seconds, 60);
+        assert!(limit.unknown_at(Level::DOCUMENTS).is_some());
+        assert_eq!(limit.unknown_at(Level::V0_4), None);
     }
 
     #[test]

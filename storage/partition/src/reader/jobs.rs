@@ -61,6 +61,18 @@ impl Reader {
         )
     }
 
+    /// Returns the time from which the last `count` jobs have ended, or zero if no more than those have.
+    pub fn job_history_start(&self, count: usize) -> Result<Timestamp, PartitionError> {
+        let ends = self.job_rows(&Kind::Ended.all(), usize::MAX, |tail, _| {
+            let time = tail.get(2..).and_then(|rest| rest.first_chunk::<8>());
+            Ok(time.copied().map_or(0, u64::from_be_bytes))
+        })?;
+        let newest_excess = ends.iter().rev().nth(count);
+        Ok(Timestamp(
+            newest_excess.map_or(0, |end| end.saturating_add(1)),
+        ))
+    }
+
     /// Returns all import and export jobs.
     pub fn transfer_jobs(&self) -> Result<Vec<TransferJob>, PartitionError> {
         self.job_rows(&Kind::Transfer.all(), usize::MAX, |_, value| {

@@ -4,6 +4,7 @@ use std::sync::Arc;
 
 use roost_model::Identity;
 use roost_model::job::{JobAction, JobId, JobKind, TargetError, TargetRecord, TargetState};
+use roost_model::throttle::OperationClass;
 use roost_partition::{PartitionError, Reader, SessionState, StepAction, TargetStep};
 
 use super::{BATCH_TARGETS, MAX_READY, Runner};
@@ -86,6 +87,25 @@ impl Runner {
         found.await
     }
 
+    /// Counts an attempt against the hub's rate limit. Above it, returns `false` and examines the target again later.
+    fn admit_attempt(&mut self, identity: &Identity, record: &TargetRecord) -> bool {
+        let class = match self.share.kind {
+            JobKind::InvokeMethod => OperationClass::Method,
+            _ => OperationClass::Twin,
+        };
+        if !self.is_throttled && self.leadership.context.try_pace(class) {
+            return true;
+        }
+        self.is_throttled = true;
+        if record.attempts == 0 {
+            self.keep_ready(identity.clone());
+        } else {
+            self.pending.is_wanted = true;
+            self.running.is_wanted = true;
+        }
+        false
+    }
+
     async fn step(&mut self, identities: Vec<Identity>) -> Result<bool, Refused> {
         let findings = self.read_findings(identities).await?;
         let mut partial = PartialStarts::default();
@@ -113,6 +133,7 @@ impl Runner {
                     self.keep_ready(identity);
                     continue;
                 }
+                Decision::Start(..) if !self.admit_attempt(&identity, &record) => continue,
                 Decision::Start(action, payload) => {
                     room -= u64::from(record.attempts == 0);
                     let call = self.call_of(&identity, session, payload);
