@@ -11,6 +11,7 @@ mod permissions;
 mod policies;
 mod reload;
 mod renewal;
+mod roles;
 mod sdk;
 mod thumbprints;
 mod tokens;

@@ -11,7 +11,7 @@ use crate::fixture::{FEEDBACK, NOTIFICATIONS, cluster, owner};
 
 /// Each route and the names of its [callers](super::callers::Caller). All others get 401, among them strangers and
 /// other devices. `*` is anyone: the protocol in the WebSocket asks for a credential.
-const RIGHTS: &str = "
+pub(super) const RIGHTS: &str = "
 GET    /devices                                                        O R W
 POST   /devices                                                        O W
 GET    /devices/{id}                                                   O R W
@@ -198,6 +198,19 @@ POST   /digitaltwins/{id}/commands/{command}                           O S
 POST   /digitaltwins/{id}/components/{component}/commands/{command}    O S
 POST   /devices/{id}/applyConfigurationContent                         O S
 GET    /admin/events                                                   O R W
+GET    /admin/whoami                                                   O S P R W
+GET    /admin/issuers                                                  O
+GET    /admin/issuers/{name}                                           O
+PUT    /admin/issuers/{name}                                           O
+DELETE /admin/issuers/{name}                                           O
+POST   /admin/token-test                                               O
+GET    /admin/roles                                                    O
+POST   /admin/roles                                                    O
+DELETE /admin/roles                                                    O
+GET    /admin/blocked-users                                            O
+POST   /admin/blocked-users                                            O
+DELETE /admin/blocked-users                                            O
+GET    /admin/sign-in                                                  *
 GET    /admin/overview                                                 O R W
 GET    /messages/events/merged                                         O S
 GET    /messages/events/lag                                            O S
@@ -210,12 +223,12 @@ GET    /bridges/{hub}/{node}/{stream}/{side}                           *
 const NOT_CALLED: [&str; 2] = ["/admin/cluster/upgrade", "/admin/cluster/key"];
 
 /// No identity has this entity tag, so an authorized DELETE removes nothing.
-const NO_VERSION: &str = "\"bm9uZQ==\"";
+pub(super) const NO_VERSION: &str = "\"bm9uZQ==\"";
 
 const LAMP: &str = "rights-lamp";
 
 /// Returns the routes in the generated OpenAPI document.
-fn routes() -> BTreeSet<(String, String)> {
+pub(super) fn routes() -> BTreeSet<(String, String)> {
     let path = Path::new(env!("CARGO_MANIFEST_DIR")).join("../docs/openapi.json");
     let page: Value = serde_json::from_slice(&std::fs::read(path).unwrap()).unwrap();
     let items = page["paths"].as_object().unwrap().iter();

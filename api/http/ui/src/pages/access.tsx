@@ -84,6 +84,7 @@ export const Access = (): VNode => (
               (row) => (includesRight(row.rights, right) ? badge("yes", "good") : soft("No")),
             ],
           ),
+          ["Roles", (row) => row.roles?.join(", ") ?? soft("None")],
           ["Keys", keysOf, "actions"],
         ]}
       />
