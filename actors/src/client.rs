@@ -2,6 +2,7 @@
 
 mod authorities;
 mod configuration;
+mod credential;
 mod device_configurations;
 mod device_stream;
 mod documents;

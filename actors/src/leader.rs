@@ -10,6 +10,7 @@ mod activity;
 mod admission;
 mod agent;
 mod configurations;
+mod credential;
 mod deployments;
 mod desired;
 pub(crate) mod device;

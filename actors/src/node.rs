@@ -3,6 +3,7 @@
 pub(crate) mod access;
 pub(crate) mod admission;
 pub mod auth;
+mod credential;
 pub(crate) mod device_stream;
 pub(crate) mod drain;
 pub(crate) mod entry_quota;

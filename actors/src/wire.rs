@@ -152,6 +152,9 @@ request::requests! {
         CheckFileReplica [20, 0] -> [0] Option<files::MissingFiles>, AtNode, Always, 6;
         HoldFiles [20, 1] -> [0] (), AtNode, Always, 6;
     }
+    credential {
+        BindUpload [27, 20] -> [0] (), AtLeader, Always, 7;
+    }
     device_stream {
         FindStreamSession [26, 0]
             -> [0] Option<device_stream::StreamSession>, AtDeviceActor, Always, 6;
@@ -178,6 +181,7 @@ request::requests! {
         CountConfigurations [28, 10] -> [0] Vec<(u64, ConfigurationCounts)>, AtLeader, Always, 6;
         ReadAppliedConfigurations [28, 11]
             -> [0] (Vec<AppliedConfiguration>, Option<Vec<u8>>), AtLeader, Always, 6;
+        RenewBoundLink [28, 20] -> [0] (LinkToken, JobFile), AtLeader, Always, 7;
         PreviewWindow [28, 12] -> [0] (jobs::Preview, Option<Vec<u8>>), AtLeader, Always, 7;
     }
     entries {

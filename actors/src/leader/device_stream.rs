@@ -4,21 +4,19 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use futures::future::join_all;
-use roost_model::{
-    AuthKind, AuthScope, Authentication, Channel, DeviceId, ErrorCode, Grant, Identity, Level,
-};
+use roost_model::{Channel, DeviceId, Identity, Level};
 use roost_partition::AnnounceStream;
 use tokio::sync::Notify;
 
 use super::admission::enabled_record;
+use super::credential::{revalidate_device, session_credential};
 use super::device::{Device, ServeAtDevice};
 use super::{Leadership, ServeAtLeader};
 use crate::ask;
 use crate::wire::device_stream::{
-    DeviceCredential, FindStreamSession, RevalidateStreams, StoreStreamEvent, StreamSession,
-    VerifyStreamCredential,
+    FindStreamSession, RevalidateStreams, StoreStreamEvent, StreamSession, VerifyStreamCredential,
 };
-use crate::wire::error::{Refused, not_found};
+use crate::wire::error::damaged;
 use crate::wire::reply::ReplyPort;
 use crate::wire::request::Answer;
 
@@ -63,69 +61,17 @@ fn subscribed_session(leadership: &Leadership, identity: &Identity) -> Answer<Fi
     let Some(session) = session.filter(|one| one.channels.contains(Channel::Streams)) else {
         return Ok(None);
     };
-    let is_of_device = identity.is_module() && session.auth.scope == AuthScope::Device;
-    let is_certificate = session.auth.kind == AuthKind::X509;
-    let thumbprints = match authentication(leadership, identity, is_of_device)? {
-        Authentication::SelfSigned(thumbprints) if is_certificate => Some(thumbprints),
-        _ => None,
-    };
     Ok(Some(StreamSession {
         node: session.node,
         epoch: session.epoch,
-        credential: DeviceCredential {
-            generation: session.generation,
-            grant: session.grant,
-            is_of_device,
-            key: session.key,
-            thumbprints,
-            expires_at: session.expires_at.filter(|_| is_certificate),
-        },
+        credential: session_credential(leadership.reader(), identity, &session).map_err(damaged)?,
     }))
-}
-
-/// The registered authentication of an identity, or of its device.
-fn authentication(
-    leadership: &Leadership,
-    identity: &Identity,
-    is_of_device: bool,
-) -> Result<Authentication, Refused> {
-    let device = Identity::device(identity.device.clone());
-    let owner = if is_of_device { &device } else { identity };
-    Ok(leadership.registered(owner)?.authentication)
 }
 
 impl ServeAtLeader for VerifyStreamCredential {
     async fn serve(self, leadership: &Leadership) -> Answer<Self> {
-        let identity = &self.identity;
-        let credential = &self.credential;
         leadership.barrier().await?;
-        if enabled_record(leadership, identity)?.generation != credential.generation {
-            return Err(not_found(identity));
-        }
-        let registered = authentication(leadership, identity, credential.is_of_device)?;
-        let is_valid = match (&credential.grant, registered) {
-            (Grant::Own, Authentication::Sas(keys)) => {
-                credential.key.is_some_and(|key| keys.have(key))
-            }
-            // A session does not record which of the thumbprints it matched.
-            (Grant::Own, Authentication::SelfSigned(now)) => {
-                credential.thumbprints.as_ref().is_some_and(|then| {
-                    let mut then = then.primary.iter().chain(&then.secondary);
-                    then.all(|thumbprint| now.contains(thumbprint))
-                })
-            }
-            (Grant::Gateway(grant), _) => {
-                super::gateway::upholds(leadership, identity, grant).await?
-            }
-            // The stream's host checks these against the hub's settings.
-            (Grant::Authority(_), Authentication::CertificateAuthority)
-            | (Grant::Policy { .. }, _) => true,
-            _ => false,
-        };
-        let reason = "the device's credential was changed";
-        is_valid
-            .then_some(())
-            .ok_or_else(|| Refused::rejected(ErrorCode::IotHubUnauthorized, reason))
+        revalidate_device(leadership, &self.identity, &self.credential).await
     }
 }
 

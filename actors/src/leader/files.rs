@@ -7,6 +7,7 @@ use roost_model::file::{FileNotification, FileRefusal, Upload};
 use roost_model::{Identity, Status, Timestamp};
 use roost_partition::{FileCommand, FileOutcome};
 
+use super::credential::is_upload_revoked;
 use super::{Leadership, ServeAtLeader};
 use crate::node::files::FileMetrics;
 use crate::wire::error::{Refused, damaged};
@@ -35,6 +36,17 @@ impl ServeAtLeader for ChangeFiles {
                 return Ok(FileOutcome::Done);
             }
         }
+        // The request may have begun before a revocation.
+        let written = match &self.0 {
+            FileCommand::Commit(commit) => Some(commit.content.upload),
+            FileCommand::Stage { upload, .. } | FileCommand::Extend { upload, .. } => Some(*upload),
+            _ => None,
+        };
+        if let Some(upload) = written
+            && is_upload_revoked(leadership, upload).await?
+        {
+            return Ok(FileOutcome::Refused(FileRefusal::Revoked));
+        }
         let outcome = leadership.propose(self.0).await?;
         if let FileOutcome::Committed(_) = outcome {
             metrics(leadership).committed();
@@ -49,9 +61,13 @@ impl ServeAtLeader for ReadUpload {
         let Some(upload) = leadership.reader().upload(self.0).map_err(damaged)? else {
             return Ok(None);
         };
+        let mut refusal = refusal(leadership, &upload)?;
+        if refusal.is_none() && is_upload_revoked(leadership, upload.id).await? {
+            refusal = Some(FileRefusal::Revoked);
+        }
         let file = leadership.reader().file(&upload.name).map_err(damaged)?;
         Ok(Some(UploadView {
-            refusal: refusal(leadership, &upload)?,
+            refusal,
             // A device does not see the file of a back end.
             file: file.filter(|file| file.device.is_some()),
             upload,

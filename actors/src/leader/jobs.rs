@@ -19,6 +19,7 @@ mod conditions;
 mod conflicts;
 pub(super) mod coordinator;
 pub(super) mod failures;
+mod link_binding;
 mod links;
 mod order;
 mod rules;

@@ -16,7 +16,7 @@ pub(crate) mod rendezvous;
 use std::sync::Arc;
 
 use roost_cluster::rpc::Stream;
-use roost_model::{ErrorCode, Permissions, SymmetricKey};
+use roost_model::{Action, ErrorCode};
 
 use super::{Context, ServeAtNode};
 use crate::wire::device_stream::{
@@ -50,27 +50,12 @@ pub(crate) fn close_revoked_streams(context: &Context) {
     }
 }
 
-/// Checks a stream's credentials against the hub's policies and CAs. The error is the reason.
+/// Checks a stream's credentials against the hub's settings. The error is the reason.
 pub(crate) fn check_settings(context: &Context, record: &StreamRecord) -> Result<(), String> {
-    let settings = context.settings().ok_or("the hub was deleted")?;
-    let name = &record.summary.policy;
-    let is_granted = settings.policies.get(name).is_some_and(|policy| {
-        let mut keys = policy.keys().into_iter().map(SymmetricKey::fingerprint);
-        policy.permissions.contains(Permissions::SERVICE_CONNECT)
-            && keys.any(|key| key == record.policy_key)
-    });
-    if !is_granted {
-        return Err(format!("the policy {name} was changed or deleted"));
-    }
-    let credential = &record.credential;
-    if !settings.grants(&credential.grant, &context.trust.of(&settings)) {
-        return Err("the device's credential was revoked".to_owned());
-    }
-    let now = context.cluster.clock().now();
-    if credential.expires_at.is_some_and(|expiry| expiry <= now) {
-        return Err("the device's certificate has expired".to_owned());
-    }
-    Ok(())
+    context
+        .revalidate_service(&record.caller, Action::OpenTunnels.into())
+        .and_then(|_| context.revalidate_grant(&record.credential))
+        .map_err(|error| error.to_string())
 }
 
 impl ServeAtNode for CountStreams {

@@ -168,14 +168,15 @@ impl Context {
         let found = routing.document.endpoints.named(name);
         let (kind, endpoint) =
             found.ok_or_else(|| absent(format!("the hub has no endpoint {name}")))?;
-        self.open_object_store(kind, endpoint).await
+        self.open_object_store(kind, endpoint, false).await
     }
 
-    /// Opens an object store under the rules for the hub's endpoints.
+    /// Opens an object store under the rules for the hub's endpoints. If `is_confined`, the first hub is not exempt.
     pub(crate) async fn open_object_store(
         &self,
         kind: EndpointKind,
         endpoint: &Endpoint,
+        is_confined: bool,
     ) -> Result<Arc<dyn ObjectStore>, Failure> {
         let absent = |reason: String| Failure::new(FailureKind::NotFound, reason);
         let routing = self.routing().unwrap_or_default();
@@ -189,7 +190,8 @@ impl Context {
             endpoint: endpoint.clone(),
             file_name: String::new(),
         };
-        let confinement = (self.hub.id() != roost_cluster::FIRST_UNIT).then(|| Confinement {
+        let is_confined = is_confined || self.hub.id() != roost_cluster::FIRST_UNIT;
+        let confinement = is_confined.then(|| Confinement {
             nodes: self.node_addresses(),
             identity: routing.identity(),
             is_enforced: true,

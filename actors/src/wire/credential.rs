@@ -3,7 +3,8 @@
 use std::fmt;
 
 use bincode::{Decode, Encode};
-use roost_model::CertificateChain;
+use roost_model::file::UploadId;
+use roost_model::{CertificateChain, Identity};
 
 /// A device's proof of its identity. The leader of the identity's partition checks it.
 #[derive(Clone, PartialEq, Eq, Encode, Decode)]
@@ -14,6 +15,14 @@ pub enum Credential {
     Certificate(CertificateChain),
     /// No credential was presented.
     None,
+}
+
+/// Authenticates a device, and records its credential with an upload.
+#[derive(Debug, Clone, Encode, Decode)]
+pub(crate) struct BindUpload {
+    pub(crate) identity: Identity,
+    pub(crate) upload: UploadId,
+    pub(crate) credential: Credential,
 }
 
 /// Chains with up to this many certificates besides the leaf (a root and one intermediate CA) are verified inline.

@@ -2,11 +2,14 @@
 
 use std::fmt;
 
+use bincode::de::Decoder;
+use bincode::enc::Encoder;
+use bincode::error::{DecodeError, EncodeError};
 use bincode::{Decode, Encode};
+use roost_model::credential::{DeviceCredential, ServiceCredential};
 use roost_model::device_stream::{BridgePath, StreamId, StreamSummary};
 use roost_model::{
-    ConnectionEpoch, DeviceId, Generation, Grant, Identity, KeyFingerprint, NodeId, Thumbprints,
-    Timestamp,
+    ConnectionEpoch, DeviceId, EdgeScope, Generation, Grant, Identity, KeyFingerprint, NodeId,
 };
 
 /// Finds the session of an identity that has subscribed to streams, waiting for one up to `wait_ms`.
@@ -68,7 +71,7 @@ pub(crate) struct CloseStream {
     pub(crate) id: StreamId,
 }
 
-/// Asks a node to verify the streams of changed devices and close the revoked ones.
+/// Asks a node to verify the streams of changed devices, or behind them, and close the revoked ones.
 #[derive(Debug, Clone, Encode, Decode)]
 pub(crate) struct RevalidateStreams {
     pub(crate) devices: Vec<DeviceId>,
@@ -80,20 +83,6 @@ pub(crate) struct StreamSession {
     pub(crate) node: NodeId,
     pub(crate) epoch: ConnectionEpoch,
     pub(crate) credential: DeviceCredential,
-}
-
-/// The credential of the session that accepted a stream. The stream may outlive the session, but not the credential.
-#[derive(Debug, Clone, Encode, Decode)]
-pub(crate) struct DeviceCredential {
-    pub(crate) generation: Generation,
-    pub(crate) grant: Grant,
-    /// Whether a module authenticated with its device's credential.
-    pub(crate) is_of_device: bool,
-    pub(crate) key: Option<KeyFingerprint>,
-    /// The registered thumbprints, if the session authenticated with one of them.
-    pub(crate) thumbprints: Option<Thumbprints>,
-    /// The certificate's expiry. An expired token does not end a stream.
-    pub(crate) expires_at: Option<Timestamp>,
 }
 
 /// A node's share of the counts that the hub's settings limit.
@@ -127,12 +116,11 @@ pub(crate) struct Claimed {
     pub(crate) host: Option<Slot>,
 }
 
-/// A stream and the credentials that authorized it.
-#[derive(Debug, Clone, Encode, Decode)]
+/// A stream and the credentials that authorized it. It may outlive the device's session, but not these.
+#[derive(Debug, Clone)]
 pub(crate) struct StreamRecord {
     pub(crate) summary: StreamSummary,
-    /// The policy's key that signed the request.
-    pub(crate) policy_key: KeyFingerprint,
+    pub(crate) caller: ServiceCredential,
     pub(crate) credential: DeviceCredential,
 }
 
@@ -146,6 +134,50 @@ pub(crate) struct Slot {
 /// The single-use token of one end.
 #[derive(Clone, Encode, Decode)]
 pub(crate) struct StreamToken(pub(crate) String);
+
+/// A policy is encoded as its key, because the summary has its name. Other callers exist from level 7, and follow a
+/// key of zeros.
+impl Encode for StreamRecord {
+    fn encode<E: Encoder>(&self, encoder: &mut E) -> Result<(), EncodeError> {
+        self.summary.encode(encoder)?;
+        match &self.caller {
+            ServiceCredential::Policy { key, .. } => key.encode(encoder)?,
+            other => (KeyFingerprint::NONE, other).encode(encoder)?,
+        }
+        self.credential.encode(encoder)
+    }
+}
+
+impl<Context> Decode<Context> for StreamRecord {
+    fn decode<D: Decoder<Context = Context>>(decoder: &mut D) -> Result<Self, DecodeError> {
+        let summary: StreamSummary = Decode::decode(decoder)?;
+        let key: KeyFingerprint = Decode::decode(decoder)?;
+        let caller: ServiceCredential = if key == KeyFingerprint::NONE {
+            Decode::decode(decoder)?
+        } else {
+            let name = summary.policy.clone();
+            ServiceCredential::Policy { name, key }
+        };
+        Ok(Self {
+            summary,
+            caller,
+            credential: Decode::decode(decoder)?,
+        })
+    }
+}
+
+bincode::impl_borrow_decode!(StreamRecord);
+
+impl StreamRecord {
+    /// Returns whether the stream leads to one of these devices, or was authorized through it as a gateway.
+    pub(crate) fn depends_on(&self, devices: &[DeviceId]) -> bool {
+        let is_listed = |scope: &String| {
+            EdgeScope::parse(scope).is_ok_and(|scope| devices.contains(&scope.device))
+        };
+        devices.contains(&self.summary.target.device)
+            || matches!(&self.credential.grant, Grant::Gateway(grant) if grant.scopes.iter().any(is_listed))
+    }
+}
 
 impl StreamToken {
     /// Compares in constant time.

@@ -80,6 +80,13 @@ pub struct Preview {
 #[derive(Debug, Clone, Encode, Decode)]
 pub(crate) struct OpenLink(pub(crate) LinkToken);
 
+/// Authenticates a target, and asks for a new link that ends with its credential.
+#[derive(Debug, Clone, Encode, Decode)]
+pub(crate) struct RenewBoundLink {
+    pub(crate) link: RenewLink,
+    pub(crate) credential: super::credential::Credential,
+}
+
 /// Asks for a new link for a target.
 #[derive(Debug, Clone, Encode, Decode)]
 pub(crate) struct RenewLink {

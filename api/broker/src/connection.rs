@@ -198,12 +198,14 @@ impl Connection {
             };
             let hub = Arc::clone(&self.hub);
             let session = Arc::clone(&self.session);
+            let revoked = self.revoked.clone();
             let is_delayed = departure == Departure::Lost && !delay.is_zero();
             let detached = tokio::spawn(async move {
                 if is_delayed {
                     let _ = timeout(delay, session.closed()).await;
                 }
                 if let Some(will) = early_will
+                    && !revoked.is_cancelled()
                     && let event = will_to_publish_at(&will, hub.edge.now())
                     && let Ok(receipt) = session.send(event).await
                     && receipt.await.is_ok()

@@ -2,6 +2,7 @@
 
 use std::fmt;
 
+use roost_model::plain::topic_matches as matches;
 use thiserror::Error;
 
 /// Maximum number of levels in a filter, which bounds the depth of the trie.
@@ -148,22 +149,6 @@ impl AsRef<str> for Filter {
 
 fn excludes_system_topic(filter: &str, topic: &str) -> bool {
     topic.starts_with('$') && filter.starts_with(['+', '#'])
-}
-
-fn matches(filter: &str, topic: &str) -> bool {
-    if excludes_system_topic(filter, topic) {
-        return false;
-    }
-    let mut names = topic.split('/');
-    for level in filter.split('/') {
-        match (level, names.next()) {
-            ("#", _) => return true,
-            ("+", Some(_)) => {}
-            (level, Some(name)) if level == name => {}
-            _ => return false,
-        }
-    }
-    names.next().is_none()
 }
 
 /// Visits the filters that match a topic. They must be sorted and distinct; the search is logarithmic in their number.

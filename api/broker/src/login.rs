@@ -11,7 +11,7 @@ use roost_model::plain::{self, Login, PasswordHash};
 use roost_model::{DeviceId, ErrorCode, Identity, Precondition, codec};
 
 use crate::grant::record_for_device;
-use crate::profile::{Profile, Rights, get_profile, require_upgraded};
+use crate::profile::{Profile, Rights, copy_rules_for, get_profile, require_upgraded};
 
 const MAX_PASSWORD_BYTES: usize = 1024;
 /// Maximum number of attempts when writes to an identity conflict.
@@ -109,6 +109,9 @@ pub async fn change_login(
         let login = apply(read.login.clone());
         if read.login.is_some_and(|old| old.profile != login.profile) {
             record_for_device(client, device).await?;
+            if let Some(profile) = &login.profile {
+                Box::pin(copy_rules_for(client, device, profile)).await?;
+            }
         }
         let write = (
             device.clone(),

@@ -2,8 +2,10 @@
 
 mod built_in;
 mod parse;
+mod reach;
 mod rights;
 mod store;
+mod wills;
 
 use roost_model::DeviceId;
 use serde_json::Value;
@@ -12,10 +14,10 @@ pub use self::parse::InvalidProfile;
 pub use self::rights::Rights;
 pub(crate) use self::rights::{HUB_EVENTS_LEVEL, TELEMETRY_LEVEL};
 pub(crate) use self::store::profile_versions;
-pub(crate) use self::store::require_upgraded;
 pub use self::store::{
     NamedProfile, delete_profile, get_profile, iter_profiles, list_profiles, put_profile,
 };
+pub(crate) use self::store::{copy_rules_for, require_upgraded};
 use crate::template::{CHILD, Template};
 
 /// A valid profile.

@@ -26,6 +26,7 @@ mod splice;
 use std::future::pending;
 
 use roost_actors::{HubClient, HubError, JoinedStream, StreamCall, StreamPipe, StreamTicket};
+use roost_model::credential::ServiceCredential;
 use roost_model::device_stream::Side;
 use tokio::io::{AsyncRead, AsyncWrite};
 
@@ -38,7 +39,25 @@ pub use metrics::describe;
 /// # Errors
 /// As [`HubClient::request_stream`].
 pub async fn request(hub: &HubClient, call: StreamCall) -> Result<Option<StreamTicket>, HubError> {
-    let answer = hub.request_stream(call).await;
+    count_request(hub, hub.request_stream(call).await)
+}
+
+/// Like [`request`], for any kind of caller.
+///
+/// # Errors
+/// As [`HubClient::request_stream`].
+pub async fn request_as(
+    hub: &HubClient,
+    call: StreamCall,
+    caller: ServiceCredential,
+) -> Result<Option<StreamTicket>, HubError> {
+    count_request(hub, hub.request_stream_as(call, caller).await)
+}
+
+fn count_request(
+    hub: &HubClient,
+    answer: Result<Option<StreamTicket>, HubError>,
+) -> Result<Option<StreamTicket>, HubError> {
     let result = match &answer {
         Ok(Some(_)) => "Accepted",
         Ok(None) => "Rejected",

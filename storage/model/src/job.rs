@@ -10,6 +10,7 @@
 mod control;
 mod error;
 mod link;
+mod origin;
 mod overlap;
 mod record;
 mod rollout;
@@ -25,6 +26,7 @@ mod window;
 pub use control::{Job, JobEnd, JobPhase, RolloutState};
 pub use error::InvalidJob;
 pub use link::{FileLink, JobFile, LinkToken, named_files, with_links};
+pub use origin::TransferOrigin;
 pub use overlap::TwinWrites;
 pub use record::{MethodResponse, TargetError, TargetFault, TargetRecord, TargetState};
 pub use rollout::{Abort, AbortAction, Rollout, Wave};

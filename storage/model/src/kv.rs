@@ -51,6 +51,10 @@ pub enum Keyspace {
     Intermediates,
     /// The progress and the unreleased packet identifiers of kept MQTT sessions. Written only from level 7.
     SessionProgress,
+    /// The [rules](crate::plain::PublishRules) against which wills are checked, by profile. Written only from level 7.
+    PublishRules,
+    /// The credentials to which an identity's download links are bound. Deleted with it. Written only from level 7.
+    LinkCredentials,
 }
 
 /// The name of an entry within its partition. Entries are ordered by keyspace and bytes.

@@ -42,6 +42,7 @@ pub mod channel;
 pub mod codec;
 pub mod configuration;
 pub mod connection_string;
+pub mod credential;
 pub mod device_stream;
 pub mod digital_twin;
 pub mod document;

@@ -4,6 +4,7 @@ mod charge;
 
 use bincode::Decode;
 use roost_model::Timestamp;
+use roost_model::credential::DeviceCredential;
 use roost_model::file::{
     BlockRecord, FileName, FileNotification, StoredFile, Upload, UploadId, Uploader,
 };
@@ -107,11 +108,22 @@ impl<'t, 'a> FileRows<'t, 'a> {
     pub(crate) fn remove_upload(&mut self, upload: &Upload) -> Result<(), PartitionError> {
         self.index_upload(upload, false);
         self.update_charge(upload.id)?;
-        let url_expiry = Kind::UrlExpiry.tail(upload.id.as_bytes());
-        if self.get::<Timestamp>(&url_expiry)?.is_some() {
-            self.tx.delete(PARTITION, &url_expiry);
+        for kind in [Kind::UrlExpiry, Kind::Credential] {
+            let tail = kind.tail(upload.id.as_bytes());
+            if self.tx.get(PARTITION, &tail)?.is_some() {
+                self.tx.delete(PARTITION, &tail);
+            }
         }
         Ok(())
+    }
+
+    /// Records the credential of an upload, which must exist.
+    pub(crate) fn put_credential(&mut self, id: UploadId, credential: &DeviceCredential) {
+        self.tx.put(
+            PARTITION,
+            &Kind::Credential.tail(id.as_bytes()),
+            file::encode(credential),
+        );
     }
 
     /// Postpones an upload's expiry, but not that of its URL.

@@ -234,7 +234,7 @@ impl Drop for OpenSlot {
 impl ServeAtNode for RevalidateStreams {
     fn serve(self, context: &Arc<Context>, reply: ReplyPort<Self::Answer>) {
         let mut streams = context.streams.hosted.all();
-        streams.retain(|stream| self.devices.contains(&stream.record.summary.target.device));
+        streams.retain(|stream| stream.record.depends_on(&self.devices));
         if streams.is_empty() {
             return reply.send(());
         }

@@ -4,6 +4,7 @@ use std::fmt;
 use std::sync::Arc;
 use std::time::Duration;
 
+use roost_model::credential::ServiceCredential;
 use roost_model::device_stream::{BridgePath, Side, StreamId, StreamSummary};
 use roost_model::document::TunnelSettings;
 use roost_model::feed::{Category, Operation};
@@ -66,10 +67,26 @@ impl HubClient {
     /// connect timeout, 504101 when it does not answer, 429001 past a limit of the hub, 409000 before the cluster's
     /// upgrade is finished.
     pub async fn request_stream(&self, call: StreamCall) -> Result<Option<StreamTicket>, HubError> {
+        let caller = ServiceCredential::Policy {
+            name: call.policy.clone(),
+            key: call.policy_key,
+        };
+        self.request_stream_as(call, caller).await
+    }
+
+    /// Like [`HubClient::request_stream`], for any kind of caller. For a user, `call.policy` is only displayed.
+    ///
+    /// # Errors
+    /// As [`HubClient::request_stream`].
+    pub async fn request_stream_as(
+        &self,
+        call: StreamCall,
+        caller: ServiceCredential,
+    ) -> Result<Option<StreamTicket>, HubError> {
         let operation = Operation::new(Category::DeviceStreams, "invoke")
             .of(&call.target)
             .with("streamName", &call.name);
-        let answer = self.negotiate_stream(call).await;
+        let answer = self.negotiate_stream(call, &caller).await;
         self.record(match &answer {
             Ok(ticket) => operation.with("accepted", ticket.is_some()),
             Err(error) => operation.failed(error.code(), &error.to_string()),
@@ -77,7 +94,11 @@ impl HubClient {
         answer
     }
 
-    async fn negotiate_stream(&self, call: StreamCall) -> Result<Option<StreamTicket>, HubError> {
+    async fn negotiate_stream(
+        &self,
+        call: StreamCall,
+        caller: &ServiceCredential,
+    ) -> Result<Option<StreamTicket>, HubError> {
         let context = &self.context;
         let begun = Instant::now();
         self.home(&call.target)?;
@@ -96,7 +117,10 @@ impl HubClient {
         let checked = self.check_stream_limits(&call.target, id).await;
         checked.inspect_err(|_| context.streams.rendezvous.discount(id))?;
         let token = StreamToken(random::token()?);
-        let multiplex = match self.offer_when_online(&call, id, &token, begun).await? {
+        let multiplex = match self
+            .offer_when_online(&call, caller, id, &token, begun)
+            .await?
+        {
             OfferResult::Accepted { multiplex } => multiplex.min(call.multiplex),
             OfferResult::Rejected => return Ok(None),
             failure => return Err(offer_error(&call.target, failure)),
@@ -138,6 +162,7 @@ impl HubClient {
     async fn offer_when_online(
         &self,
         call: &StreamCall,
+        caller: &ServiceCredential,
         id: StreamId,
         service_token: &StreamToken,
         begun: Instant,
@@ -155,7 +180,7 @@ impl HubClient {
                 let left = answer_by.saturating_duration_since(Instant::now());
                 let timeout = left.min(call.response_timeout).min(TOKEN_LIFETIME);
                 match self
-                    .offer(call, id, service_token, session, timeout)
+                    .offer(call, caller, id, service_token, session, timeout)
                     .await?
                 {
                     OfferResult::NoSession => tokio::time::sleep(STALE_SESSION_BACKOFF).await,
@@ -172,6 +197,7 @@ impl HubClient {
     async fn offer(
         &self,
         call: &StreamCall,
+        caller: &ServiceCredential,
         id: StreamId,
         service_token: &StreamToken,
         session: StreamSession,
@@ -191,7 +217,7 @@ impl HubClient {
                 bytes_from_device: 0,
                 end: None,
             },
-            policy_key: call.policy_key,
+            caller: caller.clone(),
             credential: session.credential,
         };
         let tokens = [service_token.clone(), token.clone()];

@@ -1,15 +1,21 @@
 //! Reads and writes the files of import and export jobs, in a Blob container or in the hub's own file store.
 
 use std::io;
+use std::time::Duration;
 
 use bytes::Bytes;
 use futures::stream::BoxStream;
 use futures::{StreamExt as _, TryStreamExt as _};
+use roost_model::Action;
 use roost_model::file::{FileCondition, FileHeaders, FileName};
-use roost_model::job::Container;
+use roost_model::job::{Container, TransferJob, TransferKind, TransferOrigin};
 use roost_model::routing::{EndpointKind, Failure, Secret};
 
 use crate::client::{FileBody, HubClient};
+use crate::wire::error::HubError;
+
+/// How long the creation of a job waits for a Blob container to report a file's version.
+const DESCRIBE_TIMEOUT: Duration = Duration::from_secs(3);
 
 /// A file that is being read. Its stream fails if the file changes meanwhile.
 pub struct ContainerFile {
@@ -20,9 +26,106 @@ pub struct ContainerFile {
 }
 
 impl HubClient {
+    /// Reads an input file of a job, with the permissions of the job's creator.
+    ///
+    /// # Errors
+    /// As [`HubClient::read_container`]; the creator's credential is revoked; the file has changed since the job was
+    /// created.
+    pub async fn read_job_input(&self, job: &TransferJob, name: &str) -> io::Result<ContainerFile> {
+        let url = job.spec.input_container.as_ref().ok_or_else(no_container)?;
+        let origin = job.origin().map_err(io::Error::other)?;
+        let is_confined = self.confines(origin.as_ref()).map_err(io::Error::other)?;
+        let file = self.open_input(url, name, is_confined).await?;
+        match origin.as_ref().and_then(|origin| origin.inputs.get(name)) {
+            Some(version) if version.as_ref() != Some(&file.version) => {
+                Err(io::Error::other("it has changed since the job was created"))
+            }
+            _ => Ok(file),
+        }
+    }
+
+    /// Writes an output file of a job, with the permissions of the job's creator.
+    ///
+    /// # Errors
+    /// As [`HubClient::write_container`]; the creator's credential is revoked.
+    pub async fn write_job_output(
+        &self,
+        job: &TransferJob,
+        name: &str,
+        bytes: BoxStream<'static, io::Result<Bytes>>,
+    ) -> io::Result<()> {
+        let url = job
+            .spec
+            .output_container
+            .as_ref()
+            .ok_or_else(no_container)?;
+        let origin = job.origin().map_err(io::Error::other)?;
+        let is_confined = self.confines(origin.as_ref()).map_err(io::Error::other)?;
+        let hub = self.clone();
+        // Checked after each chunk is read, so that none contains a change that followed the revocation.
+        let bytes = bytes.map(move |chunk| -> io::Result<Bytes> {
+            if let Some(origin) = &origin {
+                hub.revalidate_credential(&origin.credential, origin.actions)
+                    .map_err(io::Error::other)?;
+            }
+            chunk
+        });
+        let headers = match job.spec.kind {
+            TransferKind::Export => FileHeaders::of_export(!job.spec.exclude_keys),
+            TransferKind::Import => FileHeaders::default(),
+        };
+        self.store_output(url, name, bytes.boxed(), headers, is_confined)
+            .await
+    }
+
+    /// Records the current version of an input file, unless it is in a Blob container that does not report it in time.
+    ///
+    /// # Errors
+    /// The hub's files cannot be read, or the credential is revoked.
+    pub async fn pin_job_input(
+        &self,
+        origin: &mut TransferOrigin,
+        url: &Secret,
+        name: &str,
+    ) -> Result<(), HubError> {
+        let version = if let Ok(Container::Own(folder)) = self.container(url) {
+            match FileName::parse(&(folder + name)) {
+                Ok(name) => self.file(&name).await?.map(|file| file.etag.to_string()),
+                Err(_) => None,
+            }
+        } else {
+            let opening = Box::pin(self.open_input(url, name, self.confines(Some(&*origin))?));
+            match tokio::time::timeout(DESCRIBE_TIMEOUT, opening).await {
+                Ok(Ok(file)) => Some(file.version),
+                _ => return Ok(()),
+            }
+        };
+        origin.inputs.insert(name.to_owned(), version);
+        Ok(())
+    }
+
+    /// Returns whether a job must not connect to the nodes' own addresses, even in the first hub.
+    fn confines(&self, origin: Option<&TransferOrigin>) -> Result<bool, HubError> {
+        let Some(origin) = origin else {
+            return Ok(false);
+        };
+        let permissions = self.revalidate_credential(&origin.credential, origin.actions)?;
+        let is_owner = origin.covers_hub && permissions.allows(Action::ManageHub);
+        Ok(!is_owner && self.enforces_least_privilege(permissions, Action::ExportDevices))
+    }
+
     /// # Errors
     /// The store's error, with the container's signature removed.
     pub async fn read_container(&self, url: &Secret, name: &str) -> io::Result<ContainerFile> {
+        self.open_input(url, name, false).await
+    }
+
+    async fn open_input(
+        &self,
+        url: &Secret,
+        name: &str,
+        is_confined: bool,
+    ) -> io::Result<ContainerFile> {
         let endpoint = match self.container(url)? {
             Container::Blob(endpoint) => endpoint,
             Container::Own(folder) => {
@@ -38,9 +141,9 @@ impl HubClient {
                 });
             }
         };
-        let store = self
-            .context
-            .open_object_store(EndpointKind::StorageContainers, &endpoint);
+        let store =
+            self.context
+                .open_object_store(EndpointKind::StorageContainers, &endpoint, is_confined);
         let store = store.await.map_err(reason)?;
         let (size, version) = store.describe(name).await.map_err(reason)?;
         let source = (store, name.to_owned(), version.clone());
@@ -75,6 +178,18 @@ impl HubClient {
         name: &str,
         bytes: BoxStream<'static, io::Result<Bytes>>,
     ) -> io::Result<()> {
+        self.store_output(url, name, bytes, FileHeaders::default(), false)
+            .await
+    }
+
+    async fn store_output(
+        &self,
+        url: &Secret,
+        name: &str,
+        bytes: BoxStream<'static, io::Result<Bytes>>,
+        headers: FileHeaders,
+        is_confined: bool,
+    ) -> io::Result<()> {
         match self.container(url)? {
             Container::Own(folder) => {
                 let name = FileName::parse(&(folder + name)).map_err(io::Error::other)?;
@@ -83,13 +198,15 @@ impl HubClient {
                     length: None,
                     md5: None,
                 };
-                let put = self.put_file(name, body, FileHeaders::default(), FileCondition::None);
+                let put = self.put_file(name, body, headers, FileCondition::None);
                 Box::pin(put).await.map(drop).map_err(io::Error::other)
             }
             Container::Blob(endpoint) => {
-                let store = self
-                    .context
-                    .open_object_store(EndpointKind::StorageContainers, &endpoint);
+                let store = self.context.open_object_store(
+                    EndpointKind::StorageContainers,
+                    &endpoint,
+                    is_confined,
+                );
                 let store = store.await.map_err(reason)?;
                 store.replace(name, bytes).await.map_err(reason)
             }
@@ -106,6 +223,10 @@ impl std::fmt::Debug for ContainerFile {
     fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
         write!(f, "ContainerFile({}, {} bytes)", self.version, self.size)
     }
+}
+
+fn no_container() -> io::Error {
+    io::Error::other("the job has no container")
 }
 
 fn reason(failure: Failure) -> io::Error {

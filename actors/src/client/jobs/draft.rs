@@ -172,10 +172,17 @@ impl HubClient {
         for name in names {
             let name = FileName::parse(&name)
                 .map_err(|error| invalid(format!("invalid ${{file:{name:.64}}}: {error}")))?;
-            let found = self
-                .file(&name)
-                .await?
-                .and_then(|file| Some((file.content, file.headers.sha256?)));
+            let found = self.file(&name).await?;
+            // Whoever reads a target's twin could follow the link.
+            let is_export = found
+                .as_ref()
+                .is_some_and(|file| file.export_action().is_some());
+            if is_export && self.context.access().least_privilege {
+                return Err(invalid(format!(
+                    "{name} is an export of the registry, to which access.least_privilege allows no links"
+                )));
+            }
+            let found = found.and_then(|file| Some((file.content, file.headers.sha256?)));
             let unknown = || {
                 invalid(format!(
                     "no back end has stored a file {name}: store it with `roost files put`"

@@ -1,20 +1,21 @@
 //! The links to files that jobs hand to devices.
 
 use roost_model::file::{FileName, StoredFile};
-use roost_model::job::{FileLink, JobId, LinkToken};
-use roost_model::{ErrorCode, Identity};
+use roost_model::job::{FileLink, JobFile, JobId, LinkToken};
+use roost_model::{ErrorCode, Identity, Level};
 
 use crate::client::HubClient;
 use crate::node::jobs::CATALOG;
+use crate::wire::credential::Credential;
 use crate::wire::error::HubError;
-use crate::wire::jobs::{ListJobFiles, OpenLink, RenewLink};
+use crate::wire::jobs::{ListJobFiles, OpenLink, RenewBoundLink, RenewLink};
 
 impl HubClient {
     /// Returns the file that a link refers to. Its SHA-256 is always set.
     ///
     /// # Errors
-    /// A code with the status 403 for a link that is forged or expired, whose job is cancelled, or whose device is
-    /// disabled. 404002 if the file was deleted or replaced after the job had ended.
+    /// A code with the status 403 for a link that is forged or expired, or whose job is cancelled. 403012 if its device
+    /// is disabled or its credential revoked. 404002 if the file was deleted or replaced after the job had ended.
     pub async fn open_link(&self, token: LinkToken) -> Result<StoredFile, HubError> {
         if token.partition.get() >= self.partition_count() || !self.context.has_documents() {
             let forbidden = ErrorCode::OperationNotAvailableInCurrentTier;
@@ -51,13 +52,39 @@ impl HubClient {
                 },
             )
             .await?;
-        Ok(token.link(
-            &self
-                .context
-                .link_host()
-                .ok_or_else(|| self.context.absent())?,
-            &file,
-        ))
+        self.link(token, &file)
+    }
+
+    /// Like [`HubClient::renew_link`], but from level 7 the link ends with `credential`.
+    ///
+    /// # Errors
+    /// As [`HubClient::renew_link`]; 401003 if the credential is no longer valid.
+    pub async fn renew_bound_link(
+        &self,
+        job: JobId,
+        identity: Identity,
+        file: FileName,
+        credential: Credential,
+    ) -> Result<FileLink, HubError> {
+        if self.level() < Level::V0_4 {
+            return self.renew_link(job, identity, file).await;
+        }
+        let home = self.home(&identity)?;
+        let link = RenewLink {
+            job,
+            identity,
+            file,
+        };
+        let (token, file) = self.ask(home, RenewBoundLink { link, credential }).await?;
+        self.link(token, &file)
+    }
+
+    fn link(&self, token: LinkToken, file: &JobFile) -> Result<FileLink, HubError> {
+        let host = self
+            .context
+            .link_host()
+            .ok_or_else(|| self.context.absent())?;
+        Ok(token.link(&host, file))
     }
 
     /// Fails with 409000 while an unfinished job hands out links to the file.

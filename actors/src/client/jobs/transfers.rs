@@ -1,7 +1,8 @@
 //! Stored state of import and export jobs. The layer that parses their files runs them on the coordinator's node.
 
+use roost_model::Level;
 use roost_model::document::JobSettings;
-use roost_model::job::{TransferJob, TransferSpec, TransferStatus};
+use roost_model::job::{TransferJob, TransferOrigin, TransferSpec, TransferStatus};
 use roost_partition::CatalogCommand;
 
 use crate::client::HubClient;
@@ -19,6 +20,46 @@ impl HubClient {
         id: String,
         spec: TransferSpec,
     ) -> Result<TransferJob, HubError> {
+        self.enqueue_transfer(id, spec, Vec::new()).await
+    }
+
+    /// Like [`HubClient::create_transfer`], but from level 7 the job records its origin and ends with its credential.
+    ///
+    /// # Errors
+    /// As [`HubClient::create_transfer`].
+    pub async fn create_transfer_as(
+        &self,
+        id: String,
+        spec: TransferSpec,
+        origin: &TransferOrigin,
+    ) -> Result<TransferJob, HubError> {
+        if self.level() < Level::V0_4 {
+            return self.create_transfer(id, spec).await;
+        }
+        self.enqueue_transfer(id, spec, origin.checkpoint(&[]))
+            .await
+    }
+
+    /// Waits until the credential of a job's creator is revoked, and returns the cause. Never returns without an origin.
+    pub async fn transfer_revoked(&self, origin: Option<TransferOrigin>) -> HubError {
+        let mut meta = self.context.meta.clone();
+        while let Some(origin) = &origin {
+            if let Err(error) = self.revalidate_credential(&origin.credential, origin.actions) {
+                return error;
+            }
+            if meta.changed().await.is_err() {
+                break;
+            }
+        }
+        std::future::pending().await
+    }
+
+    async fn enqueue_transfer(
+        &self,
+        id: String,
+        spec: TransferSpec,
+        checkpoint: Vec<u8>,
+    ) -> Result<TransferJob, HubError> {
         self.context
             .require_documents("has jobs and configurations")?;
         let job = TransferJob {
@@ -31,7 +72,7 @@ impl HubClient {
             ended_at: None,
             progress: 0,
             failure_reason: None,
-            checkpoint: Vec::new(),
+            checkpoint,
         };
         self.update_transfer(job).await
     }

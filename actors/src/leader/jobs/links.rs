@@ -3,10 +3,12 @@
 use roost_model::job::{JobId, JobShare, JobSpec, LinkToken, ShareMode, TargetRecord, TargetState};
 use roost_model::{ErrorCode, Identity, Status};
 
+use super::link_binding::{credential_binding, has_valid_credential, store_credential};
 use super::rules::link_expiry;
+use crate::leader::credential::request_credential;
 use crate::leader::{Leadership, ServeAtLeader};
 use crate::wire::error::{Refused, damaged};
-use crate::wire::jobs::{OpenLink, RenewLink};
+use crate::wire::jobs::{OpenLink, RenewBoundLink, RenewLink};
 use crate::wire::request::Answer;
 
 /// The code (status 403) for a link that is forged, expired or belongs to a cancelled job.
@@ -22,18 +24,26 @@ impl ServeAtLeader for OpenLink {
             .map_err(damaged)?;
         let (id, identity) = target.ok_or_else(unknown)?;
         let (share, spec, record) = find(leadership, &id, &identity)?.ok_or_else(unknown)?;
+        // A link that was issued below level 7 is not bound.
+        let is_bound = token.is_bound(&spec.link_key);
         let file = spec
             .files
             .get(usize::from(token.file))
-            .filter(|_| token.is_signed_by(&spec.link_key));
+            .filter(|_| is_bound || token.is_signed_by(&spec.link_key));
         let file = file.ok_or_else(unknown)?;
+        // Revocation is checked first, because it alone ends a download in progress.
+        check_identity(leadership, &identity, &record)?;
+        if is_bound && !has_valid_credential(leadership, &spec, &identity, &token).await? {
+            let reason = "the link's credential was revoked: ask the hub for a new link";
+            return Err(Refused::rejected(ErrorCode::DeviceDisabled, reason));
+        }
         if token.expires_at <= leadership.now() {
             return Err(Refused::rejected(
                 FORBIDDEN,
                 "the link has expired: ask the hub for a new one",
             ));
         }
-        check(leadership, &share, &identity, &record).map(|()| file.clone())
+        check_job(&share, &record).map(|()| file.clone())
     }
 }
 
@@ -51,7 +61,8 @@ impl ServeAtLeader for RenewLink {
             found.ok_or_else(|| absent(format!("no job {job} has started for {identity}")))?;
         let named = (0..).zip(&spec.files).find(|(_, known)| known.name == file);
         let (index, file) = named.ok_or_else(|| absent(format!("job {job} has no file {file}")))?;
-        check(leadership, &share, &identity, &record)?;
+        check_job(&share, &record)?;
+        check_identity(leadership, &identity, &record)?;
         let target = (leadership.partition(), share.number, record.generation);
         let token = LinkToken::new(
             &spec.link_key,
@@ -60,6 +71,18 @@ impl ServeAtLeader for RenewLink {
             link_expiry(&spec, leadership.now()),
         );
         Ok((token, file.clone()))
+    }
+}
+
+impl ServeAtLeader for RenewBoundLink {
+    async fn serve(self, leadership: &Leadership) -> Answer<Self> {
+        let RenewLink { job, identity, .. } = self.link.clone();
+        let credential = request_credential(leadership, &identity, &self.credential).await?;
+        let (token, file) = self.link.serve(leadership).await?;
+        store_credential(leadership, &identity, &credential).await?;
+        let spec = leadership.reader().job_share_spec(&job).map_err(damaged)?;
+        let key = spec.ok_or(Refused::Unknown)?.link_key;
+        Ok((token.bind(&key, &credential_binding(&credential)), file))
     }
 }
 
@@ -78,15 +101,18 @@ fn find(
         .map(|((share, spec), record)| (share, spec, record)))
 }
 
-fn check(
-    leadership: &Leadership,
-    share: &JobShare,
-    identity: &Identity,
-    record: &TargetRecord,
-) -> Result<(), Refused> {
+fn check_job(share: &JobShare, record: &TargetRecord) -> Result<(), Refused> {
     if share.directive.mode == ShareMode::Cancel || record.state == TargetState::Canceled {
         return Err(Refused::rejected(FORBIDDEN, "the job is cancelled"));
     }
+    Ok(())
+}
+
+fn check_identity(
+    leadership: &Leadership,
+    identity: &Identity,
+    record: &TargetRecord,
+) -> Result<(), Refused> {
     let found = leadership
         .identity(identity)?
         .filter(|found| found.generation == record.generation);

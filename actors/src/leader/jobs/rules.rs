@@ -12,6 +12,7 @@ use roost_partition::{SessionState, StepAction, TwinRow};
 use super::call::CallResult;
 use super::conditions::Conditions;
 use super::conflicts::Precedence;
+use super::link_binding::Binding;
 use super::selection::{Selection, is_window_open};
 use crate::wire::error::Refused;
 
@@ -40,6 +41,8 @@ pub(super) struct Moment {
     pub(super) hub: HubName,
     pub(super) limits: Limits,
     pub(super) reachable: Vec<NodeId>,
+    /// Whether all nodes accept links that are bound to a credential.
+    pub(super) binds_links: bool,
 }
 
 /// The current state of one target.
@@ -51,6 +54,7 @@ pub(super) struct Target<'a> {
     pub(super) precedence: &'a Precedence,
     /// Whether the target must start even though it meets `succeedWhen`, to replace an older job's values.
     pub(super) is_outdated: bool,
+    pub(super) link_binding: Option<Binding>,
 }
 
 #[derive(Debug)]
@@ -299,11 +303,10 @@ impl Rules {
         if is_method {
             return Ok(Decision::Start(
                 StepAction::Call,
-                Some(self.with_links(action, moment, target.record)),
+                Some(self.with_links(action, moment, target)),
             ));
         }
-        let own =
-            (!self.spec.files.is_empty()).then(|| self.with_links(action, moment, target.record));
+        let own = (!self.spec.files.is_empty()).then(|| self.with_links(action, moment, target));
         let desired = patch(own.as_deref(), &moment.limits).map_err(Obstacle::Never)?;
         let is_up_to_date = target.is_outdated && self.conditions.is_up_to_date(twin);
         let awaits_report = self.rollout.succeed_when.is_some() && !is_up_to_date;
@@ -325,17 +328,22 @@ impl Rules {
         Err(Obstacle::Until(next_minute))
     }
 
-    fn with_links(&self, action: &JobAction, moment: &Moment, record: &TargetRecord) -> String {
-        let target = (moment.partition, moment.share.number, record.generation);
+    fn with_links(&self, action: &JobAction, moment: &Moment, target: &Target<'_>) -> String {
+        let address = (
+            moment.partition,
+            moment.share.number,
+            target.record.generation,
+        );
         let expires_at = link_expiry(&self.spec, moment.now);
         with_links(action.template(), |name| {
             let (index, file) = (0..)
                 .zip(&self.spec.files)
                 .find(|(_, file)| file.name.as_str() == name)?;
-            Some(
-                LinkToken::new(&self.spec.link_key, target, index, expires_at)
-                    .link(&moment.hub, file),
-            )
+            let mut token = LinkToken::new(&self.spec.link_key, address, index, expires_at);
+            if let Some(binding) = &target.link_binding {
+                token = token.bind(&self.spec.link_key, binding);
+            }
+            Some(token.link(&moment.hub, file))
         })
     }
 

@@ -6,7 +6,7 @@ use std::time::Duration;
 
 use percent_encoding::{AsciiSet, NON_ALPHANUMERIC, utf8_percent_encode};
 use roost_edge::{Departure, PlainOptions, Refusal, Secret, Session};
-use roost_model::plain::{self, Publish};
+use roost_model::plain::{self, Publish, TopicNames};
 use roost_model::{Channels, DeviceId, ErrorCode, Event, Identity, ModuleId};
 use tokio_util::sync::CancellationToken;
 
@@ -25,7 +25,7 @@ use crate::kept::KeptSession;
 use crate::login::make_gateway;
 use crate::message::take_tags;
 use crate::profile::{Offline, Profile, Rights};
-use crate::user_name::resolve_wildcards;
+use crate::user_name::{resolve_wildcards, user_of_device};
 
 const ESCAPED_IN_MODULE_ID: &AsciiSet = &NON_ALPHANUMERIC.remove(b'-').remove(b'.').remove(b'_');
 
@@ -74,7 +74,8 @@ impl Connection {
             .map(|will| check_will(will, &rights, &settings));
         let will = will.transpose().inspect_err(note)?.map(|will| {
             if is_upgraded(edge.client()) {
-                will.into_timed_will(std::mem::take(&mut will_delay), will_expiry)
+                let will = will.into_timed_will(std::mem::take(&mut will_delay), will_expiry);
+                with_names(will, &device, &request.client_id)
             } else {
                 will.into_will(!will_delay.is_zero())
             }
@@ -172,6 +173,12 @@ impl Connection {
         }
         Ok(())
     }
+}
+
+/// Records the values of `%u` and `%c`, with which the partition checks the will against a changed profile.
+fn with_names(mut will: Event, device: &DeviceId, client_id: &str) -> Event {
+    TopicNames::new(device.as_str(), &user_of_device(device), Some(client_id)).record_in(&mut will);
+    will
 }
 
 fn copy_if_delayed(will: &Event) -> Option<Box<Event>> {

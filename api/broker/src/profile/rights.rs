@@ -1,19 +1,18 @@
 //! The topics that a profile grants to one device.
 
 use roost_edge::Refusal;
+use roost_model::plain::{TopicNames, is_reserved_level};
 use roost_model::{DeviceId, ErrorCode};
 
 use super::Profile;
 use crate::filter::{Filter, excerpt};
-use crate::template::{CLIENT, DEVICE, Template, USER, is_pattern};
+use crate::template::{DEVICE, Template};
 use crate::user_name::user_of_device;
 
 /// The first level of the topics on which the hub delivers its own events.
 pub(crate) const HUB_EVENTS_LEVEL: &str = "$roost";
 /// The first level of the topics on which the hub delivers the telemetry of IoT Hub devices.
 pub(crate) const TELEMETRY_LEVEL: &str = "devices";
-/// A longer client id does not fill `%c`, which bounds the size of a connection's filters.
-const MAX_CLIENT_ID_BYTES: usize = 256;
 
 /// A profile's templates, filled with a device's id.
 #[derive(Debug, Clone)]
@@ -22,14 +21,6 @@ pub struct Rights {
     subscribe: Box<[Filter]>,
     deny_publish: Box<[Filter]>,
     deny_subscribe: Box<[Filter]>,
-}
-
-/// The values of `{device}`, `%u` and `%c`.
-struct Names<'a> {
-    device: &'a str,
-    user: &'a str,
-    /// `None` stands for any client.
-    client: Option<&'a str>,
 }
 
 impl Rights {
@@ -70,16 +61,12 @@ impl Rights {
             )));
         }
         let user = user_of_device(device);
-        let names = Names {
-            device: id,
-            user: &user,
-            client,
-        };
+        let names = TopicNames::new(id, &user, client);
         Ok(Self {
-            publish: names.grants(&profile.publish),
-            subscribe: names.grants(&profile.subscribe),
-            deny_publish: names.denials(&profile.deny_publish),
-            deny_subscribe: names.denials(&profile.deny_subscribe),
+            publish: filters(&profile.publish, |text| names.grant(text)),
+            subscribe: filters(&profile.subscribe, |text| names.grant(text)),
+            deny_publish: filters(&profile.deny_publish, |text| names.denial(text)),
+            deny_subscribe: filters(&profile.deny_subscribe, |text| names.denial(text)),
         })
     }
 
@@ -134,63 +121,12 @@ impl Rights {
     }
 }
 
-impl Names<'_> {
-    /// Fills templates that grant access. Omits those in which a name would select the hub's own topics.
-    fn grants(&self, templates: &[Template]) -> Box<[Filter]> {
-        let grant = |template: &Template| {
-            let filter = self.fill(template)?;
-            let begins_with_name = is_pattern(template.as_str().split('/').next()?);
-            let is_forbidden = begins_with_name && is_reserved_level(filter.levels().next()?);
-            (!is_forbidden).then_some(filter)
-        };
-        templates.iter().filter_map(grant).collect()
-    }
-
-    /// Fills templates that deny access. Omits those that depend on an unknown client id.
-    fn denials(&self, templates: &[Template]) -> Box<[Filter]> {
-        templates
-            .iter()
-            .filter(|template| self.client.is_some() || !template.as_str().contains(CLIENT))
-            .filter_map(|template| self.fill(template))
-            .collect()
-    }
-
-    /// Returns `None` if a name that the template uses cannot be part of a topic.
-    fn fill(&self, template: &Template) -> Option<Filter> {
-        let text = template.as_str();
-        let is_unusable =
-            |name: &str| name.len() > MAX_CLIENT_ID_BYTES || name.contains(['+', '#']);
-        if (text.contains(USER) && is_unusable(self.user))
-            || (text.contains(CLIENT) && self.client.is_some_and(is_unusable))
-        {
-            return None;
-        }
-        let levels: Vec<_> = text
-            .split('/')
-            .map(|level| self.fill_level(level))
-            .collect();
-        Filter::parse(&levels.join("/")).ok()
-    }
-
-    fn fill_level(&self, level: &str) -> String {
-        if level == DEVICE {
-            return self.device.to_owned();
-        }
-        if self.client.is_none() && level.contains(CLIENT) {
-            return "+".to_owned();
-        }
-        // Split first, so that `%u` or `%c` inside a name stays literal.
-        let parts = level
-            .split(CLIENT)
-            .map(|part| part.replace(USER, self.user));
-        parts
-            .collect::<Vec<_>>()
-            .join(self.client.unwrap_or_default())
-    }
-}
-
-fn is_reserved_level(first_level: &str) -> bool {
-    first_level.starts_with('$') || first_level == TELEMETRY_LEVEL
+/// Fills templates, and omits those that do not result in a valid filter.
+fn filters(templates: &[Template], fill: impl Fn(&str) -> Option<String>) -> Box<[Filter]> {
+    templates
+        .iter()
+        .filter_map(|template| Filter::parse(&fill(template.as_str())?).ok())
+        .collect()
 }
 
 fn denied(reason: String) -> Refusal {

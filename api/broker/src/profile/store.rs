@@ -7,10 +7,11 @@ use bincode::{Decode, Encode};
 use roost_actors::HubClient;
 use roost_edge::Refusal;
 use roost_model::document::{Document, DocumentKind, InvalidDocument};
-use roost_model::{ETag, ErrorCode, Level, Precondition};
+use roost_model::{DeviceId, ETag, ErrorCode, Level, Precondition};
 
 use super::Profile;
 use super::built_in::BUILT_IN;
+use super::wills::{copy_rules, encode_rules, write_rules};
 use crate::grant::record_for_profile;
 
 const MAX_NAME_CHARS: usize = 64;
@@ -150,14 +151,45 @@ pub async fn put_profile(
         )));
     }
     let replaced = get_profile(client, name)?;
-    if replaced.is_some_and(|old| !old.profile.has_same_rules(profile)) {
+    if let Some(old) = &replaced
+        && !old.profile.has_same_rules(profile)
+        && precondition.allows(old.etag)
+    {
         record_for_profile(client, name).await?;
+        // The change closes connections, so their wills need the rules first. An unavailable partition must not prevent
+        // the change, and is tried again below.
+        let _ = write_rules(client, name, &|| Ok(Some(encode_rules(profile)))).await;
     }
     let document = StoredProfile(profile.to_json().to_string());
-    client
+    let updated = client
         .update_document(name, precondition, |_| Ok(Some(document.clone())))
-        .await?;
+        .await;
+    if replaced.is_some() {
+        write_rules(client, name, &|| current_rules(client, name)).await?;
+    }
+    updated?;
     Ok(())
+}
+
+/// Ensures that a device's partition has the rules of the profile that the device is about to get.
+pub(crate) async fn copy_rules_for(
+    client: &HubClient,
+    device: &DeviceId,
+    name: &str,
+) -> Result<(), Refusal> {
+    let partition = client.partition_of_name(device.as_str());
+    copy_rules(
+        client,
+        partition,
+        name,
+        &|| current_rules(client, name),
+        false,
+    )
+    .await
+}
+
+fn current_rules(client: &HubClient, name: &str) -> Result<Option<Vec<u8>>, Refusal> {
+    Ok(get_profile(client, name)?.map(|named| encode_rules(&named.profile)))
 }
 
 /// Deletes a profile.
@@ -181,7 +213,7 @@ pub async fn delete_profile(
     client
         .update_document::<StoredProfile>(name, precondition, |_| Ok(None))
         .await?;
-    Ok(())
+    write_rules(client, name, &|| current_rules(client, name)).await
 }
 
 /// Fails with 409000 while the cluster may have nodes of level 6, which cannot read `what`.

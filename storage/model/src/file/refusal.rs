@@ -45,6 +45,9 @@ pub enum FileRefusal {
     LockLost,
     #[error("a back end has stored a file of this name, and no device may replace it")]
     OfBackEnd,
+    /// Since level 7.
+    #[error("the credential that started the upload was revoked: ask the hub for a new upload")]
+    Revoked,
 }
 
 impl FileRefusal {
@@ -62,6 +65,7 @@ impl FileRefusal {
             Self::ConditionNotMet => ErrorCode::PreconditionFailed,
             Self::TooLarge(_) => ErrorCode::MessageTooLarge,
             Self::QuotaExceeded(_) | Self::NoSpace => ErrorCode::IotHubQuotaExceeded,
+            Self::Revoked => ErrorCode::IotHubUnauthorized,
             Self::LockLost => ErrorCode::DeviceMessageLockLost,
         })
     }

@@ -5,12 +5,15 @@ use std::collections::BTreeMap;
 use bincode::{Decode, Encode};
 
 use super::{FileContent, FileName, UploadId};
+use crate::action::Action;
 use crate::etag::ETag;
 use crate::id::DeviceId;
 use crate::time::Timestamp;
 
 /// Object stores allow 1,024-byte keys; this leaves room for the endpoint's prefix and a suffix.
 const MAX_KEY_BYTES: usize = 768;
+/// The metadata field that marks the output of an export job.
+const EXPORT_METADATA: &str = "roost_export";
 
 /// A file of a hub.
 #[derive(Debug, Clone, PartialEq, Eq, Encode, Decode)]
@@ -81,6 +84,17 @@ pub struct FileTotals {
 }
 
 impl StoredFile {
+    /// Returns the action that reveals the same data as this file, if an export job wrote it.
+    pub fn export_action(&self) -> Option<Action> {
+        let content = self.headers.metadata.get(EXPORT_METADATA)?;
+        let action = if content == "keys" {
+            Action::ReadKeys
+        } else {
+            Action::ReadDevices
+        };
+        self.device.is_none().then_some(action)
+    }
+
     /// Returns the object keys to try, since objects are never overwritten: the file name, if it is short enough, and a
     /// fallback unique to this content, such as `cam-1/log-{id}.txt`.
     pub fn object_keys(&self) -> (Option<String>, String) {
@@ -103,6 +117,15 @@ impl StoredFile {
 }
 
 impl FileHeaders {
+    /// Returns the headers of a file that an export job writes.
+    pub fn of_export(has_keys: bool) -> Self {
+        let content = if has_keys { "keys" } else { "devices" };
+        Self {
+            metadata: BTreeMap::from([(EXPORT_METADATA.to_owned(), content.to_owned())]),
+            ..Self::default()
+        }
+    }
+
     /// Returns the total length of the strings, in bytes.
     pub fn size(&self) -> usize {
         let texts = [&self.content_type, &self.content_encoding];

@@ -17,6 +17,8 @@ use crate::key::SymmetricKey;
 use crate::time::Timestamp;
 
 const MAC_BYTES: usize = 16;
+/// In a bound token, the MAC's field begins with two keyed hashes of this size, and the rest signs them as well.
+const HASH_BYTES: usize = 3;
 
 /// A file as it was when the job was created.
 #[derive(Debug, Clone, PartialEq, Eq, Encode, Decode)]
@@ -72,12 +74,41 @@ impl LinkToken {
 
     /// Compares in constant time.
     pub fn is_signed_by(&self, key: &SymmetricKey) -> bool {
-        let expected = key.sign(&self.signed_bytes());
-        self.mac
-            .iter()
-            .zip(expected)
-            .fold(0, |differences, (a, b)| differences | (a ^ b))
-            == 0
+        is_prefix(&self.mac, key.sign(&self.signed_bytes()))
+    }
+
+    /// Returns a token that also names two credentials, which may be equal. Requires level 7.
+    #[must_use]
+    pub fn bind(mut self, key: &SymmetricKey, credentials: &[Vec<u8>; 2]) -> Self {
+        let hashes = credentials
+            .each_ref()
+            .map(|bytes| self.credential_hash(key, bytes));
+        for (slot, hash) in self.mac.chunks_mut(HASH_BYTES).zip(hashes) {
+            slot.copy_from_slice(&hash[..HASH_BYTES]);
+        }
+        let signature = self.bound_signature(key);
+        self.mac[2 * HASH_BYTES..].copy_from_slice(&signature[..MAC_BYTES - 2 * HASH_BYTES]);
+        self
+    }
+
+    /// Returns whether [`LinkToken::bind`] has signed the token with this key.
+    pub fn is_bound(&self, key: &SymmetricKey) -> bool {
+        is_prefix(&self.mac[2 * HASH_BYTES..], self.bound_signature(key))
+    }
+
+    /// Returns whether the token is bound, and names this credential.
+    pub fn is_bound_to(&self, key: &SymmetricKey, credential: &[u8]) -> bool {
+        let hash = self.credential_hash(key, credential);
+        let mut slots = self.mac.chunks(HASH_BYTES).take(2);
+        self.is_bound(key) && slots.any(|slot| is_prefix(slot, hash))
+    }
+
+    fn credential_hash(&self, key: &SymmetricKey, credential: &[u8]) -> [u8; 32] {
+        key.sign(&[&self.signed_bytes()[..], &[0], credential].concat())
+    }
+
+    fn bound_signature(&self, key: &SymmetricKey) -> [u8; 32] {
+        key.sign(&[&self.signed_bytes()[..], &[1], &self.mac[..2 * HASH_BYTES]].concat())
     }
 
     /// Returns the link to `file`, which must be the one that the token names.
@@ -135,6 +166,12 @@ impl FromStr for LinkToken {
     }
 }
 
+/// Compares a truncated signature in constant time.
+fn is_prefix(bytes: &[u8], signature: [u8; 32]) -> bool {
+    let pairs = bytes.iter().zip(signature);
+    pairs.fold(0, |differences, (a, b)| differences | (a ^ b)) == 0
+}
+
 /// Returns the distinct names in the placeholders of a JSON text, in order.
 pub fn named_files(json: &str) -> Vec<String> {
     let mut names = Vec::from_iter(placeholders(json).map(|(_, name)| name));
@@ -171,4 +208,24 @@ fn placeholders(json: &str) -> impl Iterator<Item = (Range<usize>, String)> {
         let is_key = json[range.end..].trim_start().starts_with(':');
         (!is_key).then(|| (range, name.to_owned()))
     })
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_bound_token_names_only_its_credentials_and_cannot_be_altered() {
+        let key = SymmetricKey::from([1; 32]);
+        let unbound = LinkToken::new(&key, (PartitionId(1), 2, Generation(3)), 0, Timestamp(4));
+        assert!(unbound.is_signed_by(&key) && !unbound.is_bound(&key));
+        let token = unbound.bind(&key, &[b"a".to_vec(), b"b".to_vec()]);
+        assert!(token.is_bound_to(&key, b"a") && token.is_bound_to(&key, b"b"));
+        assert!(!token.is_bound_to(&key, b"c") && !token.is_signed_by(&key));
+        for index in 0..MAC_BYTES {
+            let mut altered = token;
+            altered.mac[index] ^= 1;
+            assert!(!altered.is_bound(&key));
+        }
+    }
 }

@@ -21,6 +21,10 @@ const CORRELATION_DATA: &str = "mqtt-correlation-data";
 const WILL_DELAYED: &str = "mqtt-will-delayed";
 /// A will's expiry interval in seconds. No user property has this name, because MQTT strings cannot contain NUL.
 const WILL_LIFETIME: &str = "\0lifetime";
+/// The user name of a will's connection, if it differs from the device's id.
+pub(super) const WILL_USER: &str = "\0user";
+/// The client id of a will's connection.
+pub(super) const WILL_CLIENT: &str = "\0client";
 /// The property that the broker adds to a message that it has also queued as a command.
 const COMMAND: &str = "mqtt-command";
 const RESERVED: [&str; 6] = [
@@ -162,7 +166,7 @@ impl Publish {
                 CORRELATION_DATA => {
                     publish.correlation_data = Some(STANDARD.decode(value).ok()?.into())
                 }
-                RETAIN | WILL_DELAYED | WILL_LIFETIME => {}
+                RETAIN | WILL_DELAYED | WILL_LIFETIME | WILL_USER | WILL_CLIENT => {}
                 _ => publish.user_properties.push((name, value)),
             }
         }
@@ -195,6 +199,9 @@ pub fn will_delay(will: &Event) -> Duration {
 /// Like [`will_to_publish`], and starts the will's expiry interval at `now`.
 pub fn will_to_publish_at(will: &Event, now: Timestamp) -> Event {
     let mut event = will_to_publish(will);
+    event
+        .properties
+        .retain(|(name, _)| name != WILL_USER && name != WILL_CLIENT);
     if let Some(lifetime) = interval(will, WILL_LIFETIME) {
         event.properties.retain(|(name, _)| name != WILL_LIFETIME);
         let expires_at = now.saturating_add(lifetime).to_iso();

@@ -2,7 +2,9 @@
 
 use bytes::BytesMut;
 use roost_model::kv::{Key, Keyspace};
-use roost_model::plain::{Publish, Retained, will_to_publish, will_to_publish_at};
+use roost_model::plain::{
+    Login, Publish, PublishRules, Retained, will_to_publish, will_to_publish_at,
+};
 use roost_model::{
     AuthMethod, ConnectionEpoch, DetachReason, DeviceId, Event, Generation, Identity, Level,
     MessageSource, Origin, Record, SequenceNumber, Timestamp, encode_record,
@@ -110,11 +112,11 @@ impl Context<'_> {
         Ok(())
     }
 
-    /// Stores a will unless it is outdated. It is retained only if the limits allow.
+    /// Stores a will unless it is outdated or no longer permitted. It is retained only if the limits allow.
     fn publish_pending_will(&mut self, will: &PendingWill) -> Result<(), PartitionError> {
         let event = if self.level < Level::V0_4 {
             will_to_publish(&will.event)
-        } else if self.is_will_outdated(will)? {
+        } else if self.is_will_outdated(will)? || !self.is_will_permitted(will)? {
             return Ok(());
         } else {
             will_to_publish_at(&will.event, self.enqueue_time())
@@ -125,6 +127,20 @@ impl Context<'_> {
             self.retain(&record, sequence)?;
         }
         Ok(())
+    }
+
+    /// Checks a will against its device's current profile. Without stored rules, the check at CONNECT still holds.
+    fn is_will_permitted(&self, will: &PendingWill) -> Result<bool, PartitionError> {
+        let device = &will.identity.device;
+        let Some(login) = self.entry::<Login>(&entry::key_of_device(Keyspace::Login, device))?
+        else {
+            return Ok(true);
+        };
+        let Some(profile) = login.profile else {
+            return Ok(false);
+        };
+        let rules = self.entry::<PublishRules>(&PublishRules::key(&profile))?;
+        Ok(rules.is_none_or(|rules| rules.allows_will(device, &will.event)))
     }
 
     /// Returns whether a retained will would overwrite what its client has retained after reconnecting under another id.

@@ -17,6 +17,7 @@ mod start;
 use std::time::Duration;
 
 use bincode::{Decode, Encode};
+use roost_model::credential::DeviceCredential;
 use roost_model::file::{
     BlockRecord, FileNotification, FileRefusal, StoredFile, Upload, UploadId, Uploader,
 };
@@ -72,6 +73,11 @@ pub enum FileCommand {
     EvictStaged {
         bytes: u64,
     },
+    /// Records the credential with which a device started an upload. The leader revalidates it at each use.
+    Bind {
+        upload: UploadId,
+        credential: Box<DeviceCredential>,
+    },
 }
 
 /// The result of a [`FileCommand`]. The order of variants is the encoding: append only.
@@ -112,6 +118,7 @@ impl FileCommand {
             Self::LockNotification(op) => op.apply(context),
             Self::SettleNotification(op) => op.apply(context),
             Self::Report(op) => op.apply_report(context),
+            Self::Bind { upload, credential } => start::bind(context, upload, &credential),
             Self::Stage {
                 upload,
                 block,
@@ -147,7 +154,9 @@ impl FileCommand {
 
     pub(crate) fn level(&self) -> Level {
         match self {
-            Self::Report(_) | Self::Stage { .. } | Self::Extend { .. } => Level::V0_4,
+            Self::Report(_) | Self::Stage { .. } | Self::Extend { .. } | Self::Bind { .. } => {
+                Level::V0_4
+            }
             Self::Charge { .. } | Self::EvictStaged { .. } => Level::V0_4,
             _ => Level::DOCUMENTS,
         }

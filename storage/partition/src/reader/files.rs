@@ -1,6 +1,7 @@
 //! Files, uploads and file notifications.
 
 use bincode::Decode;
+use roost_model::credential::DeviceCredential;
 use roost_model::file::{
     BlockRecord, FileName, FileNotification, FileOverhead, FileTotals, StagedUploads, StoredFile,
     Upload, UploadId,
@@ -44,6 +45,14 @@ impl Reader {
 
     pub fn upload(&self, id: UploadId) -> Result<Option<Upload>, PartitionError> {
         self.read(|rows, _| get(rows, &Kind::Upload.tail(id.as_bytes())))
+    }
+
+    /// Returns the credential with which a device started an upload, if it is recorded.
+    pub fn upload_credential(
+        &self,
+        id: UploadId,
+    ) -> Result<Option<DeviceCredential>, PartitionError> {
+        self.read(|rows, _| get(rows, &Kind::Credential.tail(id.as_bytes())))
     }
 
     /// Returns when an upload's URL expires. The upload itself lasts longer if it was extended.

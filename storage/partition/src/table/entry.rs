@@ -22,7 +22,7 @@
 use bincode::{Decode, Encode};
 use roost_model::history::Connection;
 use roost_model::kv::{Entry, Key, Keyspace};
-use roost_model::plain::{Login, Retained, RetainedLimits};
+use roost_model::plain::{Login, PublishRules, Retained, RetainedLimits};
 use roost_model::{ConnectionEpoch, DeviceId, ETag, Identity, Timestamp, codec, identity_key};
 
 use super::pending_will::{self, PendingWill};
@@ -134,6 +134,7 @@ pub(crate) fn check(tail: &[u8], row: &[u8]) -> Result<(), PartitionError> {
         }
         Keyspace::History => decode_own::<Vec<Connection>>(row).map(drop),
         Keyspace::Login => decode_own::<Login>(row).map(drop),
+        Keyspace::PublishRules => decode_own::<PublishRules>(row).map(drop),
         Keyspace::ProfileUse => decode_own::<u64>(row).map(drop),
         Keyspace::Retained => decode_own::<Retained>(row).map(drop),
         Keyspace::RetainedRefusal => decode_own::<RefusedRecords>(row).map(drop),

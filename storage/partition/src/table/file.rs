@@ -15,6 +15,7 @@
 //! 5, 10, device id, 0, generation, upload id    nothing: StagedBlocks of a device
 //! 5, 11, upload id                              Timestamp: the expiry of the URL of an extended upload
 //! 5, 12, upload id, bucket (u8)                 the BlockRecords of StagedBlocks, by a hash of their ids
+//! 5, 20, upload id                              DeviceCredential: what the upload was started with
 //! 5, 13, upload id                              Charge
 //! 5, 14                                         FileOverhead: the sum of all Charges
 //! ```
@@ -22,6 +23,7 @@
 //! Numbers are u64, big-endian.
 
 use bincode::{Decode, Encode};
+use roost_model::credential::DeviceCredential;
 use roost_model::file::{
     BlockRecord, FileName, FileNotification, FileOverhead, FileTotals, StoredFile, Upload,
     UploadId, Uploader,
@@ -51,6 +53,7 @@ pub(crate) enum Kind {
     StagedOfDevice = 10,
     UrlExpiry = 11,
     BlockRecords = 12,
+    Credential = 20,
     Charge = 13,
     Overhead = 14,
 }
@@ -202,6 +205,7 @@ pub(crate) fn check(tail: &[u8], value: &[u8], highest: u64) -> Result<(), Parti
         Some(11) => decode::<Timestamp>(value).is_ok() && id_of(tail).is_ok(),
         Some(13) => is_name(&decode::<Charge>(value)?.name) && id_of(tail).is_ok(),
         Some(14) => decode::<FileOverhead>(value).is_ok(),
+        Some(20) => decode::<DeviceCredential>(value).is_ok() && id_of(tail).is_ok(),
         _ => false,
     };
     is_sound

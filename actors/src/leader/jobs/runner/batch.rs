@@ -10,6 +10,7 @@ use roost_partition::{PartitionError, Reader, SessionState, StepAction, TargetSt
 use super::{BATCH_TARGETS, MAX_READY, Runner};
 use crate::leader::jobs::call::{Call, CallResult};
 use crate::leader::jobs::conflicts::{Conflicts, Precedence};
+use crate::leader::jobs::link_binding::{call_credential, store_credential, target_binding};
 use crate::leader::jobs::rules::{Decision, Moment, Rules, Target, UNREACHABLE_BACKOFF, patches};
 use crate::wire::error::{Refused, damaged};
 
@@ -287,16 +288,29 @@ impl Runner {
     }
 
     fn spawn_call(&mut self, call: Call) -> Result<(), Refused> {
-        let context = Arc::clone(&self.leadership.context);
+        let leadership = self.leadership.clone();
         let identity = call.identity.clone();
         let record = self
             .leadership
             .reader()
             .target_record(&self.share.id, &identity);
         let record = record.map_err(damaged)?.ok_or(Refused::Unknown)?;
+        let reader = leadership.reader();
+        let session = reader.session(&identity);
+        let credential = call_credential(reader, &self.rules.spec, &identity, session.as_ref())
+            .map_err(damaged)?
+            .filter(|_| leadership.context.has_rollout_rules());
         self.calling.insert(identity.clone());
-        self.calls
-            .spawn(async move { (identity, record, call.make(&context).await) });
+        self.calls.spawn(async move {
+            if let Some(credential) = credential
+                && store_credential(&leadership, &identity, &credential)
+                    .await
+                    .is_err()
+            {
+                return (identity, record, CallResult::NotCalled);
+            }
+            (identity, record, call.make(&leadership.context).await)
+        });
         Ok(())
     }
 
@@ -311,6 +325,7 @@ impl Runner {
             hub: context.link_host().ok_or(Refused::Unknown)?,
             limits: context.limits(),
             reachable,
+            binds_links: context.has_rollout_rules(),
         })
     }
 }
@@ -350,6 +365,9 @@ fn look(
                         && rules.conditions.meets_succeed_when(twin)
                         && conflicts.has_outdated_values(reader, twin)?;
                 }
+                let link_binding =
+                    target_binding(reader, &rules.spec, &identities[index], session.as_ref())?
+                        .filter(|_| moment.binds_links);
                 let decision = rules.decide(
                     moment,
                     &Target {
@@ -358,6 +376,7 @@ fn look(
                         session: session.as_ref(),
                         precedence: &precedence,
                         is_outdated,
+                        link_binding,
                     },
                 );
                 Finding::Target(Box::new((record, session, precedence)), decision)

@@ -3,6 +3,7 @@
 use std::time::Duration;
 
 use bincode::{Decode, Encode};
+use roost_model::credential::DeviceCredential;
 use roost_model::file::{FileName, FileRefusal, Upload, UploadId, Uploader};
 use roost_model::{DeviceId, Identity, Level};
 
@@ -56,6 +57,18 @@ impl StartUpload {
         rows.save();
         Ok(FileOutcome::Started(Box::new(upload)))
     }
+}
+
+/// Applies [`FileCommand::Bind`](super::FileCommand::Bind).
+pub(super) fn bind(
+    context: &mut Context<'_>,
+    id: UploadId,
+    credential: &DeviceCredential,
+) -> Result<FileOutcome, Halt> {
+    let mut rows = FileRows::open(&mut context.tx)?;
+    rows.upload(id)?.ok_or(FileRefusal::UnknownUpload)?;
+    rows.put_credential(id, credential);
+    Ok(FileOutcome::Done)
 }
 
 fn uploader(context: &Context<'_>, device: DeviceId) -> Result<Uploader, Halt> {

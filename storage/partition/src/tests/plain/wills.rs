@@ -1,7 +1,8 @@
 use std::time::Duration;
 
-use roost_model::plain::{Login, Publish};
-use roost_model::{Level, Precondition, Timestamp};
+use roost_model::kv::Transaction;
+use roost_model::plain::{self, Login, Publish, PublishRules};
+use roost_model::{Level, Precondition, Timestamp, codec};
 
 use super::{connect, record, retained, retained_row};
 use crate::tests::backups::restored;
@@ -152,5 +153,32 @@ fn a_restore_publishes_the_wills_of_open_and_of_lost_connections() {
         let mut target = restored(&mut source, |_, _| {});
         advance(&mut target, DELAY);
         assert_eq!(target.bodies(), ["Online", "Offline"]);
+    }
+}
+
+#[test]
+fn a_will_is_published_only_if_the_current_profile_allows_its_topic() {
+    for (allowed, expected) in [
+        ("lwt", &["Online", "Offline"][..]),
+        ("{device}/#", &["Online"]),
+    ] {
+        // The profile `first` is edited, and `second` replaces it.
+        for (profile, is_pending) in [("first", true), ("second", true), ("second", false)] {
+            let mut replica = replica();
+            go_online(&mut replica, "dev", DELAY);
+            if is_pending {
+                replica.detach("dev", DetachReason::Lost);
+            }
+            let rules = codec::encode(
+                plain::VERSION,
+                &PublishRules::new(vec![allowed.into()], Vec::new()),
+            );
+            replica.run(EntryCommand::Commit(
+                Transaction::default().put(PublishRules::key(profile), rules),
+            ));
+            set_profile(&mut replica, profile);
+            advance(&mut replica, DELAY);
+            assert_eq!(replica.bodies(), expected, "{profile} {is_pending}");
+        }
     }
 }

@@ -1,0 +1,55 @@
+//! Binds work to the [credential](roost_model::credential) that requested it.
+
+use roost_model::credential::ServiceCredential;
+use roost_model::file::UploadId;
+use roost_model::{Action, Actions, DeviceId, Identity, Level, Permissions};
+
+use super::HubClient;
+use crate::wire::credential::{BindUpload, Credential};
+use crate::wire::error::HubError;
+
+impl HubClient {
+    /// Returns the current permissions of a recorded credential.
+    ///
+    /// # Errors
+    /// 401003 if it is revoked or has lost one of `needed`, 401001 if the hub was deleted.
+    pub fn revalidate_credential(
+        &self,
+        credential: &ServiceCredential,
+        needed: Actions,
+    ) -> Result<Permissions, HubError> {
+        self.context.revalidate_service(credential, needed)
+    }
+
+    /// Returns whether the restrictions of `access.least_privilege` apply to an action. They always do if only a role
+    /// grants it.
+    pub fn enforces_least_privilege(&self, permissions: Permissions, action: Action) -> bool {
+        self.context.access().least_privilege || !permissions.rights().allows(action)
+    }
+
+    /// Makes an upload end with the device's credential. Call it before handing out the URL. Does nothing below level 7.
+    ///
+    /// # Errors
+    /// 401003 if the credential is no longer valid.
+    pub async fn bind_upload(
+        &self,
+        device: &DeviceId,
+        upload: UploadId,
+        credential: Credential,
+    ) -> Result<(), HubError> {
+        if self.level() < Level::V0_4 {
+            return Ok(());
+        }
+        let identity = Identity::device(device.clone());
+        let home = self.home(&identity)?;
+        self.ask(
+            home,
+            BindUpload {
+                identity,
+                upload,
+                credential,
+            },
+        )
+        .await
+    }
+}

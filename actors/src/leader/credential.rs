@@ -1,0 +1,164 @@
+//! Records the credentials of devices, and revalidates them for streams, uploads and links.
+
+use roost_model::credential::DeviceCredential;
+use roost_model::file::{Upload, UploadId};
+use roost_model::{
+    AuthKind, AuthMethod, AuthScope, Authentication, ErrorCode, Grant, Identity, Timestamp,
+};
+use roost_partition::{FileCommand, PartitionError, Reader, SessionState};
+
+use super::admission::{admit_to_endpoint, enabled_record};
+use super::{Leadership, ServeAtLeader, gateway};
+use crate::wire::credential::{BindUpload, Credential};
+use crate::wire::error::{HubError, Refused, damaged, not_found};
+use crate::wire::request::Answer;
+
+/// Returns the credential of an identity's session.
+pub(super) fn session_credential(
+    reader: &Reader,
+    identity: &Identity,
+    session: &SessionState,
+) -> Result<DeviceCredential, PartitionError> {
+    let credential = DeviceCredential::new(session.generation, session.grant.clone(), session.key);
+    complete(
+        reader,
+        identity,
+        credential,
+        session.auth,
+        session.expires_at,
+    )
+}
+
+/// Authenticates an HTTPS request, and returns its credential.
+pub(super) async fn request_credential(
+    leadership: &Leadership,
+    identity: &Identity,
+    presented: &Credential,
+) -> Result<DeviceCredential, Refused> {
+    let (record, proof) = admit_to_endpoint(leadership, identity, presented).await?;
+    let expires_at = proof.expiry();
+    let credential = DeviceCredential::new(record.generation, proof.grant, proof.key);
+    complete(
+        leadership.reader(),
+        identity,
+        credential,
+        proof.method,
+        expires_at,
+    )
+    .map_err(damaged)
+}
+
+/// Fills in the fields that depend on the method of authentication.
+fn complete(
+    reader: &Reader,
+    identity: &Identity,
+    mut credential: DeviceCredential,
+    method: AuthMethod,
+    expires_at: Option<Timestamp>,
+) -> Result<DeviceCredential, PartitionError> {
+    credential.is_of_device = identity.is_module() && method.scope == AuthScope::Device;
+    if method.kind == AuthKind::X509 {
+        credential.expires_at = expires_at;
+        if let Some(record) = reader.identity(&owner(identity, &credential))?
+            && let Authentication::SelfSigned(thumbprints) = record.authentication
+        {
+            credential.thumbprints = Some(thumbprints);
+        }
+    }
+    Ok(credential)
+}
+
+/// Returns the identity in whose record the credential is registered.
+fn owner(identity: &Identity, credential: &DeviceCredential) -> Identity {
+    if credential.is_of_device {
+        Identity::device(identity.device.clone())
+    } else {
+        identity.clone()
+    }
+}
+
+/// Fails if the credential is revoked, or the identity is disabled or deleted.
+pub(super) async fn revalidate_device(
+    leadership: &Leadership,
+    identity: &Identity,
+    credential: &DeviceCredential,
+) -> Result<(), Refused> {
+    if enabled_record(leadership, identity)?.generation != credential.generation {
+        return Err(not_found(identity));
+    }
+    leadership.context.revalidate_grant(credential)?;
+    let registered = leadership
+        .registered(&owner(identity, credential))?
+        .authentication;
+    let is_valid = match (&credential.grant, registered) {
+        (Grant::Own, Authentication::Sas(keys)) => credential.key.is_some_and(|key| keys.have(key)),
+        // It is not recorded which of the thumbprints matched.
+        (Grant::Own, Authentication::SelfSigned(now)) => {
+            credential.thumbprints.as_ref().is_some_and(|then| {
+                let mut then = then.primary.iter().chain(&then.secondary);
+                then.all(|thumbprint| now.contains(thumbprint))
+            })
+        }
+        (Grant::Password, _) => {
+            let login = leadership
+                .reader()
+                .login(&identity.device)
+                .map_err(damaged)?;
+            login.is_some_and(|login| login.admits(login.profile.as_deref(), credential.key))
+        }
+        (Grant::Gateway(grant), _) => {
+            Box::pin(gateway::upholds(leadership, identity, grant)).await?
+        }
+        (Grant::Authority(_), Authentication::CertificateAuthority) | (Grant::Policy { .. }, _) => {
+            true
+        }
+        _ => false,
+    };
+    let reason = "the device's credential was changed";
+    is_valid
+        .then_some(())
+        .ok_or_else(|| Refused::rejected(ErrorCode::IotHubUnauthorized, reason))
+}
+
+/// Like [`revalidate_device`], but fails only if the result is unknown.
+pub(super) async fn is_revoked(
+    leadership: &Leadership,
+    identity: &Identity,
+    credential: &DeviceCredential,
+) -> Result<bool, Refused> {
+    match revalidate_device(leadership, identity, credential).await {
+        Ok(()) => Ok(false),
+        Err(refused) if HubError::from(refused.clone()).is_transient() => Err(refused),
+        Err(_) => Ok(true),
+    }
+}
+
+/// Returns whether an upload's credential is revoked. An upload that was started below level 7 has none.
+pub(super) async fn is_upload_revoked(
+    leadership: &Leadership,
+    id: UploadId,
+) -> Result<bool, Refused> {
+    let reader = leadership.reader();
+    let Some(credential) = reader.upload_credential(id).map_err(damaged)? else {
+        return Ok(false);
+    };
+    let Some(Upload {
+        uploader: Some(uploader),
+        ..
+    }) = reader.upload(id).map_err(damaged)?
+    else {
+        return Ok(false);
+    };
+    is_revoked(leadership, &Identity::device(uploader.device), &credential).await
+}
+
+impl ServeAtLeader for BindUpload {
+    async fn serve(self, leadership: &Leadership) -> Answer<Self> {
+        let credential = request_credential(leadership, &self.identity, &self.credential).await?;
+        let bind = FileCommand::Bind {
+            upload: self.upload,
+            credential: Box::new(credential),
+        };
+        leadership.propose(bind).await.map(drop)
+    }
+}

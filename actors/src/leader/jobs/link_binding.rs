@@ -1,0 +1,155 @@
+//! Binds links to credentials.
+//!
+//! A link must stay short, so it carries only hashes of credentials. One that is sent to a session or requested over
+//! HTTPS is bound to that credential, which is stored with the identity. One in a twin can be read with any credential,
+//! so it is bound to both registered keys or thumbprints, and is valid while either remains.
+
+use roost_model::credential::DeviceCredential;
+use roost_model::job::{JobAction, JobSpec, LinkToken};
+use roost_model::kv::{Key, Keyspace, Transaction};
+use roost_model::{
+    Authentication, ETag, ErrorCode, GatewayProof, Grant, Identity, codec, identity_key,
+};
+use roost_partition::{EntryCommand, PartitionError, Reader, SessionState};
+
+use crate::leader::Leadership;
+use crate::leader::credential::{is_revoked, session_credential};
+use crate::wire::error::{Refused, damaged};
+
+const VERSION: u8 = 1;
+/// How many credentials are stored for an identity. The links of the least recently used one end when it is evicted.
+const MAX_CREDENTIALS: usize = 4;
+
+/// The argument of [`LinkToken::bind`].
+pub(super) type Binding = [Vec<u8>; 2];
+
+/// Returns the binding of the links that a job sends to a target; `None` if it sends none.
+pub(super) fn target_binding(
+    reader: &Reader,
+    spec: &JobSpec,
+    identity: &Identity,
+    session: Option<&SessionState>,
+) -> Result<Option<Binding>, PartitionError> {
+    if spec.files.is_empty() {
+        return Ok(None);
+    }
+    if let Some(credential) = call_credential(reader, spec, identity, session)? {
+        return Ok(Some(credential_binding(&credential)));
+    }
+    Ok(reader
+        .identity(identity)?
+        .map(|record| registry_binding(&record.authentication)))
+}
+
+/// Returns the credential that must be stored before a job's method is called on this session.
+pub(super) fn call_credential(
+    reader: &Reader,
+    spec: &JobSpec,
+    identity: &Identity,
+    session: Option<&SessionState>,
+) -> Result<Option<DeviceCredential>, PartitionError> {
+    if spec.files.is_empty() || !matches!(spec.action, JobAction::InvokeMethod { .. }) {
+        return Ok(None);
+    }
+    // The grant of a plain MQTT gateway ends with its connection, which a link must outlast.
+    let is_lasting = |session: &&SessionState| match &session.grant {
+        Grant::Gateway(grant) => matches!(grant.proof, GatewayProof::Key(_)),
+        _ => true,
+    };
+    session
+        .filter(is_lasting)
+        .map(|session| session_credential(reader, identity, session))
+        .transpose()
+}
+
+pub(super) fn credential_binding(credential: &DeviceCredential) -> Binding {
+    let bytes = codec::encode(VERSION, credential);
+    [bytes.clone(), bytes]
+}
+
+fn registry_binding(authentication: &Authentication) -> Binding {
+    match authentication {
+        Authentication::Sas(keys) => keys.both().map(|key| key.bytes().to_vec()),
+        Authentication::SelfSigned(thumbprints) => {
+            let primary = thumbprints.primary.as_deref();
+            let secondary = thumbprints.secondary.as_deref();
+            [primary.or(secondary), secondary.or(primary)]
+                .map(|text| text.unwrap_or_default().to_ascii_lowercase().into_bytes())
+        }
+        other => [other.type_name(); 2].map(|name| name.as_bytes().to_vec()),
+    }
+}
+
+/// Stores a credential, so that the links that are bound to it can be revalidated.
+pub(super) async fn store_credential(
+    leadership: &Leadership,
+    identity: &Identity,
+    credential: &DeviceCredential,
+) -> Result<(), Refused> {
+    for _ in 0..MAX_CREDENTIALS {
+        let (mut stored, etag) = stored_credentials(leadership, identity)?;
+        if stored.first() == Some(credential) {
+            return Ok(());
+        }
+        stored.retain(|other| other != credential);
+        stored.insert(0, credential.clone());
+        stored.truncate(MAX_CREDENTIALS);
+        let write = Transaction::default()
+            .expect(key(identity), etag)
+            .put(key(identity), codec::encode(VERSION, &stored));
+        if leadership
+            .try_propose(EntryCommand::Commit(write))
+            .await?
+            .is_ok()
+        {
+            return Ok(());
+        }
+    }
+    Err(Refused::Unknown)
+}
+
+/// Returns whether one of the credentials of a bound link is still valid.
+pub(super) async fn has_valid_credential(
+    leadership: &Leadership,
+    spec: &JobSpec,
+    identity: &Identity,
+    token: &LinkToken,
+) -> Result<bool, Refused> {
+    let is_bound = |binding: Binding| {
+        binding
+            .iter()
+            .any(|bytes| token.is_bound_to(&spec.link_key, bytes))
+    };
+    if is_bound(registry_binding(
+        &leadership.registered(identity)?.authentication,
+    )) {
+        return Ok(true);
+    }
+    let (stored, _) = stored_credentials(leadership, identity)?;
+    for credential in stored {
+        if is_bound(credential_binding(&credential))
+            && !is_revoked(leadership, identity, &credential).await?
+        {
+            return Ok(true);
+        }
+    }
+    Ok(false)
+}
+
+fn stored_credentials(
+    leadership: &Leadership,
+    identity: &Identity,
+) -> Result<(Vec<DeviceCredential>, Option<ETag>), Refused> {
+    let Some(entry) = leadership.reader().entry(&key(identity)).map_err(damaged)? else {
+        return Ok((Vec::new(), None));
+    };
+    let (_, stored) = codec::decode(VERSION, &entry.value).map_err(|error| {
+        let reason = format!("cannot read the credentials of the links of {identity}: {error}");
+        Refused::rejected(ErrorCode::ServerError, reason)
+    })?;
+    Ok((stored, Some(entry.etag)))
+}
+
+fn key(identity: &Identity) -> Key {
+    Key::new(Keyspace::LinkCredentials, identity_key(identity))
+}

@@ -1,0 +1,60 @@
+//! Revalidates [recorded credentials](roost_model::credential) against the hub's settings.
+
+use roost_model::credential::{DeviceCredential, ServiceCredential};
+use roost_model::{Actions, ErrorCode, Permissions};
+
+use super::Context;
+use crate::wire::error::HubError;
+
+impl Context {
+    /// Returns the credential's current permissions. Fails if it is revoked or has lost one of `needed`.
+    pub(crate) fn revalidate_service(
+        &self,
+        credential: &ServiceCredential,
+        needed: Actions,
+    ) -> Result<Permissions, HubError> {
+        let settings = self.settings().ok_or_else(HubError::deleted)?;
+        let suffices = |permissions: &Permissions| permissions.allows_all(needed);
+        match credential {
+            ServiceCredential::Policy { name, key } => {
+                if !self.access().service_policies.allows(name) {
+                    return Err(revoked(format!(
+                        "access.service_policies excludes the policy {name}"
+                    )));
+                }
+                settings
+                    .policies
+                    .get(name)
+                    .filter(|policy| policy.keys().iter().any(|own| own.fingerprint() == *key))
+                    .map(|policy| policy.permissions)
+                    .filter(suffices)
+                    .ok_or_else(|| revoked(format!("the policy {name} was changed or deleted")))
+            }
+            ServiceCredential::User(user) => {
+                let roles = self.user_directory().roles(user);
+                let roles = roles.map_err(|refused| revoked(refused.to_string()))?;
+                Some(Permissions::from(roles))
+                    .filter(suffices)
+                    .ok_or_else(|| revoked(format!("a role of the user {user} was revoked")))
+            }
+            _ => Err(revoked("the credential is of an unknown kind")),
+        }
+    }
+
+    /// Checks a device's policy, CA and certificate expiry. Only its leader can check the registry.
+    pub(crate) fn revalidate_grant(&self, credential: &DeviceCredential) -> Result<(), HubError> {
+        let settings = self.settings().ok_or_else(HubError::deleted)?;
+        if !settings.grants(&credential.grant, &self.trust.of(&settings)) {
+            return Err(revoked("the device's credential was revoked"));
+        }
+        let now = self.cluster.clock().now();
+        if credential.expires_at.is_some_and(|expiry| expiry <= now) {
+            return Err(revoked("the device's certificate has expired"));
+        }
+        Ok(())
+    }
+}
+
+fn revoked(reason: impl Into<String>) -> HubError {
+    HubError::new(ErrorCode::IotHubUnauthorized, reason)
+}

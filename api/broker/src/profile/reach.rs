@@ -1,0 +1,82 @@
+//! Tells the profiles of applications from those that confine a device to its own topics.
+
+use std::sync::Arc;
+
+use roost_model::DeviceId;
+
+use super::Profile;
+use super::built_in::BUILT_IN;
+use crate::template::{CLIENT, DEVICE, Template, USER};
+
+impl Profile {
+    /// Returns whether a device with this profile could receive other devices' messages, or publish to their topics.
+    ///
+    /// The shared topics of the built-in firmware profiles, such as those for discovery, do not count.
+    pub fn reaches_other_devices(&self, device: &DeviceId) -> bool {
+        let reads = self.subscribe.iter().any(|template| {
+            !is_per_device(template) && !firmware().any(|known| known.subscribe.contains(template))
+        });
+        let writes = self.publish.iter().any(|template| {
+            !is_per_device(template)
+                && (template.has_wildcard() || template.as_str().contains(CLIENT))
+                && !firmware().any(|known| known.publish.contains(template))
+        });
+        // With the id `tele`, `{device}/#` covers the topics of all Tasmota devices.
+        let begins_with_id = self
+            .permissions()
+            .any(|one| one.begins_with(DEVICE) || one.begins_with(USER));
+        let is_shared_root = firmware().any(|known| {
+            known
+                .permissions()
+                .any(|one| one.begins_with(device.as_str()))
+        });
+        reads || writes || (begins_with_id && is_shared_root)
+    }
+
+    fn permissions(&self) -> impl Iterator<Item = &Template> {
+        self.publish.iter().chain(&self.subscribe)
+    }
+}
+
+fn is_per_device(template: &Template) -> bool {
+    template.has(DEVICE) || template.as_str().contains(USER)
+}
+
+/// Returns the built-in profiles that are not for applications.
+fn firmware() -> impl Iterator<Item = &'static Arc<Profile>> {
+    BUILT_IN
+        .values()
+        .filter(|profile| !profile.many_connections)
+}
+
+#[cfg(test)]
+mod tests {
+    use serde_json::json;
+
+    use super::*;
+
+    #[test]
+    fn only_topics_outside_a_devices_own_reach_other_devices() {
+        let lamp = DeviceId::parse("lamp").unwrap();
+        for (name, profile) in BUILT_IN.iter() {
+            let expected = name == "backend" || name == "unrestricted";
+            assert_eq!(profile.reaches_other_devices(&lamp), expected, "{name}");
+        }
+        assert!(BUILT_IN["device"].reaches_other_devices(&DeviceId::parse("tele").unwrap()));
+        for (publish, subscribe, expected) in [
+            ("readings", "commands/%u/#", false),
+            ("readings", "door/state", true),
+            ("readings", "%c/#", true),
+            ("cmnd/+/POWER", "{device}/#", true),
+        ] {
+            let profile =
+                Profile::from_json(json!({"publish": [publish], "subscribe": [subscribe]}))
+                    .unwrap();
+            assert_eq!(
+                profile.reaches_other_devices(&lamp),
+                expected,
+                "{publish} {subscribe}"
+            );
+        }
+    }
+}

@@ -1,0 +1,198 @@
+//! The topic templates of profiles, as both the broker and a partition that publishes a will evaluate them.
+
+use bincode::{Decode, Encode};
+
+use super::publish::{TOPIC_PROPERTY, WILL_CLIENT, WILL_USER};
+use crate::event::Event;
+use crate::id::DeviceId;
+use crate::kv::{Key, Keyspace};
+
+/// A longer name does not fill `%u` or `%c`, which bounds the size of a connection's filters.
+const MAX_NAME_BYTES: usize = 256;
+
+/// The values of a template's placeholders.
+#[derive(Debug, Clone, Copy)]
+#[non_exhaustive]
+pub struct TopicNames<'a> {
+    device: &'a str,
+    user: &'a str,
+    client: Option<&'a str>,
+}
+
+/// A partition's copy of the templates `publish` and `denyPublish` of a profile. Since level 7.
+#[derive(Debug, Clone, PartialEq, Eq, Encode, Decode)]
+#[non_exhaustive]
+pub struct PublishRules {
+    allowed: Vec<String>,
+    denied: Vec<String>,
+}
+
+const DEVICE: &str = "{device}";
+const USER: &str = "%u";
+const CLIENT: &str = "%c";
+
+impl<'a> TopicNames<'a> {
+    /// Takes the values of `{device}`, `%u` and `%c`. A `client` of `None` stands for any client.
+    pub fn new(device: &'a str, user: &'a str, client: Option<&'a str>) -> Self {
+        Self {
+            device,
+            user,
+            client,
+        }
+    }
+
+    /// Fills a template that grants access. Returns `None` if a name is unusable, or would select the hub's own topics.
+    pub fn grant(&self, template: &str) -> Option<String> {
+        let filter = self.fill(template)?;
+        let first = template.split('/').next()?;
+        let begins_with_name = first.contains(USER) || first.contains(CLIENT);
+        let is_forbidden = begins_with_name && is_reserved_level(filter.split('/').next()?);
+        (!is_forbidden).then_some(filter)
+    }
+
+    /// Fills a template that denies access. Returns `None` if a name is unusable or unknown.
+    pub fn denial(&self, template: &str) -> Option<String> {
+        if self.client.is_none() && template.contains(CLIENT) {
+            return None;
+        }
+        self.fill(template)
+    }
+
+    /// Adds the names to a will, for [`PublishRules::allows_will`]. Requires level 7.
+    pub fn record_in(&self, will: &mut Event) {
+        let user = (self.user != self.device).then_some(self.user);
+        for (property, name) in [(WILL_USER, user), (WILL_CLIENT, self.client)] {
+            if let Some(name) = name {
+                // All unusable names have the same effect, so a short one stands for them.
+                let name = if is_unusable(name) { "#" } else { name };
+                will.properties
+                    .push((property.to_owned(), Some(name.to_owned())));
+            }
+        }
+    }
+
+    fn fill(&self, template: &str) -> Option<String> {
+        if (template.contains(USER) && is_unusable(self.user))
+            || (template.contains(CLIENT) && self.client.is_some_and(is_unusable))
+        {
+            return None;
+        }
+        let levels = template.split('/').map(|level| self.fill_level(level));
+        Some(levels.collect::<Vec<_>>().join("/"))
+    }
+
+    fn fill_level(&self, level: &str) -> String {
+        if level == DEVICE {
+            return self.device.to_owned();
+        }
+        if self.client.is_none() && level.contains(CLIENT) {
+            return "+".to_owned();
+        }
+        // Split first, so that `%u` or `%c` inside a name stays literal.
+        let parts = level
+            .split(CLIENT)
+            .map(|part| part.replace(USER, self.user));
+        parts
+            .collect::<Vec<_>>()
+            .join(self.client.unwrap_or_default())
+    }
+}
+
+impl PublishRules {
+    pub fn new(allowed: Vec<String>, denied: Vec<String>) -> Self {
+        Self { allowed, denied }
+    }
+
+    /// Returns the key of a profile's rules.
+    pub fn key(profile: &str) -> Key {
+        Key::new(Keyspace::PublishRules, profile)
+    }
+
+    /// Returns whether a device may publish a will. One without recorded names is checked for any client id.
+    pub fn allows_will(&self, device: &DeviceId, will: &Event) -> bool {
+        let property = |wanted: &str| {
+            let (_, value) = will.properties.iter().find(|(name, _)| name == wanted)?;
+            value.as_deref()
+        };
+        let user = property(WILL_USER).unwrap_or(device.as_str());
+        let names = TopicNames::new(device.as_str(), user, property(WILL_CLIENT));
+        let topic = property(TOPIC_PROPERTY).unwrap_or_default();
+        let is_match = |filter: String| topic_matches(&filter, topic);
+        let mut allowed = self
+            .allowed
+            .iter()
+            .filter_map(|template| names.grant(template));
+        let mut denied = self
+            .denied
+            .iter()
+            .filter_map(|template| names.denial(template));
+        allowed.any(is_match) && !denied.any(is_match)
+    }
+}
+
+/// Returns whether topics with this first level belong to the hub.
+pub fn is_reserved_level(first_level: &str) -> bool {
+    first_level.starts_with('$') || first_level == "devices"
+}
+
+/// Returns whether a filter matches a topic name. A leading wildcard matches no topic that begins with `$`.
+#[inline]
+pub fn topic_matches(filter: &str, topic: &str) -> bool {
+    if topic.starts_with('$') && filter.starts_with(['+', '#']) {
+        return false;
+    }
+    let mut names = topic.split('/');
+    for level in filter.split('/') {
+        match (level, names.next()) {
+            ("#", _) => return true,
+            ("+", Some(_)) => {}
+            (level, Some(name)) if level == name => {}
+            _ => return false,
+        }
+    }
+    names.next().is_none()
+}
+
+fn is_unusable(name: &str) -> bool {
+    name.len() > MAX_NAME_BYTES || name.contains(['+', '#'])
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::plain::{Publish, will_to_publish_at};
+    use crate::time::Timestamp;
+
+    #[test]
+    fn a_will_is_checked_with_its_own_names_and_published_without_them() {
+        let rules = PublishRules::new(
+            vec!["c/%c/#".into(), "u/%u".into()],
+            vec!["c/%c/secret".into()],
+        );
+        let device = DeviceId::parse("a%20b").unwrap();
+        for (client, topic, is_allowed) in [
+            ("one", "c/one/state", true),
+            ("one", "c/two/state", false),
+            ("one", "c/one/secret", false),
+            ("+", "c/two/state", false),
+            ("one", "u/a b", true),
+            ("one", "u/a%20b", false),
+        ] {
+            let publish = Publish {
+                topic: topic.into(),
+                ..Publish::default()
+            };
+            let mut will = publish.clone().into_event();
+            TopicNames::new(device.as_str(), "a b", Some(client)).record_in(&mut will);
+            assert_eq!(
+                rules.allows_will(&device, &will),
+                is_allowed,
+                "{client}: {topic}"
+            );
+            assert_eq!(
+                will_to_publish_at(&will, Timestamp(1)),
+                publish.into_event()
+            );
+        }
+    }
+}
