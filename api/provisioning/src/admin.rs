@@ -21,6 +21,7 @@ use crate::error::Error;
 pub struct Administration {
     edge: Edge,
     permissions: Permissions,
+    shows_secrets: bool,
 }
 
 /// A page of a list.
@@ -34,7 +35,19 @@ pub struct Page<T> {
 impl Administration {
     /// Creates the API for the hub that `edge` is pinned to.
     pub fn new(edge: Edge, permissions: Permissions) -> Administration {
-        Administration { edge, permissions }
+        Administration {
+            edge,
+            permissions,
+            shows_secrets: true,
+        }
+    }
+
+    /// Omits keys, whole certificates and the queries of webhooks from every response, whatever the caller may read.
+    pub fn without_secrets(self) -> Administration {
+        Administration {
+            shows_secrets: false,
+            ..self
+        }
     }
 
     /// Replaces or deletes a document that has the version `read`. Returns `false` if another change came first.
@@ -76,6 +89,7 @@ impl Administration {
     }
 
     fn detail(&self, with_secrets: bool) -> Detail {
+        let with_secrets = with_secrets && self.shows_secrets;
         Detail {
             credentials: with_secrets,
             twin: self.has_twins(),

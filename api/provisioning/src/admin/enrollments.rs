@@ -34,7 +34,12 @@ impl Administration {
     /// # Errors
     /// 404201 if there is none.
     pub async fn attestation_json(&self, kind: EnrollmentKind, id: &str) -> Result<Value, Error> {
-        Ok(self.find(kind, id).await?.0.attestation.show(true))
+        Ok(self
+            .find(kind, id)
+            .await?
+            .0
+            .attestation
+            .show(self.shows_secrets))
     }
 
     /// Creates or replaces an enrollment, and returns it with its keys.

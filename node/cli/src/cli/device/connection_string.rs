@@ -3,6 +3,7 @@
 use anyhow::{Context, anyhow};
 use clap::Args;
 use roost::output::say;
+use roost_model::Action;
 use roost_model::HubName;
 
 use crate::cli::identity::IdentityArgs;
@@ -35,7 +36,10 @@ impl ConnectionStringArgs {
         let own = device
             .connection_string(host, &identity, self.key)
             .context("the hub's response contains an invalid key")?
-            .ok_or_else(|| anyhow!("{identity} has no key: it uses {}", device.authentication()))?;
+            .ok_or_else(|| match device.authentication() {
+                "sas" => anyhow!("reading keys needs {}", Action::ReadKeys.requirement()),
+                other => anyhow!("{identity} has no key: it uses {other}"),
+            })?;
         say!("{own}");
         Ok(())
     }
