@@ -67,7 +67,7 @@ impl Caller {
     pub(crate) fn revalidate(&self) -> Result<(), Refusal> {
         match &self.principal {
             Some(principal) => self.edge.revalidate(principal),
-            None => Ok(()),
+            None => self.edge.check_peer(roost_edge::ClientKind::Device),
         }
     }
 

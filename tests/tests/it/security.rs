@@ -5,6 +5,7 @@ pub(crate) mod authorities;
 mod beginnings;
 mod callers;
 mod hub_selection;
+mod ip_filter;
 mod links;
 mod long_packets;
 mod permissions;

@@ -60,7 +60,16 @@ pub(crate) async fn download_link(
         call.hub().download(&file, range.clone()).await
     };
     Ok(match bytes {
-        Ok(bytes) => response.body(SizedStream::new(range.end - range.start, bytes)),
+        Ok(bytes) => {
+            let caller = call.caller();
+            let bytes = bytes.map(move |bytes| {
+                caller
+                    .revalidate()
+                    .map_err(std::io::Error::other)
+                    .and(bytes)
+            });
+            response.body(SizedStream::new(range.end - range.start, bytes))
+        }
         Err(error) => {
             let error = ApiError::from(error);
             let mut refusal =
