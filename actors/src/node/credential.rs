@@ -17,7 +17,8 @@ impl Context {
         let suffices = |permissions: &Permissions| permissions.allows_all(needed);
         match credential {
             ServiceCredential::Policy { name, key } => {
-                if !self.access().service_policies.allows(name) {
+                // Without an action the token is not used for the service API.
+                if !needed.is_empty() && !self.access().service_policies.allows(name) {
                     return Err(revoked(format!(
                         "access.service_policies excludes the policy {name}"
                     )));

@@ -3,7 +3,7 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use actix_web::http::header::{HeaderMap, USER_AGENT};
+use actix_web::http::header::{AUTHORIZATION, HeaderMap, USER_AGENT};
 use actix_web::web::{self, Bytes};
 use actix_web::{HttpMessage, HttpRequest};
 use roost_actors::client::HubClient;
@@ -82,16 +82,18 @@ impl Caller {
             return Ok(work.await);
         };
         let mut work = std::pin::pin!(work);
+        let mut meta = self.edge.unit().cluster().meta();
         loop {
             // Wait in short steps, because the clock may be adjusted in the meantime.
             let left = self.edge.token_left(principal).min(REVALIDATION_INTERVAL);
             let done = tokio::select! {
                 biased;
-                done = tokio::time::timeout(left, &mut work) => done,
+                done = tokio::time::timeout(left, &mut work) => done.ok(),
                 refusal = self.edge.deleted() => return Err(refusal),
+                Ok(()) = meta.changed() => None,
             };
             self.edge.revalidate_token(principal)?;
-            if let Ok(done) = done {
+            if let Some(done) = done {
                 return Ok(done);
             }
         }
@@ -171,6 +173,15 @@ impl Call {
             return Err(ApiError::new(ErrorCode::IotHubUnauthorizedAccess, text));
         };
         Ok(principal.check(action)?)
+    }
+
+    /// Returns whether an authenticated caller's token is valid for the whole hub. A dashboard session has no token.
+    pub(crate) fn covers_hub(&self) -> bool {
+        self.headers().get(AUTHORIZATION).is_none_or(|token| {
+            self.edge
+                .authorize_actions(token.to_str().ok(), &[], Actions::NONE)
+                .is_ok()
+        })
     }
 
     /// Makes a long-running request end if its caller loses one of these actions. Call it before [`Call::caller`].

@@ -26,6 +26,7 @@ use tokio_util::sync::CancellationToken;
 use crate::audit::Record;
 use crate::call::Call;
 use crate::error::ApiError;
+use crate::login_guard::LoginGuard;
 pub(crate) use logins::PendingLogins;
 pub(crate) use reader::{Content, Item, Reader};
 use report::Reports;
@@ -51,6 +52,7 @@ pub(crate) fn start(
     actix_web::rt::spawn(feed::run(payload, send, shutdown));
     let order = Order {
         caller: call.caller(),
+        guard: LoginGuard::of_call(call),
         record: Record::take(&call.request),
         first_line,
     };

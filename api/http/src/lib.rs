@@ -30,6 +30,7 @@ mod group;
 mod headers;
 mod import;
 mod json;
+mod login_guard;
 mod message;
 pub mod metrics;
 mod observe;

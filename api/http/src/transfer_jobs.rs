@@ -13,8 +13,7 @@ use futures::{StreamExt as _, stream};
 use roost_actors::Hubs;
 use roost_actors::client::{HubClient, HubError};
 use roost_edge::Edge;
-use roost_model::job::{TransferJob, TransferKind, TransferStatus};
-use roost_model::routing::Secret;
+use roost_model::job::{TransferJob, TransferKind, TransferSpec, TransferStatus};
 use tokio_util::task::AbortOnDropHandle;
 
 use crate::audit::JobAudit;
@@ -38,6 +37,8 @@ enum Stop {
     Hub(#[from] HubError),
     #[error("{0}")]
     Failed(String),
+    #[error("the credential that created the job was revoked: {0}")]
+    Revoked(HubError),
 }
 
 /// Runs the import and export jobs of all hubs that this node coordinates. Never returns.
@@ -77,7 +78,11 @@ async fn coordinate(hub: HubClient, audit: JobAudit) {
             continue;
         };
         let id = job.id.clone();
+        // A corrupt origin fails the job when it opens a file.
+        let revoked = hub.transfer_revoked(job.origin().unwrap_or_default());
         let outcome = tokio::select! {
+            biased;
+            cause = revoked => Err(Stop::Revoked(cause)),
             outcome = Box::pin(run(&hub, &mut job, &audit)) => outcome,
             () = ended(&hub, &id) => Err(Stop::Fenced),
         };
@@ -88,10 +93,10 @@ async fn coordinate(hub: HubClient, audit: JobAudit) {
                 continue;
             }
             Err(Stop::Hub(error)) if matches!(error.code().http_status(), 429 | 503) => continue,
-            Err(stop @ (Stop::Hub(_) | Stop::Failed(_))) => {
+            Err(stop @ (Stop::Hub(_) | Stop::Failed(_) | Stop::Revoked(_))) => {
                 let reason = stop.to_string();
                 failures += 1;
-                if failures < ATTEMPTS {
+                if failures < ATTEMPTS && !matches!(stop, Stop::Revoked(_)) {
                     continue;
                 }
                 job.failure_reason = Some(reason);
@@ -152,28 +157,30 @@ async fn export_registry(hub: &HubClient, job: &TransferJob) -> Result<(), Stop>
             Ok(lines.map(|lines| (lines, (hub, exporter))))
         },
     );
-    let url = container(job.spec.output_container.as_ref())?;
     let name = job.spec.output_blob.as_deref();
     let name = name.unwrap_or(DEVICES_BLOB);
-    let written = hub.write_container(url, name, lines.boxed()).await;
+    let written = hub.write_job_output(job, name, lines.boxed()).await;
     written.map_err(failed("write", name))?;
-    configurations::export(hub, &job.spec).await
+    configurations::export(hub, job).await
 }
 
 async fn write_small(
     hub: &HubClient,
-    url: Option<&Secret>,
+    job: &TransferJob,
     name: &str,
     bytes: Vec<u8>,
 ) -> Result<(), Stop> {
     let bytes = stream::iter([Ok(bytes.into())]).boxed();
-    hub.write_container(container(url)?, name, bytes)
+    hub.write_job_output(job, name, bytes)
         .await
         .map_err(failed("write", name))
 }
 
-fn container(url: Option<&Secret>) -> Result<&Secret, Stop> {
-    url.ok_or_else(|| Stop::Failed("the job has no container".to_owned()))
+/// Returns the names of the files that an import reads.
+pub(crate) fn input_names(spec: &TransferSpec) -> Vec<&str> {
+    let mut names = vec![spec.input_blob.as_deref().unwrap_or(DEVICES_BLOB)];
+    names.extend(configurations::name(spec));
+    names
 }
 
 fn failed(verb: &str, name: &str) -> impl Fn(io::Error) -> Stop {

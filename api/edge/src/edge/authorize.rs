@@ -152,25 +152,14 @@ impl Edge {
     /// 401003 when the caller has lost either, 401001 when the hub was deleted.
     pub fn revalidate(&self, principal: &Principal) -> Result<(), Refusal> {
         self.check_peer(ClientKind::Service)?;
-        let settings = self.scope.devices.settings().ok_or_else(|| self.absent())?;
-        if let Some(user) = principal.user() {
-            if Permissions::from(self.user_roles(user)?).allows_all(principal.needed) {
-                return Ok(());
-            }
-            let reason = format!("a role of {principal} was revoked");
-            return Err(Refusal::new(ErrorCode::IotHubUnauthorized, reason));
+        if self.scope.devices.settings().is_none() {
+            return Err(self.absent());
         }
-        if !principal.needed.is_empty() {
-            self.check_service_policy(&principal.policy)?;
-        }
-        let policy = settings.policies.get(&principal.policy);
-        let is_valid = policy.is_some_and(|policy| {
-            let mut keys = policy.keys().into_iter().map(SymmetricKey::fingerprint);
-            policy.permissions.contains(principal.needed_rights)
-                && policy.permissions.allows_all(principal.needed)
-                && keys.any(|key| key == principal.key)
-        });
-        if is_valid {
+        let permissions = self
+            .client()
+            .revalidate_credential(&principal.credential(), principal.needed)
+            .map_err(|error| Refusal::new(error.code(), error.to_string()))?;
+        if permissions.contains(principal.needed_rights) {
             return Ok(());
         }
         let reason = format!("the policy {} was changed or deleted", principal.policy);

@@ -3,6 +3,7 @@
 use std::fmt;
 use std::sync::Arc;
 
+use roost_model::credential::ServiceCredential;
 use roost_model::{Action, Actions, ErrorCode, KeyFingerprint, Permissions, Role, Timestamp, User};
 
 use crate::refusal::Refusal;
@@ -33,6 +34,17 @@ impl Principal {
     /// Returns the user, unless the caller is a policy.
     pub fn user(&self) -> Option<&User> {
         self.user.as_deref()
+    }
+
+    /// Returns the reference that work derived from this request records.
+    pub fn credential(&self) -> ServiceCredential {
+        match self.user() {
+            Some(user) => ServiceCredential::User(Box::new(user.clone())),
+            None => ServiceCredential::Policy {
+                name: self.policy.clone(),
+                key: self.key,
+            },
+        }
     }
 
     /// Returns when the caller's token expires.

@@ -7,6 +7,7 @@ use actix_web::body::SizedStream;
 use actix_web::http::{Method, StatusCode, header};
 use actix_web::{HttpResponse, HttpResponseBuilder};
 use futures::{StreamExt, stream};
+use roost_model::Action;
 use roost_model::file::{FileRefusal, StoredFile};
 
 use super::{conditions, properties, range};
@@ -15,6 +16,14 @@ use crate::error::FileFailure;
 
 /// Streams the file or a range of it. If reading fails, the connection is closed short of the declared length.
 pub(crate) async fn download(call: &Call, file: &StoredFile) -> Result<HttpResponse, FileFailure> {
+    if let Some(action) = file.export_action()
+        && let Some(principal) = &call.principal
+        && call
+            .hub()
+            .enforces_least_privilege(principal.permissions, Action::ReadFiles)
+    {
+        call.require(action)?;
+    }
     let headers = call.headers();
     let size = file.content.size;
     if !conditions::is_expected(headers, file) {

@@ -1,10 +1,17 @@
 //! Serves the links that jobs hand to devices: `/files/d/{token}`, without any header.
 
+use std::io;
+use std::time::Duration;
+
 use actix_web::body::SizedStream;
 use actix_web::http::{Method, StatusCode, header};
+use actix_web::web::Bytes;
 use actix_web::{HttpRequest, HttpResponse};
-use futures::{StreamExt as _, stream};
+use futures::{Stream, StreamExt as _, TryStreamExt as _, stream};
+use roost_actors::HubClient;
+use roost_model::ErrorCode;
 use roost_model::job::LinkToken;
+use tokio::time::{Instant, timeout};
 
 use super::range;
 use crate::call::Call;
@@ -12,6 +19,8 @@ use crate::error::{ApiError, FileFailure};
 use crate::params::Params;
 
 const RETRY_AFTER_SECONDS: u16 = 10;
+/// How often a download in progress checks its link's credential.
+const REVALIDATION_INTERVAL: Duration = Duration::from_secs(1);
 
 /// Extracts the link token from a request to `/files/{path}`. A device named `d` uses the same prefix for its uploads,
 /// but with a signature in the query.
@@ -78,6 +87,31 @@ pub(crate) async fn download_link(
                 .headers_mut()
                 .insert(header::RETRY_AFTER, RETRY_AFTER_SECONDS.into());
             refusal
+        }
+    })
+}
+
+/// Fails a download when its device is disabled or deleted, or its credential revoked.
+fn until_revoked(
+    hub: HubClient,
+    token: LinkToken,
+    bytes: impl Stream<Item = io::Result<Bytes>>,
+) -> impl Stream<Item = io::Result<Bytes>> {
+    let mut checked_at = Instant::now();
+    bytes.and_then(move |chunk| {
+        let due = (checked_at.elapsed() >= REVALIDATION_INTERVAL).then(|| hub.clone());
+        if due.is_some() {
+            checked_at = Instant::now();
+        }
+        async move {
+            if let Some(hub) = due
+                && let Ok(Err(error)) =
+                    timeout(REVALIDATION_INTERVAL / 2, Box::pin(hub.open_link(token))).await
+                && error.code() == ErrorCode::DeviceDisabled
+            {
+                return Err(io::Error::other(error));
+            }
+            Ok(chunk)
         }
     })
 }

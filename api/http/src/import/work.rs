@@ -16,6 +16,7 @@ use crate::audit::{Record, check_room};
 use crate::call::Caller;
 use crate::dto::{ImportRequest, LineName};
 use crate::error::ApiError;
+use crate::login_guard::LoginGuard;
 use crate::rights::check_twin;
 use crate::{json, metrics, offload};
 
@@ -24,12 +25,14 @@ const PROGRESS_INTERVAL: Duration = Duration::from_millis(500);
 /// The caller and the parameters of an import.
 pub(super) struct Order {
     pub(super) caller: Caller,
+    pub(super) guard: LoginGuard,
     /// The audit record, written when the import ends.
     pub(super) record: Option<Record>,
     pub(super) first_line: u64,
 }
 
 struct ImportTask {
+    guard: LoginGuard,
     importer: Importer,
     reports: Reports,
     hub: HubClient,
@@ -49,6 +52,7 @@ pub(super) async fn run(
 ) {
     let caller = order.caller;
     let mut work = ImportTask {
+        guard: order.guard,
         importer,
         reports,
         hub,
@@ -178,6 +182,7 @@ impl ImportTask {
         let has_twins = self.has_twins;
         let read = offload::run(size, move || Ok(operation(&text, &limits, has_twins))).await;
         let (name, operation) = read.unwrap_or_else(|error| (LineName::default(), Err(error)));
+        let operation = self.guard.check_line(&self.hub, operation).await;
         match operation.and_then(|parsed| self.reports.logins.register(&self.hub, line, parsed)) {
             Ok(operation) => {
                 self.reports.items.register(line, &operation);

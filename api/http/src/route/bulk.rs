@@ -13,6 +13,7 @@ use crate::call::Call;
 use crate::dto::{BulkError, BulkResult, ErrorBody, ImportRequest, LineName};
 use crate::error::ApiError;
 use crate::json::UnknownFields;
+use crate::login_guard::LoginGuard;
 use crate::respond::Answer;
 use crate::rights::check_twin;
 use crate::{json, offload, respond};
@@ -45,7 +46,7 @@ pub(crate) async fn post(mut call: Call) -> Answer {
         names,
         operations,
         mut errors,
-    } = offload::run(size, read).await?;
+    } = offload::run(size, read).await?.check_logins(&call).await;
     let count = operations.len() + errors.len();
     errors.extend(run(&call, operations, &names).await);
     Record::set_counts(&call.request, count - errors.len(), errors.len());
@@ -71,6 +72,23 @@ struct Operations {
 }
 
 impl Operations {
+    /// Turns the operations that would hand out a forbidden MQTT login into errors.
+    async fn check_logins(mut self, call: &Call) -> Self {
+        let guard = LoginGuard::of_call(call);
+        let names = std::mem::take(&mut self.names);
+        let operations = std::mem::take(&mut self.operations);
+        for (name, operation) in names.into_iter().zip(operations) {
+            let checked = guard.check_operation(call.hub(), &operation).await;
+            if let Err(error) = checked {
+                self.errors.push(BulkError::new(&name, &error));
+            } else {
+                self.names.push(name);
+                self.operations.push(operation);
+            }
+        }
+        self
+    }
+
     /// Errors: ArgumentNull or DeviceDefinedMultipleTimes when the call as a whole is wrong.
     fn read(
         requests: Vec<ImportRequest>,

@@ -12,6 +12,7 @@ use crate::dto::ErrorBody;
 use crate::dto::{AuthenticationRequest, DeviceDocument, DeviceFields, DeviceRequest};
 use crate::error::ApiError;
 use crate::headers::{CONTINUATION_HEADER, continuation, if_match, if_none_match};
+use crate::login_guard::LoginGuard;
 use crate::respond::Answer;
 use crate::{credentials, respond};
 
@@ -151,9 +152,9 @@ async fn update(
 ) -> Result<IdentityView, ApiError> {
     let hub = call.hub();
     let authentication = credentials::for_update(call, &identity, authentication).await?;
-    Ok(hub
-        .update_identity(draft(identity, fields, authentication), precondition)
-        .await?)
+    let draft = draft(identity, fields, authentication);
+    LoginGuard::of_call(call).check_update(hub, &draft).await?;
+    Ok(hub.update_identity(draft, precondition).await?)
 }
 
 fn draft(

@@ -3,7 +3,6 @@
 //! Source: IoT Hub developer guide, "Upload files with IoT Hub".
 
 use roost_actors::client::FileError;
-use roost_model::DeviceId;
 use roost_model::file::{CONTAINER, FileRefusal};
 use serde::{Deserialize, Serialize};
 use serde_json::Value;
@@ -64,9 +63,13 @@ struct FileUploadResult {
             (403002)", body = ErrorBody),
         (status = 503, body = ErrorBody))))]
 pub(crate) async fn start(mut call: Call) -> Answer {
-    let device = authenticate(&call).await?;
+    let (_, credential) = call.admit(&call.device()?).await?;
+    let device = call.device_id()?;
     let request: FileUploadRequest = call.json().await?;
     let upload = call.hub().start_upload(&device, &request.blob_name).await?;
+    call.hub()
+        .bind_upload(&device, upload.token.upload, credential)
+        .await?;
     respond::document(&FileUploadTarget {
         correlation_id: upload.token.upload.to_string(),
         host_name: upload_host(&call),
@@ -86,7 +89,8 @@ pub(crate) async fn start(mut call: Call) -> Answer {
             success although its name has no file", body = ErrorBody),
         (status = 401, body = ErrorBody), (status = 503, body = ErrorBody))))]
 pub(crate) async fn finish(mut call: Call) -> Answer {
-    let device = authenticate(&call).await?;
+    call.admit(&call.device()?).await?;
+    let device = call.device_id()?;
     let result: FileUploadResult = call.json().await?;
     let id = Some(call.params.get("correlationId")).filter(|id| !id.is_empty());
     let id = id.or(result.correlation_id.as_deref());
@@ -120,11 +124,6 @@ pub(crate) async fn finish(mut call: Call) -> Answer {
         (status = 503, body = ErrorBody))))]
 pub(crate) async fn finish_named(call: Call) -> Answer {
     finish(call).await
-}
-
-async fn authenticate(call: &Call) -> Result<DeviceId, ApiError> {
-    call.admit(&call.device()?).await?;
-    call.device_id()
 }
 
 /// Returns the host that the device connected to, which it is known to reach. An upload's token names no hub, so a host

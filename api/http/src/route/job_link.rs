@@ -36,13 +36,13 @@ pub(crate) async fn module(call: Call) -> Answer {
 }
 
 async fn renew(call: &Call, identity: Identity) -> Answer {
-    call.admit(&identity).await?;
+    let (_, credential) = call.admit(&identity).await?;
     let job = JobId::parse(call.params.get("jobId"))
         .map_err(|error| ApiError::invalid(error.to_string()))?;
     respond::document(
         &call
             .hub()
-            .renew_link(job, identity, files::name(call)?)
+            .renew_bound_link(job, identity, files::name(call)?, credential)
             .await?,
     )
 }

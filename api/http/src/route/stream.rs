@@ -101,13 +101,15 @@ async fn request(call: Call, target: Identity) -> Answer {
     let stream = StreamCall {
         target,
         name: name(call.params.get("name"))?,
-        policy: principal.policy.clone(),
+        policy: principal
+            .user()
+            .map_or_else(|| principal.policy.clone(), ToString::to_string),
         policy_key: principal.key(),
         connect_timeout: Duration::from_secs(seconds(&call, CONNECT_TIMEOUT_HEADER)?.unwrap_or(0)),
         response_timeout: Duration::from_secs(response_seconds.unwrap_or(STREAM_HANDSHAKE_SECONDS)),
         multiplex: multiplex.and_then(|version| version.to_str().ok()?.parse().ok()),
     };
-    let ticket = roost_streams::request(call.hub(), stream).await;
+    let ticket = roost_streams::request_as(call.hub(), stream, principal.credential()).await;
     let ticket = ticket.map_err(|error| ApiError::new(error.code(), error.to_string()))?;
     let mut response = HttpResponse::Ok();
     // The SDK for C compares these two words exactly.

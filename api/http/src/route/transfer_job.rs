@@ -1,8 +1,10 @@
 //! `/jobs`: imports the registry from a Blob container, or exports it to one.
 
-use roost_model::job::{Container, TransferJob, TransferKind, TransferSpec, TransferStatus};
+use roost_model::job::{
+    Container, TransferJob, TransferKind, TransferOrigin, TransferSpec, TransferStatus,
+};
 use roost_model::routing::Secret;
-use roost_model::{ErrorCode, Permissions, Timestamp};
+use roost_model::{Action, ErrorCode, Timestamp};
 use serde::{Deserialize, Serialize};
 use uuid::Uuid;
 
@@ -12,6 +14,7 @@ use crate::call::Call;
 use crate::dto::ErrorBody;
 use crate::error::ApiError;
 use crate::respond::{self, Answer};
+use crate::transfer_jobs::input_names;
 
 const MAX_NAME_BYTES: usize = 4096;
 
@@ -71,15 +74,37 @@ struct TransferJobDocument {
 pub(crate) async fn create(mut call: Call) -> Answer {
     let request: TransferJobRequest = call.json().await?;
     let id = Uuid::new_v4().to_string();
-    let spec = request.into_spec(&call)?;
+    let spec = request.into_spec(&mut call)?;
     let details = format!(
-        "id={id}; type={:?}; keys={}; twins={}",
-        spec.kind, !spec.exclude_keys, spec.has_twins
+        "id={id}; type={:?}; keys={}; twins={}{}{}",
+        spec.kind,
+        !spec.exclude_keys,
+        spec.has_twins,
+        audited_host("input", spec.input_container.as_ref()),
+        audited_host("output", spec.output_container.as_ref()),
     );
     Record::set_details(&call.request, &details);
-    respond::document(&TransferJobDocument::from(
-        call.hub().create_transfer(id, spec).await?,
-    ))
+    let principal = call.principal.as_ref();
+    let principal = principal.ok_or_else(|| ApiError::internal("the caller is not known"))?;
+    let mut origin = TransferOrigin::new(
+        principal.credential(),
+        principal.needed(),
+        call.covers_hub(),
+    );
+    if let Some(url) = &spec.input_container {
+        for name in input_names(&spec) {
+            call.hub().pin_job_input(&mut origin, url, name).await?;
+        }
+    }
+    let job = Box::pin(call.hub().create_transfer_as(id, spec, &origin)).await?;
+    respond::document(&TransferJobDocument::from(job))
+}
+
+/// Returns the audit detail that names a container's host.
+fn audited_host(field: &str, url: Option<&Secret>) -> String {
+    let host = url.and_then(|url| Container::host(url.expose()));
+    host.map(|host| format!("; {field}={host}"))
+        .unwrap_or_default()
 }
 
 /// Lists the import and export jobs, the oldest first.
@@ -138,7 +163,8 @@ async fn find(call: &Call) -> Result<TransferJob, ApiError> {
 }
 
 impl TransferJobRequest {
-    fn into_spec(self, call: &Call) -> Result<TransferSpec, ApiError> {
+    /// Validates the request, and adds the actions that the job needs to those of the caller.
+    fn into_spec(self, call: &mut Call) -> Result<TransferSpec, ApiError> {
         let kind = match self.kind.unwrap_or_default().to_ascii_lowercase().as_str() {
             "import" => TransferKind::Import,
             "export" => TransferKind::Export,
@@ -162,21 +188,22 @@ impl TransferJobRequest {
         }
         let mut input_container = None;
         if kind == TransferKind::Import {
-            require(
+            require(call, Action::WriteDevices)?;
+            input_container = container(
                 call,
-                Permissions::REGISTRY_WRITE,
-                "an import needs a policy with RegistryWrite",
+                "inputBlobContainerUri",
+                self.input_blob_container_uri,
+                Action::ReadFiles,
             )?;
-            input_container =
-                container(call, "inputBlobContainerUri", self.input_blob_container_uri)?;
         }
+        let (twins, configurations) = match kind {
+            TransferKind::Import => (Action::WriteTwins, Action::WriteConfigurations),
+            TransferKind::Export => (Action::ReadTwins, Action::ReadConfigurations),
+        };
+        call.rely_on(twins.into());
         let include_configurations = self.include_configurations.unwrap_or_default();
         if include_configurations {
-            require(
-                call,
-                Permissions::SERVICE_CONNECT,
-                "configurations need a policy with ServiceConnect as well",
-            )?;
+            require(call, configurations)?;
         }
         let names = [
             self.input_blob_name,
@@ -202,31 +229,36 @@ impl TransferJobRequest {
                 call,
                 "outputBlobContainerUri",
                 self.output_blob_container_uri,
+                Action::WriteFiles,
             )?,
             output_blob,
             exclude_keys: self.exclude_keys_in_export.unwrap_or_default(),
-            has_twins: call.caller().has_twins(),
+            has_twins: call.allows(twins),
             include_configurations,
             configurations_blob,
         })
     }
 }
 
-fn require(call: &Call, needed: Permissions, refusal: &str) -> Result<(), ApiError> {
-    match &call.principal {
-        Some(principal) if principal.permissions.contains(needed) => Ok(()),
-        _ => Err(ApiError::new(ErrorCode::IotHubUnauthorizedAccess, refusal)),
-    }
+/// Checks an action, and makes the job end when its creator loses it.
+fn require(call: &mut Call, action: Action) -> Result<(), ApiError> {
+    call.rely_on(action.into());
+    call.require(action)
 }
 
-fn container(call: &Call, field: &str, url: Option<String>) -> Result<Option<Secret>, ApiError> {
+/// Validates a container's URL. One in the hub's own files needs `file_action`.
+fn container(
+    call: &mut Call,
+    field: &str,
+    url: Option<String>,
+    file_action: Action,
+) -> Result<Option<Secret>, ApiError> {
     let url = url.filter(|url| !url.is_empty() && url.len() <= MAX_NAME_BYTES);
     let url = url.ok_or_else(|| ApiError::missing(format!("{field} is missing or too long")))?;
     let parsed = Container::parse(&url, &call.hub().configuration()?.0);
     let parsed = parsed.map_err(|error| ApiError::invalid(format!("invalid {field}: {error}")))?;
     if let Container::Own(_) = parsed {
-        let refusal = "the hub's files need a policy with ServiceConnect as well";
-        require(call, Permissions::SERVICE_CONNECT, refusal)?;
+        require(call, file_action)?;
     }
     Ok(Some(Secret::new(url)))
 }

@@ -14,13 +14,13 @@ use serde_json::{Value, json};
 use tokio::sync::mpsc;
 
 use super::{
-    DEVICES_BLOB, MAX_LISTED, POLL_INTERVAL, Stop, configurations, container, failed, save,
-    write_small,
+    DEVICES_BLOB, MAX_LISTED, POLL_INTERVAL, Stop, configurations, failed, save, write_small,
 };
 use crate::audit::{JobAudit, PendingItems, check_room};
 use crate::dto::{ImportReport, LineName};
 use crate::error::ApiError;
 use crate::import::{Content, Item, PendingLogins, Reader, operation};
+use crate::login_guard::LoginGuard;
 use crate::{metrics, offload};
 
 const BATCH_LINES: u64 = 8192;
@@ -72,11 +72,9 @@ pub(super) async fn run(
 ) -> Result<(), Stop> {
     let spec = job.spec.clone();
     let name = spec.input_blob.as_deref().unwrap_or(DEVICES_BLOB);
-    let file = hub
-        .read_container(container(spec.input_container.as_ref())?, name)
-        .await;
+    let file = hub.read_job_input(job, name).await;
     let mut file = file.map_err(failed("read", name))?;
-    let checkpoint = serde_json::from_slice(&job.checkpoint);
+    let checkpoint = serde_json::from_slice(&job.runner_state());
     let checkpoint = checkpoint.unwrap_or(Checkpoint {
         version: file.version.clone(),
         ..Checkpoint::default()
@@ -118,12 +116,11 @@ pub(super) async fn run(
     } = import.checkpoint;
     errors
         .listed
-        .extend(configurations::import(hub, &spec).await?);
-    let output = spec.output_container.as_ref();
+        .extend(configurations::import(hub, import.job).await?);
     if !warnings.listed.is_empty() {
-        write_small(hub, output, WARNINGS_BLOB, warnings.lines()).await?;
+        write_small(hub, import.job, WARNINGS_BLOB, warnings.lines()).await?;
     }
-    write_small(hub, output, ERRORS_BLOB, errors.lines()).await
+    write_small(hub, import.job, ERRORS_BLOB, errors.lines()).await
 }
 
 impl Import<'_> {
@@ -171,8 +168,10 @@ impl Import<'_> {
             .importer(Arc::new(move |failure| drop(send.try_send(failure))))?;
         let mut refused = Vec::new();
         let logins = PendingLogins::default();
+        let guard = LoginGuard::of_job(self.hub, self.job.origin().unwrap_or_default());
         let items = PendingItems::default();
         for (line, size, (name, operation)) in lines.await.map_err(internal)? {
+            let operation = guard.check_line(self.hub, operation).await;
             match operation.and_then(|parsed| logins.register(self.hub, line, parsed)) {
                 Ok(operation) => {
                     items.register(line, &operation);
@@ -233,7 +232,8 @@ impl Import<'_> {
     }
 
     async fn save(&mut self) -> Result<(), Stop> {
-        self.job.checkpoint = serde_json::to_vec(&self.checkpoint).unwrap_or_default();
+        self.job
+            .set_runner_state(serde_json::to_vec(&self.checkpoint).unwrap_or_default());
         save(self.hub, self.job).await
     }
 }

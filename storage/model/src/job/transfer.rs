@@ -73,6 +73,14 @@ pub enum Container {
 }
 
 impl Container {
+    /// Returns the host of a container's URL, which is no secret.
+    pub fn host(url: &str) -> Option<String> {
+        url::Url::parse(url.trim())
+            .ok()?
+            .host_str()
+            .map(str::to_owned)
+    }
+
     /// # Errors
     /// It is neither `https://{hub}/files/{folder}` nor a container's URL with a signature. The message has no secret.
     pub fn parse(url: &str, configuration: &HubConfiguration) -> Result<Self, InvalidJob> {

@@ -121,6 +121,7 @@ impl Context<'_> {
         let device = &record.identity.device;
         self.delete_entry(&entry::key_of_identity(Keyspace::History, identity));
         self.delete_entry(&entry::key_of_identity(Keyspace::RetainedRefusal, identity));
+        self.delete_entry(&entry::key_of_identity(Keyspace::LinkCredentials, identity));
         if identity.is_module() {
             return Ok(());
         }

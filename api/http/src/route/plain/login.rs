@@ -11,6 +11,7 @@ use crate::call::Call;
 #[cfg(test)]
 use crate::dto::ErrorBody;
 use crate::error::ApiError;
+use crate::login_guard::LoginGuard;
 use crate::offload;
 use crate::respond::{self, Answer};
 
@@ -97,6 +98,9 @@ pub(crate) async fn put(mut call: Call) -> Answer {
     });
     let change = change.await?;
     Record::set_details(&call.request, &audit_details(&change));
+    LoginGuard::of_call(&call)
+        .check_login(call.hub(), &device, &change)
+        .await?;
     let login = Box::pin(change_login(call.hub(), &device, change)).await?;
     respond::document(&MqttLogin::from(Some(login)))
 }
