@@ -15,6 +15,7 @@ use serde::de::DeserializeOwned;
 use tokio_util::sync::CancellationToken;
 
 use crate::admin::Admin;
+use crate::bounds::Size;
 use crate::error::{ApiError, Code};
 use crate::json::UnknownFields;
 use crate::params::Params;
@@ -35,6 +36,8 @@ pub(crate) struct Call {
     pub(crate) principal: Option<Principal>,
     /// How to treat unknown fields in the body. They are rejected unless the route overrides this.
     pub(crate) unknown_fields: UnknownFields,
+    /// The limit that the route declares for the body. Without one, the body cannot be read.
+    pub(crate) size: Option<Size>,
     /// Pinned to the request's hub; the first hub on routes about the cluster.
     edge: Edge,
     payload: Option<web::Payload>,
@@ -120,6 +123,7 @@ impl Call {
         Call {
             request,
             unknown_fields: UnknownFields::Refuse,
+            size: None,
             params,
             query,
             principal,
@@ -296,7 +300,7 @@ impl Call {
 
     /// Reads the whole body. A body can be read only once, by any of these methods.
     pub(crate) async fn body(&mut self) -> Result<Bytes, ApiError> {
-        let payload = self.take_payload()?;
+        let payload = self.take_declared(Size::Buffered)?;
         body::read(&self.request, payload, self.shared.body).await
     }
 
@@ -332,12 +336,21 @@ impl Call {
 
     /// Reads a JSON body without parsing it.
     pub(crate) async fn json_body(&mut self) -> Result<Bytes, ApiError> {
-        let payload = self.take_payload()?;
+        let payload = self.take_declared(Size::Buffered)?;
         body::read_json(&self.request, payload, self.shared.body).await
     }
 
     /// Takes the body stream, for a handler that reads it itself.
     pub(crate) fn take_payload(&mut self) -> Result<web::Payload, ApiError> {
+        self.take_declared(Size::Streamed)
+    }
+
+    fn take_declared(&mut self, size: Size) -> Result<web::Payload, ApiError> {
+        if self.size != Some(size) {
+            return Err(ApiError::internal(format!(
+                "the route does not declare its body as {size:?}"
+            )));
+        }
         let again = || ApiError::internal("the body of a request was read twice");
         self.payload.take().ok_or_else(again)
     }

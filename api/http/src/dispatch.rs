@@ -109,6 +109,7 @@ async fn serve(request: HttpRequest, payload: web::Payload, found: Match) -> Ans
         shared,
     );
     call.unknown_fields = found.route.unknown_fields();
+    call.size = found.route.bounds().map(|bounds| bounds.size);
     let answer = handler(call).await.map_err(explain);
     if let (Some(Some(device)), Err(error)) = (device, &answer)
         && let Some(code) = ErrorCode::from_number(error.code().number)

@@ -12,6 +12,7 @@
 mod admin;
 mod audit;
 mod body;
+mod bounds;
 mod call;
 mod certificate;
 mod clock;

@@ -5,6 +5,7 @@ use roost_model::{Action, Permissions};
 use serde_json::Value;
 
 use super::generate::generate;
+use crate::bounds::{Quota, Rate, Size};
 use crate::route::{self, Access};
 
 const UPDATE: &str = "ROOST_UPDATE=1 make unit T=openapi";
@@ -171,4 +172,34 @@ fn the_committed_document_is_the_programs() {
         committed == generate(),
         "docs/openapi.json is out of date; write it with: {UPDATE}"
     );
+}
+
+#[test]
+fn every_route_declares_bounds_that_agree_with_its_operation() {
+    let document = document();
+    for route in route::all() {
+        let Some(bounds) = route.bounds() else {
+            panic!("{route:?} needs bounds(size, rate, quota)");
+        };
+        let operation = &document["paths"][route.template][route.method.as_str().to_lowercase()];
+        if operation.get("requestBody").is_some() {
+            assert_ne!(bounds.size, Size::Empty, "{route:?} has a body");
+        }
+        if operation["responses"].get("201").is_some() {
+            assert_ne!(bounds.quota, Quota::Nothing, "{route:?} creates something");
+        }
+        if route.method.is_safe() {
+            assert_eq!(bounds.quota, Quota::Nothing, "{route:?} only reads");
+        }
+        let has_rate = [
+            Quota::Identities,
+            Quota::Messages,
+            Quota::Queue,
+            Quota::Jobs,
+            Quota::Enrollments,
+        ];
+        if has_rate.contains(&bounds.quota) {
+            assert_ne!(bounds.rate, Rate::Exempt, "{route:?} needs a rate class");
+        }
+    }
 }

@@ -18,7 +18,7 @@ routes! {
     POST   "/admin/cluster/nodes"                      Operator       => cluster::join
         {own, audit("join node")},
     DELETE "/admin/cluster/nodes/{id}"                 Operator       => cluster::remove
-        {own, audit("remove node")},
+        {own, audit("remove node"), bounds(Empty, Exempt, Nothing)},
     POST   "/admin/cluster/upgrade"                    Operator       => cluster::upgrade
         {own, audit("finish upgrade")},
     POST   "/admin/cluster/key"                        Operator       => cluster::replace_key
@@ -32,7 +32,7 @@ routes! {
     POST   "/admin/hubs"                               Operator       => hubs::create
         {own, audit("create hub")},
     DELETE "/admin/hubs/{name}"                        Operator       => hubs::delete
-        {own, audit("delete hub")},
+        {own, audit("delete hub"), bounds(Empty, Exempt, Nothing)},
     POST   "/admin/restore"                            Operator       => hub_recovery::restore
         ["name" "nodes" "homes" "addresses" "pauseRoutes"] {own, audit("restore hub")},
     GET    "/admin/hubs/{name}/rescue"                 Operator       => hub_recovery::plan_rescue
@@ -44,17 +44,17 @@ routes! {
     PATCH  "/admin/hubs/{name}/ceilings"               Operator       => hub_share::set_ceilings
         {own, audit("change ceilings")},
     DELETE "/admin/hubs/{name}/aliases/{alias}"        Operator       => hub_share::remove_alias
-        {own, audit("remove alias")},
+        {own, audit("remove alias"), bounds(Empty, Exempt, Nothing)},
     GET    "/admin/hubs/{name}/move"                   Operator       => hub_move::get
         {own},
     POST   "/admin/hubs/{name}/move"                   Operator       => hub_move::begin
         {own, audit("move hub")},
     DELETE "/admin/hubs/{name}/move"                   Operator       => hub_move::abort
-        {own, audit("abort move")},
+        {own, audit("abort move"), bounds(Empty, Exempt, Nothing)},
     PUT    "/admin/hubs/{name}/addresses/{ip}"         Operator       => address::add
         {own, audit("add address")},
     DELETE "/admin/hubs/{name}/addresses/{ip}"         Operator       => address::remove
-        {own, audit("remove address")},
+        {own, audit("remove address"), bounds(Empty, Exempt, Nothing)},
     POST   "/admin/hubs/{name}/addresses/{ip}/move"    Operator       => address::relocate
         {own, audit("move address")},
     GET    "/admin/addresses"                          Operator       => address::list

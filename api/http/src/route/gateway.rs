@@ -17,21 +17,21 @@ use crate::error::ApiError;
 
 routes! {
     POST "/devices/{id}/modules/$edgeHub/devicesAndModulesInTargetDeviceScope" Gateway => scope::list_of_target
-        {throttle(Registry)},
+        {bounds(Buffered, Registry, Nothing)},
     POST "/devices/{id}/modules/$edgeHub/getDeviceAndModuleOnBehalfOf"         Gateway => scope::get_on_behalf
-        {throttle(Registry)},
+        {bounds(Buffered, Registry, Nothing)},
     GET  "/devices/{id}/modules/$edgeHub/devicesAndModulesInDeviceScope"       Gateway => scope::list
         ["continuationToken"] {throttle(Registry)},
     GET  "/devices/{id}/modules/$edgeHub/deviceAndModuleInDeviceScope"         Gateway => scope::get
         ["targetDeviceId" "targetModuleId"] {throttle(Registry)},
     POST "/devices/{id}/modules/$edgeHub/getModulesOnTargetDevice"             Gateway => on_behalf::list
-        {throttle(Registry)},
+        {bounds(Buffered, Registry, Nothing)},
     POST "/devices/{id}/modules/$edgeHub/getModuleOnBehalfOf"                  Gateway => on_behalf::get
-        {throttle(Registry)},
+        {bounds(Buffered, Registry, Nothing)},
     PUT  "/devices/{id}/modules/$edgeHub/putModuleOnBehalfOf"                  Gateway => on_behalf::put
         {audit("create module"), audit_update("update module"), throttle(Registry)},
     POST "/devices/{id}/modules/$edgeHub/deleteModuleOnBehalfOf"               Gateway => on_behalf::delete
-        {audit("delete module"), throttle(Registry)},
+        {audit("delete module"), bounds(Buffered, Registry, Nothing)},
 }
 
 /// Returns the first device of a chain, if it is the calling gateway or below it.

@@ -14,11 +14,15 @@ use crate::error::{ApiError, Code};
 
 routes! {
     GET "/admin/events"           ReadDevices    => feed::get
-        ["device" "category" "level" "text" "from" "last" "cursor" "rate" "max" "wait"] {own},
-    GET "/admin/overview"         ReadDevices    => overview::get {own},
+        ["device" "category" "level" "text" "from" "last" "cursor" "rate" "max" "wait"]
+        {own, bounds(Empty, Exempt, Nothing)},
+    GET "/admin/overview"         ReadDevices    => overview::get
+        {own, bounds(Empty, Exempt, Nothing)},
     GET "/messages/events/merged" ReadEvents     => telemetry::get
-        ["device" "source" "partition" "text" "from" "last" "cursor" "rate" "max" "wait"] {own},
-    GET "/messages/events/lag"    ReadEvents     => lag::get ["consumerGroup"] {own},
+        ["device" "source" "partition" "text" "from" "last" "cursor" "rate" "max" "wait"]
+        {own, bounds(Empty, Exempt, Nothing)},
+    GET "/messages/events/lag"    ReadEvents     => lag::get ["consumerGroup"]
+        {own, bounds(Empty, Exempt, Nothing)},
 }
 
 impl From<MonitorError> for ApiError {

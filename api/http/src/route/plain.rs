@@ -12,7 +12,7 @@ routes! {
     PUT    "/admin/profiles/{name}"                    ManageHub      => profile::put
         {own, audit("put profile")},
     DELETE "/admin/profiles/{name}"                    ManageHub      => profile::delete
-        {own, audit("delete profile")},
+        {own, audit("delete profile"), bounds(Empty, Exempt, Nothing)},
     GET    "/devices/{id}/mqtt"                        ReadDevices    => login::get
         {own, throttle(Registry)},
     PUT    "/devices/{id}/mqtt"                        WriteDevices   => login::put
@@ -20,5 +20,5 @@ routes! {
     GET    "/messages/retained"                        ReadEvents     => retained::list
         ["filter" "after" "max"] {own, throttle(Query)},
     DELETE "/messages/retained"                        SendMessages   => retained::delete
-        ["topic"] {own, audit("delete retained message")},
+        ["topic"] {own, audit("delete retained message"), bounds(Empty, Exempt, Nothing)},
 }

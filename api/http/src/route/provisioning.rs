@@ -8,7 +8,7 @@ mod settings;
 
 use actix_web::http::header::{HeaderName, HeaderValue};
 use roost_admin::provisioning::EnrollmentQuery;
-use roost_model::{Permissions, Precondition};
+use roost_model::{Action, Permissions, Precondition};
 use roost_provisioning::{Administration, Error, Page};
 use serde::Serialize;
 
@@ -33,7 +33,7 @@ routes! {
     PUT    "/enrollments/{id}"                         WriteEnrollments => enrollment::put
         {provisioning_errors, throttle(Registry), audit("put enrollment")},
     DELETE "/enrollments/{id}"                         WriteEnrollments => enrollment::delete
-        {provisioning_errors, throttle(Registry), audit("delete enrollment")},
+        {provisioning_errors, bounds(Empty, Registry, Nothing), audit("delete enrollment")},
     POST   "/enrollments/{id}/attestationmechanism"    WriteEnrollments => enrollment::attestation
         {provisioning_errors, throttle(Registry), audit("read enrollment keys")},
     POST   "/enrollmentGroups/query"                   ReadDevices    => enrollment_group::query
@@ -45,14 +45,14 @@ routes! {
     PUT    "/enrollmentGroups/{id}"                    WriteEnrollments => enrollment_group::put
         {provisioning_errors, throttle(Registry), audit("put enrollment group")},
     DELETE "/enrollmentGroups/{id}"                    WriteEnrollments => enrollment_group::delete
-        {provisioning_errors, throttle(Registry), audit("delete enrollment group")},
+        {provisioning_errors, bounds(Empty, Registry, Nothing), audit("delete enrollment group")},
     POST   "/enrollmentGroups/{id}/attestationmechanism"
                                                        WriteEnrollments => enrollment_group::attestation
         {provisioning_errors, throttle(Registry), audit("read enrollment group keys")},
     GET    "/registrations/{id}"                       ReadDevices    => registration::get
         {provisioning_errors, throttle(Registry)},
     DELETE "/registrations/{id}"                       WriteEnrollments => registration::delete
-        {provisioning_errors, throttle(Registry), audit("delete registration")},
+        {provisioning_errors, bounds(Empty, Registry, Nothing), audit("delete registration")},
     POST   "/registrations/{id}/query"                 ReadDevices    => registration::query
         {provisioning_errors, throttle(Query)},
     GET    "/admin/provisioning"                       ReadDevices    => settings::get
@@ -62,7 +62,7 @@ routes! {
     PUT    "/admin/provisioning/links/{name}"          ManageHub      => settings::link
         {own, audit("link hub")},
     DELETE "/admin/provisioning/links/{name}"          ManageHub      => settings::unlink
-        {own, audit("unlink hub")},
+        {own, audit("unlink hub"), bounds(Empty, Exempt, Nothing)},
     GET    "/admin/provisioning/registrations"         ReadDevices    => registration::list
         ["group" "after" "max"] {own, throttle(Query)},
     PUT    "/{scope}/registrations/{id}/register"      Registration   => register::put,
@@ -87,7 +87,12 @@ fn service(call: &Call) -> Administration {
         .principal
         .as_ref()
         .map_or(Permissions::NONE, |one| one.permissions);
-    Administration::new(call.edge().clone(), permissions)
+    let service = Administration::new(call.edge().clone(), permissions);
+    if call.allows(Action::ReadKeys) {
+        service
+    } else {
+        service.without_secrets()
+    }
 }
 
 fn precondition(call: &Call) -> Precondition {
@@ -114,8 +119,11 @@ async fn query_text(call: &mut Call) -> Result<String, ApiError> {
 }
 
 /// A page as an array. The SDKs for C# and Java choose its class by `item_type`.
-fn page(item_type: &'static str, page: Page<impl Serialize>) -> Answer {
-    let mut response = respond::document(&page.items)?;
+async fn page<T: Serialize + Send + 'static>(item_type: &'static str, page: Page<T>) -> Answer {
+    let items = page.items;
+    let text =
+        crate::offload::always(move || serde_json::to_vec(&items).map_err(ApiError::internal));
+    let mut response = respond::json(text.await?);
     let headers = response.headers_mut();
     headers.insert(
         HeaderName::from_static("x-ms-item-type"),

@@ -1,17 +1,18 @@
 //! A row of a table of routes, and the macro that writes a table.
 //!
 //! ```text
-//! PUT "/things/{id}" ManageHub => thing::put ["dryRun"] {own, audit("put thing"), throttle(Registry)},
+//! PUT "/things/{id}" ManageHub => thing::put ["dryRun"] {own, audit("put thing"), bounds(Buffered, Registry, Documents)},
 //! ```
 //!
 //! The word after the path is the [`Action`] that the caller needs, or another kind of [`Access`].
-//! The brackets list the parameters of the query; the braces list methods of [`Options`]. Both may be left out.
+//! The brackets list the parameters of the query; the braces list methods of [`Options`]. Every row needs `bounds`.
 
 use actix_web::http::Method;
 use futures::future::LocalBoxFuture;
 use roost_model::throttle::OperationClass;
 use roost_model::{Action, Actions};
 
+use crate::bounds::Bounds;
 use crate::call::Call;
 use crate::json::UnknownFields;
 use crate::respond::Answer;
@@ -33,7 +34,7 @@ pub(crate) struct Options {
     is_own: bool,
     audit: Option<&'static str>,
     audit_update: Option<&'static str>,
-    class: Option<OperationClass>,
+    bounds: Option<Bounds>,
     has_provisioning_errors: bool,
 }
 
@@ -42,7 +43,7 @@ impl Options {
         is_own: false,
         audit: None,
         audit_update: None,
-        class: None,
+        bounds: None,
         has_provisioning_errors: false,
     };
 
@@ -64,9 +65,9 @@ impl Options {
         self
     }
 
-    /// Every request counts against the hub's rate limit of this class.
-    pub(crate) const fn throttle(mut self, class: OperationClass) -> Self {
-        self.class = Some(class);
+    /// Declares the size limit, the rate class and the quota.
+    pub(crate) const fn bounds(mut self, bounds: Bounds) -> Self {
+        self.bounds = Some(bounds);
         self
     }
 
@@ -90,7 +91,11 @@ impl Route {
     }
 
     pub(crate) fn class(&self) -> Option<OperationClass> {
-        self.options.class
+        self.bounds()?.rate.class()
+    }
+
+    pub(crate) fn bounds(&self) -> Option<Bounds> {
+        self.options.bounds
     }
 
     pub(crate) fn has_provisioning_errors(&self) -> bool {
@@ -193,26 +198,30 @@ macro_rules! access {
     };
 }
 
-/// The argument of an option: a string, or the name of an [`OperationClass`].
+/// The argument of an option: a string, or the three parts of [`Bounds`].
 macro_rules! argument {
     ($text:literal) => {
         $text
     };
-    ($class:ident) => {
-        roost_model::throttle::OperationClass::$class
+    ($size:ident, $rate:ident, $quota:ident) => {
+        $crate::bounds::Bounds {
+            size: $crate::bounds::Size::$size,
+            rate: $crate::bounds::Rate::$rate,
+            quota: $crate::bounds::Quota::$quota,
+        }
     };
 }
 
 /// Defines the table `ROUTES`, and `Operations`, its part of the OpenAPI document.
 macro_rules! routes {
     ($($method:ident $template:literal $access:ident $(($action:ident))? => $resource:ident::$handler:ident
-        $([$($query:literal)*])? $({$($option:ident $(($value:tt))?),*})?,)*) => {
+        $([$($query:literal)*])? $({$($option:ident $(($($value:tt),+))?),*})?,)*) => {
         pub(crate) static ROUTES: &[$crate::route::Route] = &[$($crate::route::Route {
             method: actix_web::http::Method::$method,
             template: $template,
             access: $crate::route::row::access!($access $($action)?),
             query: &[$($($query),*)?],
-            options: $crate::route::row::Options::NONE $($(.$option($($crate::route::row::argument!($value))?))*)?,
+            options: $crate::route::row::Options::NONE $($(.$option($($crate::route::row::argument!($($value),+))?))*)?,
             handler: |call| Box::pin($resource::$handler(call)),
         },)*];
 

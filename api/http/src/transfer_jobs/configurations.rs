@@ -1,35 +1,51 @@
 //! `configurations.txt`: one configuration per line.
 
 use std::collections::BTreeMap;
+use std::io;
 
-use futures::TryStreamExt as _;
-use roost_actors::client::HubClient;
+use actix_web::web::Bytes;
+use futures::{StreamExt as _, TryStreamExt as _, stream};
+use roost_actors::client::{ConfigurationView, HubClient};
 use roost_model::job::TransferSpec;
+use roost_model::limits::MAX_DOCUMENT_BYTES;
 use roost_model::{ErrorCode, Precondition};
 use serde_json::{Value, json};
 
-use super::{Stop, container, failed, write_small};
+use super::{Stop, container, failed};
 use crate::dto::configuration::{ConfigurationDocument, ConfigurationRequest};
 use crate::error::ApiError;
-use crate::json::{self, UnknownFields};
+use crate::import::{Content, Reader};
+use crate::json::UnknownFields;
+use crate::offload;
 
 const CONFIGURATIONS_BLOB: &str = "configurations.txt";
 /// The budget of a hub's documents, written as JSON.
 const MAX_FILE_BYTES: u64 = 64 << 20;
+/// Fits the largest configuration, with the fields that an export adds.
+const MAX_LINE_BYTES: usize = 2 * MAX_DOCUMENT_BYTES;
 
 pub(super) async fn export(hub: &HubClient, spec: &TransferSpec) -> Result<(), Stop> {
     let Some(name) = name(spec) else {
         return Ok(());
     };
-    let mut lines = Vec::new();
-    for view in hub.device_configurations() {
+    let lines = stream::iter(hub.iter_device_configurations())
+        .then(export_line)
+        .boxed();
+    let url = container(spec.output_container.as_ref())?;
+    hub.write_container(url, name, lines)
+        .await
+        .map_err(failed("write", name))
+}
+
+async fn export_line(view: ConfigurationView) -> io::Result<Bytes> {
+    let line = offload::run(view.configuration.content.len(), move || {
         let document = ConfigurationDocument::new(view, &BTreeMap::new(), BTreeMap::new());
-        let line =
-            serde_json::to_string(&document).map_err(|error| Stop::Failed(error.to_string()))?;
+        let line = serde_json::to_string(&document).map_err(ApiError::internal)?;
         // Content is kept as it was written, and JSON has line breaks only between its tokens.
-        lines.extend(line.replace(['\r', '\n'], " ").bytes().chain(*b"\r\n"));
-    }
-    write_small(hub, spec.output_container.as_ref(), name, lines).await
+        Ok(Bytes::from(line.replace(['\r', '\n'], " ") + "\r\n"))
+    });
+    line.await
+        .map_err(|error| io::Error::other(error.to_string()))
 }
 
 /// Applies each configuration in the file, and returns the errors. Safe to repeat.
@@ -46,24 +62,38 @@ pub(super) async fn import(hub: &HubClient, spec: &TransferSpec) -> Result<Vec<V
             "{name} must have at most {MAX_FILE_BYTES} bytes"
         )));
     }
-    let bytes = file
-        .bytes
-        .try_collect::<Vec<_>>()
-        .await
-        .map_err(failed("read", name))?
-        .concat();
-    let text =
-        json::text(&bytes).map_err(|error| Stop::Failed(format!("cannot read {name}: {error}")))?;
+    let mut chunks = file.bytes;
     let mut errors = Vec::new();
-    for (number, line) in (1..)
-        .zip(text.lines())
-        .filter(|(_, line)| !line.trim().is_empty())
-    {
-        if let Err(error) = apply(hub, line).await {
-            errors.push(json!({"blob": name, "line": number, "errorCode": error.code().name, "errorStatus": error.text()}));
-        }
-        if errors.len() >= super::MAX_LISTED {
-            break;
+    let mut next = Some(Reader::of_lines(MAX_LINE_BYTES));
+    while let Some(mut reader) = next {
+        let chunk = chunks.try_next().await.map_err(failed("read", name))?;
+        let split = offload::always(move || match chunk {
+            Some(bytes) => Ok((reader.push(&bytes), Some(reader))),
+            None => Ok((reader.end(), None)),
+        });
+        let items;
+        (items, next) = split
+            .await
+            .map_err(|error| Stop::Failed(error.to_string()))?;
+        for item in items {
+            let applied = match item.content {
+                Content::Nothing => Ok(()),
+                Content::Wrong(error) => Err(error),
+                Content::Document(line) => {
+                    let hub = hub.clone();
+                    offload::wait(
+                        line.len(),
+                        Box::pin(async move { apply(&hub, &line).await }),
+                    )
+                    .await
+                }
+            };
+            if let Err(error) = applied {
+                errors.push(json!({"blob": name, "line": item.line, "errorCode": error.code().name, "errorStatus": error.text()}));
+            }
+            if errors.len() >= super::MAX_LISTED {
+                return Ok(errors);
+            }
         }
     }
     Ok(errors)

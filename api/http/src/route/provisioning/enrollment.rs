@@ -122,12 +122,16 @@ async fn query_page(mut call: Call, kind: EnrollmentKind) -> Answer {
     let (continuation, size) = paging(&call)?;
     let query = query_text(&mut call).await?;
     let with_keys = call.query.flag("includeKeys")?;
-    let found = service(&call)
-        .enrollments_json(kind, &query, continuation.as_deref(), size, with_keys)
-        .await?;
+    let service = service(&call);
+    let found = offload::always_wait(Box::pin(async move {
+        let found =
+            service.enrollments_json(kind, &query, continuation.as_deref(), size, with_keys);
+        found.await.map_err(ApiError::from)
+    }))
+    .await?;
     match kind {
-        EnrollmentKind::Individual => page("Enrollment", found),
-        EnrollmentKind::Group => page("EnrollmentGroup", found),
+        EnrollmentKind::Individual => page("Enrollment", found).await,
+        EnrollmentKind::Group => page("EnrollmentGroup", found).await,
     }
 }
 

@@ -59,6 +59,7 @@ pub(crate) async fn query(mut call: Call) -> Answer {
             .registrations(group, continuation.as_deref(), size)
             .await?,
     )
+    .await
 }
 
 /// Lists registrations, partition by partition. Roost's own.

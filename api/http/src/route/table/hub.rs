@@ -12,7 +12,7 @@ routes! {
     GET    "/admin/streams"                            ManageTunnels  => stream::list
         {own},
     DELETE "/admin/streams/{stream}"                   ManageTunnels  => stream::close
-        {own, audit("close device stream")},
+        {own, audit("close device stream"), bounds(Empty, Exempt, Nothing)},
     GET    "/admin/files"                              ReadFiles      => file::list
         ["prefix" "after" "max"] {own},
     GET    "/admin/files/{path}"                       ReadFiles      => file::get
@@ -20,7 +20,7 @@ routes! {
     PUT    "/admin/files/{path}"                       WriteFiles     => file::put
         {own, audit("put file")},
     DELETE "/admin/files/{path}"                       WriteFiles     => file::delete
-        {own, audit("delete file")},
+        {own, audit("delete file"), bounds(Empty, Exempt, Nothing)},
     GET    "/admin/files-status"                       ReadFileHealth => file_status::get
         {own},
     GET    "/admin/export"                             ExportDevices  => transfer::export
@@ -48,7 +48,7 @@ routes! {
     PUT    "/admin/hub/certificate"                    ManageHub      => hub_certificate::put
         {own, audit("put hub certificate")},
     DELETE "/admin/hub/certificate"                    ManageHub      => hub_certificate::delete
-        {own, audit("delete hub certificate")},
+        {own, audit("delete hub certificate"), bounds(Empty, Exempt, Nothing)},
     GET    "/admin/routing"                            ManageHub      => routing::get
         {own},
     PUT    "/admin/routing"                            ManageHub      => routing::put
@@ -74,7 +74,7 @@ routes! {
     PUT    "/admin/policies/{name}"                    ManageHub      => policy::put
         {own, audit("put policy")},
     DELETE "/admin/policies/{name}"                    ManageHub      => policy::delete
-        {own, audit("delete policy")},
+        {own, audit("delete policy"), bounds(Empty, Exempt, Nothing)},
     POST   "/admin/policies/{name}/keys/{key}/regenerate"
                                                        ManageHub      => policy::regenerate
         {own, audit("regenerate policy key")},
@@ -85,7 +85,7 @@ routes! {
     PUT    "/admin/certificates/{name}"                ManageHub      => authority::put
         {own, audit("put certificate authority")},
     DELETE "/admin/certificates/{name}"                ManageHub      => authority::delete
-        {own, audit("delete certificate authority")},
+        {own, audit("delete certificate authority"), bounds(Empty, Exempt, Nothing)},
     POST   "/admin/certificates/{name}/verification-code"
                                                        ManageHub      => authority::new_code
         {own, audit("ask certificate authority for a proof")},

@@ -18,7 +18,7 @@ routes! {
     PUT    "/devices/{id}"                             WriteDevices   => device::put
         {audit("create device"), audit_update("update device"), throttle(Registry)},
     DELETE "/devices/{id}"                             WriteDevices   => device::delete
-        {audit("delete device"), throttle(Registry)},
+        {audit("delete device"), bounds(Empty, Registry, Nothing)},
     GET    "/devices/{id}/modules"                     Modules(ReadDevices) => module::list
         {throttle(Registry)},
     GET    "/devices/{id}/modules/{mid}"               Modules(ReadDevices) => module::get
@@ -26,7 +26,7 @@ routes! {
     PUT    "/devices/{id}/modules/{mid}"               Modules(WriteDevices) => module::put
         {audit("create module"), audit_update("update module"), throttle(Registry)},
     DELETE "/devices/{id}/modules/{mid}"               Modules(WriteDevices) => module::delete
-        {audit("delete module"), throttle(Registry)},
+        {audit("delete module"), bounds(Empty, Registry, Nothing)},
     GET    "/twins/{id}"                               ReadTwins      => twin::get_device
         {throttle(Twin)},
     PATCH  "/twins/{id}"                               WriteTwins     => twin::patch_device
@@ -72,26 +72,28 @@ routes! {
     GET    "/devices/{id}/messages/devicebound"        Device         => devicebound::get
         ["iothub-messagelocktimeout"],
     DELETE "/devices/{id}/messages/devicebound/{lock}" Device         => devicebound::delete
-        ["reject"],
+        ["reject"] {bounds(Empty, Exempt, Nothing)},
     POST   "/devices/{id}/messages/devicebound/{lock}/abandon"
                                                        Device         => devicebound::abandon,
     POST   "/devices/{id}/messages/devicebound"        SendMessages   => devicebound::post
         {own, throttle(Message)},
-    DELETE "/devices/{id}/commands"                    SendMessages   => device_queue::purge,
+    DELETE "/devices/{id}/commands"                    SendMessages   => device_queue::purge
+        {bounds(Empty, Exempt, Nothing)},
     GET    "/devices/{id}/messages/queue"              ReadMessages   => device_queue::list
         ["after" "max"] {own},
     GET    "/devices/{id}/messages/deadletters"        ReadMessages   => device_queue::dead_letters
         ["after" "max"] {own},
     DELETE "/devices/{id}/messages/deadletters"        SendMessages   => device_queue::delete_all
-        {own},
+        {own, bounds(Empty, Exempt, Nothing)},
     DELETE "/devices/{id}/messages/deadletters/{sequence}"
                                                        SendMessages   => device_queue::delete
-        {own},
+        {own, bounds(Empty, Exempt, Nothing)},
     POST   "/devices/{id}/messages/deadletters/{sequence}/resubmit"
                                                        SendMessages   => device_queue::resubmit
         {own},
     GET    "/messages/serviceBound/feedback"           ReceiveFeedback => feedback::get,
-    DELETE "/messages/serviceBound/feedback/{lock}"    ReceiveFeedback => feedback::delete,
+    DELETE "/messages/serviceBound/feedback/{lock}"    ReceiveFeedback => feedback::delete
+        {bounds(Empty, Exempt, Nothing)},
     POST   "/messages/serviceBound/feedback/{lock}/abandon"
                                                        ReceiveFeedback => feedback::abandon,
     POST   "/devices/{id}/files"                       Device         => file_upload::start,
@@ -105,10 +107,11 @@ routes! {
     HEAD   "/files/{path}"                             File(ReadFiles) => blob::head
         ["sig"],
     DELETE "/files/{path}"                             File(WriteFiles) => blob::delete
-        {audit("delete file")},
+        {audit("delete file"), bounds(Empty, Exempt, Nothing)},
     GET    "/messages/serviceBound/fileNotifications"  ReceiveFileNotifications => file_notification::get,
     DELETE "/messages/serviceBound/fileNotifications/{lock}"
-                                                       ReceiveFileNotifications => file_notification::delete,
+                                                       ReceiveFileNotifications => file_notification::delete
+        {bounds(Empty, Exempt, Nothing)},
     POST   "/messages/serviceBound/fileNotifications/{lock}/abandon"
                                                        ReceiveFileNotifications => file_notification::abandon,
     GET    "/jobs/v2/query"                            ReadJobs       => job::list
@@ -135,7 +138,7 @@ routes! {
     GET    "/jobs/{id}"                                ReadDevices    => transfer_job::get
         {throttle(Job)},
     DELETE "/jobs/{id}"                                WriteDevices   => transfer_job::cancel
-        {audit("cancel job"), throttle(Job)},
+        {audit("cancel job"), bounds(Empty, Job, Nothing)},
     GET    "/configurations"                           ReadConfigurations => configuration::list
         ["top"] {throttle(Job)},
     POST   "/configurations/testQueries"               ReadConfigurations => configuration::test_queries
@@ -145,7 +148,7 @@ routes! {
     PUT    "/configurations/{id}"                      WriteConfigurations => configuration::put
         ["dryRun"] {audit("put configuration"), throttle(Job)},
     DELETE "/configurations/{id}"                      WriteConfigurations => configuration::delete
-        ["removeSettings"] {audit("delete configuration"), throttle(Job)},
+        ["removeSettings"] {audit("delete configuration"), bounds(Empty, Job, Nothing)},
     POST   "/devices/{id}/applyConfigurationContent"   WriteConfigurations => configuration::apply
         {audit("set modules"), throttle(Job)},
     GET    "/twins/{id}/configurations"                ReadConfigurations => configuration::explain_device
@@ -161,7 +164,7 @@ routes! {
     PUT    "/messages/events/consumerGroups/{cg}"      WriteConsumerGroups => consumer_group::put
         {own, audit("create consumer group")},
     DELETE "/messages/events/consumerGroups/{cg}"      WriteConsumerGroups => consumer_group::delete
-        {own, audit("delete consumer group")},
+        {own, audit("delete consumer group"), bounds(Empty, Exempt, Nothing)},
     GET    "/messages/events/consumerGroups/{cg}/partitions/{p}/checkpoint"
                                                        ReadEvents     => checkpoint::get
         {own},

@@ -7,6 +7,10 @@ use roost_model::throttle::OperationClass;
 pub(crate) struct Bounds {
     pub(crate) size: Size,
     pub(crate) rate: Rate,
+    #[cfg_attr(
+        not(test),
+        expect(dead_code, reason = "a quota is enforced where its rows are stored")
+    )]
     pub(crate) quota: Quota,
 }
 
