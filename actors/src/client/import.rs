@@ -105,6 +105,7 @@ impl HubClient {
         }
         let budget = self.context.cluster.budget().clone();
         Ok(Importer {
+            hub: self.clone(),
             lanes,
             budget,
             tracker,
@@ -118,7 +119,8 @@ impl Importer {
     /// Queues an operation, waiting if the queue is full. `line` must increase with each call; `bytes` estimates the
     /// operation's memory use. Operations on a device and its modules run in the order pushed.
     pub async fn push(&mut self, line: u64, operation: BulkOperation, bytes: usize) {
-        if !self.hub.context.try_pace(OperationClass::Registry) {
+        let is_revocation = matches!(operation, BulkOperation::Delete { .. });
+        if !is_revocation && !self.hub.context.try_pace(OperationClass::Registry) {
             // At a low rate, a group would take minutes to fill.
             for lane in &mut self.lanes {
                 lane.send().await;

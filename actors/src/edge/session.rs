@@ -184,6 +184,7 @@ impl DeviceClient {
         let attached = answer.map_err(refused)?;
         let mut session = EdgeSession::new(identity, partition, options.model_id, attached);
         session.address = peer_address(peer);
+        session.has_will = has_will;
         let session = Arc::new(session);
         context.sessions.insert(Arc::clone(&session));
         // A deletion or a new IP filter closes only the sessions that are in the table by then.

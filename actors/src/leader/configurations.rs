@@ -372,9 +372,9 @@ impl Reconciler {
             let mut twins = Vec::new();
             let mut expected = Vec::new();
             let mut bytes = 0;
-            while let Some(update) =
-                updates.next_if(|_| twins.len() < max_twins && bytes < max_bytes)
-            {
+            while let Some(update) = updates.next_if(|_| {
+                twins.is_empty() || (twins.len() < max_twins && bytes < max_bytes && is_admitted())
+            }) {
                 bytes += update.size();
                 let known = results.iter().position(|result| *result == update.result);
                 let result = known.unwrap_or(results.len()) as u32;

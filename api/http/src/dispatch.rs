@@ -93,9 +93,6 @@ async fn serve(request: HttpRequest, payload: web::Payload, found: Match) -> Ans
         principal = guard(&request, &found, &edge).await.map_err(explain)?;
         Record::set_caller(&request, principal.as_ref(), found.params.get("id"));
     }
-    if let Some(class) = found.route.class() {
-        edge.throttle(class)?;
-    }
     let query = query(&request, found.route)?;
     let handler = found.route.handler;
     let device = (found.route.access == Access::Device).then(|| identity(&found.params));
@@ -108,6 +105,13 @@ async fn serve(request: HttpRequest, payload: web::Payload, found: Match) -> Ans
         edge.clone(),
         shared,
     );
+    if let Some(class) = found.route.class() {
+        crate::throttle::admit(
+            &call,
+            class,
+            (found.route.method.as_str(), found.route.template),
+        )?;
+    }
     call.unknown_fields = found.route.unknown_fields();
     call.size = found.route.bounds().map(|bounds| bounds.size);
     let answer = handler(call).await.map_err(explain);

@@ -50,6 +50,7 @@ mod sse;
 mod state;
 #[cfg(test)]
 mod testing;
+mod throttle;
 mod transfer_jobs;
 mod transport;
 mod tunnel;

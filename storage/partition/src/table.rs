@@ -127,4 +127,6 @@ pub fn tables() -> Vec<TableSpec> {
 }
 
 #[cfg(test)]
+mod bounds;
+#[cfg(test)]
 mod tests;

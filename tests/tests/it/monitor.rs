@@ -7,6 +7,7 @@ mod events;
 mod feed;
 mod history;
 mod lag;
+mod quotas;
 mod telemetry;
 mod throttling;
 

@@ -260,6 +260,8 @@ impl OpenUpload {
         let room = self.room(body.length).await?;
         let expect = self.expect(room, body.md5);
         let bytes = self.hub.context.cluster.budget().pace(body.bytes);
+        let mut reservation = Box::pin(self.hub.reserve_space(body.length.unwrap_or(0))).await?;
+        let bytes = reservation.meter(bytes);
         let block = store.stage_block(self.partition, self.upload.id, id, bytes, expect);
         let (block, record) = Box::pin(block).await.map_err(|error| room.explain(error))?;
         Box::pin(self.stage(record, block.size)).await?;
@@ -338,6 +340,8 @@ impl OpenUpload {
         let room = self.room(body.length).await?;
         let expect = self.expect(room, body.md5);
         let bytes = self.hub.context.cluster.budget().pace(body.bytes);
+        let mut reservation = Box::pin(self.hub.reserve_space(body.length.unwrap_or(0))).await?;
+        let bytes = reservation.meter(bytes);
         let written = store.put_whole(self.partition, self.upload.id, bytes, expect);
         let (content, block) = Box::pin(written)
             .await

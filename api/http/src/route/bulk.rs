@@ -16,7 +16,7 @@ use crate::json::UnknownFields;
 use crate::login_guard::LoginGuard;
 use crate::respond::Answer;
 use crate::rights::check_twin;
-use crate::{json, offload, respond};
+use crate::{json, offload, respond, throttle};
 
 /// Without this header, the C# SDK throws one exception instead of returning the individual errors.
 const READ_AS_RESULT: HeaderName = HeaderName::from_static("iothuberrorcode");
@@ -47,6 +47,7 @@ pub(crate) async fn post(mut call: Call) -> Answer {
         operations,
         mut errors,
     } = offload::run(size, read).await?.check_logins(&call).await;
+    throttle::check_bulk(&call, &operations).await?;
     let count = operations.len() + errors.len();
     errors.extend(run(&call, operations, &names).await);
     Record::set_counts(&call.request, count - errors.len(), errors.len());

@@ -14,7 +14,7 @@ use crate::error::ApiError;
 use crate::headers::{CONTINUATION_HEADER, continuation, if_match, if_none_match};
 use crate::login_guard::LoginGuard;
 use crate::respond::Answer;
-use crate::{credentials, respond};
+use crate::{credentials, respond, throttle};
 
 /// Back ends ask for `i32::MAX` devices. That is accepted, and capped at the hub's list limit.
 const MAX_TOP: u64 = i32::MAX as u64;
@@ -136,6 +136,7 @@ async fn create(
     fields: DeviceFields,
     authentication: Option<AuthenticationRequest>,
 ) -> Result<IdentityView, ApiError> {
+    throttle::check(call)?;
     let authentication = AuthenticationRequest::for_new(authentication)?;
     Ok(call
         .hub()
@@ -152,6 +153,7 @@ async fn update(
 ) -> Result<IdentityView, ApiError> {
     let hub = call.hub();
     let authentication = credentials::for_update(call, &identity, authentication).await?;
+    throttle::check_update(call, &identity, fields.status, authentication.as_ref()).await?;
     let draft = draft(identity, fields, authentication);
     LoginGuard::of_call(call).check_update(hub, &draft).await?;
     Ok(hub.update_identity(draft, precondition).await?)

@@ -2,7 +2,7 @@
 
 use actix_web::http::StatusCode;
 use roost_actors::client::{IdentityDraft, IdentityView};
-use roost_model::{Action, Authentication, DeviceId, Identity, ModuleId, Precondition};
+use roost_model::{Action, Authentication, DeviceId, Identity, ModuleId, Precondition, Status};
 
 use crate::call::Call;
 #[cfg(test)]
@@ -11,7 +11,7 @@ use crate::dto::{AuthenticationRequest, ModuleDocument, ModuleRequest};
 use crate::error::ApiError;
 use crate::headers::{if_match, if_none_match};
 use crate::respond::Answer;
-use crate::{credentials, respond};
+use crate::{credentials, respond, throttle};
 
 /// The `api-version` of IoT Edge's identity service, which treats every status but 200 as a failure. Source:
 /// `Azure/iot-identity-service`, `aziot-cloud-client-async/src/hub`.
@@ -101,12 +101,15 @@ pub(super) async fn store(
     let hub = call.hub();
     match if_match(call.headers()) {
         None => {
+            throttle::check(call)?;
             let authentication = AuthenticationRequest::for_new(authentication)?;
             let draft = draft(identity, authentication, managed_by);
             Ok(hub.create_identity(draft).await?)
         }
         Some(precondition) => {
             let authentication = credentials::for_update(call, &identity, authentication).await?;
+            throttle::check_update(call, &identity, Status::Enabled, authentication.as_ref())
+                .await?;
             let draft = draft(identity, authentication, managed_by);
             Ok(hub.update_identity(draft, precondition).await?)
         }

@@ -84,6 +84,32 @@ async fn sizes_and_times_are_limited_by_the_settings() {
     assert_stored(&hub.owner(), "camera/slow", b"begun, ended").await;
 }
 
+#[tokio::test]
+async fn uncommitted_blocks_count_toward_the_total_size() {
+    let hub = OwnHub::start("file-blocks", 1, &[]).await;
+    set(&hub, json!({ "max_total_size": "1 MB" })).await;
+    let device = hub.device("camera").await;
+    let first = Upload::start(hub.owner(), &device, "a").await;
+    let second = Upload::start(hub.owner(), &device, "b").await;
+    let third = Upload::start(hub.owner(), &device, "c").await;
+    expect(first.put_block("a", data(900_000)), 201).await;
+    expect(second.put_block("a", data(900_000)), 201).await;
+    let refusal = blob_error(
+        third.put_block("a", data(900_000)),
+        413,
+        "RequestBodyTooLarge",
+    )
+    .await;
+    assert!(refusal.contains("files.max_total_size"), "{refusal}");
+    let status = hub.call(Method::GET, "/admin/files-status", None).await;
+    assert_eq!(status["localBytes"], 1_800_000);
+
+    println!("the blocks of a failed upload give way");
+    expect(first.report(&device, false), 204).await;
+    expect(third.put_block("a", data(900_000)), 201).await;
+    expect(third.put_list(&["a"]), 201).await;
+}
+
 /// Writes a file in one request that takes longer than a URL's lifetime of a second.
 async fn outlast_url(hub: &OwnHub, device: &TestDevice) -> Result<Upload, reqwest::Error> {
     let upload = Upload::start(hub.owner(), device, "slow").await;

@@ -7,6 +7,7 @@ import migration
 import operation
 import ordering
 import programs
+import quotas
 import refusals
 import sessions
 import standard
@@ -14,4 +15,5 @@ from harness import main
 
 if __name__ == "__main__":
     modules = [differential, sessions, firmware, mappings, migration, refusals, operation, ordering, programs, standard]
-    main([story for module in modules for story in module.STORIES], refusals.IN_TURN + operation.IN_TURN)
+    in_turn = refusals.IN_TURN + quotas.IN_TURN + operation.IN_TURN
+    main([story for module in modules for story in module.STORIES], in_turn)

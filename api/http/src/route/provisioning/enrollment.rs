@@ -141,6 +141,13 @@ pub(super) async fn serve_bulk(mut call: Call, kind: EnrollmentKind) -> Answer {
         .enrollments
         .iter()
         .chain(&operation.enrollment_groups);
+    let is_deletion = operation
+        .mode
+        .as_ref()
+        .is_some_and(|mode| mode.eq_ignore_ascii_case("delete"));
+    if !is_deletion {
+        throttle::check(&call)?;
+    }
     let count: usize = lists.map(Vec::len).sum();
     let mut items = requested_items(&operation, kind);
     Record::set_items(&call.request, items.clone());
@@ -195,6 +202,10 @@ fn requested_items(operation: &BulkEnrollmentOperation, kind: EnrollmentKind) ->
 
 pub(super) async fn serve_put(mut call: Call, kind: EnrollmentKind) -> Answer {
     let document: Enrollment = read_body(&mut call).await?;
+    let status = document.provisioning_status.as_deref();
+    if !status.is_some_and(|status| status.eq_ignore_ascii_case("disabled")) {
+        throttle::check(&call)?;
+    }
     let id = call.params.get("id");
     let precondition = precondition(&call);
     tagged(

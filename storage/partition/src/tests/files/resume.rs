@@ -128,6 +128,7 @@ fn a_report_without_data_ends_the_upload_and_succeeds_if_the_file_exists() {
 #[test]
 fn blocks_are_charged_once_and_until_they_are_evicted_or_their_device_is_deleted() {
     let mut replica = Replica::with_camera();
+    replica.level = roost_model::Level::V0_4;
     let overhead = |replica: &Replica| replica.reader().file_overhead().unwrap();
     interrupt(&mut replica, 1, "cam/a");
     replica.start(2, "cam/b").unwrap();
@@ -153,6 +154,7 @@ fn blocks_are_charged_once_and_until_they_are_evicted_or_their_device_is_deleted
 #[test]
 fn the_headers_of_an_empty_file_are_charged_until_it_is_deleted() {
     let mut replica = Replica::with_camera();
+    replica.level = roost_model::Level::V0_4;
     replica.start(1, "cam/a").unwrap();
     let mut empty = commit(1, 0);
     empty.headers.content_type = Some("x".repeat(8000));

@@ -1,0 +1,113 @@
+//! Applies a route's rate limit. A back end's revocation is never refused.
+
+use actix_web::HttpMessage as _;
+use roost_actors::client::BulkOperation;
+use roost_model::throttle::OperationClass;
+use roost_model::{Authentication, Identity, Status};
+
+use crate::call::Call;
+use crate::error::ApiError;
+
+/// The methods and paths of the routes that revoke access.
+const REVOKES: &[(&str, &str)] = &[
+    ("DELETE", "/devices/{id}"),
+    ("DELETE", "/devices/{id}/modules/{mid}"),
+    ("DELETE", "/enrollmentGroups/{id}"),
+    ("DELETE", "/enrollments/{id}"),
+    ("POST", "/devices/keys/regenerate"),
+    ("PUT", "/devices/{id}/mqtt"),
+];
+/// Those that do so with some bodies. Their handlers must call [`check`] or [`check_update`] before any change.
+const MAY_REVOKE: &[(&str, &str)] = &[
+    ("POST", "/devices"),
+    ("POST", "/enrollmentGroups"),
+    ("POST", "/enrollments"),
+    ("PUT", "/devices/{id}"),
+    ("PUT", "/devices/{id}/modules/{mid}"),
+    ("PUT", "/enrollmentGroups/{id}"),
+    ("PUT", "/enrollments/{id}"),
+];
+
+/// The class of a request that is not counted until its body is known.
+struct Deferred(OperationClass);
+
+/// Counts a request to the route with this method and path template, or leaves that to its handler.
+pub(crate) fn admit(
+    call: &Call,
+    class: OperationClass,
+    route: (&str, &str),
+) -> Result<(), ApiError> {
+    if call.principal.is_none()
+        && let Ok(device) = call.device()
+    {
+        call.hub().throttle_device(class, &device)?;
+    } else if MAY_REVOKE.contains(&route) {
+        call.request.extensions_mut().insert(Deferred(class));
+    } else if !REVOKES.contains(&route) {
+        call.edge().throttle(class)?;
+    }
+    Ok(())
+}
+
+/// Counts a deferred request that revokes nothing.
+pub(crate) fn check(call: &Call) -> Result<(), ApiError> {
+    let deferred = call.request.extensions_mut().remove::<Deferred>();
+    if let Some(Deferred(class)) = deferred {
+        call.edge().throttle(class)?;
+    }
+    Ok(())
+}
+
+/// Counts a deferred update of an identity. Above the rate, it passes if it disables it or replaces its credentials.
+pub(crate) async fn check_update(
+    call: &Call,
+    identity: &Identity,
+    status: Status,
+    authentication: Option<&Authentication>,
+) -> Result<(), ApiError> {
+    match check(call) {
+        Err(error) if !revokes(call, identity, status, authentication).await => Err(error),
+        _ => Ok(()),
+    }
+}
+
+/// Counts a deferred bulk call. Above the rate, it passes if all its operations revoke.
+pub(crate) async fn check_bulk(call: &Call, operations: &[BulkOperation]) -> Result<(), ApiError> {
+    let Err(error) = check(call) else {
+        return Ok(());
+    };
+    for operation in operations {
+        let is_revocation = match operation {
+            BulkOperation::Put { draft, .. } => {
+                revokes(
+                    call,
+                    &draft.identity,
+                    draft.status,
+                    draft.authentication.as_ref(),
+                )
+                .await
+            }
+            BulkOperation::UpdateTwin { .. } => false,
+            BulkOperation::Delete { .. } => true,
+        };
+        if !is_revocation {
+            return Err(error);
+        }
+    }
+    Ok(())
+}
+
+async fn revokes(
+    call: &Call,
+    identity: &Identity,
+    status: Status,
+    authentication: Option<&Authentication>,
+) -> bool {
+    if status == Status::Enabled && authentication.is_none() {
+        return false;
+    }
+    let found = call.hub().identity(identity).await;
+    found.is_ok_and(|view| {
+        status == Status::Disabled || authentication != Some(&view.record.authentication)
+    })
+}

@@ -1,0 +1,124 @@
+//! The size limit, rate class and quota of each kind of stored row.
+//!
+//! The matches are exhaustive, so a new keyspace or kind of document does not compile until it declares its bounds.
+
+use crate::document::DocumentKind;
+use crate::kv::Keyspace;
+use crate::limits::{MAX_CHAIN_BYTES, MAX_CONFIGURABLE_MESSAGE_BYTES, MAX_DOCUMENT_BYTES};
+use crate::throttle::OperationClass::{self, Connect, Job, Registry, Telemetry};
+
+/// The factor of [`Quota::ScaledByIdentities`].
+pub const ROWS_PER_IDENTITY: u64 = 4;
+/// The limit on rows of ids and counters.
+const SMALL: usize = 64 << 10;
+/// The limit on rows with a twin or a message, which may grow when they are encoded.
+const LARGE: usize = 2 * MAX_CONFIGURABLE_MESSAGE_BYTES;
+/// The limit on rows that may fill a log entry.
+const LOG_ENTRY: usize = 10 << 20;
+
+/// The bounds of one kind of row.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+#[non_exhaustive]
+pub struct RowBounds {
+    /// The maximum size of a value, under any settings.
+    pub max_bytes: usize,
+    /// The class of the operations that add rows; `None` for administration and the hub's own work.
+    pub rate: Option<OperationClass>,
+    pub quota: Quota,
+}
+
+/// What limits the number of rows of a kind.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+#[non_exhaustive]
+pub enum Quota {
+    /// The setting of this name, which can have a ceiling.
+    Setting(&'static str),
+    /// [`ROWS_PER_IDENTITY`] times `limits.max_identities`, checked when a transaction adds rows.
+    ScaledByIdentities,
+    /// The rows index those of another keyspace.
+    IndexOf(Keyspace),
+    /// The hub's budget for documents.
+    Documents,
+    /// The hub has one document, with an empty id and room of its own.
+    Reserved,
+    /// A constant that no setting raises.
+    Fixed,
+}
+
+/// Returns how many ended jobs a hub keeps, however recent they are.
+pub fn max_ended_jobs(max_identities: u64) -> usize {
+    max_identities
+        .saturating_mul(ROWS_PER_IDENTITY)
+        .clamp(100, 100_000) as usize
+}
+
+impl RowBounds {
+    pub const fn new(max_bytes: usize, rate: Option<OperationClass>, quota: Quota) -> Self {
+        Self {
+            max_bytes,
+            rate,
+            quota,
+        }
+    }
+}
+
+impl Keyspace {
+    /// Returns the bounds of this keyspace's entries.
+    pub fn bounds(self) -> RowBounds {
+        let identities = Quota::Setting("limits.max_identities");
+        let (max_bytes, rate, quota) = match self {
+            Self::Partition => (LARGE, Some(Connect), identities),
+            Self::History | Self::MoveLock => (SMALL, Some(Connect), identities),
+            Self::Child | Self::Login => (SMALL, Some(Registry), identities),
+            Self::ProfileUse => (SMALL, Some(Registry), Quota::IndexOf(Self::Login)),
+            Self::Retained => (
+                LARGE,
+                Some(Telemetry),
+                Quota::Setting("mqtt.max_retained_topics"),
+            ),
+            Self::RetainedTopic => (SMALL, Some(Telemetry), Quota::IndexOf(Self::Retained)),
+            Self::RetainedUsage | Self::RetainedRefusal => (SMALL, Some(Telemetry), identities),
+            Self::Enrollment => (LARGE, Some(Registry), Quota::ScaledByIdentities),
+            Self::Registration => (LARGE, Some(Connect), Quota::ScaledByIdentities),
+            Self::GroupRegistration | Self::PendingRegistration => {
+                (SMALL, Some(Connect), Quota::IndexOf(Self::Registration))
+            }
+            Self::KeptSession => (LOG_ENTRY, Some(Connect), identities),
+            Self::SessionProgress => (LOG_ENTRY, None, Quota::IndexOf(Self::KeptSession)),
+            Self::SharedSubscription => {
+                (LOG_ENTRY, None, Quota::Setting("mqtt.max_stream_sessions"))
+            }
+            Self::Audit => (LOG_ENTRY, None, Quota::Fixed),
+            Self::Intermediates => (2 * MAX_CHAIN_BYTES, Some(Connect), identities),
+            Self::PublishRules => (LARGE, None, Quota::Documents),
+            Self::LinkCredentials => (SMALL, None, identities),
+        };
+        RowBounds::new(max_bytes, rate, quota)
+    }
+}
+
+impl DocumentKind {
+    /// Returns the bounds of the documents of this kind.
+    pub fn bounds(self) -> RowBounds {
+        let (rate, quota) = match self {
+            Self::DeviceConfiguration => (Some(Job), Quota::Documents),
+            Self::EnrollmentGroup => (Some(Registry), Quota::Documents),
+            Self::Profile => (None, Quota::Documents),
+            // Deleting a configuration must succeed when the budget is full.
+            Self::ConfigurationRemovals => (Some(Job), Quota::Reserved),
+            Self::AccessSettings
+            | Self::Ceilings
+            | Self::FileStoreSettings
+            | Self::JobSettings
+            | Self::MqttLimits
+            | Self::MqttSettings
+            | Self::OriginalName
+            | Self::ProvisioningSettings
+            | Self::RestoreGrace
+            | Self::ThrottleSettings
+            | Self::TunnelSettings
+            | Self::UserDirectory => (None, Quota::Reserved),
+        };
+        RowBounds::new(MAX_DOCUMENT_BYTES, rate, quota)
+    }
+}

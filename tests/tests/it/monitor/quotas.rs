@@ -1,0 +1,82 @@
+//! Rates and quotas hold for indirect work, and never stop a revocation.
+
+use std::time::{Duration, Instant};
+
+use reqwest::Method;
+use roost_chaos::harness::until;
+use serde_json::{Value, json};
+
+use super::{get_when, roost};
+use crate::fixture::{OwnHub, SOON};
+
+async fn put(hub: &OwnHub, path: &str, body: &Value) -> u16 {
+    let request = hub.request(Method::PUT, path).json(body);
+    request.send().await.unwrap().status().as_u16()
+}
+
+async fn enroll(hub: &OwnHub, number: u32) -> u16 {
+    let id = format!("sensor-{number}");
+    let body = json!({"registrationId": id, "attestation": {"type": "symmetricKey"}});
+    put(hub, &format!("/enrollments/{id}"), &body).await
+}
+
+#[tokio::test]
+async fn enrollments_imports_and_jobs_are_limited_and_revocations_are_not() {
+    let hub = OwnHub::start("quotas", 1, &[]).await;
+    roost(&hub, "hub set limits.max_identities=4").await;
+
+    println!("enrollments are limited by a multiple of the identities");
+    for number in 0..16 {
+        assert_eq!(enroll(&hub, number).await, 200);
+    }
+    assert_eq!(enroll(&hub, 16).await, 403);
+    hub.request(Method::DELETE, "/enrollments/sensor-0")
+        .send()
+        .await
+        .unwrap();
+    assert_eq!(enroll(&hub, 16).await, 200);
+
+    println!("an import and a job wait for the rates");
+    roost(
+        &hub,
+        "hub set throttle.registry_per_second=1 throttle.twins_per_second=1",
+    )
+    .await;
+    let lines = ["a", "b", "c", "d"].map(|id| json!({"id": id}).to_string());
+    let file = hub.folder().join("devices.txt");
+    std::fs::write(&file, lines.join("\n")).unwrap();
+    let began = Instant::now();
+    hub.operator(1)
+        .run(&["import", file.to_str().unwrap()])
+        .await
+        .unwrap();
+    assert!(began.elapsed() > Duration::from_secs(2));
+    let mut job = json!({"type": "scheduleUpdateTwin", "queryCondition": "status = 'enabled'"});
+    job["updateTwin"]["tags"]["seen"] = true.into();
+    let began = Instant::now();
+    hub.call(Method::PUT, "/jobs/v2/paced", Some(&job)).await;
+    get_when(&hub.owner(), "/jobs/v2/paced", |job| {
+        job["status"] == "completed"
+    })
+    .await;
+    assert!(began.elapsed() > Duration::from_secs(2));
+
+    println!("above the rate, a device can still be disabled and deleted");
+    let update = async |status: &str| {
+        let request = hub
+            .request(Method::PUT, "/devices/a")
+            .header("If-Match", "*");
+        let body = json!({"deviceId": "a", "status": status});
+        request.json(&body).send().await.unwrap().status()
+    };
+    let is_refused = async || {
+        let status = update("enabled").await;
+        (status == 429).then_some(()).ok_or(status)
+    };
+    until("a refusal", SOON, is_refused).await.unwrap();
+    assert_eq!(update("disabled").await, 200);
+    for id in ["a", "b", "c", "d"] {
+        let delete = hub.request(Method::DELETE, &format!("/devices/{id}"));
+        assert_eq!(delete.send().await.unwrap().status(), 204);
+    }
+}
