@@ -18,6 +18,7 @@ use crate::error::ApiError;
 use crate::json::{self, UnknownFields};
 use crate::offload;
 use crate::respond::{self, Answer};
+use crate::throttle;
 
 /// Lists individual enrollments.
 #[cfg_attr(test, utoipa::path(post, path = "/enrollments/query", tag = "registry", operation_id = "queryEnrollments",
