@@ -83,7 +83,7 @@ impl Change {
 
     /// Selects the log. Frequent changes have their own, so that they cannot evict changes to permissions and settings.
     fn log_kind(&self) -> LogKind {
-        const FREQUENT: [&str; 11] = [
+        const FREQUENT: &[&str] = &[
             "device",
             "module",
             "bulk",
@@ -93,8 +93,16 @@ impl Change {
             "registration",
             "login",
             "retained",
-            "events",
+            "event",
             "partition",
+            "dashboard",
+            "keys",
+            "export",
+            "import",
+            "back",
+            "configuration",
+            "consumer",
+            "letters",
         ];
         let mut words = self.action.split(' ');
         if words.any(|word| FREQUENT.iter().any(|frequent| word.starts_with(frequent))) {
