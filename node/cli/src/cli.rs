@@ -23,8 +23,10 @@ mod identity;
 mod ignored;
 mod import;
 mod input;
+mod issuer;
 mod job;
 mod lag;
+mod login;
 mod manual;
 mod method;
 mod monitor_events;
@@ -38,11 +40,14 @@ mod registration;
 mod rescue;
 mod restore;
 mod retained;
+mod role;
 mod route;
 mod sas;
 mod simulate;
 mod tunnel;
 mod twin;
+mod user;
+mod whoami;
 
 use std::time::Duration;
 
@@ -67,7 +72,8 @@ On machines of your own:
   roost node --config node.toml
 
 The commands find the development cluster in ./roost-data by themselves. For another hub give a
-connection string with --connection-string or ROOST_CONNECTION_STRING, and its CA with --ca.";
+connection string with --connection-string or ROOST_CONNECTION_STRING, and its CA with --ca.
+With single sign-on, run `roost login` instead.";
 
 /// An IoT hub on your own machines, for devices and back ends written for Azure IoT Hub
 #[derive(Debug, Parser)]
@@ -114,6 +120,12 @@ enum Command {
     Rescue(rescue::RescueArgs),
     Hub(hub::HubArgs),
     Policy(policy::PolicyArgs),
+    Issuer(issuer::IssuerArgs),
+    Role(role::RoleArgs),
+    User(user::UserArgs),
+    Login(login::LoginArgs),
+    Logout(login::LogoutArgs),
+    Whoami(whoami::WhoamiArgs),
     Ca(ca::CaArgs),
     Pki(pki::PkiArgs),
     Sas(sas::SasArgs),
@@ -172,6 +184,12 @@ impl Cli {
             Command::Rescue(args) => block_on(args.execute()),
             Command::Hub(args) => block_on(args.execute()),
             Command::Policy(args) => block_on(args.execute()),
+            Command::Issuer(args) => block_on(args.execute()),
+            Command::Role(args) => block_on(args.execute()),
+            Command::User(args) => block_on(args.execute()),
+            Command::Login(args) => block_on(args.execute()),
+            Command::Logout(args) => block_on(args.execute()),
+            Command::Whoami(args) => block_on(args.execute()),
             Command::Ca(args) => block_on(args.execute()),
         }
     }

@@ -1,12 +1,13 @@
 //! The service side of a hub over HTTPS, as the commands use it.
 //!
 //! ```text
-//! --connection-string │ ROOST_CONNECTION_STRING │ DATA/dev.json
-//!                     └──────────┬──────────────┘
+//! --token │ connection string │ DATA/dev.json │ login.json
+//!         └───────────────────┴──┬────────────┘
 //!                             Target ─► ServiceClient ─► REST, server-sent events
 //! ```
 
 mod client;
+mod credential;
 mod device;
 mod error;
 mod failure;
@@ -14,24 +15,31 @@ mod files;
 mod follow;
 mod hubs;
 mod jobs;
+mod login;
 mod message;
+mod provider;
 mod provisioning;
 mod received;
 mod routing;
 mod sse;
 mod target;
+mod transport;
 mod trust;
 
-pub(crate) use client::{ServiceClient, http_client};
+pub(crate) use client::ServiceClient;
+pub(crate) use credential::Credential;
 pub(crate) use device::{DeviceDraft, KeyKind};
 pub(crate) use error::ServiceError;
 pub(crate) use files::{FileNotification, NewFile};
 pub(crate) use follow::{Follower, has_expired};
 pub(crate) use hubs::hub_table;
+pub(crate) use login::Login;
 pub(crate) use message::Draft as MessageDraft;
+pub(crate) use provider::{Provider, Tokens};
 pub(crate) use provisioning::enrollments_path;
 pub(crate) use received::Received;
 pub(crate) use routing::{endpoint_named, position_of, remove_endpoint, route_position};
 pub(crate) use sse::SseParser;
 pub(crate) use target::{Target, TargetArgs};
+pub(crate) use transport::http_client;
 pub(crate) use trust::trusting;

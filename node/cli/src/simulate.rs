@@ -123,7 +123,7 @@ pub(crate) async fn run(target: &Target, plan: Plan) -> Result<Summary, Simulati
     let shared = Arc::new(Shared {
         places: places(target, plan.port)?,
         tls,
-        host: target.connection_string.host.clone(),
+        host: target.credential.hub().clone(),
         stats: Stats::default(),
         connecting: Semaphore::new(MAX_CONCURRENT_CONNECTS),
         stop: CancellationToken::new(),

@@ -161,21 +161,23 @@ impl AgentArgs {
             connection_string: self.connection_string.clone(),
             ca: self.ca.clone(),
             data: self.data.clone(),
+            access_token: None,
             hub: None,
             via: None,
         };
         let target = target.resolve()?;
         let tls = target.ca().map(trusting).transpose()?;
-        let ConnectionSubject::Identity(identity) = target.connection_string.subject else {
+        let connection_string = target.credential.key()?.clone();
+        let ConnectionSubject::Identity(identity) = connection_string.subject else {
             bail!(
                 "this connection string belongs to a policy; the device's is needed (…;DeviceId=…)"
             );
         };
         Ok(Access {
-            hub: target.connection_string.host,
+            hub: connection_string.host,
             addresses: target.hosts,
             identity,
-            key: Some(target.connection_string.key),
+            key: Some(connection_string.key),
             tls,
         })
     }

@@ -41,12 +41,19 @@ pub(super) struct DashboardArgs {
 impl DashboardArgs {
     pub(super) fn execute(self) -> anyhow::Result<()> {
         let target = self.target.resolve()?;
-        target.policy()?;
+        if target.credential.is_key() {
+            target.policy()?;
+        }
         let url = match &self.url {
             Some(url) => url.clone(),
             None => self.find(&target)?,
         };
-        let mut keys = vec![target.connection_string];
+        if !target.credential.is_key() {
+            // The user signs in on the page.
+            say!("{url}/?hub={}", target.credential.hub());
+            return Ok(());
+        }
+        let mut keys = vec![target.credential.key()?.clone()];
         keys.extend(self.development_cluster_key());
         say!("{}", sign_in_link(&url, &keys, LINK_LIFETIME));
         Ok(())
@@ -60,8 +67,8 @@ impl DashboardArgs {
         }
         let mut whole = self.target.clone();
         whole.hub = None;
-        let key = whole.resolve_cluster().ok()?.connection_string;
-        let first_owner = whole.resolve().ok()?.connection_string;
+        let key = whole.resolve_cluster().ok()?.credential.key().ok()?.clone();
+        let first_owner = whole.resolve().ok()?.credential.key().ok()?.clone();
         (key != first_owner).then_some(key)
     }
 

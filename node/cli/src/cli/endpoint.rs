@@ -46,6 +46,7 @@ enum EndpointCommand {
     List(health::ListArgs),
     Show(health::ShowArgs),
     /// Create an endpoint
+    #[command(mut_arg("access_token", rename_access_token))]
     Create {
         #[arg(value_enum)]
         kind: Kind,
@@ -55,6 +56,7 @@ enum EndpointCommand {
         members: Box<Members>,
     },
     /// Change an endpoint; pending messages use the new settings
+    #[command(mut_arg("access_token", rename_access_token))]
     Update {
         #[command(flatten)]
         endpoint: Named,
@@ -228,6 +230,11 @@ impl EndpointArgs {
         say!("{} {}", Paint::stdout().good(done), endpoint.name);
         Ok(())
     }
+}
+
+/// Renames the hub's `--token` in the commands where that option is the endpoint's secret.
+fn rename_access_token(argument: clap::Arg) -> clap::Arg {
+    argument.long("hub-token")
 }
 
 fn read_settings(members: &Members) -> anyhow::Result<Map<String, Value>> {

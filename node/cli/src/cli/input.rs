@@ -52,6 +52,20 @@ pub(super) fn fields(json: &RawValue) -> Option<RawObject> {
     serde_json::from_str(json.get()).ok()
 }
 
+/// Reads a password or a similar secret.
+///
+/// Any text can be a password, so only `@FILE` and `-` name a file. Its last line break is not part of the secret.
+pub(super) fn read_secret(given: &str) -> anyhow::Result<String> {
+    let Some(file) = given.strip_prefix('@').or((given == "-").then_some(given)) else {
+        return Ok(given.to_owned());
+    };
+    let text = files::read(file.as_ref()).ok();
+    let text = text.context(
+        "cannot read the file named after @; put a secret that begins with @ into a file",
+    )?;
+    Ok(text.trim_end_matches(['\r', '\n']).to_owned())
+}
+
 /// Prints a warning about input that is accepted, but may not do what was meant.
 pub(super) fn warn(text: &str) {
     eprintln!("{}: {}", Paint::stderr().bad("warning"), one_line(text));

@@ -47,7 +47,7 @@ impl SasArgs {
     }
 
     fn token(&self) -> anyhow::Result<String> {
-        let connection = self.target.resolve()?.connection_string;
+        let connection = self.target.resolve()?.credential.key()?.clone();
         let (policy, device, module) = match &connection.subject {
             ConnectionSubject::Policy(policy) => (
                 Some(policy.as_str()),

@@ -3,49 +3,33 @@
 mod query;
 mod stream;
 
-use std::net::IpAddr;
 use std::path::Path;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicUsize, Ordering};
 use std::time::Duration;
 
-use percent_encoding::{AsciiSet, NON_ALPHANUMERIC, utf8_percent_encode};
-use reqwest::header::AUTHORIZATION;
-use reqwest::{Body, Method, RequestBuilder, Response, Url};
-use roost::clock;
-use roost_model::{ConnectionString, sign};
+use percent_encoding::utf8_percent_encode;
+use reqwest::header::{AUTHORIZATION, HOST};
+use reqwest::{Body, Method, RequestBuilder, Response};
 use serde::Serialize;
 use serde::de::DeserializeOwned;
 
 use super::error::Refusal;
-use super::failure;
-use super::{ServiceError, Target, trust};
+use super::transport::{SEGMENT, host_of, http_client};
+use super::{Credential, ServiceError, Target, trust};
 
 /// The version that the service SDKs of the time send.
 const API_VERSION: &str = "2021-04-12";
 
-/// How long a token is valid; each request has its own, and a stream is checked when it starts.
-const TOKEN_LIFETIME: Duration = Duration::from_secs(3600);
-
-const CONNECT_TIMEOUT: Duration = Duration::from_secs(10);
-
 /// The timeout of a whole request and its response; streams have none.
 pub(super) const REQUEST_TIMEOUT: Duration = Duration::from_secs(60);
 
-/// Everything but the unreserved characters of RFC 3986.
-const SEGMENT: &AsciiSet = &NON_ALPHANUMERIC
-    .remove(b'-')
-    .remove(b'.')
-    .remove(b'_')
-    .remove(b'~');
-
-/// Talks to one hub in the name of one policy.
+/// Talks to one hub in the name of one policy or user.
 #[derive(Debug, Clone)]
 pub(crate) struct ServiceClient {
     http: reqwest::Client,
     hosts: Arc<Hosts>,
-    identity: ConnectionString,
-    policy: String,
+    credential: Credential,
     /// The file of trusted certificates.
     ca: Option<Arc<Path>>,
 }
@@ -84,21 +68,23 @@ impl ServiceClient {
     /// The connection string is a device's; the CA's file is unusable.
     pub(crate) fn new(target: &Target) -> Result<Self, ServiceError> {
         let tls = target.ca().map(trust::trusting).transpose()?;
+        if target.credential.is_key() {
+            target.policy()?;
+        }
         Ok(Self {
             http: http_client(tls, &target.hosts)?,
             hosts: Arc::new(Hosts {
                 all: target.hosts.clone(),
                 used: AtomicUsize::new(0),
             }),
-            policy: target.policy()?.to_owned(),
-            identity: target.connection_string.clone(),
+            credential: target.credential.clone(),
             ca: target.ca().map(Arc::from),
         })
     }
 
     /// Returns the host that connection strings of this hub name.
     pub(crate) fn host(&self) -> &roost_model::HubName {
-        &self.identity.host
+        self.credential.hub()
     }
 
     /// `GET` of a path; segments are encoded, queries are pairs.
@@ -143,6 +129,21 @@ impl ServiceClient {
     ) -> Result<Answer, ServiceError> {
         self.send_json_within(method, path, body, REQUEST_TIMEOUT)
             .await
+    }
+
+    /// Like [`ServiceClient::send_json`], with a query.
+    ///
+    /// # Errors
+    /// The hub cannot be reached or refuses.
+    pub(crate) async fn send_json_with_query(
+        &self,
+        method: Method,
+        path: &[&str],
+        query: &[(&str, &str)],
+        body: &(impl Serialize + Sync),
+    ) -> Result<Answer, ServiceError> {
+        let request = self.request(method, path, query).json(body);
+        self.send(request.timeout(REQUEST_TIMEOUT)).await
     }
 
     /// Like [`ServiceClient::send_json`], with `If-Match` if `etag` is given.
@@ -200,6 +201,26 @@ impl ServiceClient {
         let request = self
             .request(Method::DELETE, path, &[])
             .header("If-Match", "*");
+        self.send(request.timeout(REQUEST_TIMEOUT)).await
+    }
+
+    /// Sends a `DELETE` whose query holds the fields of `item`.
+    ///
+    /// # Errors
+    /// The hub cannot be reached or refuses.
+    pub(crate) async fn delete_matching(
+        &self,
+        path: &[&str],
+        item: &(impl Serialize + Sync),
+    ) -> Result<Answer, ServiceError> {
+        let request = self.request(Method::DELETE, path, &[]).query(item);
+        let mut request = request
+            .build()
+            .map_err(|error| self.failure(self.hosts.used(), &error))?;
+        // The hub does not read a plus sign as a space.
+        let query = request.url().query().map(|query| query.replace('+', "%20"));
+        request.url_mut().set_query(query.as_deref());
+        let request = RequestBuilder::from_parts(self.http.clone(), request);
         self.send(request.timeout(REQUEST_TIMEOUT)).await
     }
 
@@ -265,14 +286,10 @@ impl ServiceClient {
             url.push('/');
             url.extend(utf8_percent_encode(segment, SEGMENT));
         }
-        let resource = utf8_percent_encode(self.identity.host.as_str(), SEGMENT).to_string();
-        let expires = clock::after(TOKEN_LIFETIME);
-        let token = sign(&resource, &self.identity.key, expires, Some(&self.policy));
         self.http
             .request(method, url)
             .query(&[("api-version", API_VERSION)])
             .query(query)
-            .header(AUTHORIZATION, token)
     }
 
     pub(super) async fn send(&self, request: RequestBuilder) -> Result<Answer, ServiceError> {
@@ -285,11 +302,26 @@ impl ServiceClient {
         let url = response.url().clone();
         let body = response.text().await.unwrap_or_default();
         let refusal = Refusal::new(status, &body).with_headers(&headers);
+        let refusal = refusal.with_key(self.credential.is_key());
         Err(ServiceError::Refused(refusal.with_path(url.path())))
     }
 
     /// Sends the request to the first host that accepts a connection. Returns the response and that host.
-    async fn execute(&self, request: RequestBuilder) -> Result<(Response, String), ServiceError> {
+    async fn execute(
+        &self,
+        mut request: RequestBuilder,
+    ) -> Result<(Response, String), ServiceError> {
+        if let Some(authorization) = self.credential.authorization().await? {
+            request = request.header(AUTHORIZATION, authorization);
+        }
+        if !self.credential.is_key() {
+            // Only a SAS token names its hub.
+            let host = match self.hosts.used().rsplit_once(':') {
+                Some((_, port)) if port.parse::<u16>().is_ok() => format!("{}:{port}", self.host()),
+                _ => self.host().to_string(),
+            };
+            request = request.header(HOST, host);
+        }
         let failed = |error: reqwest::Error| self.failure(self.hosts.used(), &error);
         let mut request = request.build().map_err(failed)?;
         let mut others = self.hosts.all.len() - 1;
@@ -320,39 +352,6 @@ impl ServiceClient {
     }
 }
 
-/// An HTTPS client for these hosts, with the environment's proxy. Without `tls` it trusts the system's CAs.
-///
-/// # Errors
-/// The system's TLS or proxy settings are unusable.
-pub(crate) fn http_client(
-    tls: Option<rustls::ClientConfig>,
-    hosts: &[String],
-) -> Result<reqwest::Client, ServiceError> {
-    // WebSockets need HTTP/1.1.
-    let mut builder = reqwest::Client::builder()
-        .http1_only()
-        .connect_timeout(CONNECT_TIMEOUT)
-        .user_agent(concat!("roost/", env!("CARGO_PKG_VERSION")));
-    if let Some(mut tls) = tls {
-        tls.alpn_protocols = vec![b"http/1.1".to_vec()];
-        builder = builder.tls_backend_preconfigured(tls);
-    }
-    if hosts.iter().all(|host| is_loopback(host)) {
-        builder = builder.no_proxy();
-    }
-    let unusable = |error: reqwest::Error| ServiceError::Client(failure::root_cause(&error));
-    builder.build().map_err(unusable)
-}
-
-/// Returns a URL's `host[:port]`, the form that [`Target`] uses.
-fn host_of(url: &Url) -> String {
-    let host = url.host_str().unwrap_or_default();
-    match url.port() {
-        Some(port) => format!("{host}:{port}"),
-        None => host.to_owned(),
-    }
-}
-
 impl Answer {
     /// Returns the response, for a body of any length.
     pub(super) fn into_response(self) -> Response {
@@ -379,34 +378,5 @@ impl Answer {
             .await
             .map_err(|error| broken(error.to_string()))?;
         serde_json::from_slice(&body).map_err(|error| broken(error.to_string()))
-    }
-}
-
-/// Returns whether `host[:port]` is this machine. Such hosts bypass the proxy, as in Go and browsers, because the proxy
-/// would connect to its own machine instead.
-fn is_loopback(host: &str) -> bool {
-    let name = match host.rsplit_once(':') {
-        Some((name, port)) if port.parse::<u16>().is_ok() => name,
-        _ => host,
-    };
-    let name = name.trim_matches(['[', ']']);
-    match name.parse::<IpAddr>() {
-        Ok(address) => address.is_loopback(),
-        Err(_) => name.eq_ignore_ascii_case("localhost"),
-    }
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn loopback_hosts_bypass_the_proxy() {
-        for host in ["127.0.0.1", "127.9.0.1:8443", "localhost:443", "[::1]:443"] {
-            assert!(is_loopback(host), "{host}");
-        }
-        for host in ["hub.example", "10.0.0.1:443", "localhost.example"] {
-            assert!(!is_loopback(host), "{host}");
-        }
     }
 }

@@ -26,7 +26,7 @@ const NO_SUCH_PATH: &str = "there is nothing at this path";
 #[derive(Debug, thiserror::Error)]
 pub(crate) enum ServiceError {
     #[error(
-        "there is no connection string: give --connection-string, set ROOST_CONNECTION_STRING, or start a development cluster with `roost dev` (looked for {})",
+        "there is no connection string: give --connection-string, set ROOST_CONNECTION_STRING, sign in with `roost login`, or start a development cluster with `roost dev` (looked for {})",
         .0.display()
     )]
     NoTarget(PathBuf),
@@ -50,6 +50,28 @@ pub(crate) enum ServiceError {
         "this connection string belongs to a device; a shared access policy's is needed (…;SharedAccessKeyName=…)"
     )]
     NotAPolicy,
+    #[error("this command needs a key, not an access token: give --connection-string")]
+    NeedsKey,
+    #[error("--token needs a JWT, or @FILE with nothing but a JWT")]
+    InvalidToken,
+    #[error("an access token does not name its hub: give --hub or --via")]
+    NoHubForToken,
+    #[error("{0} is not the address of a hub: give HOST or HOST:PORT")]
+    InvalidAddress(String),
+    #[error("there is no folder for the sign-in: set HOME or XDG_CONFIG_HOME")]
+    NoHome,
+    #[error("the sign-in to {hub} has expired ({reason}); run `roost login` again")]
+    LoginExpired { hub: String, reason: String },
+    #[error("it was deleted or replaced")]
+    SignedOut,
+    #[error("the provider issued no refresh token, which may need the scope offline_access")]
+    NoRefreshToken,
+    #[error("the code expired before it was confirmed; run `roost login` again")]
+    CodeExpired,
+    #[error("the request to the identity provider at {url} failed: {reason}")]
+    Provider { url: String, reason: String },
+    #[error("the identity provider refused: {code}: {description}")]
+    ProviderRefused { code: String, description: String },
     #[error(transparent)]
     File(#[from] FileError),
     #[error("cannot set up the HTTPS client: {0}")]
@@ -88,6 +110,8 @@ pub(crate) struct Refusal {
     text: String,
     /// How far this machine's clock is behind the hub's, if by [`MAX_CLOCK_LAG`] or more.
     slow: Option<Duration>,
+    /// Whether the request was signed with a key, which decides the advice after a 401.
+    used_key: bool,
 }
 
 impl Refusal {
@@ -104,6 +128,7 @@ impl Refusal {
                 status,
                 code: None,
                 text,
+                used_key: true,
                 slow: None,
             };
         };
@@ -115,12 +140,14 @@ impl Refusal {
                 status,
                 code: Some(code.to_owned()),
                 text: text.trim().to_owned(),
+                used_key: true,
                 slow: None,
             },
             None => Self {
                 status,
                 code: None,
                 text: message,
+                used_key: true,
                 slow: None,
             },
         }
@@ -147,6 +174,10 @@ impl Refusal {
             );
         }
         self
+    }
+
+    pub(super) fn with_key(self, used_key: bool) -> Self {
+        Self { used_key, ..self }
     }
 
     /// Computes the local clock's lag from the response's `Date` header.
@@ -178,6 +209,10 @@ impl std::fmt::Display for Refusal {
             write!(f, ": {}", one_line(&self.text))?;
         }
         match (status, self.slow) {
+            (401, _) if !self.used_key && self.is(ErrorCode::IotHubUnauthorized) => f.write_str(
+                "; the hub's owner finds the cause with `roost events` or `roost issuer test`",
+            ),
+            (401, _) if !self.used_key => Ok(()),
             (401, _) if self.is(ErrorCode::IotHubNotFound) => {
                 f.write_str("; check the connection string's HostName")
             }

@@ -1,4 +1,6 @@
-//! The target of a command: hosts, connection string and trusted certificates.
+//! The target of a command: hosts, credential and trusted certificates.
+
+mod bearer;
 
 use std::path::{Path, PathBuf};
 
@@ -9,7 +11,7 @@ use roost::files;
 use roost_model::text::tidy;
 use roost_model::{ConnectionString, ConnectionSubject, HubName};
 
-use super::ServiceError;
+use super::{Credential, ServiceError};
 use crate::dev::{DEFAULT_DATA, Manifest};
 
 /// Options of every command that talks to a hub.
@@ -25,6 +27,10 @@ pub(crate) struct TargetArgs {
     )]
     pub(crate) connection_string: Option<String>,
 
+    /// Access token of an identity provider, or a file with it; takes precedence over a key
+    #[arg(long = "token", value_name = "@FILE")]
+    pub(crate) access_token: Option<String>,
+
     /// File of the CA to trust, or of the server's own certificate [default: the development cluster's, else
     /// the system's]
     #[arg(long, value_name = "FILE", env = "ROOST_CA", value_parser = OsStringValueParser::new().map(PathBuf::from))]
@@ -34,7 +40,7 @@ pub(crate) struct TargetArgs {
     #[arg(long, value_name = "DIR", env = "ROOST_DATA", default_value = DEFAULT_DATA, value_parser = OsStringValueParser::new().map(PathBuf::from))]
     pub(crate) data: PathBuf,
 
-    /// Select a hub of a development cluster, or the hub for `cluster status` and `cluster verify`
+    /// Select a hub of a development cluster, or the hub for --token, `cluster status` and `cluster verify`
     #[arg(long, value_name = "NAME")]
     pub(crate) hub: Option<HubName>,
 
@@ -46,7 +52,7 @@ pub(crate) struct TargetArgs {
 /// A hub to talk to.
 #[derive(Debug, Clone)]
 pub(crate) struct Target {
-    pub(crate) connection_string: ConnectionString,
+    pub(crate) credential: Credential,
     pub(crate) ca: Option<PathBuf>,
     /// The `host[:port]` addresses to try in order. For a development cluster, all its nodes unless one was chosen.
     pub(crate) hosts: Vec<String>,
@@ -69,7 +75,7 @@ impl TargetArgs {
     /// No connection string is given or found, or it is malformed.
     pub(crate) fn resolve(&self) -> Result<Target, ServiceError> {
         let target = self.resolve_in(Scope::Hub(self.hub.as_ref()))?;
-        let host = &target.connection_string.host;
+        let host = target.credential.hub();
         match &self.hub {
             Some(hub) if hub != host => Err(ServiceError::OtherHub {
                 hub: hub.clone(),
@@ -90,14 +96,23 @@ impl TargetArgs {
         }
     }
 
+    fn given_connection_string(&self) -> Option<&str> {
+        let given = self.connection_string.as_deref();
+        given.filter(|text| !tidy(text).is_empty())
+    }
+
+    fn data_folder(&self) -> PathBuf {
+        given_path(&self.data).unwrap_or_else(|| DEFAULT_DATA.into())
+    }
+
     fn resolve_in(&self, scope: Scope<'_>) -> Result<Target, ServiceError> {
-        let given = self
-            .connection_string
-            .as_deref()
-            .filter(|text| !tidy(text).is_empty());
+        if let Some(target) = self.resolve_bearer(scope)? {
+            return Ok(target);
+        }
+        let given = self.given_connection_string();
         let given = given.map(files::secret).transpose()?;
         let given = given.as_deref();
-        let data = given_path(&self.data).unwrap_or_else(|| DEFAULT_DATA.into());
+        let data = self.data_folder();
         // A development cluster that cannot be read matters only when it is needed.
         let manifest = match (Manifest::read(&data), given) {
             (Ok(manifest), _) => manifest,
@@ -125,7 +140,7 @@ impl TargetArgs {
                 (None, Some(manifest)) => hosts_of(&manifest, &host),
                 (None, None) => vec![host],
             },
-            connection_string,
+            credential: Credential::Key(connection_string),
         })
     }
 }
@@ -206,12 +221,9 @@ impl Target {
     /// Returns the policy in whose name the commands act.
     ///
     /// # Errors
-    /// The connection string is a device's.
+    /// The credential is a device's key, or an access token.
     pub(crate) fn policy(&self) -> Result<&str, ServiceError> {
-        match &self.connection_string.subject {
-            ConnectionSubject::Policy(name) => Ok(name),
-            ConnectionSubject::Identity(_) => Err(ServiceError::NotAPolicy),
-        }
+        self.credential.policy()
     }
 
     pub(crate) fn ca(&self) -> Option<&Path> {
@@ -228,6 +240,7 @@ mod tests {
     fn arguments(data: &Path) -> TargetArgs {
         TargetArgs {
             connection_string: None,
+            access_token: None,
             ca: None,
             data: data.to_owned(),
             hub: None,
@@ -313,6 +326,22 @@ mod tests {
             matches!(refused, ServiceError::ConnectionString(_)),
             "{refused}"
         );
+    }
+
+    #[test]
+    fn a_token_goes_to_the_named_hub_or_the_development_cluster() {
+        let folder = tempfile::tempdir().unwrap();
+        let mut args = arguments(folder.path());
+        args.access_token = Some("a.b.c".to_owned());
+        assert!(matches!(args.resolve(), Err(ServiceError::NoHubForToken)));
+        write_manifest(folder.path());
+        let target = args.resolve().unwrap();
+        assert_eq!(target.hosts, ["127.0.0.1", "127.0.0.2"]);
+        assert!(matches!(target.policy(), Err(ServiceError::NeedsKey)));
+        args.hub = Some("hub.example".parse().unwrap());
+        let target = args.resolve().unwrap();
+        assert_eq!(target.hosts, ["hub.example"]);
+        assert_eq!(target.ca(), None);
     }
 
     #[test]

@@ -19,8 +19,13 @@ use rustls_pki_types::{CertificateDer, ServerName, UnixTime};
 /// # Errors
 /// The file cannot be read, or holds no certificate.
 pub(crate) fn trusting(file: &Path) -> Result<ClientConfig, FileError> {
-    let unusable = |reason: String| FileError::new("use", file, reason);
-    let given = certificates_from(&files::read_bytes(file)?);
+    trusting_bytes(&files::read_bytes(file)?, file)
+}
+
+/// Like [`trusting`], for certificates in memory. Errors name `source`.
+pub(super) fn trusting_bytes(bytes: &[u8], source: &Path) -> Result<ClientConfig, FileError> {
+    let unusable = |reason: String| FileError::new("use", source, reason);
+    let given = certificates_from(bytes);
     let given = given.map_err(|error| unusable(error.to_string()))?;
     let given: Vec<_> = given.into_iter().map(CertificateDer::from).collect();
     let mut roots = RootCertStore::empty();

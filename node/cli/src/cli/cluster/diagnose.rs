@@ -22,7 +22,7 @@ use roost_model::{ConnectionString, HubName};
 use serde_json::{Value, json};
 
 use crate::dev::Manifest;
-use crate::service::{Target, TargetArgs};
+use crate::service::{Credential, Target, TargetArgs};
 use bundle::Bundle;
 
 const EXAMPLES: &str = "\
@@ -99,7 +99,7 @@ impl DiagnoseArgs {
             keys.push(ConnectionString::parse(&files::secret(key)?)?);
         }
         if target.policy()? != CLUSTER_KEY_NAME {
-            keys.push(target.connection_string.clone());
+            keys.push(target.credential.key()?.clone());
         }
         if target.is_development
             && let Ok(Some(manifest)) = Manifest::read(&self.target.data)
@@ -143,7 +143,7 @@ async fn add_hubs(
     configs: &[NodeConfig],
 ) {
     let as_owner = |connection_string| Target {
-        connection_string,
+        credential: Credential::Key(connection_string),
         ..target.clone()
     };
     for hub in items(&status["hubs"]) {

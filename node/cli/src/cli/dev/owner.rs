@@ -5,12 +5,12 @@ use roost::output::reasons;
 use serde_json::json;
 
 use crate::dev::{DevError, Manifest};
-use crate::service::{ServiceClient, Target};
+use crate::service::{Credential, ServiceClient, Target};
 
 pub(super) fn client(manifest: &Manifest) -> anyhow::Result<ServiceClient> {
     let addresses = manifest.nodes.iter().map(|node| node.address.to_string());
     Ok(ServiceClient::new(&Target {
-        connection_string: manifest.connection_strings.iothubowner.parse()?,
+        credential: Credential::Key(manifest.connection_strings.iothubowner.parse()?),
         ca: Some(manifest.ca.clone()),
         hosts: addresses.collect(),
         is_development: true,

@@ -7,6 +7,8 @@ use clap::Args;
 use roost::files;
 use serde_json::{Map, Value, json};
 
+use crate::cli::input::read_secret;
+
 #[derive(Debug, Args)]
 pub(super) struct Members {
     /// Its address; docs/guides/endpoints.md has the form for each kind
@@ -150,16 +152,4 @@ impl Members {
             .map(|(member, value)| (member.to_owned(), value))
             .collect())
     }
-}
-
-/// Any text can be a password, so only `@FILE` and `-` name a file. Its last line break is not part of the secret.
-fn read_secret(given: &str) -> anyhow::Result<String> {
-    let Some(file) = given.strip_prefix('@').or((given == "-").then_some(given)) else {
-        return Ok(given.to_owned());
-    };
-    let text = files::read(file.as_ref()).ok();
-    let text = text.context(
-        "cannot read the file named after @; put a secret that begins with @ into a file",
-    )?;
-    Ok(text.trim_end_matches(['\r', '\n']).to_owned())
 }

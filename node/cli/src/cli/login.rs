@@ -1,0 +1,194 @@
+//! `roost login` and `roost logout`
+
+use std::path::{self, PathBuf};
+
+use anyhow::{Context as _, bail};
+use clap::Args;
+use clap::builder::{OsStringValueParser, TypedValueParser as _};
+use roost::output::{Paint, one_line, say};
+use roost_admin::oidc::SignInIssuer;
+use roost_model::HubName;
+
+use super::{input, whoami};
+use crate::dev::DEFAULT_DATA;
+use crate::service::{Credential, Login, Provider, ServiceClient, TargetArgs, Tokens};
+
+const LOGIN_EXAMPLES: &str = "\
+Examples:
+  roost login hub.example.com
+  roost login hub.example.com --ca ca.pem --issuer staff
+
+It prints a link to open in any browser. Later commands without a connection string act in your
+name. The tokens are stored in roost/login.json below $XDG_CONFIG_HOME or ~/.config.";
+
+const LOGOUT_EXAMPLES: &str = "\
+Examples:
+  roost logout
+
+Copies of the tokens stay valid. `roost user block` makes the hub refuse them.";
+
+/// Sign in to a hub through its identity provider
+#[derive(Debug, Args)]
+#[command(after_help = LOGIN_EXAMPLES)]
+pub(super) struct LoginArgs {
+    /// The hub's address
+    #[arg(value_name = "HOST[:PORT]")]
+    host: String,
+
+    /// The hub's name, if HOST is only the address of a node
+    #[arg(long, value_name = "NAME")]
+    hub: Option<HubName>,
+
+    /// The issuer, if the hub has several
+    #[arg(long, value_name = "NAME")]
+    issuer: Option<String>,
+
+    /// The provider's client for the device flow [default: the issuer's]
+    #[arg(long, value_name = "ID")]
+    client_id: Option<String>,
+
+    /// The client's secret, if it has one
+    #[arg(long, value_name = "@FILE")]
+    client_secret: Option<String>,
+
+    /// File of the hub's CA [default: the development cluster's, else the system's]
+    #[arg(long, value_name = "FILE", env = "ROOST_CA", value_parser = OsStringValueParser::new().map(PathBuf::from))]
+    ca: Option<PathBuf>,
+
+    /// Folder of a development cluster
+    #[arg(long, value_name = "DIR", env = "ROOST_DATA", default_value = DEFAULT_DATA, value_parser = OsStringValueParser::new().map(PathBuf::from))]
+    data: PathBuf,
+}
+
+/// Delete the tokens that `roost login` has stored
+#[derive(Debug, Args)]
+#[command(after_help = LOGOUT_EXAMPLES)]
+pub(super) struct LogoutArgs {}
+
+impl LoginArgs {
+    pub(super) async fn execute(self) -> anyhow::Result<()> {
+        // Fail before the user has gone to the provider.
+        Login::path()?;
+        let mut args = TargetArgs {
+            connection_string: None,
+            access_token: None,
+            ca: self.ca.clone(),
+            data: self.data.clone(),
+            hub: self.hub.clone(),
+            via: Some(self.host.clone()),
+        };
+        let mut target = args.resolve_anonymous()?;
+        let hub = target.credential.hub().clone();
+        let client = ServiceClient::new(&target)?;
+        let issuers = client.get(&["admin", "sign-in"], &[]).await?.json().await?;
+        let issuer = choose(issuers, self.issuer.as_deref())?;
+        let provider = self.provider(&issuer)?;
+        let tokens = Box::pin(run_device_flow(&provider, &issuer)).await?;
+        target.credential = Credential::Token {
+            hub: hub.clone(),
+            token: tokens.access_token.clone(),
+            file: None,
+        };
+        let caller = whoami::fetch(&ServiceClient::new(&target)?).await;
+        let caller =
+            caller.context("the provider signed you in, but its token does not open the hub")?;
+        let login = Login {
+            hub: hub.to_string(),
+            address: target.hosts.first().unwrap_or(&self.host).clone(),
+            ca: target.ca().map(path::absolute).transpose()?,
+            provider,
+            tokens,
+        };
+        login.save().await?;
+        say!("{}", Paint::stdout().good("signed in"));
+        whoami::print(&caller);
+        args.hub = None;
+        args.via = None;
+        if std::env::var_os("ROOST_CONNECTION_STRING").is_some_and(|value| !value.is_empty()) {
+            input::warn("commands use ROOST_CONNECTION_STRING instead, until you unset it");
+        } else if args
+            .resolve()
+            .ok()
+            .is_none_or(|default| default.credential.is_key())
+        {
+            input::warn(&format!(
+                "commands here use the development cluster, unless you give --hub {hub}"
+            ));
+        }
+        Ok(())
+    }
+
+    fn provider(&self, issuer: &SignInIssuer) -> anyhow::Result<Provider> {
+        let token_endpoint = issuer.token_endpoint.clone();
+        let client_secret = self.client_secret.as_deref().map(input::read_secret);
+        Ok(Provider {
+            token_endpoint: token_endpoint.context("the provider has no token endpoint")?,
+            client_id: self.client_id.as_ref().unwrap_or(&issuer.client_id).clone(),
+            client_secret: client_secret.transpose()?,
+            ca_certificate: issuer.ca_certificate.clone(),
+        })
+    }
+}
+
+impl LogoutArgs {
+    pub(super) async fn execute(self) -> anyhow::Result<()> {
+        if Login::delete().await? {
+            say!("{}", Paint::stdout().good("signed out"));
+        } else {
+            say!("not signed in");
+        }
+        Ok(())
+    }
+}
+
+/// Returns the issuer named `wanted`, or the only one.
+fn choose(mut issuers: Vec<SignInIssuer>, wanted: Option<&str>) -> anyhow::Result<SignInIssuer> {
+    if issuers.is_empty() {
+        bail!(
+            "this hub has no issuer with a client id; its owner adds one with `roost issuer set`"
+        );
+    }
+    let names = Vec::from_iter(issuers.iter().map(|issuer| issuer.name.as_str())).join(", ");
+    issuers.retain(|issuer| wanted.is_none_or(|name| issuer.name == name));
+    match issuers.pop() {
+        Some(issuer) if issuers.is_empty() => Ok(issuer),
+        _ => bail!("give --issuer with one of this hub's issuers: {names}"),
+    }
+}
+
+async fn run_device_flow(provider: &Provider, issuer: &SignInIssuer) -> anyhow::Result<Tokens> {
+    let endpoint = issuer.device_authorization_endpoint.as_deref().context(
+        "the provider does not offer the device flow; get a token with its own tools, and give --token",
+    )?;
+    let pending = provider.authorize_device(endpoint, &issuer.scope, &issuer.audience);
+    let pending = pending.await?;
+    let link = pending.verification_uri_complete.as_ref();
+    say!(
+        "Open {}",
+        one_line(link.unwrap_or(&pending.verification_uri))
+    );
+    say!("and confirm the code {}", one_line(&pending.user_code));
+    Ok(provider.wait_for_approval(&pending).await?)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn one_of_several_issuers_must_be_named() {
+        let chosen = |names: &[&str], wanted: Option<&str>| {
+            let issuers = names.iter().map(|name| {
+                let mut issuer = SignInIssuer::default();
+                issuer.name = (*name).to_owned();
+                issuer
+            });
+            choose(issuers.collect(), wanted).map_or_else(|error| error.to_string(), |one| one.name)
+        };
+        assert_eq!(chosen(&["a"], None), "a");
+        assert_eq!(chosen(&["a", "b"], Some("a")), "a");
+        assert!(chosen(&["a", "b"], None).ends_with("issuers: a, b"));
+        assert!(chosen(&["a"], Some("b")).ends_with("issuers: a"));
+        assert!(chosen(&[], None).contains("roost issuer set"));
+    }
+}

@@ -1,0 +1,110 @@
+//! `roost role …`
+
+use clap::{Args, Subcommand};
+use reqwest::Method;
+use roost::output::{Paint, Table, pretty_json, say, tell};
+use roost_admin::oidc::RoleGrant;
+
+use crate::service::{Received, ServiceClient, TargetArgs};
+
+const PATH: &[&str] = &["admin", "roles"];
+
+const EXAMPLES: &str = "\
+Examples:
+  roost role grant reader --issuer staff --group support
+  roost role grant owner --issuer staff --subject 6f1c0a52
+  roost role list
+  roost role revoke reader --issuer staff --group support
+
+Roles add up. A change is applied on all nodes when the command exits.";
+
+/// Give roles to the users and groups of an issuer
+#[derive(Debug, Args)]
+#[command(after_help = EXAMPLES)]
+pub(super) struct RoleArgs {
+    #[command(subcommand)]
+    command: RoleCommand,
+}
+
+#[derive(Debug, Subcommand)]
+enum RoleCommand {
+    /// Give a role to a group or a user
+    Grant(GrantArgs),
+    /// Remove a grant, and close the streams and tunnels that depend on it
+    Revoke(GrantArgs),
+    /// List the grants
+    List {
+        /// Print them as JSON
+        #[arg(long)]
+        json: bool,
+        #[command(flatten)]
+        target: TargetArgs,
+    },
+}
+
+#[derive(Debug, Args)]
+struct GrantArgs {
+    /// reader, consumer, twin-contributor, registry-contributor, contributor, tunnel-user or owner
+    role: String,
+    /// The issuer of the user's tokens
+    #[arg(long, value_name = "NAME")]
+    issuer: String,
+    /// A value of the issuer's groups claim
+    #[arg(long, required_unless_present = "subject", conflicts_with = "subject")]
+    group: Option<String>,
+    /// The `sub` claim of one user
+    #[arg(long)]
+    subject: Option<String>,
+    #[command(flatten)]
+    target: TargetArgs,
+}
+
+impl RoleArgs {
+    pub(super) async fn execute(self) -> anyhow::Result<()> {
+        match self.command {
+            RoleCommand::Grant(args) => {
+                let client = ServiceClient::new(&args.target.resolve()?)?;
+                client.send_json(Method::POST, PATH, &args.grant()).await?;
+                say!("{} {}", Paint::stdout().good("granted"), args.role);
+            }
+            RoleCommand::Revoke(args) => {
+                let client = ServiceClient::new(&args.target.resolve()?)?;
+                client.delete_matching(PATH, &args.grant()).await?;
+                say!("{} {}", Paint::stdout().good("revoked"), args.role);
+            }
+            RoleCommand::List { json, target } => list(&target, json).await?,
+        }
+        Ok(())
+    }
+}
+
+impl GrantArgs {
+    fn grant(&self) -> RoleGrant {
+        let mut grant = RoleGrant::default();
+        grant.role.clone_from(&self.role);
+        grant.issuer.clone_from(&self.issuer);
+        grant.group.clone_from(&self.group);
+        grant.subject.clone_from(&self.subject);
+        grant
+    }
+}
+
+async fn list(target: &TargetArgs, json: bool) -> anyhow::Result<()> {
+    let client = ServiceClient::new(&target.resolve()?)?;
+    let grants: Received<Vec<RoleGrant>> = client.get(PATH, &[]).await?.json().await?;
+    if json {
+        say!("{}", pretty_json(&grants)?);
+        return Ok(());
+    }
+    let mut table = Table::new(["role", "issuer", "group", "subject"]);
+    for grant in grants.iter() {
+        table.row([
+            grant.role.clone(),
+            grant.issuer.clone(),
+            grant.group.clone().unwrap_or_default(),
+            grant.subject.clone().unwrap_or_default(),
+        ]);
+    }
+    tell!("{table}");
+    Ok(())
+}

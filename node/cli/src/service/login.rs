@@ -1,0 +1,138 @@
+//! The sign-in that `roost login` stores for later commands.
+
+use std::env;
+use std::fs::{self, File};
+use std::io::ErrorKind;
+use std::path::{Path, PathBuf};
+use std::time::Duration;
+
+use roost::clock;
+use roost::files::{self, Access, FileError};
+use rustix::fs::{FlockOperation, flock};
+use serde::{Deserialize, Serialize};
+
+use super::ServiceError;
+use super::provider::{Provider, Tokens};
+
+/// An access token is renewed this long before it expires.
+const RENEWAL_MARGIN: Duration = Duration::from_secs(30);
+
+/// The content of `login.json`.
+#[derive(Clone, Serialize, Deserialize)]
+pub(crate) struct Login {
+    pub(crate) hub: String,
+    /// The `host[:port]` at which the hub was reached.
+    pub(crate) address: String,
+    /// The absolute path of the hub's CA.
+    pub(crate) ca: Option<PathBuf>,
+    pub(crate) provider: Provider,
+    pub(crate) tokens: Tokens,
+}
+
+impl Login {
+    /// Returns the path of the file.
+    ///
+    /// # Errors
+    /// The environment names no folder for it.
+    pub(crate) fn path() -> Result<PathBuf, ServiceError> {
+        let folder = |name: &str| {
+            let path = env::var_os(name).map(PathBuf::from);
+            path.filter(|path| path.is_absolute())
+        };
+        let config = folder("XDG_CONFIG_HOME").or_else(|| Some(folder("HOME")?.join(".config")));
+        Ok(config.ok_or(ServiceError::NoHome)?.join("roost/login.json"))
+    }
+
+    /// Returns the stored sign-in, if there is one.
+    ///
+    /// # Errors
+    /// The file is unreadable or damaged.
+    pub(super) fn load() -> Result<Option<Self>, ServiceError> {
+        let Some(path) = Self::path().ok().filter(|path| path.exists()) else {
+            return Ok(None);
+        };
+        let damaged = |_| FileError::new("use", &path, "it is damaged; run `roost login` again");
+        let login = serde_json::from_str(&files::read(&path)?).map_err(damaged)?;
+        Ok(Some(login))
+    }
+
+    /// Replaces the stored sign-in. Only the user can read the file.
+    ///
+    /// # Errors
+    /// The file cannot be written.
+    pub(crate) async fn save(&self) -> Result<(), ServiceError> {
+        let path = Self::path()?;
+        let _lock = lock(&path).await?;
+        Ok(self.write(&path)?)
+    }
+
+    /// Deletes the stored sign-in. Returns whether there was one.
+    ///
+    /// # Errors
+    /// The file cannot be deleted.
+    pub(crate) async fn delete() -> Result<bool, ServiceError> {
+        let path = Self::path()?;
+        let _lock = lock(&path).await?;
+        match fs::remove_file(&path) {
+            Ok(()) => Ok(true),
+            Err(error) if error.kind() == ErrorKind::NotFound => Ok(false),
+            Err(error) => Err(FileError::new("delete", &path, error).into()),
+        }
+    }
+
+    /// Renews an access token that is about to expire.
+    ///
+    /// # Errors
+    /// The token has expired, and cannot be renewed.
+    pub(super) async fn renew_if_due(&mut self) -> Result<(), ServiceError> {
+        if !self.expires_within(RENEWAL_MARGIN) {
+            return Ok(());
+        }
+        match self.renew().await {
+            Err(cause) if self.expires_within(Duration::ZERO) => Err(ServiceError::LoginExpired {
+                hub: self.hub.clone(),
+                reason: cause.to_string(),
+            }),
+            _ => Ok(()),
+        }
+    }
+
+    async fn renew(&mut self) -> Result<(), ServiceError> {
+        // A provider may revoke the sign-in if two processes redeem the same refresh token.
+        let path = Self::path()?;
+        let _lock = lock(&path).await?;
+        let stored = Self::load()?;
+        let stored =
+            stored.filter(|stored| stored.hub == self.hub && stored.address == self.address);
+        *self = stored.ok_or(ServiceError::SignedOut)?;
+        if self.expires_within(RENEWAL_MARGIN) {
+            self.tokens = self.provider.refresh(&self.tokens).await?;
+            self.write(&path)?;
+        }
+        Ok(())
+    }
+
+    fn expires_within(&self, duration: Duration) -> bool {
+        let limit = clock::after(duration).as_secs();
+        self.tokens.expires_at.is_some_and(|at| at <= limit)
+    }
+
+    fn write(&self, path: &Path) -> Result<(), FileError> {
+        let text = serde_json::to_string_pretty(self);
+        let text = text.map_err(|error| FileError::new("write", path, error))?;
+        files::write(path, &text, Access::Owner)
+    }
+}
+
+/// Creates the folder of `path`, and locks it until the result is dropped.
+async fn lock(path: &Path) -> Result<File, FileError> {
+    let folder = path.parent().unwrap_or(path).to_owned();
+    files::create_folder(&folder)?;
+    let locked = tokio::task::spawn_blocking(move || -> std::io::Result<File> {
+        let file = File::open(folder)?;
+        flock(&file, FlockOperation::LockExclusive)?;
+        Ok(file)
+    });
+    let locked = locked.await.unwrap_or_else(|error| Err(error.into()));
+    locked.map_err(|error| FileError::new("lock", path, error))
+}

@@ -1,0 +1,187 @@
+//! Requests to an identity provider: the device flow (RFC 8628), and the renewal of tokens.
+
+use std::path::Path;
+use std::time::Duration;
+
+use percent_encoding::utf8_percent_encode;
+use reqwest::Url;
+use reqwest::header::{ACCEPT, CONTENT_TYPE};
+use roost::clock;
+use serde::de::DeserializeOwned;
+use serde::{Deserialize, Serialize};
+use tokio::time::{Instant, sleep};
+
+use super::transport::{SEGMENT, host_of, http_client};
+use super::{ServiceError, failure, trust};
+
+const DEVICE_CODE_GRANT: &str = "urn:ietf:params:oauth:grant-type:device_code";
+/// The default polling interval, and its increase after `slow_down` (RFC 8628, sections 3.2 and 3.5).
+const POLL_SECONDS: u64 = 5;
+const REQUEST_TIMEOUT: Duration = Duration::from_secs(20);
+
+/// A provider's token endpoint, and the client that calls it.
+#[derive(Clone, Serialize, Deserialize)]
+pub(crate) struct Provider {
+    pub(crate) token_endpoint: String,
+    pub(crate) client_id: String,
+    pub(crate) client_secret: Option<String>,
+    /// The provider's CAs in PEM, instead of the system's.
+    pub(crate) ca_certificate: Option<String>,
+}
+
+/// The tokens of a sign-in.
+#[derive(Clone, Serialize, Deserialize)]
+pub(crate) struct Tokens {
+    pub(crate) access_token: String,
+    pub(crate) refresh_token: Option<String>,
+    /// When the access token expires, in Unix seconds by this machine's clock.
+    pub(super) expires_at: Option<u64>,
+}
+
+/// A sign-in that waits for the user's approval.
+#[derive(Deserialize)]
+pub(crate) struct DeviceAuthorization {
+    pub(crate) user_code: String,
+    pub(crate) verification_uri: String,
+    pub(crate) verification_uri_complete: Option<String>,
+    device_code: String,
+    expires_in: u32,
+    interval: Option<u32>,
+}
+
+#[derive(Deserialize)]
+struct TokenResponse {
+    access_token: String,
+    refresh_token: Option<String>,
+    expires_in: Option<u32>,
+}
+
+#[derive(Deserialize)]
+struct ErrorResponse {
+    error: String,
+    error_description: Option<String>,
+}
+
+impl Provider {
+    /// Starts the device flow.
+    ///
+    /// # Errors
+    /// The provider cannot be reached or refuses.
+    pub(crate) async fn authorize_device(
+        &self,
+        endpoint: &str,
+        scope: &str,
+        audience: &str,
+    ) -> Result<DeviceAuthorization, ServiceError> {
+        let fields = [("scope", scope), ("audience", audience)];
+        self.post(endpoint, &fields).await
+    }
+
+    /// Polls until the user has approved the sign-in.
+    ///
+    /// # Errors
+    /// The user declines, or the code expires.
+    pub(crate) async fn wait_for_approval(
+        &self,
+        pending: &DeviceAuthorization,
+    ) -> Result<Tokens, ServiceError> {
+        let deadline = Instant::now() + Duration::from_secs(pending.expires_in.into());
+        let mut seconds = pending.interval.map_or(POLL_SECONDS, u64::from).max(1);
+        let fields = [
+            ("grant_type", DEVICE_CODE_GRANT),
+            ("device_code", pending.device_code.as_str()),
+        ];
+        while Instant::now() < deadline {
+            sleep(Duration::from_secs(seconds)).await;
+            match self.request_tokens(&fields).await {
+                Err(ServiceError::ProviderRefused { code, .. })
+                    if code == "authorization_pending" => {}
+                Err(ServiceError::ProviderRefused { code, .. }) if code == "slow_down" => {
+                    seconds += POLL_SECONDS;
+                }
+                Err(error @ ServiceError::Provider { .. }) => {
+                    eprintln!(
+                        "{}; trying again",
+                        roost::output::one_line(&error.to_string())
+                    );
+                    seconds += POLL_SECONDS;
+                }
+                outcome => return outcome,
+            }
+        }
+        Err(ServiceError::CodeExpired)
+    }
+
+    /// Exchanges the refresh token for new tokens.
+    pub(super) async fn refresh(&self, old: &Tokens) -> Result<Tokens, ServiceError> {
+        let token = old.refresh_token.as_deref();
+        let token = token.ok_or(ServiceError::NoRefreshToken)?;
+        let fields = [("grant_type", "refresh_token"), ("refresh_token", token)];
+        let mut tokens = self.request_tokens(&fields).await?;
+        tokens.refresh_token.get_or_insert_with(|| token.to_owned());
+        Ok(tokens)
+    }
+
+    async fn request_tokens(&self, fields: &[(&str, &str)]) -> Result<Tokens, ServiceError> {
+        let response: TokenResponse = self.post(&self.token_endpoint, fields).await?;
+        let expiry = |seconds: u32| clock::after(Duration::from_secs(seconds.into())).as_secs();
+        Ok(Tokens {
+            access_token: response.access_token,
+            refresh_token: response.refresh_token,
+            expires_at: response.expires_in.map(expiry),
+        })
+    }
+
+    async fn post<T: DeserializeOwned>(
+        &self,
+        endpoint: &str,
+        fields: &[(&str, &str)],
+    ) -> Result<T, ServiceError> {
+        let failed = |reason: String| ServiceError::Provider {
+            url: endpoint.to_owned(),
+            reason,
+        };
+        let broken = |error: reqwest::Error| failed(failure::root_cause(&error));
+        let url = Url::parse(endpoint)
+            .ok()
+            .filter(|url| url.scheme() == "https");
+        let url = url.ok_or_else(|| failed("it is not an https URL".to_owned()))?;
+        let trusting =
+            |pem: &str| trust::trusting_bytes(pem.as_bytes(), Path::new("the issuer's CA"));
+        let tls = self.ca_certificate.as_deref().map(trusting).transpose()?;
+        let mut request = http_client(tls, &[host_of(&url)])?
+            .post(url)
+            .header(CONTENT_TYPE, "application/x-www-form-urlencoded")
+            .header(ACCEPT, "application/json")
+            .body(self.form(fields))
+            .timeout(REQUEST_TIMEOUT);
+        if let Some(secret) = &self.client_secret {
+            request = request.basic_auth(encode(&self.client_id), Some(encode(secret)));
+        }
+        let response = request.send().await.map_err(broken)?;
+        let status = response.status();
+        let body = response.bytes().await.map_err(broken)?;
+        if let Ok(refusal) = serde_json::from_slice::<ErrorResponse>(&body) {
+            return Err(ServiceError::ProviderRefused {
+                code: refusal.error,
+                description: refusal
+                    .error_description
+                    .unwrap_or_else(|| status.to_string()),
+            });
+        }
+        serde_json::from_slice(&body)
+            .map_err(|error| failed(format!("unexpected response with status {status}: {error}")))
+    }
+
+    fn form(&self, fields: &[(&str, &str)]) -> String {
+        let mut form = format!("client_id={}", encode(&self.client_id));
+        for &(name, value) in fields {
+            form.extend(["&", name, "=", encode(value).as_str()]);
+        }
+        form
+    }
+}
+
+fn encode(text: &str) -> String {
+    utf8_percent_encode(text, SEGMENT).to_string()
+}
