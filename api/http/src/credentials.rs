@@ -58,7 +58,7 @@ pub(crate) async fn for_update(
     })))
 }
 
-fn new_key() -> Result<SymmetricKey, ApiError> {
+pub(crate) fn new_key() -> Result<SymmetricKey, ApiError> {
     let mut bytes = vec![0; GENERATED_KEY_BYTES];
     let random = default_provider().secure_random;
     let drawn = random.fill(&mut bytes);

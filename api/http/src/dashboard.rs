@@ -3,7 +3,8 @@
 //! ```text
 //! request ─ gate ─┬─ /, /ui/app.js, …   assets
 //!   same origin?  ├─ /ui/session        a signed token in, a cookie out
-//!                 └─ /ui/api/…          offered route? ─ cookie to token ─ dispatch ─ keys removed
+//!                 ├─ /ui/oidc/…         a sign-in at a provider, a cookie out
+//!                 └─ /ui/api/…          offered route? ─ cookie to caller ─ dispatch ─ keys removed
 //! ```
 //!
 //! It has its own port because the device port requests a client certificate, which makes browsers prompt the user.
@@ -12,8 +13,11 @@
 mod api;
 mod assets;
 mod browser;
+mod code_flow;
 mod config;
+mod cookie;
 mod keys;
+mod limits;
 mod session;
 mod sign_in;
 
@@ -21,7 +25,7 @@ use std::sync::Arc;
 
 use actix_web::body::BoxBody;
 use actix_web::dev::{ServiceRequest, ServiceResponse};
-use actix_web::http::Method;
+use actix_web::http::{ConnectionType, Method, StatusCode};
 use actix_web::middleware::{Next, from_fn};
 use actix_web::{HttpRequest, web};
 use roost_edge::{Edge, FileBudget};
@@ -38,14 +42,12 @@ use crate::server::{Launch, launch};
 use crate::state::Shared;
 use crate::{HttpConfig, HttpState, ServerHandle, StartError};
 
-/// Open connections of the listener; additional ones wait to be accepted. A browser opens up to six.
-const MAX_CONNECTIONS: usize = 256;
-
 /// The state of the listener.
-#[derive(Debug, Clone)]
+#[derive(Debug)]
 struct Dashboard {
     node: Edge,
     config: DashboardConfig,
+    limits: limits::Limits,
 }
 
 /// Starts the dashboard's listener, unless `config` names no address. It serves until `shutdown` fires.
@@ -66,6 +68,7 @@ pub fn serve_dashboard(
     let dashboard = Arc::new(Dashboard {
         node: state.edge.clone(),
         config: config.clone(),
+        limits: limits::Limits::new(),
     });
     let shared = web::Data::new(Shared::new(state, https, shutdown.clone()));
     let without_client_certificates = || {
@@ -78,8 +81,12 @@ pub fn serve_dashboard(
         tls: config.tls.then(without_client_certificates),
         config: HttpConfig {
             workers: 1,
-            max_connections: MAX_CONNECTIONS,
-            proxies: Default::default(),
+            max_connections: limits::MAX_CONNECTIONS,
+            proxies: if config.proxy_protocol {
+                https.proxies.clone()
+            } else {
+                Default::default()
+            },
             ..https.clone()
         },
         files: FileBudget::default(),
@@ -105,11 +112,20 @@ async fn gate(
     let mut response = match browser::check_origin(request.method(), request.headers()) {
         Err(error) => respond(request, Err(error)),
         Ok(()) if api::is_call(request.path()) => api::forward(&dashboard, request, next).await?,
+        Ok(()) if request.path().starts_with(code_flow::PREFIX) => {
+            let answer = code_flow::serve(&dashboard, request.request()).await;
+            respond(request, answer)
+        }
         Ok(()) => {
             let answer = answer_own_path(&dashboard, request.request());
             respond(request, answer)
         }
     };
+    if response.status() == StatusCode::TOO_MANY_REQUESTS {
+        // A refused request must not keep one of the listener's connections.
+        let head = response.response_mut().head_mut();
+        head.set_connection_type(ConnectionType::Close);
+    }
     browser::protect(response.headers_mut());
     Ok(response)
 }

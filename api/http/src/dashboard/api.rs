@@ -6,11 +6,13 @@ use actix_web::http::header::{self, HeaderValue};
 use actix_web::http::{Method, Uri};
 use actix_web::middleware::Next;
 use actix_web::{HttpMessage as _, HttpRequest};
-use roost_model::Permissions;
+use roost_model::pool::PoolPermit;
+use roost_model::{Action, ErrorCode};
 
 use super::session::{self, Scope, Session};
-use super::{Dashboard, browser, keys};
+use super::{Dashboard, browser, keys, limits};
 use crate::audit::{self, Record};
+use crate::call::HideKeys;
 use crate::error::{ApiError, Code};
 use crate::feed::Routine;
 use crate::observe::RouteLabel;
@@ -105,6 +107,10 @@ struct Admitted {
     session: Session,
     treatment: Treatment,
     shows_keys: bool,
+    /// The token for a route about the cluster.
+    operator_token: Option<HeaderValue>,
+    /// `None` for the cluster key, which no hub may crowd out.
+    permit: Option<PoolPermit>,
 }
 
 pub(super) fn is_call(path: &str) -> bool {
@@ -112,7 +118,7 @@ pub(super) fn is_call(path: &str) -> bool {
         .is_some_and(|rest| rest.starts_with('/'))
 }
 
-/// Calls the route behind the prefix as if the session's token had come in `Authorization`.
+/// Calls the route behind the prefix in the name of the session's caller.
 pub(super) async fn forward(
     dashboard: &Dashboard,
     mut request: ServiceRequest,
@@ -122,11 +128,20 @@ pub(super) async fn forward(
         Ok(admitted) => admitted,
         Err(error) => return Ok(request.error_response(error)),
     };
-    let authorization = HeaderValue::from_str(&admitted.session.authorization());
-    let authorization = authorization.map_err(ApiError::internal)?;
+    if admitted.operator_token.is_none() {
+        let mut extensions = request.extensions_mut();
+        extensions.insert(admitted.session.edge.clone());
+        extensions.insert(admitted.session.principal.clone());
+    }
+    if !(admitted.shows_keys && admitted.treatment == Treatment::WithoutKeys) {
+        request.extensions_mut().insert(HideKeys);
+    }
     let head = request.head_mut();
     head.uri = admitted.uri;
-    head.headers.insert(header::AUTHORIZATION, authorization);
+    head.headers.remove(header::AUTHORIZATION);
+    if let Some(token) = admitted.operator_token {
+        head.headers.insert(header::AUTHORIZATION, token);
+    }
     // The route was authorized for the actual method, so an override must not change it.
     head.headers.remove("x-http-method-override");
     let mut response = next.call(request).await?;
@@ -141,7 +156,8 @@ pub(super) async fn forward(
         Treatment::Download => browser::force_download(response.headers_mut()),
         Treatment::Unchanged => {}
     }
-    Ok(response)
+    let permit = admitted.permit;
+    Ok(response.map_body(|_, body| limits::with_permit(body, permit)))
 }
 
 fn admit(dashboard: &Dashboard, request: &HttpRequest) -> Result<Admitted, ApiError> {
@@ -166,24 +182,37 @@ fn admit(dashboard: &Dashboard, request: &HttpRequest) -> Result<Admitted, ApiEr
     let session = operator.or_else(|| Session::of(dashboard, request, Scope::Hub));
     let session = session.ok_or_else(session::ended)??;
     let shows_keys = request.headers().contains_key(SHOW_KEYS_HEADER);
-    if shows_keys
-        && !session
-            .principal
-            .permissions
-            .contains(Permissions::REGISTRY_WRITE)
-    {
-        let text = "showing keys needs a policy with RegistryWrite";
+    if shows_keys && !session.principal.allows(Action::WriteDevices) {
+        let text = format!("showing keys needs {}", Action::WriteDevices.requirement());
         return Err(ApiError::new(Code::FORBIDDEN, text));
     }
     if shows_keys {
         audit::check_room()?;
     }
+    let operator_token = match route.access {
+        Access::Operator => Some(operator_token(&session)?),
+        _ => None,
+    };
+    let permit = match session.scope {
+        Scope::Hub => Some(dashboard.limits.admit_request(session.edge.unit().id())?),
+        Scope::Cluster => None,
+    };
     Ok(Admitted {
         uri,
         session,
         treatment,
         shows_keys,
+        operator_token,
+        permit,
     })
+}
+
+fn operator_token(session: &Session) -> Result<HeaderValue, ApiError> {
+    let token = session.operator_token().ok_or_else(|| {
+        let text = "no role manages the cluster: this needs the cluster key";
+        ApiError::new(ErrorCode::IotHubUnauthorizedAccess, text)
+    })?;
+    HeaderValue::from_str(&token).map_err(ApiError::internal)
 }
 
 /// Returns `None` for a route that the dashboard does not expose. A new route stays closed until its response has been
@@ -200,14 +229,8 @@ fn treatment(route: &Route) -> Option<Treatment> {
 fn record_shown_keys(request: &HttpRequest, session: &Session) {
     let record = Record::begin_action(request, "show keys", request.path());
     Record::set_caller(request, Some(&session.principal), "");
-    attribute_to_hub(request, session);
+    session::attribute_to_hub(request, &session.edge);
     record.answered(&crate::respond::nothing());
-}
-
-/// Names the session's hub in the request's log line and audit record.
-pub(super) fn attribute_to_hub(request: &HttpRequest, session: &Session) {
-    Record::set_hub(request, session.edge.hub_label());
-    request.extensions_mut().insert(session.edge.clone());
 }
 
 #[cfg(test)]
@@ -220,7 +243,7 @@ mod tests {
         for line in UNCHANGED.iter().chain(WITH_KEYS) {
             let mut routes = route::all();
             let route = routes.find(|route| (route.method.as_str(), route.template) == *line);
-            let is_guarded = route.is_some_and(|route| route.access.permissions().is_some());
+            let is_guarded = route.is_some_and(|route| route.access.actions().is_some());
             assert!(is_guarded, "{line:?}");
         }
     }

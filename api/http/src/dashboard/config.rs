@@ -4,6 +4,7 @@ use std::net::SocketAddr;
 use std::ops::RangeInclusive;
 use std::time::Duration;
 
+use actix_web::http::Uri;
 use serde::{Deserialize, Serialize};
 
 /// The allowed length of a session: from a minute to 30 days.
@@ -19,9 +20,16 @@ pub struct DashboardConfig {
     pub listen: Vec<SocketAddr>,
     /// Whether the listener speaks HTTPS. Plain HTTP is allowed on loopback addresses only.
     pub tls: bool,
-    /// How long a sign-in lasts.
+    /// How long a sign-in lasts. One through an identity provider lasts at most an hour.
     #[serde(with = "humantime_serde")]
     pub session: Duration,
+    /// The address at which browsers reach the dashboard, such as `https://ops.example.com`, for the redirect from an
+    /// identity provider. By default it is taken from each request.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub public_url: Option<String>,
+    /// Whether connections from `proxy.from` begin with a PROXY protocol header on this listener too.
+    #[serde(skip_serializing_if = "std::ops::Not::not")]
+    pub proxy_protocol: bool,
 }
 
 #[derive(Deserialize)]
@@ -32,6 +40,9 @@ struct Unchecked {
     tls: Option<bool>,
     #[serde(default, with = "humantime_serde")]
     session: Option<Duration>,
+    public_url: Option<String>,
+    #[serde(default)]
+    proxy_protocol: bool,
 }
 
 impl DashboardConfig {
@@ -42,6 +53,15 @@ impl DashboardConfig {
     pub fn is_off(&self) -> bool {
         self.listen.is_empty()
     }
+
+    /// Returns whether browsers use HTTPS, to this listener or to a proxy in front of it.
+    pub(super) fn is_secure(&self) -> bool {
+        self.tls
+            || self
+                .public_url
+                .as_ref()
+                .is_some_and(|url| url.starts_with("https:"))
+    }
 }
 
 impl Default for DashboardConfig {
@@ -50,6 +70,8 @@ impl Default for DashboardConfig {
             listen: Vec::new(),
             tls: true,
             session: Duration::from_secs(8 * 60 * 60),
+            public_url: None,
+            proxy_protocol: false,
         }
     }
 }
@@ -77,8 +99,24 @@ impl TryFrom<Unchecked> for DashboardConfig {
             listen: given.listen,
             tls,
             session,
+            public_url: given.public_url.as_deref().map(parse_origin).transpose()?,
+            proxy_protocol: given.proxy_protocol,
         })
     }
+}
+
+/// Returns `scheme://host[:port]`, if the URL has no other part.
+fn parse_origin(text: &str) -> Result<String, String> {
+    let origin = text.trim_end_matches('/');
+    let is_origin = origin.split_once("://").is_some_and(|(scheme, authority)| {
+        matches!(scheme, "http" | "https") && !authority.contains(['/', '?', '#', '@'])
+    });
+    if is_origin && origin.parse::<Uri>().is_ok() {
+        return Ok(origin.to_owned());
+    }
+    Err(format!(
+        "invalid `public_url` {text:?}: write https://HOST or https://HOST:PORT, without a path"
+    ))
 }
 
 #[cfg(test)]
@@ -103,6 +141,8 @@ mod tests {
             (r#"{"session":"0s"}"#, "session"),
             (r#"{"session":"31days"}"#, "session"),
             (r#"{"port":1}"#, "port"),
+            (r#"{"public_url":"ops.example"}"#, "public_url"),
+            (r#"{"public_url":"https://ops.example/ui"}"#, "public_url"),
         ] {
             assert!(read(text).unwrap_err().contains(named), "{text}");
         }

@@ -4,33 +4,47 @@
 //! |---|---|---|
 //! | `ui/sign-in` | the form or `roost dashboard`, with the key | a session |
 //! | `ui/cookie` | the node, with the same key | the dashboard's listener |
-//! | the whole hub | the node, for each request | the route; it never leaves the node |
+//! | the whole hub | the node, for each request | a route about the cluster; it never leaves the node |
 //!
 //! The resource must match exactly, so no other token can be exchanged for a longer-lived one, a cookie cannot renew
 //! itself, and a cookie is invalid on the hub's own ports. Replacing a key ends its sessions.
+//!
+//! A user's cookie holds a [`UserSession`] instead, signed with the hub's key for the issuer. Roles and blocks are
+//! looked up for each request.
 
 use std::sync::Arc;
-use std::time::Duration;
+use std::time::{Duration, Instant};
 
-use actix_web::HttpRequest;
-use actix_web::http::header;
+use actix_web::http::header::HeaderName;
+use actix_web::{HttpMessage as _, HttpRequest};
 use roost_cluster::CLUSTER_KEY_NAME;
-use roost_edge::{Edge, Principal};
+use roost_edge::{ClientKind, Edge, Principal};
 use roost_model::sas::encode_resource;
-use roost_model::{ErrorCode, HubName, Permissions, SasToken, SymmetricKey, Timestamp, sign};
+use roost_model::{
+    Actions, ErrorCode, HubName, Permissions, SasToken, SymmetricKey, Timestamp, User, sign,
+};
+use serde::{Deserialize, Serialize};
 
 use super::Dashboard;
+use super::cookie::{self, Cookie};
+use crate::audit::Record;
 use crate::error::ApiError;
-use crate::headers;
+use crate::{filter, headers};
 
 const SIGN_IN_RESOURCE: [&str; 2] = ["ui", "sign-in"];
 const COOKIE_RESOURCE: [&str; 2] = ["ui", "cookie"];
 const TOKEN_PREFIX: &str = "SharedAccessSignature ";
 
+/// The action in the audit log.
+pub(super) const SIGN_IN_ACTION: &str = "sign in to dashboard";
+
+/// Bounds the time until a change at the provider takes effect.
+const MAX_USER_SESSION: Duration = Duration::from_secs(60 * 60);
+
 /// The subject of a session. A browser can hold one of each.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) enum Scope {
-    /// Signed with the key of a hub's policy.
+    /// Signed with the key of a hub's policy or issuer.
     Hub,
     /// Signed with the cluster key, which grants no access to hubs.
     Cluster,
@@ -48,24 +62,23 @@ pub(super) struct Session {
     key: SymmetricKey,
 }
 
+/// The content of a user's cookie.
+#[derive(Serialize, Deserialize)]
+struct UserSession {
+    hub: String,
+    user: User,
+    /// In Unix milliseconds.
+    expires_at: u64,
+}
+
 // === impl Scope ===
 
 impl Scope {
-    fn cookie_name(self, dashboard: &Dashboard) -> &'static str {
-        match (self, dashboard.config.tls) {
-            (Scope::Hub, true) => "__Host-roost",
-            (Scope::Hub, false) => "roost",
-            (Scope::Cluster, true) => "__Host-roost-cluster",
-            (Scope::Cluster, false) => "roost-cluster",
+    fn cookie(self) -> Cookie {
+        match self {
+            Scope::Hub => Cookie::Hub,
+            Scope::Cluster => Cookie::Cluster,
         }
-    }
-
-    /// Returns the value of `Set-Cookie`; a lifetime of zero removes the cookie.
-    pub(super) fn cookie(self, dashboard: &Dashboard, value: &str, lifetime: Duration) -> String {
-        let name = self.cookie_name(dashboard);
-        let seconds = lifetime.as_secs();
-        let secure = if dashboard.config.tls { "; Secure" } else { "" };
-        format!("{name}={value}; HttpOnly; SameSite=Strict; Path=/; Max-Age={seconds}{secure}")
     }
 }
 
@@ -84,26 +97,92 @@ impl Session {
         Ok(session)
     }
 
+    /// Begins the session of a user whom the provider has authenticated. `key` is the issuer's cookie key.
+    pub(super) fn begin_for_user(
+        dashboard: &Dashboard,
+        edge: &Edge,
+        user: User,
+        key: SymmetricKey,
+    ) -> Result<Session, ApiError> {
+        // The user has proved who they are, so they may learn the cause.
+        let roles = edge.user_roles(&user).map_err(|error| {
+            refusal(&format!("the hub's owner has blocked the user {user}")).because(error)
+        })?;
+        if roles.is_empty() {
+            return Err(refusal(&format!(
+                "the user {user} has no role in this hub: its owner gives one with `roost role grant`{}",
+                user.groups_hint()
+            )));
+        }
+        let lifetime = dashboard.config.session.min(MAX_USER_SESSION);
+        Session::of_user(edge.clone(), user, edge.now().saturating_add(lifetime), key)
+    }
+
     /// Returns the session in the request's cookie of that scope; `None` without such a cookie.
     pub(super) fn of(
         dashboard: &Dashboard,
         request: &HttpRequest,
         scope: Scope,
     ) -> Option<Result<Session, ApiError>> {
-        let name = scope.cookie_name(dashboard);
-        let lines = request.headers().get_all(header::COOKIE);
-        let value = lines
-            // Cookies of other programs on the same host may hold any bytes.
-            .flat_map(|line| line.as_bytes().split(|byte| *byte == b';'))
-            .filter_map(|cookie| std::str::from_utf8(cookie).ok())
-            .find_map(|cookie| cookie.trim().strip_prefix(name)?.strip_prefix('='))?;
-        let token = format!("{TOKEN_PREFIX}{value}");
-        let verified = Session::verify(&dashboard.node, request, &token, COOKIE_RESOURCE);
+        let value = scope.cookie().get(&dashboard.config, request)?;
+        let verified = if let Some(content) = cookie::decode_unverified(value) {
+            Session::verify_user(&dashboard.node, request, value, content)
+        } else {
+            let token = format!("{TOKEN_PREFIX}{value}");
+            Session::verify(&dashboard.node, request, &token, COOKIE_RESOURCE)
+        };
+        let forbidden = ErrorCode::IotHubUnauthorizedAccess.number();
         Some(match verified {
             Err(error) if error.code().status().is_server_error() => Err(error),
+            // Signing in again would not get past the hub's allow lists.
+            Err(error) if error.code().number == forbidden => Err(error),
             Err(error) => Err(ended().because(error)),
             Ok(session) if session.scope != scope => Err(ended()),
             Ok(session) => Ok(session),
+        })
+    }
+
+    fn verify_user(
+        node: &Edge,
+        request: &HttpRequest,
+        value: &str,
+        content: UserSession,
+    ) -> Result<Session, ApiError> {
+        let edge = check_address(request, &node.named(&content.hub)?)?;
+        let addressed = node.named_exclusively(&headers::host(request));
+        if addressed.is_some_and(|addressed| addressed.unit().id() != edge.unit().id()) {
+            return Err(refusal("the cookie is for another hub"));
+        }
+        let directory = edge.client().user_directory();
+        let issuer = directory.issuers.get(&content.user.issuer);
+        let key = issuer
+            .map(|issuer| issuer.cookie_key(&edge.hub()))
+            .filter(|key| Cookie::Hub.verify(value, key))
+            .ok_or_else(|| refusal("the cookie was not signed for an issuer of this hub"))?;
+        let expires_at = Timestamp(content.expires_at);
+        if expires_at <= edge.now() {
+            return Err(refusal("the cookie has expired"));
+        }
+        Session::of_user(edge, content.user, expires_at, key)
+    }
+
+    fn of_user(
+        edge: Edge,
+        user: User,
+        expires_at: Timestamp,
+        key: SymmetricKey,
+    ) -> Result<Session, ApiError> {
+        let principal = edge.authorize_user(user, expires_at, Actions::NONE)?;
+        if principal.permissions.roles().is_empty() {
+            return Err(refusal("the user no longer has a role"));
+        }
+        Ok(Session {
+            scope: Scope::Hub,
+            host: edge.hub(),
+            edge,
+            principal,
+            expires_at,
+            key,
         })
     }
 
@@ -137,7 +216,8 @@ impl Session {
             }
             _ => {
                 let edge = node.for_request(&headers::host(request), Some(text))?;
-                let principal = edge.authorize(Some(text), &resource, Permissions::NONE)?;
+                let edge = check_address(request, &edge)?;
+                let principal = edge.authorize_actions(Some(text), &resource, Actions::NONE)?;
                 let hub = meta.units.get(&edge.unit().id());
                 let policy = hub.and_then(|hub| hub.settings.policies.get(&principal.policy));
                 (Scope::Hub, edge, principal, policy)
@@ -158,17 +238,40 @@ impl Session {
         })
     }
 
-    /// Returns the token with which the hub's routes are called.
-    pub(super) fn authorization(&self) -> String {
-        self.token(&[])
+    /// Returns the token for the routes about the cluster, which accept only keys; `None` for a user.
+    pub(super) fn operator_token(&self) -> Option<String> {
+        self.principal.user().is_none().then(|| self.token(&[]))
     }
 
-    /// Returns the value of `Set-Cookie`.
-    pub(super) fn cookie(&self, dashboard: &Dashboard) -> String {
-        let token = self.token(&COOKIE_RESOURCE);
-        let value = token.trim_start_matches(TOKEN_PREFIX);
-        self.scope
-            .cookie(dashboard, value, dashboard.config.session)
+    /// Counts the sign-in, names its caller in the audit record, and returns the header that sets the cookie.
+    pub(super) fn issue_cookie(
+        &self,
+        dashboard: &Dashboard,
+        request: &HttpRequest,
+    ) -> Result<(HeaderName, String), ApiError> {
+        Record::set_caller(request, Some(&self.principal), "");
+        let config = &dashboard.config;
+        let caller = self.principal.to_string();
+        dashboard
+            .limits
+            .admit_sign_in(self.edge.unit().id(), caller, Instant::now())?;
+        let Some(user) = self.principal.user() else {
+            let token = self.token(&COOKIE_RESOURCE);
+            let value = token.trim_start_matches(TOKEN_PREFIX);
+            return Ok(self.scope.cookie().set(config, value, config.session));
+        };
+        let content = UserSession {
+            hub: self.host.to_string(),
+            user: user.clone(),
+            expires_at: self.expires_at.as_millis(),
+        };
+        let value = Cookie::Hub.sign(&content, &self.key)?;
+        if value.len() > cookie::MAX_VALUE_BYTES {
+            return Err(refusal(
+                "too many of your groups have a role to fit into a cookie: the hub's owner must grant roles to fewer groups",
+            ));
+        }
+        Ok(Cookie::Hub.set(config, &value, config.session.min(MAX_USER_SESSION)))
     }
 
     fn token(&self, resource: &[&str]) -> String {
@@ -178,11 +281,24 @@ impl Session {
     }
 }
 
+/// Applies the hub's IP filter. Returns a handle that knows the client's address, so that streams are checked again.
+pub(super) fn check_address(request: &HttpRequest, edge: &Edge) -> Result<Edge, ApiError> {
+    let edge = edge.clone().for_peer(filter::address(request));
+    filter::check(request, &edge, ClientKind::Service)?;
+    Ok(edge)
+}
+
+/// Selects the request's hub, and names it in the log line and the audit record.
+pub(super) fn attribute_to_hub(request: &HttpRequest, edge: &Edge) {
+    Record::set_hub(request, edge.hub_label());
+    request.extensions_mut().insert(edge.clone());
+}
+
 /// Returns the refusal of a request without a valid cookie.
 pub(super) fn ended() -> ApiError {
     refusal("the session has ended or belongs to another hub: sign in again")
 }
 
-fn refusal(text: &str) -> ApiError {
+pub(super) fn refusal(text: &str) -> ApiError {
     ApiError::new(ErrorCode::IotHubUnauthorized, text)
 }

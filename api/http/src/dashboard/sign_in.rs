@@ -1,21 +1,24 @@
 //! `/ui/session`: signing in and out, and who is signed in.
 
-use std::time::Duration;
-
 use actix_web::http::header;
 use actix_web::{HttpRequest, HttpResponse};
+use percent_encoding::percent_decode_str;
 use roost_model::Permissions;
 use serde::Serialize;
 
 use super::Dashboard;
-use super::session::{Scope, Session};
+use super::code_flow::Client;
+use super::cookie::Cookie;
+use super::session::{self, Scope, Session};
 use crate::audit::{self, Record};
 use crate::error::ApiError;
-use crate::respond::{self, Answer};
+use crate::query::Query;
+use crate::respond::Answer;
+use crate::{filter, headers};
 
 pub(super) const PATH: &str = "/ui/session";
 
-/// The browser's sessions; `Session` in `api/http/ui/src/session.ts`.
+/// The browser's sessions; `Session` in `api/http/ui/src/core/session.ts`.
 #[derive(Debug, Serialize)]
 #[serde(rename_all = "camelCase")]
 struct SessionDocument {
@@ -24,6 +27,16 @@ struct SessionDocument {
     is_operator: bool,
     /// The node's time in Unix milliseconds. The page uses it for tokens and dates instead of the browser's clock.
     now: u64,
+    /// Where a browser without a session can sign in.
+    issuers: Vec<IssuerLink>,
+    /// Why the last sign-in at a provider failed, or why none is offered.
+    problem: Option<String>,
+}
+
+#[derive(Debug, Serialize)]
+struct IssuerLink {
+    name: String,
+    url: String,
 }
 
 #[derive(Debug, Serialize)]
@@ -31,8 +44,39 @@ struct HubSession {
     name: String,
     /// `HostName=` of the connection string that signed in.
     host: String,
+    /// Empty for a user.
     policy: String,
+    /// The user's display name, or else the subject.
+    user: Option<String>,
     rights: String,
+    roles: Vec<String>,
+    actions: Vec<String>,
+}
+
+impl HubSession {
+    fn new(session: Session) -> Self {
+        let permissions = session.principal.permissions;
+        let user = session.principal.user().map(|user| {
+            if user.name.is_empty() {
+                user.subject.clone()
+            } else {
+                user.name.clone()
+            }
+        });
+        HubSession {
+            name: session.edge.hub().to_string(),
+            host: session.host.to_string(),
+            policy: session.principal.policy,
+            user,
+            rights: permissions.rights().to_string(),
+            roles: permissions.roles().names(),
+            actions: permissions
+                .actions()
+                .iter()
+                .map(|action| action.to_string())
+                .collect(),
+        }
+    }
 }
 
 /// Reports who is signed in. Invalid cookies are ignored.
@@ -44,27 +88,58 @@ pub(super) fn describe(dashboard: &Dashboard, request: &HttpRequest) -> Answer {
     let hub = session(Scope::Hub)?;
     let cluster = session(Scope::Cluster)?;
     let node = &dashboard.node;
-    let is_operator = cluster.as_ref().or(hub.as_ref()).is_some_and(|session| {
-        let token = session.authorization();
+    let token = cluster
+        .as_ref()
+        .or(hub.as_ref())
+        .and_then(Session::operator_token);
+    let is_operator = token.is_some_and(|token| {
+        let node = node.clone().for_peer(filter::address(request));
         node.authorize_operator(Some(&token), &["admin"], Permissions::ALL)
             .is_ok()
     });
-    respond::document(&SessionDocument {
-        hub: hub.map(|session| HubSession {
-            name: session.edge.hub().to_string(),
-            host: session.host.to_string(),
-            rights: session.principal.permissions.to_string(),
-            policy: session.principal.policy,
-        }),
+    let mut document = SessionDocument {
+        hub: hub.map(HubSession::new),
         is_operator,
         now: node.now().as_millis(),
-    })
+        issuers: Vec::new(),
+        problem: None,
+    };
+    if document.hub.is_none() && !is_operator {
+        match issuer_links(dashboard, request) {
+            Ok(links) => document.issuers = links,
+            Err(error) => document.problem = Some(error.text().to_owned()),
+        }
+    }
+    let mut response = HttpResponse::Ok();
+    if let Some(text) = Cookie::Problem.get(&dashboard.config, request) {
+        document.problem = Some(percent_decode_str(text).decode_utf8_lossy().into_owned());
+        response.append_header(Cookie::Problem.remove(&dashboard.config));
+    }
+    Ok(response.json(document))
+}
+
+/// Lists the issuers of the hub that the parameter `hub` names, or else `Host`.
+fn issuer_links(dashboard: &Dashboard, request: &HttpRequest) -> Result<Vec<IssuerLink>, ApiError> {
+    let query = Query::parse(request.query_string())?;
+    let edge = match query.get("hub")? {
+        Some(name) => dashboard.node.named(name)?,
+        None => dashboard.node.for_request(&headers::host(request), None)?,
+    };
+    let clients = Client::all(&edge);
+    if !clients.is_empty() {
+        session::check_address(request, &edge)?;
+    }
+    let links = clients.into_iter().map(|client| IssuerLink {
+        url: client.start_url(&dashboard.config, request, &edge),
+        name: client.issuer,
+    });
+    Ok(links.collect())
 }
 
 /// Trades the sign-in token in `Authorization` for a cookie.
 pub(super) fn begin(dashboard: &Dashboard, request: &HttpRequest) -> Answer {
     audit::check_room()?;
-    let record = Record::begin_action(request, "sign in to dashboard", "");
+    let record = Record::begin_action(request, session::SIGN_IN_ACTION, "");
     let answer = issue_cookie(dashboard, request);
     record.answered(&answer);
     answer
@@ -76,20 +151,18 @@ fn issue_cookie(dashboard: &Dashboard, request: &HttpRequest) -> Answer {
     let token =
         token.ok_or_else(|| ApiError::missing("signing in needs a token in Authorization"))?;
     let session = Session::begin(dashboard, request, token)?;
-    Record::set_caller(request, Some(&session.principal), "");
     if session.scope == Scope::Hub {
-        super::api::attribute_to_hub(request, &session);
+        session::attribute_to_hub(request, &session.edge);
     }
-    let cookie = (header::SET_COOKIE, session.cookie(dashboard));
+    let cookie = session.issue_cookie(dashboard, request)?;
     Ok(HttpResponse::NoContent().insert_header(cookie).finish())
 }
 
 /// Removes both cookies from the browser.
 pub(super) fn end(dashboard: &Dashboard) -> HttpResponse {
     let mut response = HttpResponse::NoContent();
-    for scope in [Scope::Hub, Scope::Cluster] {
-        let removal = scope.cookie(dashboard, "", Duration::ZERO);
-        response.append_header((header::SET_COOKIE, removal));
+    for cookie in [Cookie::Hub, Cookie::Cluster] {
+        response.append_header(cookie.remove(&dashboard.config));
     }
     response.finish()
 }

@@ -51,7 +51,21 @@ where
     pub(super) fn plain(
         &self,
     ) -> impl ServiceFactory<Accepted, Config = (), Response = (), InitError = ()> + use<R> {
-        self.watched(self.http().tcp().map_err(TlsError::Service))
+        let proxies = Arc::new(self.config.proxies.clone());
+        let limit = self.config.handshake_timeout;
+        let arrived = fn_service(move |mut socket: TcpStream| {
+            let proxies = Arc::clone(&proxies);
+            async move {
+                if !proxies.from.is_empty() {
+                    socket = connection::arrive(socket, &proxies, limit).await?;
+                }
+                // fails only if the connection is closing
+                let _ = socket.set_nodelay(true);
+                let peer = connection::client().or_else(|| socket.peer_addr().ok());
+                Ok::<_, Ended>((socket, Protocol::Http1, peer))
+            }
+        });
+        self.watched(arrived.and_then(self.http().map_err(TlsError::Service)))
     }
 
     /// Builds the HTTPS service.

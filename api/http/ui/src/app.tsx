@@ -92,7 +92,7 @@ function Page({ entry }: { entry?: Entry }): VNode {
     <>
       <Heading title={entry?.[2] ?? "No such page"} />
       <ErrorNotice error={error} />
-      {entry && !error && <Empty title="The policy that you signed in with lacks the rights for this page" />}
+      {entry && !error && <Empty title="Your roles and rights do not include this page" />}
     </>
   );
 }
@@ -104,7 +104,7 @@ function Shell({ hub }: Session): VNode {
   const offered = PAGES.filter((entry) => entry[4]());
   const current = segments[0] ? PAGES.find(([, name]) => name === segments[0]) : (offered[0] ?? PAGES[0]);
   const key = segments.slice(0, 2).join("/");
-  useVitalsPolling(may("RegistryRead") && hub?.name);
+  useVitalsPolling(may("read-devices") && hub?.name);
   useLayoutEffect(() => {
     document.title = [segments[1], current?.[2], hub?.name ?? "Roost"].filter(Boolean).join(" · ");
     main.current?.focus({ preventScroll: true });
@@ -153,7 +153,10 @@ function Shell({ hub }: Session): VNode {
       <aside>
         <Menu offered={offered} current={current} />
         <div class="bar foot">
-          <span class="grow">{hub?.policy ?? "Cluster key"}</span>
+          <div class="grow">
+            {hub?.user ?? hub?.policy ?? "Cluster key"}
+            <div class="soft">{hub?.roles?.join(", ")}</div>
+          </div>
           <Button look="plain" label="Sign out" onClick={() => signOut().catch(notifyFailure)}>
             <Icon name="out" />
           </Button>

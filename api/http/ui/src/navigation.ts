@@ -1,4 +1,4 @@
-// The pages, in the order of the menu, with the rights that each needs.
+// The pages, in the order of the menu, with the actions that each needs.
 import type { ComponentType } from "preact";
 import type { Place } from "./core/location";
 import { isOperator, isOwner, may } from "./core/session";
@@ -27,20 +27,19 @@ export type Entry = [
   isOffered: () => boolean,
 ];
 
-const reads = (): boolean => may("RegistryRead");
-const serves = (): boolean => may("ServiceConnect");
+const reads = (): boolean => may("read-devices");
 
 export const PAGES: Entry[] = [
   ["", "overview", "Overview", Overview, reads],
-  ["Fleet", "devices", "Devices", Devices, () => reads() || serves()],
-  ["Fleet", "queries", "Queries", Queries, serves],
-  ["Fleet", "jobs", "Jobs and rollouts", Jobs, serves],
+  ["Fleet", "devices", "Devices", Devices, () => reads() || may("read-twins")],
+  ["Fleet", "queries", "Queries", Queries, () => may("read-twins")],
+  ["Fleet", "jobs", "Jobs and rollouts", Jobs, () => may("read-jobs")],
   ["Fleet", "enrollments", "Enrollments", Enrollments, reads],
-  ["Fleet", "tunnels", "Tunnels", Tunnels, serves],
-  ["Data", "live", "Live", Live, serves],
+  ["Fleet", "tunnels", "Tunnels", Tunnels, () => may("manage-tunnels")],
+  ["Data", "live", "Live", Live, () => may("read-events")],
   ["Data", "routes", "Routes", Routes, isOwner],
-  ["Data", "load", "Lag and limits", Load, () => reads() || serves()],
-  ["Data", "files", "Files", Files, serves],
+  ["Data", "load", "Lag and limits", Load, () => reads() || may("read-events")],
+  ["Data", "files", "Files", Files, () => may("read-files")],
   ["System", "operations", "Operations", Operations, reads],
   ["System", "cluster", "Cluster", Cluster, () => reads() || isOperator()],
   ["System", "hubs", "Hubs", Hubs, () => isOwner() || isOperator()],

@@ -28,10 +28,8 @@ export const capitalize = (text: string): string => text.charAt(0).toUpperCase()
 /** The sentence in the body of a refusal. */
 export function reasonIn(body: string): string | undefined {
   try {
-    const { Message, errorCode }: ErrorBody = JSON.parse(body);
-    return errorCode === 401002
-      ? "The policy that you signed in with lacks the right to do this"
-      : capitalize(Message.replace(/^ErrorCode:\w+;/, ""));
+    const { Message }: ErrorBody = JSON.parse(body);
+    return capitalize(Message.replace(/^ErrorCode:\w+;/, ""));
   } catch {
     return undefined;
   }
@@ -49,7 +47,7 @@ export async function send(path: string, { body, method, headers, signal }: Opti
   });
   if (response.ok) return response;
   const { status } = response;
-  if (status === 401 && path !== "/session") refusals.set(refusals.value + 1);
+  if (status === 401 && !path.startsWith("/session")) refusals.set(refusals.value + 1);
   throw new Failure(reasonIn(await response.text()) ?? `The request failed with status ${status}`, status);
 }
 

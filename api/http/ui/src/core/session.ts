@@ -1,14 +1,39 @@
 // Signing in and out. The key of a connection string signs a token here, and never leaves the browser.
-import { Failure, send } from "./http";
+import { capitalize, Failure, send } from "./http";
 import { encode, readPlace } from "./location";
 import { createStore } from "./store";
 
 /** `SessionDocument` in `api/http/src/dashboard/sign_in.rs`. */
 export interface Session {
-  hub: { name: string; host: string; policy: string; rights: string } | null;
+  hub: { name: string; host: string; policy: string; user?: string | null; roles?: string[]; actions?: Action[] } | null;
   isOperator: boolean;
   now: number;
+  issuers?: { name: string; url: string }[];
+  problem?: string | null;
 }
+
+/** The names of `Action` in `storage/model/src/action.rs`. */
+export type Action =
+  | "read-devices"
+  | "write-devices"
+  | "write-enrollments"
+  | "read-twins"
+  | "write-twins"
+  | "read-events"
+  | "write-consumer-groups"
+  | "read-files"
+  | "write-files"
+  | "read-file-health"
+  | "read-messages"
+  | "send-messages"
+  | "invoke-methods"
+  | "read-jobs"
+  | "write-jobs"
+  | "read-configurations"
+  | "write-configurations"
+  | "manage-tunnels"
+  | "read-routing-health"
+  | "manage-hub";
 
 export type Right = "RegistryRead" | "RegistryWrite" | "ServiceConnect" | "DeviceConnect";
 export const RIGHTS: Right[] = ["RegistryRead", "RegistryWrite", "ServiceConnect", "DeviceConnect"];
@@ -29,16 +54,18 @@ export const isSignedIn = (state?: Session): boolean => Boolean(state?.hub || st
 export const includesRight = (rights: string, right: Right): boolean =>
   rights.includes(right) || (right === "RegistryRead" && rights.includes("RegistryWrite"));
 
-export const may = (right: Right): boolean => includesRight(session.value?.hub?.rights ?? "", right);
-export const isOwner = (): boolean => RIGHTS.every(may);
+/** Returns whether the signed-in user or policy has an action. Offer a page or a control only if it does. */
+export const may = (action: Action): boolean => Boolean(session.value?.hub?.actions?.includes(action));
+export const isOwner = (): boolean => may("manage-hub");
 export const isOperator = (): boolean => Boolean(session.value?.isOperator);
 
 export async function refreshSession(): Promise<void> {
-  const state: Session = await (await send("/session")).json();
+  const state: Session = await (await send(`/session${location.search}`)).json();
   clockOffset = state.now - Date.now();
   if (isSignedIn(session.value) && !isSignedIn(state)) {
-    signInProblem.set("Your session has ended, or its key was replaced. Sign in again");
+    signInProblem.set("Your session has ended, or its access was revoked. Sign in again");
   }
+  if (state.problem) signInProblem.set(capitalize(state.problem));
   session.set(state);
 }
 
@@ -94,5 +121,5 @@ export async function signIn(connectionString: string): Promise<void> {
 
 export async function signOut(): Promise<void> {
   await send("/session", { method: "DELETE" });
-  location.replace("/");
+  location.replace(`/${location.search}`);
 }

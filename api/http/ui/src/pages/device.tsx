@@ -3,7 +3,7 @@ import type { ComponentType, VNode } from "preact";
 import { api, ifMatch } from "../core/http";
 import { useApi } from "../core/load";
 import { deviceLink, encode, type Place, withParams } from "../core/location";
-import { may, type Right } from "../core/session";
+import { type Action, may } from "../core/session";
 import { operationColumns, useFeed } from "../parts/feed";
 import { ShowKeys } from "../parts/keys";
 import { type Content, Empty, ErrorNotice, Heading, Tabs } from "../parts/layout";
@@ -66,14 +66,14 @@ const Modules = ({ id, path }: Subject): VNode => (
   </div>
 );
 
-const TABS: [name: string, title: string, content: ComponentType<Subject>, right: Right, isForModules?: boolean][] = [
-  ["", "Summary", Summary, "RegistryRead", true],
-  ["telemetry", "Telemetry", Telemetry, "ServiceConnect"],
-  ["twin", "Twin", Twin, "ServiceConnect", true],
-  ["messages", "Messages", Messages, "ServiceConnect"],
-  ["methods", "Methods", Methods, "ServiceConnect", true],
-  ["modules", "Modules", Modules, "RegistryRead"],
-  ["operations", "Operations", Operations, "RegistryRead"],
+const TABS: [name: string, title: string, content: ComponentType<Subject>, needs: Action, isForModules?: boolean][] = [
+  ["", "Summary", Summary, "read-devices", true],
+  ["telemetry", "Telemetry", Telemetry, "read-events"],
+  ["twin", "Twin", Twin, "read-twins", true],
+  ["messages", "Messages", Messages, "read-messages"],
+  ["methods", "Methods", Methods, "invoke-methods", true],
+  ["modules", "Modules", Modules, "read-devices"],
+  ["operations", "Operations", Operations, "read-devices"],
 ];
 
 function Actions({ identity, id, module, path }: Subject & { identity: Identity }): Content {
@@ -116,13 +116,13 @@ function Actions({ identity, id, module, path }: Subject & { identity: Identity 
 export function Device({ segments: [, id = "", tab], params: { module } }: Place): VNode {
   const subject = { id, module, path: encode(id) + (module ? `/modules/${encode(module)}` : "") };
   const { data, error } = useApi<Identity | TwinDocument>(
-    `/${may("RegistryRead") ? "devices" : "twins"}/${subject.path}`,
+    `/${may("read-devices") ? "devices" : "twins"}/${subject.path}`,
     1500,
   );
-  const tabs = TABS.filter(([, , , right, isForModules]) => may(right) && (isForModules || !module));
+  const tabs = TABS.filter(([, , , needs, isForModules]) => may(needs) && (isForModules || !module));
   const [current, , Tab] = tabs.find(([name]) => name === tab) ?? tabs[0] ?? [];
   const isMissing = error?.status === 404;
-  const actions = data && "authentication" in data && may("RegistryWrite") && <Actions identity={data} {...subject} />;
+  const actions = data && "authentication" in data && may("write-devices") && <Actions identity={data} {...subject} />;
   return (
     <>
       <div class="crumbs soft">

@@ -71,7 +71,7 @@ async function registryPage(prefix: string, paths: string[], cursor: string): Pr
 /** A query has no ORDER BY, which would read every twin for every page; so its pages are sorted one by one. */
 async function loadPage(params: Place["params"], paths: string[], cursor: string): Promise<Page<Row>> {
   const { q = "", filter = "", anywhere } = params;
-  const isByPrefix = may("RegistryRead") && !filter && !anywhere && !isCondition(q) && ID_CHARACTERS.test(q);
+  const isByPrefix = may("read-devices") && !filter && !anywhere && !isCondition(q) && ID_CHARACTERS.test(q);
   const found = await (isByPrefix
     ? registryPage(q, paths, cursor)
     : queryPage<Row>(select(paths, FILTERS[filter], searchCondition(params)), cursor));
@@ -128,7 +128,7 @@ function Totals(): Content {
 }
 
 function List({ params }: Place): VNode {
-  const canQuery = may("ServiceConnect");
+  const canQuery = may("read-twins");
   const chosen = splitPaths(chosenColumns.use());
   const paths = canQuery ? chosen : [];
   const rows = usePages(JSON.stringify([params, paths]), (cursor) => loadPage(canQuery ? params : {}, paths, cursor));
@@ -138,7 +138,7 @@ function List({ params }: Place): VNode {
         Columns
       </Button>
     ),
-    may("RegistryWrite") && (
+    may("write-devices") && (
       <Button key="add" look="primary" onClick={addDevice}>
         Add device
       </Button>

@@ -61,7 +61,7 @@ const List = ({ collection }: { collection: string }): VNode => (
       collection === "enrollments" && ["Registration", (row) => badge(row.registrationState?.status ?? "none yet")],
       collection === "enrollments" && ["Device", (row) => assignment(row.registrationState), "minor"],
       ["Changed", (row) => ago(row.lastUpdatedDateTimeUtc), "minor"],
-      may("RegistryWrite") && ["Actions", (row) => buttons(collection, row), "actions"],
+      may("write-enrollments") && ["Actions", (row) => buttons(collection, row), "actions"],
     ]}
   />
 );

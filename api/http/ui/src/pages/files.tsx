@@ -3,6 +3,7 @@ import { bytes, count, plural } from "../core/format";
 import { api, PAGE_SIZE } from "../core/http";
 import { useApi, usePages } from "../core/load";
 import { encode, type Place, withParams } from "../core/location";
+import { may } from "../core/session";
 import { Search } from "../parts/controls";
 import { Empty, Heading, Notice, Stat } from "../parts/layout";
 import { dangerousAction, remove } from "../parts/overlay";
@@ -40,7 +41,7 @@ const Totals = ({ objectStore, incompleteReplicas, lostFiles = [], ...status }: 
 );
 
 export function Files({ params: { prefix = "" } }: Place): VNode {
-  const status = useApi<FileReport>("/admin/files-status", 5000).data;
+  const status = useApi<FileReport>(may("read-file-health") && "/admin/files-status", 5000).data;
   const rows = usePages(`/${prefix}`, async (after) => {
     const { value, next } = await api<FilePage>(withParams("/admin/files", { prefix, after, max: PAGE_SIZE }));
     return { rows: value, next };
@@ -77,7 +78,7 @@ export function Files({ params: { prefix = "" } }: Place): VNode {
             ["Size", (file) => bytes(file.sizeInBytes), "number"],
             ["Device", (file) => device(file.deviceId), "minor"],
             ["Changed", (file) => ago(file.lastModified), "minor"],
-            [
+            may("write-files") && [
               "Actions",
               (file) =>
                 dangerousAction("Delete", file.name, "The hub deletes it from all nodes.", () => remove(route(file))),

@@ -3,6 +3,7 @@ import { cell, count, pretty } from "../core/format";
 import { api, page, queryPage, quote } from "../core/http";
 import { useApi, usePages } from "../core/load";
 import { encode, linkWith, type Place } from "../core/location";
+import { may } from "../core/session";
 import { Card, type Content, Empty, ErrorNotice, Facts, Heading, Notice, Tabs } from "../parts/layout";
 import { action, dangerousAction } from "../parts/overlay";
 import { Table } from "../parts/table";
@@ -130,6 +131,7 @@ function Detail({ id, status }: { id: string; status?: string }): Content {
   const job = data?.deviceJobStatistics && data;
   const cancel = (): Promise<unknown> => api(`${route}/cancel`, { method: "POST" });
   const actions = job &&
+    may("write-jobs") &&
     isActive(job) && [
       job.rolloutStatus.state === "paused"
         ? action("Resume", "The job goes on", `${route}/resume`)

@@ -99,7 +99,7 @@ const Limits = (): VNode => (
 export const Load = (): VNode => (
   <>
     <Heading title="Lag and limits" note="Whether readers keep up, and whether clients are slowed down." />
-    {may("ServiceConnect") && <Lag />}
-    {may("RegistryRead") && <Limits />}
+    {may("read-events") && <Lag />}
+    {may("read-devices") && <Limits />}
   </>
 );

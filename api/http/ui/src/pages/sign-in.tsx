@@ -1,5 +1,5 @@
 import type { VNode } from "preact";
-import { signIn, signInProblem } from "../core/session";
+import { session, signIn, signInProblem } from "../core/session";
 import { Form } from "../parts/controls";
 import { Icon } from "../parts/icon";
 import { ErrorNotice } from "../parts/layout";
@@ -28,6 +28,7 @@ export function SignInForm({ label }: { label: string }): VNode {
 
 export function SignIn(): VNode {
   const problem = signInProblem.use();
+  const issuers = session.use()?.issuers;
   return (
     <main class="entrance">
       <div class="brand">
@@ -36,6 +37,11 @@ export function SignIn(): VNode {
       </div>
       <div class="card stack">
         {problem && <ErrorNotice error={new Error(problem)} />}
+        {issuers?.map(({ name, url }) => (
+          <a key={name} class="button primary" href={url}>
+            Sign in with {name}
+          </a>
+        ))}
         <SignInForm label="Connection string of a policy" />
       </div>
       <p class="soft">

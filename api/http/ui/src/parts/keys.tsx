@@ -37,7 +37,7 @@ export function ShowKeys<T>({ owner, path, method, keys, subject }: Props<T>): C
   };
   const warning = <p>They stay on the screen for {SHOWN_SECONDS} seconds, and the hub records that they were shown.</p>;
   return (
-    may("RegistryWrite") && (
+    may("write-devices") && (
       <Button onClick={() => ask(`Show the keys of ${owner}?`, warning, "Show", reveal)}>Show keys</Button>
     )
   );

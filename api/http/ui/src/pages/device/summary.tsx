@@ -40,9 +40,8 @@ function Readings({ id }: { id: string }): VNode {
 }
 
 export function Summary({ id, module, path }: Subject): VNode {
-  const serves = may("ServiceConnect");
   const connection = useApi<Connection>(`/devices/${path}/connection`, 1500);
-  const twin = useApi<Twin>(serves && `/twins/${path}`).data;
+  const twin = useApi<Twin>(may("read-twins") && `/twins/${path}`).data;
   const login = useApi<MqttLogin>(!module && `/devices/${path}/mqtt`, 0).data;
   const { data } = connection;
   const { session, lastDisconnect } = data ?? {};
@@ -69,7 +68,7 @@ export function Summary({ id, module, path }: Subject): VNode {
           />
         </div>
       )}
-      {serves && !module && <Readings id={id} />}
+      {may("read-events") && !module && <Readings id={id} />}
       <Card title="Connection history" note="The last 20">
         <Table
           label="Connection history"

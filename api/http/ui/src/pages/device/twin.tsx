@@ -3,6 +3,7 @@ import { useState } from "preact/hooks";
 import { cell, isObject, leaves, pretty } from "../../core/format";
 import { api, Failure, ifMatch } from "../../core/http";
 import { useApi } from "../../core/load";
+import { may } from "../../core/session";
 import { Button, Form, parseJson } from "../../parts/controls";
 import { Card, type Content, Empty, ErrorNotice } from "../../parts/layout";
 import { copyButton, notify } from "../../parts/overlay";
@@ -115,6 +116,7 @@ export function Twin({ path }: Subject): Content {
   const { data, error } = useApi<Document>(route, 1000);
   if (!data) return <ErrorNotice error={error} />;
   const { desired, reported } = data.properties;
+  const canEdit = may("write-twins");
   return (
     <div class="split even">
       <Card
@@ -124,8 +126,12 @@ export function Twin({ path }: Subject): Content {
       >
         <Comparison {...data} />
       </Card>
-      <Card title="Tags and desired properties" note="Only what you change is sent">
-        <Editor twin={data} route={route} />
+      <Card title="Tags and desired properties" note={canEdit ? "Only what you change is sent" : "Read-only"}>
+        {canEdit ? (
+          <Editor twin={data} route={route} />
+        ) : (
+          <pre>{pretty({ tags: data.tags, desired: withoutMetadata(desired) })}</pre>
+        )}
       </Card>
     </div>
   );

@@ -1,0 +1,149 @@
+//! Keeps one hub or caller from using up the listener.
+
+use std::collections::HashMap;
+use std::pin::Pin;
+use std::sync::{Mutex, PoisonError};
+use std::task::{Context, Poll};
+use std::time::{Duration, Instant};
+
+use actix_web::body::{BodySize, BoxBody, MessageBody};
+use actix_web::web::Bytes;
+use roost_model::pool::{PoolPermit, SharedPool};
+use roost_model::{ErrorCode, UnitId};
+
+use crate::error::ApiError;
+
+/// Requests and streams that one hub may have open. Its pool admits twice as many for all hubs.
+const MAX_REQUESTS: usize = 256;
+/// Sign-ins of one hub that may wait for a provider. They have their own pool, because anyone can start one.
+const MAX_CODE_EXCHANGES: usize = 16;
+/// Open connections; additional ones wait to be accepted. Full pools leave some for the page and the operator.
+pub(super) const MAX_CONNECTIONS: usize = 2 * (MAX_REQUESTS + MAX_CODE_EXCHANGES) + 96;
+
+/// Sign-ins of one policy or user in each [`SIGN_IN_WINDOW`].
+const MAX_SIGN_INS: u32 = 120;
+const SIGN_IN_WINDOW: Duration = Duration::from_secs(60);
+
+/// The limits of one listener.
+#[derive(Debug)]
+pub(super) struct Limits {
+    requests: SharedPool,
+    code_exchanges: SharedPool,
+    sign_ins: Mutex<Window>,
+}
+
+/// The sign-ins since `start`, by hub and authenticated caller.
+#[derive(Debug)]
+struct Window {
+    start: Instant,
+    counts: HashMap<(UnitId, String), u32>,
+}
+
+/// A response body that holds its request's permit until it has been sent.
+struct BodyWithPermit {
+    body: BoxBody,
+    _permit: Option<PoolPermit>,
+}
+
+impl Limits {
+    pub(super) fn new() -> Self {
+        Limits {
+            requests: SharedPool::new(MAX_REQUESTS),
+            code_exchanges: SharedPool::new(MAX_CODE_EXCHANGES),
+            sign_ins: Mutex::new(Window {
+                start: Instant::now(),
+                counts: HashMap::new(),
+            }),
+        }
+    }
+
+    pub(super) fn admit_request(&self, hub: UnitId) -> Result<PoolPermit, ApiError> {
+        let permit = self.requests.try_acquire(hub, 1);
+        permit.ok_or_else(|| {
+            throttled("this hub has too many open requests in this node's dashboard")
+        })
+    }
+
+    pub(super) fn admit_code_exchange(&self, hub: UnitId) -> Result<PoolPermit, ApiError> {
+        let permit = self.code_exchanges.try_acquire(hub, 1);
+        permit.ok_or_else(|| throttled("too many sign-ins are waiting for the provider: try again"))
+    }
+
+    pub(super) fn admit_sign_in(
+        &self,
+        hub: UnitId,
+        caller: String,
+        now: Instant,
+    ) -> Result<(), ApiError> {
+        let mut window = self.sign_ins.lock().unwrap_or_else(PoisonError::into_inner);
+        if now.duration_since(window.start) >= SIGN_IN_WINDOW {
+            window.start = now;
+            window.counts = HashMap::new();
+        }
+        let count = window.counts.entry((hub, caller)).or_default();
+        if *count >= MAX_SIGN_INS {
+            let error = throttled("too many sign-ins with this credential: try again in a minute");
+            return Err(error.retry_after(SIGN_IN_WINDOW));
+        }
+        *count += 1;
+        Ok(())
+    }
+}
+
+impl MessageBody for BodyWithPermit {
+    type Error = <BoxBody as MessageBody>::Error;
+
+    fn size(&self) -> BodySize {
+        self.body.size()
+    }
+
+    fn poll_next(
+        self: Pin<&mut Self>,
+        context: &mut Context<'_>,
+    ) -> Poll<Option<Result<Bytes, Self::Error>>> {
+        Pin::new(&mut self.get_mut().body).poll_next(context)
+    }
+}
+
+/// Returns a body that releases `permit` when it is dropped.
+pub(super) fn with_permit(body: BoxBody, permit: Option<PoolPermit>) -> BoxBody {
+    BoxBody::new(BodyWithPermit {
+        body,
+        _permit: permit,
+    })
+}
+
+fn throttled(text: &str) -> ApiError {
+    ApiError::new(ErrorCode::ThrottlingException, text)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_hub_with_all_its_requests_open_leaves_room_for_another() {
+        let limits = Limits::new();
+        let open = |_| with_permit(BoxBody::new(()), limits.admit_request(UnitId(1)).ok());
+        let mut bodies: Vec<_> = (0..MAX_REQUESTS).map(open).collect();
+        assert!(limits.admit_request(UnitId(1)).is_err());
+        assert!(limits.admit_request(UnitId(2)).is_ok());
+        bodies.pop();
+        assert!(limits.admit_request(UnitId(1)).is_ok());
+    }
+
+    #[test]
+    fn sign_ins_are_throttled_for_each_caller() {
+        let now = Instant::now();
+        let limits = Limits::new();
+        let admits = |hub, caller: &str, at| {
+            limits
+                .admit_sign_in(UnitId(hub), caller.to_owned(), at)
+                .is_ok()
+        };
+        assert!((0..MAX_SIGN_INS).all(|_| admits(1, "device", now)));
+        assert!(!admits(1, "device", now));
+        assert!(admits(1, "owner", now) && admits(2, "device", now));
+        assert!(admits(1, "device", Instant::now() + SIGN_IN_WINDOW));
+    }
+}
