@@ -125,6 +125,8 @@ pub(crate) struct Connection {
     unwritten: usize,
     open: Option<metrics::Open>,
     last_revalidation: Instant,
+    /// The revision of the hub's settings against which the service links were last checked.
+    revalidated_revision: u64,
     /// Limits the number of tokens that wait for a partition leader.
     leader_waits: Arc<Semaphore>,
     /// Whether the client closed the connection without an error.
@@ -178,6 +180,7 @@ impl Connection {
             unwritten: 0,
             open: None,
             last_revalidation: now,
+            revalidated_revision: 0,
             leader_waits: Arc::new(Semaphore::new(cbs::MAX_WAITING_TOKENS)),
             is_clean: false,
         }
@@ -200,6 +203,7 @@ impl Connection {
         });
         loop {
             self.unwritten = output.len();
+            self.revalidate_if_revised(&mut slice).await;
             self.revalidate_if_due(&mut slice).await;
             self.handle_events(&mut input, &mut slice).await;
             self.refill();
@@ -239,6 +243,8 @@ impl Connection {
                 // Once Tokio's cooperative budget is spent, ready futures would be polled without progress. The time
                 // slice yields instead.
                 Some(done) = unconstrained(self.work.next()), if !self.work.is_empty() => {
+                    // A link must not deliver what was read after its revocation.
+                    self.revalidate_if_revised(&mut slice).await;
                     self.handle_done(done, &mut slice).await;
                 }
                 () = tokio::time::sleep_until(deadline.into()) => self.on_deadline(),

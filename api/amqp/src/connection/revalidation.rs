@@ -35,6 +35,17 @@ impl Connection {
         }
     }
 
+    /// Revalidates the service links if the hub's policies, roles or other settings have changed.
+    pub(super) async fn revalidate_if_revised(&mut self, slice: &mut TimeSlice) {
+        if !self.grants.has_policies() {
+            return;
+        }
+        let revision = self.edge.client().revision();
+        if std::mem::replace(&mut self.revalidated_revision, revision) != revision {
+            self.revalidate_links(slice).await;
+        }
+    }
+
     /// Ends the service links whose authorization or consumer group is gone.
     async fn revalidate_links(&mut self, slice: &mut TimeSlice) {
         let granted = self.links.iter().filter(|(_, link)| link.grant.is_some());

@@ -3,8 +3,7 @@
 use anyhow::{Context, anyhow};
 use clap::Args;
 use roost::output::say;
-use roost_model::Action;
-use roost_model::HubName;
+use roost_model::{Action, HubName};
 
 use crate::cli::identity::IdentityArgs;
 use crate::service::{KeyKind, ServiceClient, TargetArgs};
