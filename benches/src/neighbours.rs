@@ -37,7 +37,7 @@ pub(crate) async fn run(options: &Neighbours) -> anyhow::Result<()> {
     let node = Node::first_of(&options.hub)?;
     let mut fleet = Fleet::new(options.fleet);
     let idle = async {
-        sleep(options.seconds).await;
+        sleep(duration(options)).await;
         Ok(())
     };
     let ((), alone) = beside(&node, idle).await?;
@@ -48,7 +48,7 @@ pub(crate) async fn run(options: &Neighbours) -> anyhow::Result<()> {
     };
     for kind in kinds {
         eprintln!("{}", kind.name());
-        let measured = measure(&node, &mut fleet, *kind, options.seconds).await;
+        let measured = measure(&node, &mut fleet, *kind, options).await;
         report.add(*kind, measured);
     }
     report.print(options.json)
@@ -58,23 +58,34 @@ async fn measure(
     node: &Node,
     fleet: &mut Fleet,
     kind: Kind,
-    seconds: Duration,
+    options: &Neighbours,
 ) -> anyhow::Result<Measured> {
     fleet.grow(node, kind.fleet(Size::Tenth)).await?;
-    let mut request = kind.prepare(node, fleet, Size::Tenth).await?;
-    let tenth = Cost::of(node.process, request.as_mut()).await?;
+    let mut request = Box::pin(kind.prepare(node, fleet, Size::Tenth)).await?;
+    let tenth = Cost::of(node.process, request.as_mut(), options.quick).await?;
+    request.clean_up().await?;
     drop(request);
     fleet.grow(node, Size::Whole).await?;
-    let mut request = kind.prepare(node, fleet, Size::Whole).await?;
-    let whole = Cost::of(node.process, request.as_mut()).await?;
-    let repeated = repeat(request.as_mut(), seconds);
+    let mut request = Box::pin(kind.prepare(node, fleet, Size::Whole)).await?;
+    let whole = Cost::of(node.process, request.as_mut(), options.quick).await?;
+    let repeated = repeat(request.as_mut(), duration(options));
     let (longest, others) = beside(node, repeated).await?;
+    request.clean_up().await?;
     Ok(Measured {
         tenth,
         whole,
         longest: longest.as_secs_f64(),
         others,
     })
+}
+
+/// Returns how long the other clients are measured.
+fn duration(options: &Neighbours) -> Duration {
+    if options.quick {
+        options.seconds.min(Duration::from_secs(1))
+    } else {
+        options.seconds
+    }
 }
 
 /// Repeats the request for `seconds`, at least once. Returns the longest duration.

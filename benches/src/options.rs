@@ -223,6 +223,9 @@ pub(crate) struct Neighbours {
     /// These requests instead of all.
     #[arg(long, value_name = "REQUEST", value_delimiter = ',')]
     pub(crate) only: Vec<Kind>,
+    /// Time each size once, and repeat it beside the other clients for at most a second.
+    #[arg(long)]
+    pub(crate) quick: bool,
     /// How long to repeat each request beside the other clients, in seconds.
     #[arg(long, default_value = "5", value_parser = seconds)]
     pub(crate) seconds: Duration,

@@ -18,6 +18,7 @@ fn every_request_that_is_measured_is_one_that_a_hub_takes() {
             "1000",
             "--seconds",
             "0",
+            "--quick",
             "--json",
             "--hub",
         ])

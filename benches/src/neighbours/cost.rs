@@ -18,11 +18,21 @@ pub(super) struct Cost {
 }
 
 impl Cost {
-    pub(super) async fn of(process: Process, request: &mut dyn Request) -> anyhow::Result<Self> {
+    /// Measures a request. With `is_quick` it is made once, so its time includes the warm-up.
+    pub(super) async fn of(
+        process: Process,
+        request: &mut dyn Request,
+        is_quick: bool,
+    ) -> anyhow::Result<Self> {
         let before = process.resident()?;
         process.forget_peak()?;
+        let begin = Instant::now();
         request.make().await?;
+        let seconds = begin.elapsed().as_secs_f64();
         let memory = process.peak()?.saturating_sub(before);
+        if is_quick {
+            return Ok(Self { seconds, memory });
+        }
         let mut times = [Duration::ZERO; ROUNDS];
         for time in &mut times {
             let begin = Instant::now();

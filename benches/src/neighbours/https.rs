@@ -57,6 +57,13 @@ impl Https {
         self
     }
 
+    pub(super) async fn send_all(requests: &[Self]) -> anyhow::Result<()> {
+        for request in requests {
+            request.send().await?;
+        }
+        Ok(())
+    }
+
     pub(super) async fn send(&self) -> anyhow::Result<()> {
         let mut continuation = None;
         loop {
@@ -95,5 +102,23 @@ impl Https {
 impl Request for Https {
     fn make(&mut self) -> BoxFuture<'_, anyhow::Result<()>> {
         Box::pin(self.send())
+    }
+}
+
+/// Requests that are measured together.
+#[derive(Debug)]
+pub(super) struct Sequence {
+    pub(super) steps: Vec<Https>,
+    /// Sent once, after the measurement.
+    pub(super) cleanup: Vec<Https>,
+}
+
+impl Request for Sequence {
+    fn make(&mut self) -> BoxFuture<'_, anyhow::Result<()>> {
+        Box::pin(Https::send_all(&self.steps))
+    }
+
+    fn clean_up(&mut self) -> BoxFuture<'_, anyhow::Result<()>> {
+        Box::pin(Https::send_all(&self.cleanup))
     }
 }

@@ -2,10 +2,15 @@
 
 mod amqp;
 mod certificates;
+mod documents;
+mod jobs;
+mod jwt;
 mod mqtt;
+mod plain;
 mod queries;
 mod registry;
 mod telemetry;
+mod tunnel;
 
 use clap::ValueEnum;
 use tokio::task::block_in_place;
@@ -63,6 +68,36 @@ pub(crate) enum Kind {
     Detach,
     /// A device with a chain of ten certificates.
     Certificates,
+    /// A patch of a digital twin with 24,000 operations.
+    DigitalTwin,
+    /// A configuration of 1 MB, created and deleted.
+    Configuration,
+    /// A list of 30 such configurations.
+    ConfigurationList,
+    /// The configurations of a twin with 3,600 configured paths.
+    Explain,
+    /// An import job with 60 MB of configurations.
+    ImportJob,
+    /// A job that writes 32 KiB to a list of 10,000 devices, of which one exists.
+    Job,
+    /// A profile with five lists of 100 long templates.
+    Profile,
+    /// A plain SUBSCRIBE and UNSUBSCRIBE of 10,000 filters, 1 MiB each.
+    Subscriptions,
+    /// A page of 1,000 retained messages, 1 MB in all.
+    Retained,
+    /// 1,000 enrollments, created, listed and deleted in bulk.
+    Enrollments,
+    /// A file of 128 MiB, uploaded, downloaded and deleted.
+    File,
+    /// 64 MiB through a device stream.
+    Tunnel,
+    /// A new JWT of 16 KiB.
+    Jwt,
+    /// 1,000 reads of a twin with one JWT of 2 KB.
+    JwtReads,
+    /// The same with a SAS token, for comparison.
+    SasReads,
 }
 
 impl Kind {
@@ -92,6 +127,21 @@ impl Kind {
             Self::Renewal => "renewal of a gateway's token",
             Self::Detach => "detach beside unsettled deliveries",
             Self::Certificates => "chain of certificates",
+            Self::DigitalTwin => "digital twin patch",
+            Self::Configuration => "configuration",
+            Self::ConfigurationList => "list of configurations",
+            Self::Explain => "configurations of a twin",
+            Self::ImportJob => "import job",
+            Self::Job => "twin job",
+            Self::Profile => "profile",
+            Self::Subscriptions => "plain SUBSCRIBE",
+            Self::Retained => "list of retained messages",
+            Self::Enrollments => "enrollments",
+            Self::File => "file",
+            Self::Tunnel => "tunnel",
+            Self::Jwt => "new JWT",
+            Self::JwtReads => "reads with a cached JWT",
+            Self::SasReads => "reads with a SAS token",
         }
     }
 
@@ -137,6 +187,21 @@ impl Kind {
             Self::Renewal => Box::new(block_in_place(|| amqp::renewal(node, size))?),
             Self::Detach => Box::new(block_in_place(|| amqp::detach(node, size))?),
             Self::Certificates => Box::new(certificates::connect(node, size).await?),
+            Self::DigitalTwin => Box::new(documents::digital_twin(node, size).await?),
+            Self::Configuration => Box::new(documents::configuration(node, size)),
+            Self::ConfigurationList => Box::new(documents::configuration_list(node, size).await?),
+            Self::Explain => Box::new(documents::explain(node, size).await?),
+            Self::ImportJob => Box::new(jobs::import(node, size).await?),
+            Self::Job => Box::new(jobs::twin(node, size).await?),
+            Self::Profile => Box::new(plain::profile(node, size)),
+            Self::Subscriptions => Box::new(plain::subscriptions(node, size).await?),
+            Self::Retained => Box::new(plain::retained(node, size).await?),
+            Self::Enrollments => Box::new(documents::enrollments(node, size)),
+            Self::File => Box::new(documents::file(node, size)),
+            Self::Tunnel => Box::new(tunnel::open(node, size).await?),
+            Self::Jwt => Box::new(jwt::issuer(node, size).await?),
+            Self::JwtReads => Box::new(jwt::jwt_reads(node, size).await?),
+            Self::SasReads => Box::new(jwt::sas_reads(node, size).await?),
         };
         Ok(request)
     }

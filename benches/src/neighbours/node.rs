@@ -5,7 +5,9 @@ use std::time::Duration;
 use anyhow::{Context, anyhow, ensure};
 use roost_amqp::codec::Role;
 use roost_chaos::harness::amqp::{Peer, frames};
-use roost_chaos::harness::{DevFile, DevNode, DeviceCredential, ServiceClient, Trust, from_now};
+use roost_chaos::harness::{
+    DevFile, DevNode, DeviceCredential, Patience, ServiceClient, Trust, from_now,
+};
 use roost_mqtt::azure;
 use roost_mqtt::client::{Client, ConnectOptions, Tls};
 use rustls::ClientConfig;
@@ -16,6 +18,9 @@ use crate::targets::Targets;
 
 /// A timeout that only a hang should reach.
 pub(super) const PATIENCE: Duration = Duration::from_secs(300);
+
+/// The timeout for work that the hub does after it has responded.
+pub(super) const BACKGROUND_WORK: Patience = Patience::seconds(120);
 
 /// The link on which a device sends telemetry over AMQP.
 pub(super) const TELEMETRY: u32 = 7;
@@ -81,8 +86,11 @@ impl Node {
     }
 
     pub(super) async fn client(&self, device: &DeviceCredential) -> anyhow::Result<Client> {
-        let options = self.trust.options(self.place.mqtt_address(), device);
-        Ok(Client::connect(options).await?)
+        Ok(Client::connect(self.options(device)).await?)
+    }
+
+    pub(super) fn options(&self, device: &DeviceCredential) -> ConnectOptions {
+        self.trust.options(self.place.mqtt_address(), device)
     }
 
     /// An AMQP connection with a token of the hub's owner; blocks.

@@ -10,6 +10,8 @@ use super::others::{Latency, Noticed};
 const NOTICED: f64 = 100.0;
 /// Maximum cost ratio for ten times the input.
 const GROWTH: f64 = 12.0;
+/// The memory by which one request may grow the node, in MiB.
+const MAX_MEBIBYTES: f64 = 64.0;
 /// Noise floor of memory measurements, in bytes.
 const GRAIN: u64 = 2 * 1024 * 1024;
 
@@ -122,20 +124,21 @@ impl fmt::Display for Report {
         }
         writeln!(
             f,
-            "\n| request | a tenth of it ms | ms | × | a tenth of it MiB | MiB | × | at most × {GROWTH} |"
+            "\n| request | a tenth of it ms | ms | × | a tenth of it MiB | MiB | × | below {MAX_MEBIBYTES} MiB | at most × {GROWTH} |"
         )?;
-        writeln!(f, "| --- |{} --- |", " ---: |".repeat(6))?;
+        writeln!(f, "| --- |{} --- | --- |", " ---: |".repeat(6))?;
         for (request, one) in self.measured() {
             let Measured { tenth, whole, .. } = one;
             writeln!(
                 f,
-                "| {request} | {:.1} | {:.1} | {:.1} | {:.1} | {:.1} | {:.1} | {} |",
+                "| {request} | {:.1} | {:.1} | {:.1} | {:.1} | {:.1} | {:.1} | {} | {} |",
                 tenth.seconds * 1e3,
                 whole.seconds * 1e3,
                 one.time_growth(),
                 mebibytes(tenth.memory),
                 mebibytes(whole.memory),
                 one.memory_growth(),
+                answer(mebibytes(whole.memory) < MAX_MEBIBYTES),
                 answer(one.grows_with_its_input()),
             )?;
         }

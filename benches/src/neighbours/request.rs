@@ -6,6 +6,11 @@ use futures::future::BoxFuture;
 pub(super) trait Request: Debug + Send {
     /// Sends the request and waits for the expected response.
     fn make(&mut self) -> BoxFuture<'_, anyhow::Result<()>>;
+
+    /// Removes from the hub what would affect later measurements.
+    fn clean_up(&mut self) -> BoxFuture<'_, anyhow::Result<()>> {
+        Box::pin(async { Ok(()) })
+    }
 }
 
 /// How much is asked for.

@@ -2,6 +2,7 @@
 
 mod configurations;
 mod kills;
+mod oversized;
 mod refused;
 mod scheduled;
 mod sdk;

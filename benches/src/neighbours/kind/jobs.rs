@@ -1,0 +1,106 @@
+//! Maximum-size jobs.
+
+use std::time::Duration;
+
+use anyhow::{Context as _, ensure};
+use futures::future::BoxFuture;
+use reqwest::Method;
+use roost_chaos::harness::ServiceClient;
+use roost_model::Limits;
+use roost_model::limits::MAX_JOB_DEVICE_IDS;
+use serde_json::{Value, json};
+use tokio::time::{Instant, sleep};
+
+use super::documents::large_configuration;
+use super::registry::section;
+use crate::neighbours::https::Https;
+use crate::neighbours::node::{Node, PATIENCE};
+use crate::neighbours::request::{Request, Size};
+
+/// Lines of 1 MB that fill `configurations.txt`.
+const LINES: usize = 60;
+const POLL_INTERVAL: Duration = Duration::from_millis(50);
+
+/// A job that runs until it has completed.
+#[derive(Debug)]
+pub(super) struct Job {
+    client: ServiceClient,
+    document: Value,
+}
+
+/// A full twin update for the longest list of devices, of which one exists.
+pub(super) async fn twin(node: &Node, size: Size) -> anyhow::Result<Job> {
+    node.device("targeted-0").await?;
+    let devices = Vec::from_iter(
+        (0..size.of(MAX_JOB_DEVICE_IDS)).map(|number| format!("'targeted-{number}'")),
+    );
+    let desired = section(size.of(Limits::default().max_desired_bytes));
+    Ok(Job {
+        client: node.owner.clone(),
+        document: json!({"type": "scheduleUpdateTwin", "queryCondition": format!("deviceId IN [{}]", devices.join(",")),
+            "updateTwin": {"properties": {"desired": desired}}}),
+    })
+}
+
+/// An import that writes one configuration repeatedly, and then deletes it.
+pub(super) async fn import(node: &Node, size: Size) -> anyhow::Result<Job> {
+    let mut line = large_configuration(Size::Whole);
+    line["id"] = "imported".into();
+    let lines =
+        format!("{line}\n").repeat(size.of(LINES)) + r#"{"id":"imported","importMode":"delete"}"#;
+    for (name, text) in [
+        ("devices.txt", "\n".to_owned()),
+        ("configurations.txt", lines),
+    ] {
+        let path = format!("/admin/files/neighbours/{name}");
+        Https::new(node, Method::PUT, path)
+            .body(text)
+            .send()
+            .await?;
+    }
+    let hub: Value = node.owner.call(Method::GET, "/admin/hub", None).await?;
+    let name = hub["name"].as_str().context("the hub has no name")?;
+    let container = format!("https://{name}/files/neighbours");
+    Ok(Job {
+        client: node.owner.clone(),
+        document: json!({"type": "import", "includeConfigurations": true,
+            "inputBlobContainerUri": container, "outputBlobContainerUri": container}),
+    })
+}
+
+impl Job {
+    /// Creates the job, and returns its path.
+    async fn create(&self) -> anyhow::Result<String> {
+        let body = Some(&self.document);
+        if self.document["type"] == "import" {
+            let job: Value = self.client.call(Method::POST, "/jobs/create", body).await?;
+            let id = job["jobId"].as_str().context("the job has no id")?;
+            return Ok(format!("/jobs/{id}"));
+        }
+        let path = format!("/jobs/v2/longest-{}", rand::random::<u64>());
+        self.client.call::<Value>(Method::PUT, &path, body).await?;
+        Ok(path)
+    }
+}
+
+impl Request for Job {
+    fn make(&mut self) -> BoxFuture<'_, anyhow::Result<()>> {
+        Box::pin(async {
+            let path = self.create().await?;
+            let deadline = Instant::now() + PATIENCE;
+            loop {
+                let job: Value = self.client.call(Method::GET, &path, None).await?;
+                let status = job["status"].as_str().unwrap_or_default();
+                if status == "completed" {
+                    return Ok(());
+                }
+                ensure!(
+                    status != "failed" && Instant::now() < deadline,
+                    "{path} is {status}: {}",
+                    job["failureReason"]
+                );
+                sleep(POLL_INTERVAL).await;
+            }
+        })
+    }
+}
