@@ -17,6 +17,7 @@ mod import;
 mod jobs;
 mod method;
 mod module_owner;
+mod oidc;
 mod plain;
 mod policies;
 mod query;

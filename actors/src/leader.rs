@@ -26,6 +26,7 @@ mod intermediates;
 mod jobs;
 mod login;
 mod method;
+mod oidc;
 pub(crate) mod partition;
 mod proposal;
 mod pump;
@@ -49,6 +50,7 @@ use roost_model::{Identity, IdentityRecord, PartitionId, Timestamp};
 use roost_partition::{PartitionError, Reader, SessionState};
 
 use crate::node::Context;
+use crate::node::oidc::IssuerLocks;
 use crate::node::settings::Settings;
 use crate::wire::error::{Refused, damaged, not_found};
 use crate::wire::request::{Answer, AtLeader, Request};
@@ -77,6 +79,8 @@ struct TermState {
     lanes: LaneTable,
     copy_failure: files::CopyFailure,
     jobs: jobs::JobTable,
+    /// When a fetch of each issuer's key set last failed to find the key that it was made for.
+    key_misses: IssuerLocks<Option<tokio::time::Instant>>,
     /// Held while sessions are revalidated.
     revalidation: tokio::sync::Mutex<()>,
 }
@@ -97,6 +101,7 @@ impl Leadership {
             lanes: LaneTable::default(),
             copy_failure: Default::default(),
             jobs: Default::default(),
+            key_misses: Default::default(),
             revalidation: Default::default(),
         });
         Leadership {

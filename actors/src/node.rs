@@ -17,6 +17,7 @@ pub(crate) mod link;
 pub(crate) mod method;
 pub(crate) mod metrics;
 pub(crate) mod offload;
+pub(crate) mod oidc;
 pub(crate) mod passwords;
 pub(crate) mod query;
 pub(crate) mod random;
@@ -102,6 +103,7 @@ pub(crate) struct Context {
     pub(crate) admission: admission::Admission,
     pub(crate) throttle: throttle::Throttle,
     pub(crate) feed: feed::Feed,
+    pub(crate) oidc: oidc::OidcState,
     pub(crate) reader_positions: report::ReaderPositions,
     pub(crate) metric_cache: jobs::MetricCache,
     pub(crate) downloads: parking_lot::Mutex<jobs::Downloads>,
@@ -176,6 +178,7 @@ pub fn describe() {
     routing::describe_metrics();
     files::describe_metrics();
     jobs::describe_metrics();
+    oidc::describe_metrics();
     throttle::describe_metrics();
 }
 
@@ -215,6 +218,7 @@ impl Context {
             admission: Default::default(),
             throttle: Default::default(),
             feed: Default::default(),
+            oidc: Default::default(),
             reader_positions: Default::default(),
             metric_cache: Default::default(),
             downloads: Default::default(),

@@ -8,7 +8,7 @@
 //!
 //! Tags and the order of fields are the encoding, so neither changes, and no tag is used again.
 //! Requests to leaders and requests to nodes are numbered separately. A new request takes one free
-//! tag (the next are 32 and 16) and may answer under `[0]`. [`crate::ask`] sends it only to nodes
+//! tag (the next are 33 and 16) and may answer under `[0]`. [`crate::ask`] sends it only to nodes
 //! whose release knows its level. No message names its hub: the cluster layer carries that.
 
 pub(crate) mod credential;
@@ -23,6 +23,7 @@ pub(crate) mod files;
 pub(crate) mod gateway;
 pub(crate) mod jobs;
 pub(crate) mod method;
+pub(crate) mod oidc;
 pub(crate) mod query;
 pub(crate) mod queue;
 pub(crate) mod readers;
@@ -199,6 +200,9 @@ request::requests! {
         ListChildren [31, 2] -> [0] Vec<registry::IdentityView>, AtLeader, Always, 6;
         CountChildren [31, 3] -> [0] u64, AtLeader, Always, 6;
         ApplyContent [31, 4] -> [0] (), AtLeader, Always, 6;
+    }
+    oidc {
+        FindSigningKey [32] -> [0] u64, AtLeader, Always, 7;
     }
     feed {
         ReadFeed [14, 0] -> [0] FeedPage, AtNode, Always, 6;

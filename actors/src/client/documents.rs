@@ -51,6 +51,17 @@ impl HubClient {
             .map_or(0, |settings| settings.revision)
     }
 
+    /// Waits until [`HubClient::revision`] differs from `revision`. Cancel-safe.
+    pub async fn revision_changed(&self, revision: u64) {
+        let mut meta = self.context.meta.clone();
+        while self.revision() == revision {
+            if meta.changed().await.is_err() {
+                // The node is stopping, so the revision is final.
+                std::future::pending::<()>().await;
+            }
+        }
+    }
+
     /// Replaces a document with the result of `change`, where `None` means absent. Calls `change` again after a
     /// conflicting write. Every reachable node has applied the result when this returns.
     ///

@@ -3,7 +3,7 @@
 use futures::future::BoxFuture;
 
 use super::{
-    Leadership, configurations, events, files, gateway, jobs, login, partition, query, queue,
+    Leadership, configurations, events, files, gateway, jobs, login, oidc, partition, query, queue,
     readers, revocation, routing,
 };
 
@@ -27,6 +27,7 @@ const DUTIES: &[Duty] = &[
     |leader| Box::pin(files::copy::copy_files(leader)),
     |leader| Box::pin(jobs::coordinator::coordinate_jobs(leader)),
     |leader| Box::pin(jobs::runner::run_shares(leader)),
+    |leader| Box::pin(oidc::refresh_key_sets(leader)),
     |leader| Box::pin(configurations::reconcile_configurations(leader)),
     |leader| Box::pin(login::wills::publish_wills(leader)),
 ];

@@ -9,7 +9,8 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use bytes::Bytes;
 use futures::future::BoxFuture;
 use futures::stream::BoxStream;
-use roost_model::routing::{Endpoint, EndpointKind, Failure, FailureKind, RoutedMessage};
+use roost_model::oidc::IssuerSettings;
+use roost_model::routing::{Endpoint, EndpointKind, Failure, FailureKind, RoutedMessage, Secret};
 use roost_model::{HubName, PartitionId, Timestamp};
 
 /// Opens sinks: real ones in a node, simulated ones in the simulation.
@@ -40,6 +41,44 @@ pub trait Connector: Debug + Send + Sync {
     ) -> BoxFuture<'a, Result<Arc<dyn ObjectStore>, Failure>> {
         let unknown = Failure::new(FailureKind::NotFound, "this node reaches no object stores");
         Box::pin(async { Err(unknown) })
+    }
+
+    /// Sends a request to an OpenID Connect provider. Returns the body of a successful response, or the cause of the
+    /// failure. The caller applies the timeout.
+    fn call_provider<'a>(
+        &'a self,
+        _request: &'a ProviderRequest,
+        _confinement: Option<&'a Confinement>,
+    ) -> BoxFuture<'a, Result<Vec<u8>, String>> {
+        Box::pin(async { Err("this node reaches no providers".to_owned()) })
+    }
+}
+
+/// An HTTPS request to an OpenID Connect provider.
+#[derive(Debug)]
+#[non_exhaustive]
+pub struct ProviderRequest {
+    pub url: String,
+    /// The trusted CAs in PEM, instead of the system's.
+    pub ca_certificate: Option<String>,
+    /// The fields of a POST. Without any, the request is a GET.
+    pub form: Vec<(String, Secret)>,
+    /// The client id and secret for HTTP Basic authentication.
+    pub basic: Option<(String, Secret)>,
+}
+
+impl ProviderRequest {
+    pub(crate) fn new(url: String, issuer: &IssuerSettings) -> Self {
+        Self {
+            url,
+            ca_certificate: issuer.ca_certificate.clone(),
+            form: Vec::new(),
+            basic: None,
+        }
+    }
+
+    pub(crate) fn add_field(&mut self, name: &str, value: &str) {
+        self.form.push((name.to_owned(), Secret::new(value)));
     }
 }
 

@@ -9,6 +9,7 @@ use std::collections::{HashMap, HashSet};
 use std::sync::Arc;
 
 use roost_edge::{Credential, Edge, Principal, Refusal};
+use roost_model::oidc::bearer_token;
 use roost_model::{
     Action, Actions, CertificateChain, ErrorCode, Identity, Permissions, SasToken, Timestamp,
 };
@@ -64,7 +65,7 @@ pub(crate) struct ValidTokens(HashSet<(usize, Actions)>);
 pub(crate) enum Subject {
     /// A device or module.
     Device(Bearer),
-    /// A policy.
+    /// A policy or a user.
     Policy(Scope),
 }
 
@@ -106,6 +107,10 @@ impl Subject {
     /// # Errors
     /// 401003 if the token is malformed or names no valid subject.
     pub(crate) fn of(token: &str) -> Result<Subject, Refusal> {
+        if bearer_token(token).is_some() {
+            // No policy has an empty name. All JWTs share this scope, so a connection acts as the user of its newest.
+            return Ok(Subject::Policy(Scope::all("")));
+        }
         let unauthorized = |reason: String| Refusal::new(ErrorCode::IotHubUnauthorized, reason);
         let parsed = SasToken::parse(token).map_err(|error| unauthorized(error.to_string()))?;
         let path = parsed.path();
@@ -242,7 +247,7 @@ impl Grants {
         }
     }
 
-    /// Verifies and stores a policy token, replacing any older one of the same scope.
+    /// Verifies and stores a policy's or user's token, replacing any older one of the same scope.
     ///
     /// # Errors
     /// 401003 if the token is invalid.
@@ -256,12 +261,16 @@ impl Grants {
             "" => Vec::new(),
             path => path.split('/').collect(),
         };
-        edge.authorize(Some(&token), &path, Permissions::NONE)?;
-        let expires_at = SasToken::parse(&token).map_or(Timestamp::NEVER, |one| one.expires_at());
+        // A policy that may not use the service API can still connect devices.
+        let principal = if bearer_token(&token).is_some() {
+            edge.authorize_actions(Some(&token), &path, Actions::NONE)?
+        } else {
+            edge.authorize(Some(&token), &path, Permissions::NONE)?
+        };
         self.policies.insert(PolicyToken {
             text: token,
             scope,
-            expires_at: expires_at.saturating_add(edge.token_clock_skew()),
+            expires_at: principal.expires_at(),
         });
         Ok(())
     }

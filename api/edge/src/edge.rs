@@ -6,6 +6,7 @@ mod certificate;
 mod connect;
 mod directory;
 mod filter;
+mod oidc;
 mod principal;
 mod receive;
 mod select;
@@ -34,6 +35,7 @@ use crate::tls::ServerTls;
 use admission::Admission;
 use directory::Directory;
 pub use filter::ClientKind;
+pub use oidc::TokenReport;
 pub use principal::Principal;
 pub use receive::{QueueRequest, Receive, Settle};
 

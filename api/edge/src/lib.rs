@@ -6,6 +6,7 @@
 mod accept;
 mod edge;
 mod file_budget;
+mod jwt;
 mod listen;
 mod metrics;
 mod opening;
@@ -23,7 +24,7 @@ pub mod tunnel;
 mod twin;
 
 pub use accept::{Acceptor, Listener};
-pub use edge::{ClientKind, Edge, Principal, QueueRequest, Receive, Settle};
+pub use edge::{ClientKind, Edge, Principal, QueueRequest, Receive, Settle, TokenReport};
 pub use file_budget::{FileBudget, FilePermit};
 pub use listen::listen;
 pub use metrics::describe;

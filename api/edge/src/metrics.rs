@@ -39,6 +39,11 @@ pub fn describe() {
         Unit::Count,
         "events (or HTTPS batches) accepted into the queue, by protocol and hub"
     );
+    describe_counter!(
+        "roost_oidc_tokens_total",
+        Unit::Count,
+        "checks of users' tokens that were not cached, by hub and result"
+    );
     describe_gauge!(
         "roost_tls_certificate_not_after_seconds",
         Unit::Seconds,
@@ -59,6 +64,10 @@ pub fn describe() {
 /// Publishes the earliest expiry among the server's current certificates.
 pub(crate) fn certificate_not_after(at: Timestamp) {
     gauge!("roost_tls_certificate_not_after_seconds").set(at.as_secs() as f64);
+}
+
+pub(crate) fn user_token(hub: &str, result: &'static str) {
+    counter!("roost_oidc_tokens_total", "hub" => hub.to_owned(), "result" => result).increment(1);
 }
 
 pub(crate) fn certificate_reloaded() {

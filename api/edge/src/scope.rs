@@ -2,12 +2,14 @@
 
 use std::sync::Arc;
 
+use parking_lot::RwLock;
 use roost_actors::client::HubClient;
 use roost_actors::{ActorSystem, DeviceClient};
 use roost_cluster::Hub;
 use roost_model::HubName;
 use tokio::runtime::Handle;
 
+use crate::jwt::TokenCache;
 use crate::metrics::HubMetrics;
 
 /// Shared by all sessions and requests of a hub, so that each of them holds one pointer.
@@ -21,6 +23,7 @@ pub(crate) struct HubScope {
     /// The runtime of the hub's work. Protocols run on threads of their own.
     pub(crate) runtime: Handle,
     pub(crate) metrics: HubMetrics,
+    pub(crate) tokens: RwLock<TokenCache>,
 }
 
 impl HubScope {
@@ -31,6 +34,7 @@ impl HubScope {
             unit: system.unit().clone(),
             devices: system.devices(),
             client: system.hub(),
+            tokens: RwLock::default(),
             runtime,
         })
     }

@@ -270,7 +270,12 @@ async fn guard(
             )?));
         }
         (_, Some(principal)) => principal,
-        (_, None) => edge.authorize_actions(authorization, &resource, Actions::NONE)?,
+        (_, None) => {
+            if let Some(loading) = authorization.and_then(|token| edge.load_signing_key(token)) {
+                loading.await?;
+            }
+            edge.authorize_actions(authorization, &resource, Actions::NONE)?
+        }
     };
     // The audit log also names a caller who lacks the action.
     Record::set_caller(request, Some(&principal), "");

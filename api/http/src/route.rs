@@ -34,6 +34,7 @@ mod keys;
 pub(crate) mod method;
 mod module;
 pub(crate) mod monitor;
+mod oidc;
 mod plain;
 mod policy;
 mod provisioning;
@@ -63,6 +64,7 @@ pub(crate) fn all() -> impl Iterator<Item = &'static Route> {
         gateway::ROUTES,
         admin::ROUTES,
         monitor::ROUTES,
+        oidc::ROUTES,
         plain::ROUTES,
         provisioning::ROUTES,
     ];
@@ -71,7 +73,7 @@ pub(crate) fn all() -> impl Iterator<Item = &'static Route> {
 
 /// The OpenAPI operations of all tables, with the schemas that they name.
 #[cfg(test)]
-pub(crate) fn operations() -> [utoipa::openapi::OpenApi; 7] {
+pub(crate) fn operations() -> [utoipa::openapi::OpenApi; 8] {
     use utoipa::OpenApi as _;
     [
         table::service::Operations::openapi(),
@@ -79,6 +81,7 @@ pub(crate) fn operations() -> [utoipa::openapi::OpenApi; 7] {
         gateway::Operations::openapi(),
         admin::Operations::openapi(),
         monitor::Operations::openapi(),
+        oidc::Operations::openapi(),
         plain::Operations::openapi(),
         provisioning::Operations::openapi(),
     ]

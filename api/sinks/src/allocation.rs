@@ -78,18 +78,11 @@ impl AllocationWebhook {
             .map_err(|failure| failure.reason)?;
         let failed = |error: reqwest::Error| transient(error.without_url()).reason;
         let request = client.post(url).header(CONTENT_TYPE, "application/json");
-        let mut response = request.body(body.to_owned()).send().await.map_err(failed)?;
+        let response = request.body(body.to_owned()).send().await.map_err(failed)?;
         if !response.status().is_success() {
             return Err(format!("HTTP {}", response.status()));
         }
-        let mut answer = Vec::new();
-        while let Some(chunk) = response.chunk().await.map_err(failed)? {
-            if answer.len() + chunk.len() > max_bytes {
-                return Err(format!("the answer has more than {max_bytes} bytes"));
-            }
-            answer.extend_from_slice(&chunk);
-        }
-        Ok(answer)
+        http::read_body(response, max_bytes).await
     }
 }
 

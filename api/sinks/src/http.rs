@@ -142,6 +142,19 @@ pub(crate) async fn post(
     })
 }
 
+/// Reads a body of at most `max_bytes`.
+pub(crate) async fn read_body(mut response: Response, max_bytes: usize) -> Result<Vec<u8>, String> {
+    let failed = |error: reqwest::Error| transient(error.without_url()).reason;
+    let mut answer = Vec::new();
+    while let Some(chunk) = response.chunk().await.map_err(failed)? {
+        if answer.len() + chunk.len() > max_bytes {
+            return Err(format!("the answer has more than {max_bytes} bytes"));
+        }
+        answer.extend_from_slice(&chunk);
+    }
+    Ok(answer)
+}
+
 /// Parses `Retry-After`, which is either seconds or a date (RFC 9110, 10.2.3).
 fn parse_retry_after(value: &str, now: Timestamp) -> Option<Duration> {
     let until_date = || {

@@ -32,6 +32,7 @@ mod kafka;
 mod metered;
 mod mqtt;
 mod nats;
+mod oidc;
 mod otlp;
 mod postgresql;
 mod template;
@@ -42,7 +43,7 @@ use std::sync::{Arc, OnceLock};
 
 use futures::future::BoxFuture;
 use roost_actors::Hubs;
-use roost_actors::sink::{Confinement, Connector, Destination, ObjectStore, Sink};
+use roost_actors::sink::{Confinement, Connector, Destination, ObjectStore, ProviderRequest, Sink};
 use roost_model::routing::{Endpoint, EndpointKind, Failure, FailureKind};
 
 pub use allocation::AllocationWebhook;
@@ -142,6 +143,17 @@ impl Connector for Sinks {
         confinement: &'a Confinement,
     ) -> BoxFuture<'a, Result<Box<dyn Sink>, Failure>> {
         Box::pin(self.open(to, Some(confinement)))
+    }
+
+    fn call_provider<'a>(
+        &'a self,
+        request: &'a ProviderRequest,
+        confinement: Option<&'a Confinement>,
+    ) -> BoxFuture<'a, Result<Vec<u8>, String>> {
+        Box::pin(async move {
+            let dialer = Dialer::new(&self.config, confinement).await;
+            oidc::call(request, &dialer).await
+        })
     }
 
     fn open_object_store<'a>(

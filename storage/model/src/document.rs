@@ -18,6 +18,7 @@ mod restore_grace;
 mod section;
 mod throttle;
 mod tunnels;
+mod user_directory;
 
 use std::sync::Arc;
 
@@ -42,6 +43,7 @@ pub use self::tunnels::TunnelSettings;
 use crate::codec::{self, CodecError, Version};
 use crate::etag::ETag;
 use crate::level::Level;
+use crate::oidc::UserDirectory;
 
 /// The content of one kind of document.
 pub trait Document: Encode + Decode<Version> {
@@ -174,4 +176,5 @@ kinds! {
     AccessSettings "settings of access", since Level::V0_4;
     MqttLimits "limits of plain MQTT", since Level::V0_4;
     OriginalName "original name", since Level::V0_4;
+    UserDirectory "issuers", since Level::V0_4;
 }

@@ -33,6 +33,7 @@
 //! | [`document`] | the kinds of documents that the meta group stores for a hub |
 //! | [`text`] | files, pipes and pasted values as people and programs save them |
 //! | [`network`] | IP networks |
+//! | [`oidc`] | OpenID Connect issuers, their keys, grants and blocks |
 //! | [`nearest`] | the name that was meant by a mistyped one |
 //! | [`codec`], [`level`] | versioned bincode encoding and cluster feature levels |
 
@@ -65,6 +66,7 @@ pub mod level;
 pub mod limits;
 pub mod nearest;
 pub mod network;
+pub mod oidc;
 pub mod partition_hash;
 pub mod permission;
 pub mod plain;

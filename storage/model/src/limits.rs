@@ -41,6 +41,29 @@ pub const STREAM_HANDSHAKE_SECONDS: u64 = 60;
 /// Maximum length of a stream name. Roost-specific.
 pub const MAX_STREAM_NAME_CHARS: usize = 128;
 
+// OpenID Connect. Roost-specific. A hub at all of these limits fits into one document.
+
+/// Maximum issuers per hub.
+pub const MAX_ISSUERS: usize = 4;
+/// Maximum grants of roles per hub.
+pub const MAX_ROLE_GRANTS: usize = 1000;
+/// Maximum blocked users per hub.
+pub const MAX_BLOCKED_USERS: usize = 1000;
+/// Maximum signing keys per issuer.
+pub const MAX_SIGNING_KEYS: usize = 64;
+/// Bytes of a subject, a group or a key id.
+pub const MAX_CLAIM_BYTES: usize = 255;
+/// Bytes of an issuer's URL, audience, or other one-line setting.
+pub const MAX_ISSUER_SETTING_BYTES: usize = 1024;
+/// Bytes of an issuer's CA certificates in PEM.
+pub const MAX_ISSUER_CA_BYTES: usize = 32 * 1024;
+/// Bytes of a provider's response.
+pub const MAX_PROVIDER_RESPONSE_BYTES: usize = 256 * 1024;
+/// Bytes of a JWT.
+pub const MAX_JWT_BYTES: usize = 16 * 1024;
+/// How long before `nbf` and after `exp` a JWT is accepted.
+pub const JWT_LEEWAY_SECONDS: u64 = 60;
+
 // Per-hub storage in the meta group. Roost-specific.
 
 /// Stored bytes of a hub's policies, certificate authorities, revocation lists and consumer groups together. It holds

@@ -3,9 +3,12 @@
 use std::fmt;
 
 use bincode::{Decode, Encode};
+use serde::{Deserialize, Serialize};
 
 /// The claims that identify a user and select their roles.
-#[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord, Hash, Encode, Decode)]
+#[derive(
+    Debug, Clone, PartialEq, Eq, PartialOrd, Ord, Hash, Encode, Decode, Serialize, Deserialize,
+)]
 #[non_exhaustive]
 pub struct User {
     /// The name of the issuer in the hub.
@@ -18,6 +21,10 @@ pub struct User {
     pub name: String,
     /// The groups by which roles are looked up.
     pub groups: Vec<String>,
+    /// Whether the provider left the groups out of the token because of their number.
+    pub groups_omitted: bool,
+    /// The generation of the issuer that verified the claims. Zero matches no issuer.
+    pub generation: u64,
 }
 
 impl User {
@@ -35,6 +42,17 @@ impl User {
             subject,
             name,
             groups,
+            groups_omitted: false,
+            generation: 0,
+        }
+    }
+
+    /// Returns a suffix for the message that refuses this user an action. It is empty unless the groups were omitted.
+    pub fn groups_hint(&self) -> &'static str {
+        if self.groups_omitted {
+            "; the provider left the groups out of the token because there are too many"
+        } else {
+            ""
         }
     }
 }

@@ -36,8 +36,18 @@ impl Connection {
         let Some((to, message)) = self.request(delivery, held) else {
             return;
         };
-        let accepted = accepted(property(&message, "name").unwrap_or_default());
-        match self.subject_of(&message) {
+        let token = token_of(&message.body);
+        if let Some(to) =
+            self.delay_for_signing_key(Service::Cbs, to, &delivery.payload, token.as_deref())
+        {
+            self.serve_put_token(to, &message);
+        }
+    }
+
+    /// The request's `type` is ignored: Node's service SDK labels a JWT as a shared access signature.
+    pub(super) fn serve_put_token(&mut self, to: ReplyTo, message: &Message) {
+        let accepted = accepted(property(message, "name").unwrap_or_default());
+        match self.subject_of(message) {
             Ok((Subject::Device(bearer), token)) => self.check_token(to, accepted, bearer, token),
             Ok((Subject::Policy(scope), token)) => {
                 let kept = self.policy_put(scope, token);
@@ -354,6 +364,7 @@ mod tests {
             ("hub", 200),
             ("hub/devices/d", 200),
             ("https://hub", 200),
+            ("https://iothubs.azure.net/.default", 200),
             ("", 200),
         ] {
             assert_eq!(accepted(name), status, "{name}");

@@ -118,10 +118,21 @@ pub(crate) enum Done {
     RegistrantChecked(Result<Applicant, roost_provisioning::Error>),
     /// A provisioning response is ready.
     RegistrationServed(Box<Served>),
+    /// The hub has looked for the key of a request's JWT.
+    SigningKey(Box<DelayedRequest>, Result<(), Refusal>),
     /// The connection's hub was deleted.
     HubDeleted(Refusal),
     /// The operation needs no follow-up.
     Nothing,
+}
+
+/// A request on `$cbs` or `$management` that waits for the key of its JWT.
+#[derive(Debug)]
+pub(crate) struct DelayedRequest {
+    pub(super) service: Service,
+    pub(super) to: ReplyTo,
+    /// Still encoded, because a decoded message can be many times larger.
+    pub(super) payload: Bytes,
 }
 
 /// A provisioning request and its result.
@@ -209,6 +220,7 @@ impl Connection {
             Done::RegistrantChecked(result) => self.on_registrant_checked(result),
             Done::RegistrationServed(served) => self.on_registration_served(*served),
             Done::HubDeleted(refusal) => self.close(error::error(&refusal)),
+            Done::SigningKey(request, result) => self.on_signing_key(*request, result),
             Done::Nothing => {}
         }
     }

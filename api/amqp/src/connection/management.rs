@@ -33,11 +33,20 @@ impl Connection {
         let Some((to, message)) = self.request(delivery, held) else {
             return;
         };
-        let name = property(&message, "name").unwrap_or_default().to_owned();
-        let shown = self.accept_inline_token(&message);
+        let token = property(&message, "security_token");
+        if let Some(to) =
+            self.delay_for_signing_key(Service::Management, to, &delivery.payload, token)
+        {
+            self.serve_management(to, &message);
+        }
+    }
+
+    pub(super) fn serve_management(&mut self, to: ReplyTo, message: &Message) {
+        let name = property(message, "name").unwrap_or_default().to_owned();
+        let shown = self.accept_inline_token(message);
         let asked = self.authorize_management(&name, shown);
         let asked =
-            asked.and_then(|()| parse_subject(&message, self.edge.client().partition_count()));
+            asked.and_then(|()| parse_subject(message, self.edge.client().partition_count()));
         match asked {
             Ok(subject) => {
                 let hub = self.edge.client().clone();
@@ -135,7 +144,7 @@ impl Connection {
     }
 }
 
-fn refused(to: &ReplyTo, refusal: &Refusal) -> bytes::Bytes {
+pub(super) fn refused(to: &ReplyTo, refusal: &Refusal) -> bytes::Bytes {
     let code = refusal.code();
     let status = match code {
         ErrorCode::PartitionNotFound => 404,

@@ -6,17 +6,17 @@ use roost_edge::{Refusal, TimeSlice};
 use roost_model::ErrorCode;
 
 use super::attach::find_group;
-use super::{Connection, REVALIDATION_INTERVAL};
+use super::{Connection, Done, REVALIDATION_INTERVAL};
 use crate::engine::LinkId;
 use crate::error;
 use crate::grants::ValidTokens;
 use crate::link::Kind;
 
 impl Connection {
-    /// Ends the links and drops the tokens that are no longer valid; at most once per interval.
+    /// Ends the links and drops the tokens that are no longer valid: once per interval, and when the hub changes.
     pub(super) async fn revalidate_if_due(&mut self, slice: &mut TimeSlice) {
         let now = Instant::now();
-        if now < self.last_revalidation + REVALIDATION_INTERVAL {
+        if !self.update_revision() && now < self.last_revalidation + REVALIDATION_INTERVAL {
             return;
         }
         self.grants.forget_expired(self.edge.now());
@@ -44,6 +44,23 @@ impl Connection {
         if std::mem::replace(&mut self.revalidated_revision, revision) != revision {
             self.revalidate_links(slice).await;
         }
+    }
+
+    /// Returns whether the hub's revision has changed, and makes the next change wake the connection.
+    fn update_revision(&mut self) -> bool {
+        if !self.grants.has_policies() {
+            return false;
+        }
+        let revision = self.edge.client().revision();
+        if self.revision.replace(revision) == Some(revision) {
+            return false;
+        }
+        let hub = self.edge.client().clone();
+        self.start_work(async move {
+            hub.revision_changed(revision).await;
+            Done::Nothing
+        });
+        true
     }
 
     /// Ends the service links whose authorization or consumer group is gone.

@@ -77,8 +77,8 @@ impl Principal {
         if self.allows(action) {
             return Ok(());
         }
-        let requirement = match self.user {
-            Some(_) => format!("the role {}", Role::least_for(action)),
+        let requirement = match &self.user {
+            Some(user) => format!("the role {}{}", Role::least_for(action), user.groups_hint()),
             None => action.requirement(),
         };
         let reason = format!("{self} lacks the permission {action}, which needs {requirement}");

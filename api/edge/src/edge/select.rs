@@ -4,6 +4,7 @@
 //! |---|---|
 //! | MQTT | the host in the user name |
 //! | HTTPS and AMQP with a token | the host in the token's resource |
+//! | HTTPS and AMQP with a JWT | `Host`; the hostname of `open` |
 //! | HTTPS and AMQP with a certificate | `Host`; the link's address or the hostname of `open` |
 //!
 //! `Host` and the hostname of `open` are often just the dialed address, which one hub may have as an alias. They
@@ -16,6 +17,7 @@ use std::sync::Arc;
 use roost_actors::Credential;
 use roost_cluster::MetaState;
 use roost_model::document::{DocumentKey, MqttLimits, OriginalName, SettingsSection as _};
+use roost_model::oidc::bearer_token;
 use roost_model::{HubName, SasToken, UnitId};
 
 use super::Edge;
@@ -69,6 +71,10 @@ impl Edge {
     /// # Errors
     /// 401003 if `host` belongs exclusively to one hub and the token is for another; otherwise as [`Edge::named`].
     pub fn for_request(&self, host: &str, token: Option<&str>) -> Result<Edge, Refusal> {
+        // A JWT may be valid at several hubs, so a mistyped or deleted hub's name must not select another one.
+        if token.and_then(bearer_token).is_some() && !is_node_host(host) {
+            return self.named(host);
+        }
         let Some(token) = token.and_then(|token| SasToken::parse(token).ok()) else {
             return Ok(self.named(host).unwrap_or_else(|_| self.pinned()));
         };
@@ -157,6 +163,16 @@ impl Edge {
             peer: self.peer,
         }
     }
+}
+
+/// Like [`is_node_address`], for a host that may be empty or have a port.
+fn is_node_host(host: &str) -> bool {
+    let name = host.split(':').next().unwrap_or_default();
+    name.is_empty()
+        || name.starts_with('[')
+        || name.eq_ignore_ascii_case("localhost")
+        || name.parse::<IpAddr>().is_ok()
+        || host.parse::<IpAddr>().is_ok()
 }
 
 /// Returns whether `name` is `localhost` or an IP address, which clients of any hub may dial.

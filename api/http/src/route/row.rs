@@ -127,6 +127,8 @@ pub(crate) enum Access {
     Modules(Action),
     /// Any policy or user of the hub.
     Authenticated,
+    /// Anyone in the hub's service networks, without a credential.
+    Public,
     /// The cluster key; until there is one, the owner of the only hub.
     Operator,
     /// The device itself; the edge checks the credential where the identity lives.
@@ -150,13 +152,17 @@ impl Access {
             }
             Access::Authenticated => Some(Actions::NONE),
             Access::Operator => Some(Actions::ALL),
-            Access::Device | Access::Gateway | Access::Tunnel | Access::Registration => None,
+            Access::Public
+            | Access::Device
+            | Access::Gateway
+            | Access::Tunnel
+            | Access::Registration => None,
         }
     }
 
     /// Returns whether the callers are devices, whose credentials are checked elsewhere.
     pub(crate) fn is_for_devices(self) -> bool {
-        self.actions().is_none()
+        self.actions().is_none() && self != Access::Public
     }
 
     /// Returns whether a device may call with its own credential, for its own modules.
@@ -174,6 +180,9 @@ impl Access {
 macro_rules! access {
     (Authenticated) => {
         $crate::route::Access::Authenticated
+    };
+    (Public) => {
+        $crate::route::Access::Public
     };
     (Operator) => {
         $crate::route::Access::Operator

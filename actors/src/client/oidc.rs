@@ -1,0 +1,151 @@
+//! The hub's OpenID Connect issuers, grants and blocks.
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use roost_model::oidc::{InvalidIssuer, Issuer, IssuerSettings, Provider, UserDirectory};
+use roost_model::{ErrorCode, Precondition};
+use tokio::time::Instant;
+
+use super::{HubClient, REQUEST_TIMEOUT};
+use crate::ask;
+use crate::node::oidc::{FailedLookup, PROVIDER_TIMEOUT};
+use crate::node::random;
+use crate::node::revocation::await_revision;
+use crate::node::sink::ProviderRequest;
+use crate::wire::error::HubError;
+use crate::wire::oidc::{FindSigningKey, KEY_SET_PARTITION};
+
+/// How long a node does not ask the leader for an issuer's keys after a request that did not yield its key.
+const LOOKUP_PAUSE: Duration = Duration::from_secs(1);
+
+impl HubClient {
+    /// Returns the hub's issuers from this node's meta state. The address changes only when they do.
+    pub fn user_directory(&self) -> Arc<UserDirectory> {
+        self.context.user_directory()
+    }
+
+    /// Replaces the hub's issuers with the result of `change`.
+    ///
+    /// # Errors
+    /// 400004 if `change` fails; otherwise as [`HubClient::update_document`].
+    pub async fn update_user_directory(
+        &self,
+        change: impl Fn(UserDirectory) -> Result<UserDirectory, InvalidIssuer>,
+    ) -> Result<(), HubError> {
+        let update = self.update_document::<UserDirectory>("", Precondition::None, |before| {
+            let after = change(before.unwrap_or_default()).map_err(invalid)?;
+            Ok((!after.issuers.is_empty()).then_some(after))
+        });
+        update.await.map(drop)
+    }
+
+    /// Fetches a provider's metadata and keys, creates or replaces the issuer `name`, and returns what it fetched.
+    ///
+    /// # Errors
+    /// 400004 for invalid settings or an unusable provider; otherwise as [`HubClient::update_document`].
+    pub async fn put_issuer(
+        &self,
+        name: &str,
+        settings: IssuerSettings,
+    ) -> Result<Provider, HubError> {
+        let mut issuer = Issuer::new(settings, Provider::default(), random::symmetric_key()?);
+        // Validate before anything is dialed.
+        UserDirectory::clone(&self.user_directory())
+            .with_issuer(name, issuer.clone())
+            .map_err(invalid)?;
+        issuer.provider = self
+            .context
+            .fetch_provider(&issuer.settings)
+            .await
+            .map_err(invalid)?;
+        self.update_user_directory(|directory| directory.with_issuer(name, issuer.clone()))
+            .await?;
+        Ok(issuer.provider)
+    }
+
+    /// Has the leader look for a key at an issuer's provider, and waits until this node has the result. The key may
+    /// still be unknown afterwards.
+    ///
+    /// # Errors
+    /// 503001 if the leader cannot be reached.
+    pub async fn find_signing_key(&self, issuer: &str, key_id: &str) -> Result<(), HubError> {
+        let context = &self.context;
+        let Some(mut failed) = context.oidc.lookups.lock(context, issuer).await else {
+            return Ok(());
+        };
+        if context.has_signing_key(issuer, key_id) {
+            return Ok(());
+        }
+        if let Some(last) = &*failed
+            && last.at.elapsed() < LOOKUP_PAUSE
+        {
+            return last.result.clone();
+        }
+        let request = FindSigningKey {
+            issuer: issuer.to_owned(),
+            key_id: key_id.to_owned(),
+        };
+        let result = self.request_signing_key(request).await;
+        if !context.has_signing_key(issuer, key_id) {
+            *failed = Some(FailedLookup {
+                at: Instant::now(),
+                result: result.clone(),
+            });
+        }
+        result
+    }
+
+    async fn request_signing_key(&self, request: FindSigningKey) -> Result<(), HubError> {
+        let deadline = REQUEST_TIMEOUT + PROVIDER_TIMEOUT;
+        let revision = ask::leader(&self.context, KEY_SET_PARTITION, request, deadline).await?;
+        if await_revision(&self.context, revision).await {
+            return Ok(());
+        }
+        Err(HubError::unavailable(
+            "this node has not received the issuer's keys",
+        ))
+    }
+
+    /// Posts `grant` to an issuer's token endpoint as its client (RFC 6749, §4.1.3), and returns the response's body.
+    ///
+    /// # Errors
+    /// 400004 if the issuer has no client, 401003 if the request fails, 503001 if too many are in flight.
+    pub async fn request_tokens(
+        &self,
+        issuer: &Issuer,
+        grant: &[(&str, &str)],
+    ) -> Result<Vec<u8>, HubError> {
+        let settings = &issuer.settings;
+        let (Some(url), Some(client_id)) = (&issuer.provider.token_endpoint, &settings.client_id)
+        else {
+            return Err(invalid("the issuer has no client id or no token endpoint"));
+        };
+        let permit = self.context.oidc.redemptions.try_acquire();
+        let _permit =
+            permit.map_err(|_| HubError::unavailable("too many sign-ins are in progress"))?;
+        let mut request = ProviderRequest::new(url.clone(), settings);
+        for (name, value) in grant {
+            request.add_field(name, value);
+        }
+        match &settings.client_secret {
+            Some(secret) if issuer.provider.supports_basic => {
+                request.basic = Some((client_id.clone(), secret.clone()));
+            }
+            Some(secret) => {
+                request.add_field("client_id", client_id);
+                request.add_field("client_secret", secret.expose());
+            }
+            None => request.add_field("client_id", client_id),
+        }
+        let response = self
+            .context
+            .call_provider(request, Instant::now() + PROVIDER_TIMEOUT)
+            .await;
+        response.map_err(|reason| HubError::new(ErrorCode::IotHubUnauthorized, reason))
+    }
+}
+
+fn invalid(reason: impl ToString) -> HubError {
+    HubError::new(ErrorCode::ArgumentInvalid, reason.to_string())
+}

@@ -1,0 +1,191 @@
+//! The checks of one token. `jsonwebtoken`'s own validation is not used, because it reads the system's clock.
+
+use std::time::Duration;
+
+use base64::Engine as _;
+use base64::engine::general_purpose::URL_SAFE_NO_PAD;
+use jsonwebtoken::Algorithm;
+use roost_model::Timestamp;
+use roost_model::limits::{JWT_LEEWAY_SECONDS, MAX_CLAIM_BYTES};
+use roost_model::oidc::{Issuer, User, UserDirectory};
+use serde_json::Value;
+
+use super::claims::{self, strings, unverified_claims};
+use super::error::{InvalidToken, excerpt};
+use super::signature;
+
+const LEEWAY: Duration = Duration::from_secs(JWT_LEEWAY_SECONDS);
+/// Maximum keys tried for one token. Several fit only if it has no `kid`, or the provider reuses one.
+const MAX_KEYS_TRIED: usize = 4;
+/// The start of the year 9999. Later dates are reduced to it, so that they can be formatted.
+const MAX_DATE_SECONDS: f64 = 253_370_764_800.0;
+
+/// What a token is presented for.
+#[derive(Debug, Clone, Copy)]
+pub(crate) enum Purpose<'a> {
+    /// An access token for the service API.
+    Access,
+    /// The ID token of a sign-in at the named issuer.
+    SignIn { issuer: &'a str, nonce: &'a str },
+}
+
+/// A token whose claims are acceptable, but whose signature is not yet verified.
+pub(crate) struct Token<'a> {
+    message: &'a str,
+    signature: &'a str,
+    algorithm: Algorithm,
+    header: Value,
+    claims: Value,
+    issuer_name: &'a str,
+    issuer: &'a Issuer,
+    expires_at: Timestamp,
+}
+
+/// The result of verifying a token.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub(crate) struct Verified {
+    pub(crate) user: User,
+    /// Includes the leeway.
+    pub(crate) expires_at: Timestamp,
+}
+
+impl<'a> Token<'a> {
+    /// Parses a token and checks all but its signature. An unknown key is reported last, so that a token which would
+    /// be refused anyway causes no request to the provider.
+    pub(crate) fn parse(
+        text: &'a str,
+        directory: &'a UserDirectory,
+        purpose: Purpose<'_>,
+        now: Timestamp,
+    ) -> Result<Self, InvalidToken> {
+        let claims = unverified_claims(text)?;
+        let (message, signature) = text.rsplit_once('.').ok_or(InvalidToken::Malformed)?;
+        let header = decode_header(message).ok_or(InvalidToken::Malformed)?;
+        let algorithm = match header["alg"].as_str() {
+            Some("RS256") => Algorithm::RS256,
+            Some("PS256") => Algorithm::PS256,
+            Some("ES256") => Algorithm::ES256,
+            _ => return Err(InvalidToken::Algorithm(excerpt(&header["alg"]))),
+        };
+        if header.get("crit").is_some() {
+            return Err(InvalidToken::CriticalExtension);
+        }
+        let (issuer_name, issuer) = select_issuer(&claims, directory, purpose)?;
+        if let Purpose::SignIn { nonce, .. } = purpose {
+            check_sign_in(&claims, issuer, nonce)?;
+        }
+        let expires_at = check_dates(&claims, now)?;
+        if let Some(key_id) = header["kid"].as_str()
+            && !issuer.provider.has_key(key_id)
+        {
+            return Err(InvalidToken::UnknownKey {
+                issuer: issuer_name.to_owned(),
+                key_id: key_id[..key_id.floor_char_boundary(MAX_CLAIM_BYTES)].to_owned(),
+            });
+        }
+        Ok(Self {
+            message,
+            signature,
+            algorithm,
+            header,
+            claims,
+            issuer_name,
+            issuer,
+            expires_at,
+        })
+    }
+
+    /// Verifies the signature and returns the user.
+    pub(crate) fn verify(self) -> Result<Verified, InvalidToken> {
+        let key_id = self.header["kid"].as_str();
+        let keys = self.issuer.provider.keys.iter();
+        let is_signed = keys
+            .filter(|key| key_id.is_none_or(|id| id == key.id))
+            .filter(|key| {
+                key.algorithm
+                    .as_deref()
+                    .is_none_or(|only| self.header["alg"] == only)
+            })
+            .take(MAX_KEYS_TRIED)
+            .any(|key| {
+                signature::is_valid(&key.public, self.algorithm, self.message, self.signature)
+            });
+        if !is_signed {
+            return Err(InvalidToken::Signature);
+        }
+        Ok(Verified {
+            user: claims::user(&self.claims, self.issuer_name, self.issuer)?,
+            expires_at: self.expires_at,
+        })
+    }
+}
+
+/// Decodes the header as plain JSON, so that a refusal can name any algorithm.
+fn decode_header(message: &str) -> Option<Value> {
+    let (header, _) = message.rsplit_once('.')?;
+    serde_json::from_slice(&URL_SAFE_NO_PAD.decode(header).ok()?).ok()
+}
+
+fn select_issuer<'a>(
+    claims: &Value,
+    directory: &'a UserDirectory,
+    purpose: Purpose<'_>,
+) -> Result<(&'a str, &'a Issuer), InvalidToken> {
+    let mut is_trusted = false;
+    for (name, issuer) in &directory.issuers {
+        let settings = &issuer.settings;
+        let audience = match purpose {
+            Purpose::Access => Some(settings.audience.as_str()),
+            Purpose::SignIn { issuer: chosen, .. } if chosen == name.as_str() => {
+                settings.client_id.as_deref()
+            }
+            Purpose::SignIn { .. } => continue,
+        };
+        if claims["iss"] == settings.url.as_str() {
+            is_trusted = true;
+            if strings(&claims["aud"]).any(|named| Some(named) == audience) {
+                return Ok((name.as_str(), issuer));
+            }
+        }
+    }
+    Err(if is_trusted {
+        InvalidToken::Audience(excerpt(&claims["aud"]))
+    } else {
+        InvalidToken::Issuer(excerpt(&claims["iss"]))
+    })
+}
+
+/// Applies the additional checks of an ID token (OpenID Connect Core 1.0, §3.1.3.7).
+fn check_sign_in(claims: &Value, issuer: &Issuer, nonce: &str) -> Result<(), InvalidToken> {
+    if claims["nonce"] != nonce {
+        return Err(InvalidToken::Claim("nonce"));
+    }
+    if claims
+        .get("azp")
+        .is_some_and(|party| party.as_str() != issuer.settings.client_id.as_deref())
+    {
+        return Err(InvalidToken::Claim("azp"));
+    }
+    Ok(())
+}
+
+/// Checks `exp` and `nbf`, and returns the expiry plus the leeway.
+fn check_dates(claims: &Value, now: Timestamp) -> Result<Timestamp, InvalidToken> {
+    let date = |name: &'static str| {
+        claims[name]
+            .as_f64()
+            .map(|seconds| Timestamp::from_secs(seconds.min(MAX_DATE_SECONDS) as u64))
+            .ok_or(InvalidToken::Claim(name))
+    };
+    let expiry = date("exp")?;
+    if expiry.saturating_add(LEEWAY) <= now {
+        return Err(InvalidToken::Expired(expiry));
+    }
+    if claims.get("nbf").is_some() {
+        let start = date("nbf")?;
+        if start > now.saturating_add(LEEWAY) {
+            return Err(InvalidToken::NotYetValid(start));
+        }
+    }
+    Ok(expiry.saturating_add(LEEWAY))
+}

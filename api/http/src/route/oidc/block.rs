@@ -1,0 +1,76 @@
+//! `/admin/blocked-users`: users who are refused regardless of grants.
+
+use roost_admin::oidc::BlockedUser;
+
+use super::issuer::not_found;
+use crate::audit::Record;
+use crate::call::Call;
+#[cfg(test)]
+use crate::dto::ErrorBody;
+use crate::error::{ApiError, Code};
+use crate::respond::{self, Answer};
+
+/// Lists the blocked users. Roost's own.
+#[cfg_attr(test, utoipa::path(get, path = "/admin/blocked-users", tag = "admin", operation_id = "listBlockedUsers",
+    responses(
+        (status = 200, body = Vec<BlockedUser>),
+        (status = 400, body = ErrorBody), (status = 401, body = ErrorBody))))]
+pub(crate) async fn list(call: Call) -> Answer {
+    let directory = call.hub().user_directory();
+    let mut documents = Vec::new();
+    for (name, issuer) in &directory.issuers {
+        for subject in issuer.blocked() {
+            let mut document = BlockedUser::default();
+            document.issuer = name.clone();
+            document.subject = subject.to_owned();
+            documents.push(document);
+        }
+    }
+    respond::document(&documents)
+}
+
+/// Blocks a user at all issuers with the same URL. Before the response, every node refuses the user. Roost's own.
+#[cfg_attr(test, utoipa::path(post, path = "/admin/blocked-users", tag = "admin", operation_id = "blockUser",
+    request_body = BlockedUser,
+    responses(
+        (status = 204),
+        (status = 400, description = "An unknown issuer, or too many blocked users", body = ErrorBody),
+        (status = 401, body = ErrorBody), (status = 503, body = ErrorBody))))]
+pub(crate) async fn create(mut call: Call) -> Answer {
+    let user: BlockedUser = call.json().await?;
+    audit(&call, &user.issuer, &user.subject);
+    call.hub()
+        .update_user_directory(|directory| directory.with_block(&user.issuer, &user.subject))
+        .await?;
+    respond::nothing()
+}
+
+/// Unblocks a user. Roost's own.
+#[cfg_attr(test, utoipa::path(delete, path = "/admin/blocked-users", tag = "admin", operation_id = "unblockUser",
+    params(
+        ("issuer" = String, Query, description = "Name of the issuer"),
+        ("subject" = String, Query, description = "The user's `sub` claim")),
+    responses(
+        (status = 204), (status = 400, body = ErrorBody), (status = 401, body = ErrorBody),
+        (status = 404, body = ErrorBody), (status = 503, body = ErrorBody))))]
+pub(crate) async fn delete(call: Call) -> Answer {
+    let (Some(name), Some(subject)) = (call.query.get("issuer")?, call.query.get("subject")?)
+    else {
+        return Err(ApiError::invalid("issuer and subject are required"));
+    };
+    audit(&call, name, subject);
+    let directory = call.hub().user_directory();
+    let issuer = directory.issuers.get(name).ok_or_else(|| not_found(name))?;
+    if !directory.is_blocked(issuer, subject) {
+        return Err(ApiError::new(Code::NOT_FOUND, "this user is not blocked"));
+    }
+    call.hub()
+        .update_user_directory(|directory| Ok(directory.without_block(name, subject)))
+        .await?;
+    respond::nothing()
+}
+
+fn audit(call: &Call, issuer: &str, subject: &str) {
+    Record::set_subject(&call.request, subject);
+    Record::set_details(&call.request, &format!("issuer={issuer:?}"));
+}

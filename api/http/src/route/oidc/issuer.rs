@@ -1,0 +1,223 @@
+//! `/admin/issuers`: the OpenID Connect providers that a hub trusts.
+
+use actix_web::http::StatusCode;
+use roost_admin::oidc::{Issuer, IssuerUpdate, SignInIssuer, TokenTest, TokenTestResult};
+use roost_model::oidc::{IssuerSettings, Provider};
+use roost_model::routing::Secret;
+
+use crate::audit::Record;
+use crate::call::Call;
+#[cfg(test)]
+use crate::dto::ErrorBody;
+use crate::error::{ApiError, Code};
+use crate::respond::{self, Answer};
+
+/// Lists the issuers. Roost's own.
+#[cfg_attr(test, utoipa::path(get, path = "/admin/issuers", tag = "admin", operation_id = "listIssuers",
+    responses(
+        (status = 200, body = Vec<Issuer>),
+        (status = 400, body = ErrorBody), (status = 401, body = ErrorBody))))]
+pub(crate) async fn list(call: Call) -> Answer {
+    let directory = call.hub().user_directory();
+    let documents: Vec<_> = directory
+        .issuers
+        .iter()
+        .map(|(name, issuer)| describe(name, &issuer.settings, &issuer.provider))
+        .collect();
+    respond::document(&documents)
+}
+
+/// Reads an issuer, without its client secret. Roost's own.
+#[cfg_attr(test, utoipa::path(get, path = "/admin/issuers/{name}", tag = "admin", operation_id = "getIssuer",
+    params(("name" = String, Path, description = "Name of the issuer, case-sensitive")),
+    responses(
+        (status = 200, body = Issuer), (status = 400, body = ErrorBody),
+        (status = 401, body = ErrorBody), (status = 404, body = ErrorBody))))]
+pub(crate) async fn get(call: Call) -> Answer {
+    let name = call.params.get("name");
+    let directory = call.hub().user_directory();
+    let issuer = directory.issuers.get(name).ok_or_else(|| not_found(name))?;
+    respond::document(&describe(name, &issuer.settings, &issuer.provider))
+}
+
+/// Creates or replaces an issuer, and fetches its provider's metadata and keys. Grants and blocks are kept. A new
+/// audience, client id or groups claim ends its users' sessions. Roost's own.
+#[cfg_attr(test, utoipa::path(put, path = "/admin/issuers/{name}", tag = "admin", operation_id = "putIssuer",
+    params(("name" = String, Path, description = "1 to 64 letters, digits, `-`, `.` or `_`")),
+    request_body = IssuerUpdate,
+    responses(
+        (status = 200, description = "Replaced", body = Issuer),
+        (status = 201, description = "Created", body = Issuer),
+        (status = 400, description = "Invalid settings, or an unusable provider", body = ErrorBody),
+        (status = 401, body = ErrorBody), (status = 409, body = ErrorBody),
+        (status = 503, body = ErrorBody))))]
+pub(crate) async fn put(mut call: Call) -> Answer {
+    let request: IssuerUpdate = call.json().await?;
+    let name = call.params.get("name");
+    let directory = call.hub().user_directory();
+    let before = directory.issuers.get(name).map(|issuer| &issuer.settings);
+    let settings = settings_of(request, before)?;
+    // A URL with credentials is refused below, and must not reach the audit log.
+    let url = settings.url.rsplit('@').next().unwrap_or_default();
+    Record::set_details(
+        &call.request,
+        &format!("url={url:?}; audience={:?}", settings.audience),
+    );
+    let provider = Box::pin(call.hub().put_issuer(name, settings.clone())).await?;
+    let status = if before.is_some() {
+        StatusCode::OK
+    } else {
+        StatusCode::CREATED
+    };
+    respond::with_status(status, &describe(name, &settings, &provider))
+}
+
+/// Deletes an issuer with its grants. Before the response, every node refuses its users. Roost's own.
+#[cfg_attr(test, utoipa::path(delete, path = "/admin/issuers/{name}", tag = "admin", operation_id = "deleteIssuer",
+    params(("name" = String, Path, description = "Name of the issuer, case-sensitive")),
+    responses(
+        (status = 204), (status = 400, body = ErrorBody), (status = 401, body = ErrorBody),
+        (status = 404, body = ErrorBody), (status = 503, body = ErrorBody))))]
+pub(crate) async fn delete(call: Call) -> Answer {
+    let name = call.params.get("name");
+    if !call.hub().user_directory().issuers.contains_key(name) {
+        return Err(not_found(name));
+    }
+    call.hub()
+        .update_user_directory(|directory| Ok(directory.without_issuer(name)))
+        .await?;
+    respond::nothing()
+}
+
+/// Reports the claims and roles of a bearer token, or why it is refused. Roost's own.
+#[cfg_attr(test, utoipa::path(post, path = "/admin/token-test", tag = "admin", operation_id = "testToken",
+    request_body = TokenTest,
+    responses(
+        (status = 200, body = TokenTestResult),
+        (status = 400, body = ErrorBody), (status = 401, body = ErrorBody))))]
+pub(crate) async fn test_token(mut call: Call) -> Answer {
+    let request: TokenTest = call.json().await?;
+    if request.token.is_empty() {
+        return Err(ApiError::invalid("token is required"));
+    }
+    let report = call.edge().test_token(&request.token).await;
+    let mut result = TokenTestResult::default();
+    match report.user {
+        Err(refusal) => result.reason = Some(refusal.to_string()),
+        Ok(user) => {
+            match call.edge().user_roles(&user) {
+                Err(refusal) => result.reason = Some(refusal.to_string()),
+                Ok(roles) if roles.is_empty() => {
+                    result.reason = Some(format!(
+                        "no role is granted to the user or their groups{}",
+                        user.groups_hint()
+                    ));
+                }
+                Ok(roles) => result.roles = roles.names(),
+            }
+            result.issuer = Some(user.issuer);
+            result.subject = Some(user.subject);
+            result.display_name = Some(user.name).filter(|name| !name.is_empty());
+            result.groups = user.groups;
+        }
+    }
+    result.accepted = result.reason.is_none();
+    result.claims = report.claims;
+    respond::document(&result)
+}
+
+/// Lists the issuers at which people can sign in. It needs no credential; `Host` selects the hub. Roost's own.
+#[cfg_attr(test, utoipa::path(get, path = "/admin/sign-in", tag = "admin", operation_id = "listSignInIssuers",
+    responses(
+        (status = 200, body = Vec<SignInIssuer>),
+        (status = 400, body = ErrorBody), (status = 401, body = ErrorBody))))]
+pub(crate) async fn sign_in(call: Call) -> Answer {
+    let directory = call.hub().user_directory();
+    let documents = directory.issuers.iter().filter_map(|(name, issuer)| {
+        let mut document = SignInIssuer::default();
+        document.client_id = issuer.settings.client_id.clone()?;
+        document.name = name.clone();
+        document.url = issuer.settings.url.clone();
+        document.audience = issuer.settings.audience.clone();
+        document.scope = issuer.settings.scope.clone();
+        document.ca_certificate = issuer.settings.ca_certificate.clone();
+        document.token_endpoint = issuer.provider.token_endpoint.clone();
+        document.device_authorization_endpoint =
+            issuer.provider.device_authorization_endpoint.clone();
+        Some(document)
+    });
+    respond::document(&Vec::from_iter(documents))
+}
+
+fn settings_of(
+    request: IssuerUpdate,
+    before: Option<&IssuerSettings>,
+) -> Result<IssuerSettings, ApiError> {
+    let url = request
+        .url
+        .ok_or_else(|| ApiError::invalid("url is required"))?;
+    let audience = request
+        .audience
+        .ok_or_else(|| ApiError::invalid("audience is required"))?;
+    let mut settings = IssuerSettings::new(url, audience);
+    settings.client_id = request.client_id;
+    settings.ca_certificate = request.ca_certificate;
+    settings.scope = request.scope.unwrap_or(settings.scope);
+    settings.groups_claim = request.groups_claim.unwrap_or(settings.groups_claim);
+    settings.client_secret = match request.client_secret {
+        Some(secret) => (!secret.is_empty()).then(|| Secret::new(secret)),
+        None => before
+            .filter(|before| before.url == settings.url && before.client_id == settings.client_id)
+            .and_then(|before| before.client_secret.clone()),
+    };
+    Ok(settings)
+}
+
+fn describe(name: &str, settings: &IssuerSettings, provider: &Provider) -> Issuer {
+    let mut document = Issuer::default();
+    document.name = name.to_owned();
+    document.url = settings.url.clone();
+    document.audience = settings.audience.clone();
+    document.client_id = settings.client_id.clone();
+    document.has_client_secret = settings.client_secret.is_some();
+    document.scope = settings.scope.clone();
+    document.groups_claim = settings.groups_claim.clone();
+    document.ca_certificate = settings.ca_certificate.clone();
+    document.key_ids = provider.keys.iter().map(|key| key.id.clone()).collect();
+    document.warnings = settings.warnings();
+    document
+}
+
+pub(super) fn not_found(name: &str) -> ApiError {
+    let name: String = name.chars().take(64).collect();
+    ApiError::new(
+        Code::NOT_FOUND,
+        format!("there is no issuer named {name:?}"),
+    )
+}
+
+#[cfg(test)]
+mod tests {
+    use serde_json::json;
+
+    use super::*;
+
+    #[test]
+    fn an_omitted_secret_is_kept_only_for_the_same_provider_and_client() {
+        let request = |url: &str, client: &str, secret: Option<&str>| -> IssuerUpdate {
+            let body =
+                json!({"url": url, "audience": "hub", "clientId": client, "clientSecret": secret});
+            serde_json::from_value(body).unwrap()
+        };
+        let before = settings_of(request("https://a", "roost", Some("s")), None).unwrap();
+        for (update, is_kept) in [
+            (request("https://a", "roost", None), true),
+            (request("https://a", "roost", Some("")), false),
+            (request("https://b", "roost", None), false),
+            (request("https://a", "other", None), false),
+        ] {
+            let after = settings_of(update, Some(&before)).unwrap();
+            assert_eq!(after.client_secret.is_some(), is_kept, "{after:?}");
+        }
+    }
+}

@@ -1,0 +1,61 @@
+//! OpenID Connect: the providers that a hub trusts, and the roles of their users.
+
+mod directory;
+mod issuer;
+mod provider;
+#[cfg(test)]
+mod tests;
+
+use thiserror::Error;
+
+pub use self::directory::{UserDirectory, UserRefused};
+pub use self::issuer::{Grantee, Issuer, IssuerSettings};
+pub use self::provider::{Provider, PublicKey, SigningKey};
+pub use crate::user::User;
+
+/// The error returned for an invalid issuer, grant or block.
+#[derive(Debug, Clone, PartialEq, Eq, Error)]
+#[error("{0}")]
+pub struct InvalidIssuer(String);
+
+/// Returns the token of `Bearer TOKEN`, or a bare JWT as Event Hubs clients send it. Returns `None` for anything else,
+/// such as a shared access signature.
+pub fn bearer_token(authorization: &str) -> Option<&str> {
+    let text = authorization.trim();
+    match text.split_once(' ') {
+        Some((scheme, token)) => scheme
+            .eq_ignore_ascii_case("bearer")
+            .then_some(token.trim_start()),
+        // The Base64 of a JSON object begins with `e`.
+        None => (text.starts_with('e') && text.contains('.')).then_some(text),
+    }
+}
+
+fn check_text(what: &str, text: &str, max_bytes: usize) -> Result<(), InvalidIssuer> {
+    if text.is_empty()
+        || text.len() > max_bytes
+        || text.trim() != text
+        || text.contains(char::is_control)
+    {
+        return Err(InvalidIssuer(format!(
+            "{what} must have 1 to {max_bytes} bytes, without control characters or surrounding spaces"
+        )));
+    }
+    Ok(())
+}
+
+fn check_url(what: &str, text: &str) -> Result<(), InvalidIssuer> {
+    check_text(what, text, crate::limits::MAX_ISSUER_SETTING_BYTES)?;
+    let is_valid = url::Url::parse(text).is_ok_and(|url| {
+        url.scheme() == "https"
+            && url.username().is_empty()
+            && url.password().is_none()
+            && url.fragment().is_none()
+    });
+    if !is_valid {
+        return Err(InvalidIssuer(format!(
+            "{what} must be an https:// URL without credentials or a fragment"
+        )));
+    }
+    Ok(())
+}

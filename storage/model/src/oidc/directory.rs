@@ -1,0 +1,227 @@
+//! The document that holds a hub's issuers, keys, grants and blocks.
+
+use std::collections::BTreeMap;
+
+use bincode::{Decode, Encode};
+use thiserror::Error;
+
+use super::issuer::{Grantee, Issuer};
+use super::{InvalidIssuer, check_text};
+use crate::limits::{MAX_BLOCKED_USERS, MAX_CLAIM_BYTES, MAX_ISSUERS, MAX_ROLE_GRANTS};
+use crate::role::{Role, Roles};
+use crate::user::User;
+
+const MAX_NAME_BYTES: usize = 64;
+
+/// The issuers of a hub. They are one document, so that an issuer and its grants change atomically.
+///
+/// Several issuers may share a URL, one for each audience. They have separate grants, but a block applies to all.
+#[derive(Debug, Clone, Default, PartialEq, Eq, Encode, Decode)]
+#[non_exhaustive]
+pub struct UserDirectory {
+    /// By name.
+    pub issuers: BTreeMap<String, Issuer>,
+}
+
+/// Why a user who was authenticated is no longer accepted.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Error)]
+#[non_exhaustive]
+pub enum UserRefused {
+    #[error("the user is blocked")]
+    Blocked,
+    #[error("the user's issuer was changed or deleted")]
+    IssuerChanged,
+}
+
+impl UserDirectory {
+    /// Returns the current roles of a user, which may be none.
+    ///
+    /// # Errors
+    /// The user is blocked, or the issuer is no longer the one that authenticated them.
+    pub fn roles(&self, user: &User) -> Result<Roles, UserRefused> {
+        let issuer = self
+            .issuers
+            .get(&user.issuer)
+            .filter(|issuer| issuer.generation == user.generation)
+            .ok_or(UserRefused::IssuerChanged)?;
+        if self.is_blocked(issuer, &user.subject) {
+            return Err(UserRefused::Blocked);
+        }
+        let of_groups = user
+            .groups
+            .iter()
+            .map(|group| issuer.roles_of(Grantee::Group(group)));
+        Ok(of_groups.fold(
+            issuer.roles_of(Grantee::Subject(&user.subject)),
+            Roles::union,
+        ))
+    }
+
+    /// Returns whether a subject is blocked at any issuer with the URL of `issuer`.
+    pub fn is_blocked(&self, issuer: &Issuer, subject: &str) -> bool {
+        self.issuers.values().any(|other| {
+            other.blocked.contains(subject) && other.settings.url == issuer.settings.url
+        })
+    }
+
+    /// Adds or replaces an issuer, keeping its grants and blocks.
+    ///
+    /// # Errors
+    /// The result is invalid, or the grants would pass to the users of another provider.
+    pub fn with_issuer(mut self, name: &str, mut issuer: Issuer) -> Result<Self, InvalidIssuer> {
+        if let Some(old) = self.issuers.remove(name) {
+            let has_users = old.grants().next().is_some() || !old.blocked.is_empty();
+            if has_users && old.settings.url != issuer.settings.url {
+                return Err(InvalidIssuer(format!(
+                    "the grants and blocks of the issuer {name} are for users of {}: \
+                     delete it first, or choose another name",
+                    old.settings.url
+                )));
+            }
+            if issuer.settings.verifies_like(&old.settings) {
+                issuer.generation = old.generation;
+                issuer.secret = old.secret;
+            }
+            issuer.groups = old.groups;
+            issuer.subjects = old.subjects;
+            issuer.blocked = old.blocked;
+        }
+        self.issuers.insert(name.to_owned(), issuer);
+        self.check().map(|()| self)
+    }
+
+    /// Removes an issuer and its grants. Its blocks pass to another issuer with the same URL, if there is one.
+    #[must_use]
+    pub fn without_issuer(mut self, name: &str) -> Self {
+        if let Some(old) = self.issuers.remove(name)
+            && let Some(other) = self
+                .issuers
+                .values_mut()
+                .find(|other| other.settings.url == old.settings.url)
+        {
+            other.blocked.extend(old.blocked);
+        }
+        self
+    }
+
+    /// Grants a role.
+    ///
+    /// # Errors
+    /// The issuer is unknown, the grantee's name is invalid, or there are too many grants.
+    pub fn with_grant(
+        mut self,
+        issuer: &str,
+        grantee: Grantee<'_>,
+        role: Role,
+    ) -> Result<Self, InvalidIssuer> {
+        let issuer = self.issuer_mut(issuer)?;
+        let roles = issuer.roles_of(grantee).union(Roles::from(role));
+        issuer.set_roles(grantee, roles);
+        self.check().map(|()| self)
+    }
+
+    /// Revokes a role, if it is granted.
+    #[must_use]
+    pub fn without_grant(mut self, issuer: &str, grantee: Grantee<'_>, role: Role) -> Self {
+        if let Some(issuer) = self.issuers.get_mut(issuer) {
+            let roles = issuer.roles_of(grantee);
+            issuer.set_roles(
+                grantee,
+                roles.iter().filter(|other| *other != role).collect(),
+            );
+        }
+        self
+    }
+
+    /// Blocks a user.
+    ///
+    /// # Errors
+    /// The issuer is unknown, the subject is invalid, or there are too many blocks.
+    pub fn with_block(mut self, issuer: &str, subject: &str) -> Result<Self, InvalidIssuer> {
+        self.issuer_mut(issuer)?.blocked.insert(subject.to_owned());
+        self.check().map(|()| self)
+    }
+
+    /// Unblocks a user at all issuers with the URL of `issuer`.
+    #[must_use]
+    pub fn without_block(mut self, issuer: &str, subject: &str) -> Self {
+        let url = self
+            .issuers
+            .get(issuer)
+            .map(|issuer| issuer.settings.url.clone());
+        for other in self.issuers.values_mut() {
+            if url.as_ref() == Some(&other.settings.url) {
+                other.blocked.remove(subject);
+            }
+        }
+        self
+    }
+
+    fn issuer_mut(&mut self, name: &str) -> Result<&mut Issuer, InvalidIssuer> {
+        check_name(name)?;
+        self.issuers
+            .get_mut(name)
+            .ok_or_else(|| InvalidIssuer(format!("there is no issuer named {name}")))
+    }
+
+    pub(crate) fn check(&self) -> Result<(), InvalidIssuer> {
+        let grants = self.issuers.values().flat_map(Issuer::grants).count();
+        let blocks = self.issuers.values().flat_map(Issuer::blocked).count();
+        for (what, count, limit) in [
+            ("issuers", self.issuers.len(), MAX_ISSUERS),
+            ("grants", grants, MAX_ROLE_GRANTS),
+            ("blocked users", blocks, MAX_BLOCKED_USERS),
+        ] {
+            if count > limit {
+                return Err(InvalidIssuer(format!(
+                    "a hub may have at most {limit} {what}"
+                )));
+            }
+        }
+        for (name, issuer) in &self.issuers {
+            check_name(name)?;
+            issuer.settings.validate()?;
+            self.check_audience(name, issuer)?;
+            for text in issuer
+                .groups
+                .keys()
+                .chain(issuer.subjects.keys())
+                .chain(&issuer.blocked)
+            {
+                check_text("a group or subject", text, MAX_CLAIM_BYTES)?;
+            }
+        }
+        Ok(())
+    }
+
+    fn check_audience(&self, name: &str, issuer: &Issuer) -> Result<(), InvalidIssuer> {
+        let audience = &issuer.settings.audience;
+        for (other_name, other) in &self.issuers {
+            if other.settings.url != issuer.settings.url {
+                continue;
+            }
+            if other.settings.client_id.as_ref() == Some(audience) {
+                return Err(InvalidIssuer(format!(
+                    "the audience of {name} must differ from the client id of {other_name}, \
+                     or ID tokens would open the API"
+                )));
+            }
+            if other_name != name && other.settings.audience == *audience {
+                return Err(InvalidIssuer(format!(
+                    "the issuers {name} and {other_name} have the same url and audience"
+                )));
+            }
+        }
+        Ok(())
+    }
+}
+
+fn check_name(name: &str) -> Result<(), InvalidIssuer> {
+    let is_allowed = |byte: u8| byte.is_ascii_alphanumeric() || b"-._".contains(&byte);
+    if (1..=MAX_NAME_BYTES).contains(&name.len()) && name.bytes().all(is_allowed) {
+        return Ok(());
+    }
+    Err(InvalidIssuer(format!(
+        "an issuer's name has 1 to {MAX_NAME_BYTES} letters, digits, `-`, `.` or `_`"
+    )))
+}

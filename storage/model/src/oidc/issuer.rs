@@ -1,0 +1,193 @@
+//! One trusted provider, with the grants and blocks of its users.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use bincode::{Decode, Encode};
+
+use super::provider::Provider;
+use super::{InvalidIssuer, check_text, check_url};
+use crate::id::HubName;
+use crate::key::SymmetricKey;
+use crate::limits::{MAX_ISSUER_CA_BYTES, MAX_ISSUER_SETTING_BYTES};
+use crate::role::{Role, Roles};
+use crate::routing::Secret;
+
+/// A provider whose tokens a hub accepts.
+#[derive(Debug, Clone, PartialEq, Eq, Encode, Decode)]
+pub struct Issuer {
+    pub settings: IssuerSettings,
+    pub provider: Provider,
+    /// Random and never zero. It changes when earlier sign-ins must end.
+    pub generation: u64,
+    pub(super) secret: SymmetricKey,
+    pub(super) groups: BTreeMap<String, Roles>,
+    pub(super) subjects: BTreeMap<String, Roles>,
+    pub(super) blocked: BTreeSet<String>,
+}
+
+/// The part of an issuer that the hub's owner sets.
+#[derive(Debug, Clone, PartialEq, Eq, Encode, Decode)]
+#[non_exhaustive]
+pub struct IssuerSettings {
+    /// The `iss` claim of its tokens.
+    pub url: String,
+    /// The `aud` claim of its access tokens.
+    pub audience: String,
+    /// The client with which people sign in.
+    pub client_id: Option<String>,
+    pub client_secret: Option<Secret>,
+    /// The scopes that a sign-in asks for, separated by spaces.
+    pub scope: String,
+    /// A claim's name, or a path separated by dots.
+    pub groups_claim: String,
+    /// The CAs of the provider's TLS certificate in PEM, instead of the system's.
+    pub ca_certificate: Option<String>,
+}
+
+/// The holder of a role.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+#[non_exhaustive]
+pub enum Grantee<'a> {
+    Group(&'a str),
+    Subject(&'a str),
+}
+
+impl Issuer {
+    /// Creates an issuer without grants. `secret` must be random.
+    pub fn new(settings: IssuerSettings, provider: Provider, secret: SymmetricKey) -> Self {
+        let hash = secret.sign(b"generation");
+        Self {
+            settings,
+            provider,
+            generation: u64::from_le_bytes(std::array::from_fn(|index| hash[index])).max(1),
+            secret,
+            groups: BTreeMap::new(),
+            subjects: BTreeMap::new(),
+            blocked: BTreeSet::new(),
+        }
+    }
+
+    /// Returns the key that signs its users' cookies. A hub that is restored under another name has another key.
+    pub fn cookie_key(&self, hub: &HubName) -> SymmetricKey {
+        self.secret.sign(format!("cookie {hub}").as_bytes()).into()
+    }
+
+    /// Returns all grants, those of groups first.
+    pub fn grants(&self) -> impl Iterator<Item = (Grantee<'_>, Role)> {
+        let groups = self
+            .groups
+            .iter()
+            .map(|(name, roles)| (Grantee::Group(name), roles));
+        let subjects = self
+            .subjects
+            .iter()
+            .map(|(name, roles)| (Grantee::Subject(name), roles));
+        groups
+            .chain(subjects)
+            .flat_map(|(grantee, roles)| roles.iter().map(move |role| (grantee, role)))
+    }
+
+    /// Returns the roles that are granted directly to `grantee`.
+    pub fn roles_of(&self, grantee: Grantee<'_>) -> Roles {
+        let roles = match grantee {
+            Grantee::Group(name) => self.groups.get(name),
+            Grantee::Subject(name) => self.subjects.get(name),
+        };
+        roles.copied().unwrap_or_default()
+    }
+
+    /// Returns the subjects of the blocked users.
+    pub fn blocked(&self) -> impl Iterator<Item = &str> {
+        self.blocked.iter().map(String::as_str)
+    }
+
+    pub(super) fn set_roles(&mut self, grantee: Grantee<'_>, roles: Roles) {
+        let (table, name) = match grantee {
+            Grantee::Group(name) => (&mut self.groups, name),
+            Grantee::Subject(name) => (&mut self.subjects, name),
+        };
+        if roles.is_empty() {
+            table.remove(name);
+        } else {
+            table.insert(name.to_owned(), roles);
+        }
+    }
+}
+
+impl IssuerSettings {
+    /// Creates settings without a client.
+    pub fn new(url: String, audience: String) -> Self {
+        Self {
+            url,
+            audience,
+            client_id: None,
+            client_secret: None,
+            scope: "openid profile".to_owned(),
+            groups_claim: "groups".to_owned(),
+            ca_certificate: None,
+        }
+    }
+
+    /// Returns where the provider publishes its metadata (OpenID Connect Discovery 1.0, §4).
+    pub fn metadata_url(&self) -> String {
+        format!(
+            "{}/.well-known/openid-configuration",
+            self.url.trim_end_matches('/')
+        )
+    }
+
+    /// Describes the settings that are valid but risky.
+    pub fn warnings(&self) -> Vec<String> {
+        let is_shared = matches!(
+            self.audience.trim_end_matches('/'),
+            "https://iothubs.azure.net" | "https://eventhubs.azure.net"
+        );
+        Vec::from_iter(is_shared.then(|| {
+            format!(
+                "the audience {} is the same for all hubs, so a token for another hub can be replayed at this one",
+                self.audience
+            )
+        }))
+    }
+
+    /// Returns whether a user who was verified under `other` would also be verified under these settings.
+    pub(super) fn verifies_like(&self, other: &Self) -> bool {
+        self.url == other.url
+            && self.audience == other.audience
+            && self.client_id == other.client_id
+            && self.groups_claim == other.groups_claim
+    }
+
+    pub(super) fn validate(&self) -> Result<(), InvalidIssuer> {
+        check_url("url", &self.url)?;
+        for (what, text) in [
+            ("audience", Some(self.audience.as_str())),
+            ("clientId", self.client_id.as_deref()),
+            (
+                "clientSecret",
+                self.client_secret.as_ref().map(Secret::expose),
+            ),
+            ("scope", Some(self.scope.as_str())),
+            ("groupsClaim", Some(self.groups_claim.as_str())),
+        ] {
+            if let Some(text) = text {
+                check_text(what, text, MAX_ISSUER_SETTING_BYTES)?;
+            }
+        }
+        let ca = self.ca_certificate.as_deref().unwrap_or_default();
+        let reason = if self.url.contains('?') {
+            "url must have no query".to_owned()
+        } else if self.client_secret.is_some() && self.client_id.is_none() {
+            "clientSecret needs a clientId".to_owned()
+        } else if !self.scope.split(' ').any(|scope| scope == "openid") {
+            "scope must include openid".to_owned()
+        } else if ca.len() > MAX_ISSUER_CA_BYTES {
+            format!("caCertificate may have at most {MAX_ISSUER_CA_BYTES} bytes")
+        } else if ca.contains("PRIVATE KEY") {
+            "caCertificate is published to clients, and must not contain a private key".to_owned()
+        } else {
+            return Ok(());
+        };
+        Err(InvalidIssuer(reason))
+    }
+}

@@ -1,0 +1,248 @@
+use base64::Engine as _;
+use base64::engine::general_purpose::URL_SAFE_NO_PAD;
+use serde_json::{Value, json};
+
+use super::*;
+use crate::document::{DocumentKind, StoredDocument};
+use crate::limits::*;
+use crate::routing::Secret;
+use crate::{ETag, HubName, Role, Roles, codec};
+
+const URL: &str = "https://id.example";
+
+fn issuer(url: &str, audience: &str, seed: u8) -> Issuer {
+    let settings = IssuerSettings::new(url.to_owned(), audience.to_owned());
+    Issuer::new(settings, Provider::default(), [seed; 32].into())
+}
+
+fn directory() -> UserDirectory {
+    UserDirectory::default()
+        .with_issuer("corp", issuer(URL, "hub", 1))
+        .and_then(|directory| directory.with_grant("corp", Grantee::Group("ops"), Role::Reader))
+        .unwrap()
+}
+
+fn ada(directory: &UserDirectory, issuer: &str) -> User {
+    let mut user = User::new(
+        issuer.into(),
+        URL.into(),
+        "ada".into(),
+        String::new(),
+        vec!["ops".into()],
+    );
+    user.generation = directory.issuers[issuer].generation;
+    user
+}
+
+#[track_caller]
+fn assert_refused<T>(result: Result<T, InvalidIssuer>, cause: &str) {
+    let Err(error) = result else {
+        panic!("not refused: {cause}");
+    };
+    assert!(error.to_string().contains(cause), "{error}");
+}
+
+fn rsa_key(id: &str, bytes: usize) -> Value {
+    json!({"kty": "RSA", "kid": id, "alg": "RS256", "e": "AQAB", "n": URL_SAFE_NO_PAD.encode(vec![255_u8; bytes])})
+}
+
+fn key_set(keys: &[Value]) -> Result<Provider, InvalidIssuer> {
+    Provider::default().with_key_set(json!({"keys": keys}).to_string().as_bytes())
+}
+
+#[test]
+fn a_bearer_token_is_recognized_in_every_form_that_sdks_send() {
+    for (text, token) in [
+        ("Bearer eyJ.a.b", Some("eyJ.a.b")),
+        ("bearer  opaque", Some("opaque")),
+        ("eyJ.a.b", Some("eyJ.a.b")),
+        ("SharedAccessSignature sr=hub.example&sig=AAAA&se=1", None),
+        ("eHh4eHh4eHh4eHh4eHh4eA==", None),
+        ("", None),
+    ] {
+        assert_eq!(bearer_token(text), token, "{text}");
+    }
+}
+
+#[test]
+fn roles_add_up_and_end_with_their_grant() {
+    let directory = directory()
+        .with_grant("corp", Grantee::Subject("ada"), Role::Consumer)
+        .and_then(|directory| directory.with_grant("corp", Grantee::Group("ada"), Role::Owner))
+        .unwrap();
+    let user = ada(&directory, "corp");
+    assert_eq!(
+        directory.roles(&user).unwrap().names(),
+        ["reader", "consumer"]
+    );
+    let directory = directory.without_grant("corp", Grantee::Group("ops"), Role::Reader);
+    assert_eq!(directory.roles(&user), Ok(Roles::from(Role::Consumer)));
+}
+
+#[test]
+fn a_block_applies_to_every_audience_of_its_provider() {
+    let directory = directory()
+        .with_issuer("events", issuer(URL, "stream", 2))
+        .unwrap();
+    let user = ada(&directory, "events");
+    let directory = directory.with_block("corp", "ada").unwrap();
+    assert_eq!(directory.roles(&user), Err(UserRefused::Blocked));
+    assert_eq!(
+        directory.clone().without_issuer("corp").roles(&user),
+        Err(UserRefused::Blocked)
+    );
+    assert_eq!(
+        directory.without_block("events", "ada").roles(&user),
+        Ok(Roles::NONE)
+    );
+}
+
+#[test]
+fn a_sign_in_ends_when_its_issuer_is_recreated_or_changes_its_audience() {
+    let user = ada(&directory(), "corp");
+    for (before, audience, expected) in [
+        (directory(), "hub", Ok(Roles::from(Role::Reader))),
+        (directory(), "other", Err(UserRefused::IssuerChanged)),
+        (
+            directory().without_issuer("corp"),
+            "hub",
+            Err(UserRefused::IssuerChanged),
+        ),
+    ] {
+        let after = before
+            .with_issuer("corp", issuer(URL, audience, 2))
+            .unwrap();
+        assert_eq!(after.roles(&user), expected);
+    }
+}
+
+#[test]
+fn a_hub_with_another_name_has_another_cookie_key() {
+    let issuer = issuer(URL, "hub", 1);
+    let key = |name: &str| issuer.cookie_key(&HubName::parse(name).unwrap());
+    assert_ne!(key("hub.example"), key("trial.example"));
+}
+
+#[test]
+fn an_invalid_issuer_is_refused_with_its_cause() {
+    let mut with_client = issuer(URL, "hub", 2);
+    with_client.settings.client_id = Some("hub".to_owned());
+    for (name, new, cause) in [
+        ("new", issuer("http://id.example", "a", 2), "https://"),
+        (
+            "new",
+            issuer("https://me:secret@id.example", "a", 2),
+            "credentials",
+        ),
+        ("new", issuer(URL, "", 2), "audience must have"),
+        ("new", issuer(URL, "hub", 2), "same url and audience"),
+        ("a b", issuer(URL, "a", 2), "name"),
+        (
+            "corp",
+            issuer("https://other.example", "hub", 2),
+            "delete it first",
+        ),
+        ("corp", with_client, "ID tokens"),
+    ] {
+        assert_refused(directory().with_issuer(name, new), cause);
+    }
+    assert_refused(directory().with_block("other", "ada"), "no issuer named");
+    assert_eq!(
+        issuer(URL, "https://iothubs.azure.net/", 1)
+            .settings
+            .warnings()
+            .len(),
+        1
+    );
+}
+
+#[test]
+fn metadata_must_name_the_issuer_exactly_and_use_tls() {
+    for (metadata, cause) in [
+        (
+            json!({"issuer": "https://id.example/", "jwks_uri": URL}),
+            "match exactly",
+        ),
+        (json!({"issuer": URL}), "no jwks_uri"),
+        (
+            json!({"issuer": URL, "jwks_uri": "http://id.example"}),
+            "https://",
+        ),
+        (
+            json!({"issuer": URL, "jwks_uri": URL, "authorization_endpoint": "javascript:1"}),
+            "https://",
+        ),
+    ] {
+        assert_refused(
+            Provider::from_metadata(URL, metadata.to_string().as_bytes()),
+            cause,
+        );
+    }
+    assert_refused(Provider::from_metadata(URL, b"<html>"), "not JSON");
+}
+
+#[test]
+fn the_order_of_keys_and_unusable_keys_are_no_change() {
+    let mut for_encryption = rsa_key("c", 256);
+    for_encryption["use"] = json!("enc");
+    let mut keys = vec![
+        for_encryption,
+        rsa_key("weak", 128),
+        json!({"kty": "oct", "k": "AAAA"}),
+    ];
+    assert_refused(key_set(&keys), "has 0 signing keys");
+    keys.extend([rsa_key("b", 256), rsa_key("a", 256)]);
+    assert_eq!(
+        key_set(&keys).unwrap(),
+        key_set(&[rsa_key("a", 256), rsa_key("b", 256)]).unwrap()
+    );
+}
+
+#[test]
+fn the_largest_directory_fits_a_document_passes_a_restore_and_cannot_grow() {
+    let long = |prefix: &str| format!("{prefix:x<MAX_ISSUER_SETTING_BYTES$}");
+    let names = |count: usize| (0..count).map(|index| format!("{index:0MAX_CLAIM_BYTES$}"));
+    let keys = Vec::from_iter(names(MAX_SIGNING_KEYS).map(|id| rsa_key(&id, 1024)));
+    let url = long("https://id.example/");
+    let mut directory = UserDirectory::default();
+    for index in 0..MAX_ISSUERS {
+        let name = index.to_string();
+        let mut large = issuer(&url, &long(&name), 1);
+        large.settings.client_id = Some(long("client"));
+        large.settings.client_secret = Some(Secret::new(long("secret")));
+        large.settings.scope = long("openid ");
+        large.settings.groups_claim = long("groups");
+        large.settings.ca_certificate = Some("x".repeat(MAX_ISSUER_CA_BYTES));
+        large.provider = key_set(&keys).unwrap();
+        large.provider.jwks_uri = url.clone();
+        large.provider.authorization_endpoint = Some(url.clone());
+        large.provider.token_endpoint = Some(url.clone());
+        large.provider.device_authorization_endpoint = Some(url.clone());
+        large.groups = names(MAX_ROLE_GRANTS / MAX_ISSUERS)
+            .map(|group| (group, Roles::from(Role::Reader)))
+            .collect();
+        large.blocked = names(MAX_BLOCKED_USERS / MAX_ISSUERS).collect();
+        directory = directory.with_issuer(&name, large).unwrap();
+    }
+    let stored = StoredDocument {
+        etag: ETag::default(),
+        bytes: codec::encode(1, &directory).into(),
+    };
+    assert!(stored.bytes.len() <= MAX_DOCUMENT_BYTES, "{stored:?}");
+    DocumentKind::UserDirectory.validate(&stored).unwrap();
+    assert!(stored.read::<UserDirectory>().unwrap() == directory);
+    assert_refused(
+        directory.clone().with_block("0", "ada"),
+        "1000 blocked users",
+    );
+    assert_refused(
+        directory
+            .clone()
+            .with_grant("0", Grantee::Group("ops"), Role::Reader),
+        "1000 grants",
+    );
+    assert_refused(
+        directory.with_issuer("new", issuer(URL, "hub", 1)),
+        "4 issuers",
+    );
+}
