@@ -21,15 +21,15 @@ routes! {
     POST "/devices/{id}/modules/$edgeHub/getDeviceAndModuleOnBehalfOf"         Gateway => scope::get_on_behalf
         {bounds(Buffered, Registry, Nothing)},
     GET  "/devices/{id}/modules/$edgeHub/devicesAndModulesInDeviceScope"       Gateway => scope::list
-        ["continuationToken"] {throttle(Registry)},
+        ["continuationToken"] {bounds(Empty, Registry, Nothing)},
     GET  "/devices/{id}/modules/$edgeHub/deviceAndModuleInDeviceScope"         Gateway => scope::get
-        ["targetDeviceId" "targetModuleId"] {throttle(Registry)},
+        ["targetDeviceId" "targetModuleId"] {bounds(Empty, Registry, Nothing)},
     POST "/devices/{id}/modules/$edgeHub/getModulesOnTargetDevice"             Gateway => on_behalf::list
         {bounds(Buffered, Registry, Nothing)},
     POST "/devices/{id}/modules/$edgeHub/getModuleOnBehalfOf"                  Gateway => on_behalf::get
         {bounds(Buffered, Registry, Nothing)},
     PUT  "/devices/{id}/modules/$edgeHub/putModuleOnBehalfOf"                  Gateway => on_behalf::put
-        {audit("create module"), audit_update("update module"), throttle(Registry)},
+        {audit("create module"), audit_update("update module"), bounds(Buffered, Registry, Identities)},
     POST "/devices/{id}/modules/$edgeHub/deleteModuleOnBehalfOf"               Gateway => on_behalf::delete
         {audit("delete module"), bounds(Buffered, Registry, Nothing)},
 }

@@ -25,50 +25,53 @@ const MAX_PAGE: u32 = 1000;
 
 routes! {
     POST   "/enrollments/query"                        ReadDevices    => enrollment::query
-        ["includeKeys"] {provisioning_errors, throttle(Query)},
+        ["includeKeys"] {provisioning_errors, bounds(Buffered, Query, Nothing)},
     POST   "/enrollments"                              WriteEnrollments => enrollment::bulk
-        {provisioning_errors, throttle(Registry), audit("change enrollments")},
+        {provisioning_errors, bounds(Buffered, Registry, Enrollments), audit("change enrollments")},
     GET    "/enrollments/{id}"                         ReadDevices    => enrollment::get
-        {provisioning_errors, throttle(Registry)},
+        {provisioning_errors, bounds(Empty, Registry, Nothing)},
     PUT    "/enrollments/{id}"                         WriteEnrollments => enrollment::put
-        {provisioning_errors, throttle(Registry), audit("put enrollment")},
+        {provisioning_errors, bounds(Buffered, Registry, Enrollments), audit("put enrollment")},
     DELETE "/enrollments/{id}"                         WriteEnrollments => enrollment::delete
         {provisioning_errors, bounds(Empty, Registry, Nothing), audit("delete enrollment")},
     POST   "/enrollments/{id}/attestationmechanism"    WriteEnrollments => enrollment::attestation
-        {provisioning_errors, throttle(Registry), audit("read enrollment keys")},
+        {provisioning_errors, bounds(Buffered, Registry, Nothing), audit("read enrollment keys")},
     POST   "/enrollmentGroups/query"                   ReadDevices    => enrollment_group::query
-        ["includeKeys"] {provisioning_errors, throttle(Query)},
+        ["includeKeys"] {provisioning_errors, bounds(Buffered, Query, Nothing)},
     POST   "/enrollmentGroups"                         WriteEnrollments => enrollment_group::bulk
-        {provisioning_errors, throttle(Registry), audit("change enrollment groups")},
+        {provisioning_errors, bounds(Buffered, Registry, Documents), audit("change enrollment groups")},
     GET    "/enrollmentGroups/{id}"                    ReadDevices    => enrollment_group::get
-        {provisioning_errors, throttle(Registry)},
+        {provisioning_errors, bounds(Empty, Registry, Nothing)},
     PUT    "/enrollmentGroups/{id}"                    WriteEnrollments => enrollment_group::put
-        {provisioning_errors, throttle(Registry), audit("put enrollment group")},
+        {provisioning_errors, bounds(Buffered, Registry, Documents), audit("put enrollment group")},
     DELETE "/enrollmentGroups/{id}"                    WriteEnrollments => enrollment_group::delete
         {provisioning_errors, bounds(Empty, Registry, Nothing), audit("delete enrollment group")},
     POST   "/enrollmentGroups/{id}/attestationmechanism"
                                                        WriteEnrollments => enrollment_group::attestation
-        {provisioning_errors, throttle(Registry), audit("read enrollment group keys")},
+        {provisioning_errors, bounds(Buffered, Registry, Nothing), audit("read enrollment group keys")},
     GET    "/registrations/{id}"                       ReadDevices    => registration::get
-        {provisioning_errors, throttle(Registry)},
+        {provisioning_errors, bounds(Empty, Registry, Nothing)},
     DELETE "/registrations/{id}"                       WriteEnrollments => registration::delete
         {provisioning_errors, bounds(Empty, Registry, Nothing), audit("delete registration")},
     POST   "/registrations/{id}/query"                 ReadDevices    => registration::query
-        {provisioning_errors, throttle(Query)},
+        {provisioning_errors, bounds(Buffered, Query, Nothing)},
     GET    "/admin/provisioning"                       ReadDevices    => settings::get
-        {own},
+        {own, bounds(Empty, Exempt, Nothing)},
     PATCH  "/admin/provisioning"                       ManageHub      => settings::patch
-        {own, audit("change provisioning")},
+        {own, audit("change provisioning"), bounds(Buffered, Exempt, Nothing)},
     PUT    "/admin/provisioning/links/{name}"          ManageHub      => settings::link
-        {own, audit("link hub")},
+        {own, audit("link hub"), bounds(Buffered, Exempt, Documents)},
     DELETE "/admin/provisioning/links/{name}"          ManageHub      => settings::unlink
         {own, audit("unlink hub"), bounds(Empty, Exempt, Nothing)},
     GET    "/admin/provisioning/registrations"         ReadDevices    => registration::list
-        ["group" "after" "max"] {own, throttle(Query)},
-    PUT    "/{scope}/registrations/{id}/register"      Registration   => register::put,
+        ["group" "after" "max"] {own, bounds(Empty, Query, Nothing)},
+    PUT    "/{scope}/registrations/{id}/register"      Registration   => register::put
+        {bounds(Buffered, PerItem, Enrollments)},
     GET    "/{scope}/registrations/{id}/operations/{operation}"
-                                                       Registration   => register::poll,
-    POST   "/{scope}/registrations/{id}"               Registration   => register::last_state,
+                                                       Registration   => register::poll
+        {bounds(Buffered, Exempt, Nothing)},
+    POST   "/{scope}/registrations/{id}"               Registration   => register::last_state
+        {bounds(Buffered, Exempt, Nothing)},
 }
 
 impl From<Error> for ApiError {

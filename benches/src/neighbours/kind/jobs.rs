@@ -31,13 +31,12 @@ pub(super) struct Job {
 /// A full twin update for the longest list of devices, of which one exists.
 pub(super) async fn twin(node: &Node, size: Size) -> anyhow::Result<Job> {
     node.device("targeted-0").await?;
-    let devices = Vec::from_iter(
-        (0..size.of(MAX_JOB_DEVICE_IDS)).map(|number| format!("'targeted-{number}'")),
-    );
+    let devices =
+        Vec::from_iter((0..size.of(MAX_JOB_DEVICE_IDS)).map(|number| format!("targeted-{number}")));
     let desired = section(size.of(Limits::default().max_desired_bytes));
     Ok(Job {
         client: node.owner.clone(),
-        document: json!({"type": "scheduleUpdateTwin", "queryCondition": format!("deviceId IN [{}]", devices.join(",")),
+        document: json!({"type": "scheduleUpdateTwin", "deviceIds": devices,
             "updateTwin": {"properties": {"desired": desired}}}),
     })
 }

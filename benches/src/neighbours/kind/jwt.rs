@@ -1,5 +1,8 @@
 //! Requests with bearer tokens of an issuer that this process serves on a loopback port.
 
+use std::io::{BufRead as _, BufReader, Write as _};
+use std::sync::Arc;
+
 use anyhow::anyhow;
 use base64::Engine as _;
 use base64::engine::general_purpose::URL_SAFE_NO_PAD;
@@ -8,9 +11,11 @@ use reqwest::Method;
 use ring::rand::SystemRandom;
 use ring::signature::{ECDSA_P256_SHA256_FIXED_SIGNING, EcdsaKeyPair, KeyPair as _};
 use roost_chaos::harness::{ServiceClient, from_now};
+use rustls::pki_types::PrivateKeyDer;
+use rustls::{ServerConfig, ServerConnection, StreamOwned};
 use serde_json::json;
-use tokio::io::{AsyncBufReadExt as _, AsyncWriteExt as _, BufReader};
 use tokio::net::TcpListener;
+use tokio::task::block_in_place;
 
 use crate::neighbours::https::Https;
 use crate::neighbours::node::{Node, PATIENCE};
@@ -52,18 +57,19 @@ pub(super) async fn issuer(node: &Node, size: Size) -> anyhow::Result<Issuer> {
     );
     let key = key.map_err(|error| anyhow!("invalid signing key: {error}"))?;
     let listener = TcpListener::bind("127.0.0.1:0").await?;
-    let url = format!("http://{}", listener.local_addr()?);
+    let url = format!("https://{}", listener.local_addr()?);
     let (x, y) = key.public_key().as_ref()[1..].split_at(32);
     // One document is both the provider's metadata and its key set.
     let document = json!({"issuer": url, "jwks_uri": format!("{url}/keys"),
         "keys": [{"kty": "EC", "crv": "P-256", "alg": "ES256", "use": "sig", "kid": NAME,
             "x": URL_SAFE_NO_PAD.encode(x), "y": URL_SAFE_NO_PAD.encode(y)}]});
-    let register =
-        Https::new(node, Method::PUT, ISSUER_PATH).json(&json!({"url": url, "audience": NAME}));
+    let (ca, tls) = server_tls()?;
+    let register = Https::new(node, Method::PUT, ISSUER_PATH)
+        .json(&json!({"url": url, "audience": NAME, "caCertificate": ca}));
     tokio::select! {
         biased;
         registered = register.send() => registered?,
-        failed = serve(listener, document.to_string()) => failed?,
+        failed = serve(listener, tls, document.to_string()) => failed?,
     }
     let grant = json!({"role": "reader", "issuer": NAME, "subject": NAME});
     Https::new(node, Method::POST, "/admin/roles")
@@ -99,21 +105,52 @@ pub(super) async fn jwt_reads(node: &Node, size: Size) -> anyhow::Result<Reads> 
     })
 }
 
+/// Returns the certificate of a new CA in PEM, and the configuration of a server that it has certified.
+fn server_tls() -> anyhow::Result<(String, Arc<ServerConfig>)> {
+    let mut ca = rcgen::CertificateParams::default();
+    ca.is_ca = rcgen::IsCa::Ca(rcgen::BasicConstraints::Unconstrained);
+    ca.distinguished_name.push(rcgen::DnType::CommonName, NAME);
+    let ca_key = rcgen::KeyPair::generate()?;
+    let pem = ca.self_signed(&ca_key)?.pem();
+    let key = rcgen::KeyPair::generate()?;
+    let leaf = rcgen::CertificateParams::new(["127.0.0.1".to_owned()])?
+        .signed_by(&key, &rcgen::Issuer::new(ca, ca_key))?;
+    let config =
+        ServerConfig::builder_with_provider(Arc::new(rustls::crypto::ring::default_provider()))
+            .with_safe_default_protocol_versions()?
+            .with_no_client_auth()
+            .with_single_cert(
+                vec![leaf.der().clone()],
+                PrivateKeyDer::Pkcs8(key.serialize_der().into()),
+            )?;
+    Ok((pem, Arc::new(config)))
+}
+
 /// Responds to every request with `document`.
-async fn serve(listener: TcpListener, document: String) -> anyhow::Result<()> {
+async fn serve(
+    listener: TcpListener,
+    tls: Arc<ServerConfig>,
+    document: String,
+) -> anyhow::Result<()> {
     let response = format!(
         "HTTP/1.1 200 OK\r\ncontent-type: application/json\r\ncontent-length: {}\r\nconnection: close\r\n\r\n{document}",
         document.len()
     );
     loop {
-        let (mut socket, _) = listener.accept().await?;
-        let mut lines = BufReader::new(&mut socket).lines();
-        while lines
-            .next_line()
-            .await?
-            .is_some_and(|line| !line.is_empty())
-        {}
-        socket.write_all(response.as_bytes()).await?;
+        let socket = listener.accept().await?.0.into_std()?;
+        socket.set_nonblocking(false)?;
+        socket.set_read_timeout(Some(PATIENCE))?;
+        let mut stream = StreamOwned::new(ServerConnection::new(Arc::clone(&tls))?, socket);
+        block_in_place(|| -> std::io::Result<()> {
+            for line in BufReader::new(&mut stream).lines() {
+                if line?.is_empty() {
+                    break;
+                }
+            }
+            stream.write_all(response.as_bytes())?;
+            stream.conn.send_close_notify();
+            stream.flush()
+        })?;
     }
 }
 

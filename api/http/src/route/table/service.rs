@@ -10,79 +10,84 @@ use crate::route::{
 
 routes! {
     GET    "/devices"                                  ReadDevices    => device::list
-        ["top"] {throttle(Registry)},
+        ["top"] {bounds(Empty, Registry, Nothing)},
     POST   "/devices"                                  WriteDevices   => bulk::post
-        {audit("bulk registry call"), throttle(Registry)},
+        {audit("bulk registry call"), bounds(Buffered, Registry, Identities)},
     GET    "/devices/{id}"                             ReadDevices    => device::get
-        {throttle(Registry)},
+        {bounds(Empty, Registry, Nothing)},
     PUT    "/devices/{id}"                             WriteDevices   => device::put
-        {audit("create device"), audit_update("update device"), throttle(Registry)},
+        {audit("create device"), audit_update("update device"), bounds(Buffered, Registry, Identities)},
     DELETE "/devices/{id}"                             WriteDevices   => device::delete
         {audit("delete device"), bounds(Empty, Registry, Nothing)},
     GET    "/devices/{id}/modules"                     Modules(ReadDevices) => module::list
-        {throttle(Registry)},
+        {bounds(Empty, Registry, Nothing)},
     GET    "/devices/{id}/modules/{mid}"               Modules(ReadDevices) => module::get
-        {throttle(Registry)},
+        {bounds(Empty, Registry, Nothing)},
     PUT    "/devices/{id}/modules/{mid}"               Modules(WriteDevices) => module::put
-        {audit("create module"), audit_update("update module"), throttle(Registry)},
+        {audit("create module"), audit_update("update module"), bounds(Buffered, Registry, Identities)},
     DELETE "/devices/{id}/modules/{mid}"               Modules(WriteDevices) => module::delete
         {audit("delete module"), bounds(Empty, Registry, Nothing)},
     GET    "/twins/{id}"                               ReadTwins      => twin::get_device
-        {throttle(Twin)},
+        {bounds(Empty, Twin, Nothing)},
     PATCH  "/twins/{id}"                               WriteTwins     => twin::patch_device
-        {throttle(Twin)},
+        {bounds(Buffered, Twin, Identities)},
     PUT    "/twins/{id}"                               WriteTwins     => twin::put_device
-        {throttle(Twin)},
+        {bounds(Buffered, Twin, Identities)},
     GET    "/twins/{id}/modules/{mid}"                 ReadTwins      => twin::get_module
-        {throttle(Twin)},
+        {bounds(Empty, Twin, Nothing)},
     PATCH  "/twins/{id}/modules/{mid}"                 WriteTwins     => twin::patch_module
-        {throttle(Twin)},
+        {bounds(Buffered, Twin, Identities)},
     PUT    "/twins/{id}/modules/{mid}"                 WriteTwins     => twin::put_module
-        {throttle(Twin)},
+        {bounds(Buffered, Twin, Identities)},
     POST   "/twins/{id}/methods"                       InvokeMethods  => method::invoke_device
-        {throttle(Method)},
+        {bounds(Buffered, Method, Nothing)},
     POST   "/twins/{id}/modules/{mid}/methods"         InvokeMethods  => method::invoke_module
-        {throttle(Method)},
+        {bounds(Buffered, Method, Nothing)},
     GET    "/digitaltwins/{id}"                        ReadTwins      => digital_twin::get
-        {throttle(Twin)},
+        {bounds(Empty, Twin, Nothing)},
     PATCH  "/digitaltwins/{id}"                        WriteTwins     => digital_twin::patch
-        {throttle(Twin)},
+        {bounds(Buffered, Twin, Identities)},
     POST   "/digitaltwins/{id}/commands/{command}"     InvokeMethods  => command::of_device
-        ["connectTimeoutInSeconds" "responseTimeoutInSeconds"] {throttle(Method)},
+        ["connectTimeoutInSeconds" "responseTimeoutInSeconds"] {bounds(Buffered, Method, Nothing)},
     POST   "/digitaltwins/{id}/components/{component}/commands/{command}"
                                                        InvokeMethods  => command::of_component
-        ["connectTimeoutInSeconds" "responseTimeoutInSeconds"] {throttle(Method)},
+        ["connectTimeoutInSeconds" "responseTimeoutInSeconds"] {bounds(Buffered, Method, Nothing)},
     POST   "/twins/{id}/streams/{name}"                OpenTunnels    => stream::request_device
-        {audit("request device stream")},
+        {audit("request device stream"), bounds(Buffered, Exempt, Tunnels)},
     POST   "/twins/{id}/modules/{mid}/streams/{name}"  OpenTunnels    => stream::request_module
-        {audit("request device stream")},
+        {audit("request device stream"), bounds(Buffered, Exempt, Tunnels)},
     GET    "/devices/{id}/connection"                  ReadDevices    => connection::device
-        {own},
+        {own, bounds(Empty, Exempt, Nothing)},
     GET    "/devices/{id}/modules/{mid}/connection"    ReadDevices    => connection::module
-        {own},
+        {own, bounds(Empty, Exempt, Nothing)},
     POST   "/devices/keys/regenerate"                  WriteDevices   => keys::regenerate
-        {audit("regenerate device keys"), throttle(Registry)},
-    GET    "/statistics/devices"                       ReadDevices    => statistics::devices,
-    GET    "/statistics/service"                       ReadDevices    => statistics::service,
+        {audit("regenerate device keys"), bounds(Buffered, Registry, Nothing)},
+    GET    "/statistics/devices"                       ReadDevices    => statistics::devices
+        {bounds(Empty, Exempt, Nothing)},
+    GET    "/statistics/service"                       ReadDevices    => statistics::service
+        {bounds(Empty, Exempt, Nothing)},
     POST   "/devices/query"                            ReadTwins      => twin_query::post
-        {throttle(Query)},
-    POST   "/devices/{id}/messages/events"             Device         => telemetry::post_device,
+        {bounds(Buffered, Query, Nothing)},
+    POST   "/devices/{id}/messages/events"             Device         => telemetry::post_device
+        {bounds(Buffered, PerItem, Messages)},
     POST   "/devices/{id}/modules/{mid}/messages/events"
-                                                       Device         => telemetry::post_module,
+                                                       Device         => telemetry::post_module
+        {bounds(Buffered, PerItem, Messages)},
     GET    "/devices/{id}/messages/devicebound"        Device         => devicebound::get
-        ["iothub-messagelocktimeout"],
+        ["iothub-messagelocktimeout"] {bounds(Empty, Exempt, Nothing)},
     DELETE "/devices/{id}/messages/devicebound/{lock}" Device         => devicebound::delete
         ["reject"] {bounds(Empty, Exempt, Nothing)},
     POST   "/devices/{id}/messages/devicebound/{lock}/abandon"
-                                                       Device         => devicebound::abandon,
+                                                       Device         => devicebound::abandon
+        {bounds(Buffered, Exempt, Nothing)},
     POST   "/devices/{id}/messages/devicebound"        SendMessages   => devicebound::post
-        {own, throttle(Message)},
+        {own, bounds(Buffered, Message, Queue)},
     DELETE "/devices/{id}/commands"                    SendMessages   => device_queue::purge
         {bounds(Empty, Exempt, Nothing)},
     GET    "/devices/{id}/messages/queue"              ReadMessages   => device_queue::list
-        ["after" "max"] {own},
+        ["after" "max"] {own, bounds(Empty, Exempt, Nothing)},
     GET    "/devices/{id}/messages/deadletters"        ReadMessages   => device_queue::dead_letters
-        ["after" "max"] {own},
+        ["after" "max"] {own, bounds(Empty, Exempt, Nothing)},
     DELETE "/devices/{id}/messages/deadletters"        SendMessages   => device_queue::delete_all
         {own, bounds(Empty, Exempt, Nothing)},
     DELETE "/devices/{id}/messages/deadletters/{sequence}"
@@ -90,88 +95,98 @@ routes! {
         {own, bounds(Empty, Exempt, Nothing)},
     POST   "/devices/{id}/messages/deadletters/{sequence}/resubmit"
                                                        SendMessages   => device_queue::resubmit
-        {own},
-    GET    "/messages/serviceBound/feedback"           ReceiveFeedback => feedback::get,
+        {own, bounds(Buffered, Message, Queue)},
+    GET    "/messages/serviceBound/feedback"           ReceiveFeedback => feedback::get
+        {bounds(Empty, Exempt, Nothing)},
     DELETE "/messages/serviceBound/feedback/{lock}"    ReceiveFeedback => feedback::delete
         {bounds(Empty, Exempt, Nothing)},
     POST   "/messages/serviceBound/feedback/{lock}/abandon"
-                                                       ReceiveFeedback => feedback::abandon,
-    POST   "/devices/{id}/files"                       Device         => file_upload::start,
-    POST   "/devices/{id}/files/notifications"         Device         => file_upload::finish,
+                                                       ReceiveFeedback => feedback::abandon
+        {bounds(Buffered, Exempt, Nothing)},
+    POST   "/devices/{id}/files"                       Device         => file_upload::start
+        {bounds(Buffered, Exempt, Files)},
+    POST   "/devices/{id}/files/notifications"         Device         => file_upload::finish
+        {bounds(Buffered, Exempt, Nothing)},
     POST   "/devices/{id}/files/notifications/{correlationId}"
-                                                       Device         => file_upload::finish_named,
+                                                       Device         => file_upload::finish_named
+        {bounds(Buffered, Exempt, Nothing)},
     PUT    "/files/{path}"                             File(WriteFiles) => blob::put
-        ["sig" "comp" "blockid"],
+        ["sig" "comp" "blockid"] {bounds(Streamed, Exempt, Files)},
     GET    "/files/{path}"                             File(ReadFiles) => blob::get
-        ["sig" "comp" "blocklisttype"],
+        ["sig" "comp" "blocklisttype"] {bounds(Empty, Exempt, Nothing)},
     HEAD   "/files/{path}"                             File(ReadFiles) => blob::head
-        ["sig"],
+        ["sig"] {bounds(Empty, Exempt, Nothing)},
     DELETE "/files/{path}"                             File(WriteFiles) => blob::delete
         {audit("delete file"), bounds(Empty, Exempt, Nothing)},
-    GET    "/messages/serviceBound/fileNotifications"  ReceiveFileNotifications => file_notification::get,
+    GET    "/messages/serviceBound/fileNotifications"  ReceiveFileNotifications => file_notification::get
+        {bounds(Empty, Exempt, Nothing)},
     DELETE "/messages/serviceBound/fileNotifications/{lock}"
                                                        ReceiveFileNotifications => file_notification::delete
         {bounds(Empty, Exempt, Nothing)},
     POST   "/messages/serviceBound/fileNotifications/{lock}/abandon"
-                                                       ReceiveFileNotifications => file_notification::abandon,
+                                                       ReceiveFileNotifications => file_notification::abandon
+        {bounds(Buffered, Exempt, Nothing)},
     GET    "/jobs/v2/query"                            ReadJobs       => job::list
-        ["jobType" "jobStatus"] {throttle(Job)},
+        ["jobType" "jobStatus"] {bounds(Empty, Job, Nothing)},
     GET    "/jobs/v2/{id}"                             ReadJobs       => job::get
-        {throttle(Job)},
+        {bounds(Empty, Job, Nothing)},
     PUT    "/jobs/v2/{id}"                             WriteJobs      => job::put
-        ["dryRun"] {audit("create job"), throttle(Job)},
+        ["dryRun"] {audit("create job"), bounds(Buffered, Job, Jobs)},
     POST   "/jobs/v2/{id}/cancel"                      WriteJobs      => job::cancel
-        {audit("cancel job"), throttle(Job)},
+        {audit("cancel job"), bounds(Buffered, Job, Nothing)},
     POST   "/jobs/v2/{id}/pause"                       WriteJobs      => job::pause
-        {own, audit("pause job"), throttle(Job)},
+        {own, audit("pause job"), bounds(Buffered, Job, Nothing)},
     POST   "/jobs/v2/{id}/resume"                      WriteJobs      => job::resume
-        {own, audit("resume job"), throttle(Job)},
+        {own, audit("resume job"), bounds(Buffered, Job, Nothing)},
     GET    "/devices/{id}/jobs/{jobId}/files/{path}"   Device         => job_link::device
-        {own},
+        {own, bounds(Empty, Exempt, Nothing)},
     GET    "/devices/{id}/modules/{mid}/jobs/{jobId}/files/{path}"
                                                        Device         => job_link::module
-        {own},
+        {own, bounds(Empty, Exempt, Nothing)},
     POST   "/jobs/create"                              ExportDevices  => transfer_job::create
-        {audit("create import or export job"), throttle(Job)},
+        {audit("create import or export job"), bounds(Buffered, Job, Jobs)},
     GET    "/jobs"                                     ReadDevices    => transfer_job::list
-        {throttle(Job)},
+        {bounds(Empty, Job, Nothing)},
     GET    "/jobs/{id}"                                ReadDevices    => transfer_job::get
-        {throttle(Job)},
+        {bounds(Empty, Job, Nothing)},
     DELETE "/jobs/{id}"                                WriteDevices   => transfer_job::cancel
         {audit("cancel job"), bounds(Empty, Job, Nothing)},
     GET    "/configurations"                           ReadConfigurations => configuration::list
-        ["top"] {throttle(Job)},
+        ["top"] {bounds(Empty, Job, Nothing)},
     POST   "/configurations/testQueries"               ReadConfigurations => configuration::test_queries
-        {throttle(Job)},
+        {bounds(Buffered, Job, Nothing)},
     GET    "/configurations/{id}"                      ReadConfigurations => configuration::get
-        {throttle(Job)},
+        {bounds(Empty, Job, Nothing)},
     PUT    "/configurations/{id}"                      WriteConfigurations => configuration::put
-        ["dryRun"] {audit("put configuration"), throttle(Job)},
+        ["dryRun"] {audit("put configuration"), bounds(Buffered, Job, Documents)},
     DELETE "/configurations/{id}"                      WriteConfigurations => configuration::delete
         ["removeSettings"] {audit("delete configuration"), bounds(Empty, Job, Nothing)},
     POST   "/devices/{id}/applyConfigurationContent"   WriteConfigurations => configuration::apply
-        {audit("set modules"), throttle(Job)},
+        {audit("set modules"), bounds(Buffered, Job, Identities)},
     GET    "/twins/{id}/configurations"                ReadConfigurations => configuration::explain_device
-        {own, throttle(Job)},
+        {own, bounds(Empty, Job, Nothing)},
     GET    "/twins/{id}/modules/{mid}/configurations"  ReadConfigurations => configuration::explain_module
-        {own, throttle(Job)},
+        {own, bounds(Empty, Job, Nothing)},
     GET    "/messages/events"                          ReadEvents     => event_stream::get
-        {own},
+        {own, bounds(Empty, Exempt, Nothing)},
     GET    "/messages/events/partitions/{p}"           ReadEvents     => event_page::get
-        ["from" "value" "consumerGroup" "max" "wait"] {own},
+        ["from" "value" "consumerGroup" "max" "wait"] {own, bounds(Empty, Exempt, Nothing)},
     GET    "/messages/events/consumerGroups/{cg}"      ReadEvents     => consumer_group::get
-        {own},
+        {own, bounds(Empty, Exempt, Nothing)},
     PUT    "/messages/events/consumerGroups/{cg}"      WriteConsumerGroups => consumer_group::put
-        {own, audit("create consumer group")},
+        {own, audit("create consumer group"), bounds(Buffered, Exempt, Documents)},
     DELETE "/messages/events/consumerGroups/{cg}"      WriteConsumerGroups => consumer_group::delete
         {own, audit("delete consumer group"), bounds(Empty, Exempt, Nothing)},
     GET    "/messages/events/consumerGroups/{cg}/partitions/{p}/checkpoint"
                                                        ReadEvents     => checkpoint::get
-        {own},
+        {own, bounds(Empty, Exempt, Nothing)},
     PUT    "/messages/events/consumerGroups/{cg}/partitions/{p}/checkpoint"
                                                        ConsumeEvents  => checkpoint::put
-        {own},
-    GET    "/$iothub/websocket"                        Tunnel         => web_socket::open,
-    GET    "/$servicebus/websocket"                    Tunnel         => web_socket::open_for_readers,
-    GET    "/bridges/{hub}/{node}/{stream}/{side}"     Tunnel         => bridge::open,
+        {own, bounds(Buffered, Exempt, Nothing)},
+    GET    "/$iothub/websocket"                        Tunnel         => web_socket::open
+        {bounds(Streamed, PerItem, Nothing)},
+    GET    "/$servicebus/websocket"                    Tunnel         => web_socket::open_for_readers
+        {bounds(Streamed, Exempt, Nothing)},
+    GET    "/bridges/{hub}/{node}/{stream}/{side}"     Tunnel         => bridge::open
+        {bounds(Streamed, Exempt, Nothing)},
 }
