@@ -92,7 +92,7 @@ impl Dialer {
         match self.confined.as_deref() {
             Some((confinement, nodes)) if nodes.contains(&reached) || is_local(reached) => {
                 confinement.violate(&format!(
-                    "{address} is an address of a node, which only the first hub may reach \
+                    "{address} is an address of a node, which only the first hub may reach, under least privilege only for its owner, \
                  unless the operator changes routing.denied_networks"
                 ))
             }

@@ -6,6 +6,7 @@ mod limits;
 mod object_store;
 mod refused;
 mod resume;
+mod revocation;
 mod sdk;
 
 use base64::Engine as _;

@@ -70,13 +70,10 @@ pub(crate) async fn download_link(
     };
     Ok(match bytes {
         Ok(bytes) => {
+            let bytes = until_revoked(call.hub().clone(), token, bytes);
             let caller = call.caller();
-            let bytes = bytes.map(move |bytes| {
-                caller
-                    .revalidate()
-                    .map_err(std::io::Error::other)
-                    .and(bytes)
-            });
+            let bytes =
+                bytes.map(move |bytes| caller.revalidate().map_err(io::Error::other).and(bytes));
             response.body(SizedStream::new(range.end - range.start, bytes))
         }
         Err(error) => {

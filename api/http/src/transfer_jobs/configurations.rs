@@ -6,12 +6,12 @@ use std::io;
 use actix_web::web::Bytes;
 use futures::{StreamExt as _, TryStreamExt as _, stream};
 use roost_actors::client::{ConfigurationView, HubClient};
-use roost_model::job::TransferSpec;
+use roost_model::job::{TransferJob, TransferSpec};
 use roost_model::limits::MAX_DOCUMENT_BYTES;
 use roost_model::{ErrorCode, Precondition};
 use serde_json::{Value, json};
 
-use super::{Stop, container, failed};
+use super::{Stop, failed};
 use crate::dto::configuration::{ConfigurationDocument, ConfigurationRequest};
 use crate::error::ApiError;
 use crate::import::{Content, Reader};
@@ -24,15 +24,14 @@ const MAX_FILE_BYTES: u64 = 64 << 20;
 /// Fits the largest configuration, with the fields that an export adds.
 const MAX_LINE_BYTES: usize = 2 * MAX_DOCUMENT_BYTES;
 
-pub(super) async fn export(hub: &HubClient, spec: &TransferSpec) -> Result<(), Stop> {
-    let Some(name) = name(spec) else {
+pub(super) async fn export(hub: &HubClient, job: &TransferJob) -> Result<(), Stop> {
+    let Some(name) = name(&job.spec) else {
         return Ok(());
     };
     let lines = stream::iter(hub.iter_device_configurations())
         .then(export_line)
         .boxed();
-    let url = container(spec.output_container.as_ref())?;
-    hub.write_container(url, name, lines)
+    hub.write_job_output(job, name, lines)
         .await
         .map_err(failed("write", name))
 }
@@ -49,13 +48,11 @@ async fn export_line(view: ConfigurationView) -> io::Result<Bytes> {
 }
 
 /// Applies each configuration in the file, and returns the errors. Safe to repeat.
-pub(super) async fn import(hub: &HubClient, spec: &TransferSpec) -> Result<Vec<Value>, Stop> {
-    let Some(name) = name(spec) else {
+pub(super) async fn import(hub: &HubClient, job: &TransferJob) -> Result<Vec<Value>, Stop> {
+    let Some(name) = name(&job.spec) else {
         return Ok(Vec::new());
     };
-    let file = hub
-        .read_container(container(spec.input_container.as_ref())?, name)
-        .await;
+    let file = hub.read_job_input(job, name).await;
     let file = file.map_err(failed("read", name))?;
     if file.size > MAX_FILE_BYTES {
         return Err(Stop::Failed(format!(
@@ -127,7 +124,7 @@ async fn apply(hub: &HubClient, line: &str) -> Result<(), ApiError> {
     Ok(())
 }
 
-fn name(spec: &TransferSpec) -> Option<&str> {
+pub(super) fn name(spec: &TransferSpec) -> Option<&str> {
     let name = spec
         .configurations_blob
         .as_deref()

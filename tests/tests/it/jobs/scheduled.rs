@@ -2,6 +2,7 @@ use reqwest::Method;
 use serde_json::{Value, json};
 
 use super::{call, desired, fleet, get, patch, query, twin_job, wait_for};
+use crate::cli::roost;
 use crate::fixture::{Publish, RawMqtt, TestDevice, node, owner};
 
 fn listen(device: &TestDevice) -> RawMqtt {
@@ -183,4 +184,55 @@ async fn a_dry_run_counts_unknown_time_zones_and_warns_of_ignored_input() {
             && warnings.contains("changes nothing"),
         "{warnings}"
     );
+}
+
+#[tokio::test]
+async fn a_link_ends_with_the_keys_that_could_have_received_it() {
+    let (devices, condition) = fleet("job-revoked", 1).await;
+    let device = &devices[0];
+    let put = owner(0).authorized(Method::PUT, "/admin/files/job-revoked/image");
+    assert_eq!(put.body("image").send().await.unwrap().status(), 201);
+    let file = json!("${file:job-revoked/image}");
+    let mut client = listen(device);
+    call(
+        Method::PUT,
+        "/jobs/v2/job-revoked",
+        method_job(&condition, &file),
+    )
+    .await;
+    let called = answer(&mut client, 200);
+    let path = "/jobs/v2/job-revoked-twin";
+    call(
+        Method::PUT,
+        path,
+        twin_job(&condition, json!({"image": file})),
+    )
+    .await;
+    wait_for(path, "/status", "completed").await;
+    let in_twin = desired(device).await["image"].take();
+    let renewal = owner(0)
+        .request(
+            Method::GET,
+            "/devices/job-revoked-0/jobs/job-revoked/files/job-revoked/image",
+        )
+        .header("Authorization", device.credential.token());
+    let renewed: Value = renewal.send().await.unwrap().json().await.unwrap();
+
+    for (replaced, expected) in [
+        (None, [200, 200, 200]),
+        (Some("primary"), [403, 403, 200]),
+        (Some("secondary"), [403, 403, 403]),
+    ] {
+        if let Some(key) = replaced {
+            roost(&["device", "regenerate-key", "job-revoked-0", "--key", key]).await;
+        }
+        for (link, status) in [&called, &renewed, &in_twin].into_iter().zip(expected) {
+            let (_, token) = link["url"].as_str().unwrap().split_once("/files/").unwrap();
+            let response = owner(1)
+                .request(Method::GET, &format!("/files/{token}"))
+                .send()
+                .await;
+            assert_eq!(response.unwrap().status().as_u16(), status, "{replaced:?}");
+        }
+    }
 }

@@ -4,9 +4,9 @@ use reqwest::Method;
 use serde_json::{Value, json};
 
 use super::protocol::online;
-use super::raw::{assert_carries, assert_cut};
+use super::raw::{StreamDevice, assert_carries, assert_cut};
 use crate::cli::roost;
-use crate::fixture::{POLICIES, file, node, owner};
+use crate::fixture::{POLICIES, TestDevice, file, node, owner};
 
 #[tokio::test]
 async fn a_stream_outlives_the_devices_session_but_not_its_key() {
@@ -71,4 +71,16 @@ async fn a_stream_ends_with_the_key_of_its_policy() {
     assert_cut(ends, "the policy streams was changed").await;
     let deleted = owner(0).authorized(Method::DELETE, "/admin/policies/streams");
     assert_eq!(deleted.send().await.unwrap().status(), 204);
+}
+
+#[tokio::test]
+async fn a_stream_ends_with_the_gateway_that_connected_its_device() {
+    let child = TestDevice::create("streams-child").await;
+    let mut options = child.options(node(1));
+    options.password = Some(child.add_gateway("streams-gateway").await.token());
+    let device = StreamDevice::connect(options).await;
+    let mut ends = device.stream(&owner(0), &owner(2)).await;
+    assert_carries(&mut ends).await;
+    roost(&["device", "disable", "streams-gateway"]).await;
+    assert_cut(ends, "the device's credential was changed").await;
 }

@@ -1,0 +1,183 @@
+//! What lesser policies reach through logins, files and jobs, and what ends with them.
+
+use std::net::TcpListener;
+
+use reqwest::{Method, RequestBuilder};
+use roost_chaos::harness::until;
+use roost_model::{SymmetricKey, Timestamp, sign};
+use serde_json::{Value, json};
+
+use crate::fixture::{OwnHub, SOON};
+
+const EXPIRY: Timestamp = Timestamp(4_000_000_000_000);
+
+/// A caller with one token.
+struct Client<'a> {
+    hub: &'a OwnHub,
+    token: String,
+}
+
+impl<'a> Client<'a> {
+    fn owner(hub: &'a OwnHub, resource: &[&str]) -> Self {
+        let token = hub.owner().token(resource, EXPIRY);
+        Self { hub, token }
+    }
+
+    async fn with_new_policy(hub: &'a OwnHub, name: &str, rights: &str) -> Self {
+        let path = format!("/admin/policies/{name}");
+        let policy = hub
+            .call(Method::PUT, &path, Some(&json!({"rights": rights})))
+            .await;
+        let key = SymmetricKey::from_base64(policy["primaryKey"].as_str().unwrap()).unwrap();
+        let token = sign(&hub_name(hub).await, &key, EXPIRY, Some(name));
+        Self { hub, token }
+    }
+
+    fn request(&self, method: Method, path: &str) -> RequestBuilder {
+        self.hub
+            .owner()
+            .request(method, path)
+            .header("Authorization", &self.token)
+    }
+
+    /// Creates a job, and returns its path.
+    async fn create_job(&self, kind: &str, container: &str) -> String {
+        let job = json!({"type": kind, "inputBlobContainerUri": container, "outputBlobContainerUri": container});
+        let text = expect(self.request(Method::POST, "/jobs/create").json(&job), 200).await;
+        let created: Value = serde_json::from_str(&text).unwrap();
+        format!("/jobs/{}", created["jobId"].as_str().unwrap())
+    }
+}
+
+async fn expect(request: RequestBuilder, status: u16) -> String {
+    let response = request.send().await.unwrap();
+    let found = response.status();
+    let text = response.text().await.unwrap();
+    assert_eq!(found, status, "{text}");
+    text
+}
+
+async fn hub_name(hub: &OwnHub) -> String {
+    hub.call(Method::GET, "/admin/hub", None).await["name"]
+        .as_str()
+        .unwrap()
+        .to_owned()
+}
+
+/// Waits for a job's end, and checks that its document contains `expected`.
+async fn assert_ends_with(hub: &OwnHub, path: &str, expected: &str) {
+    let ended = until("the job's end", SOON, async || {
+        let job = hub.call(Method::GET, path, None).await.to_string();
+        if job.contains("endTimeUtc") {
+            Ok(job)
+        } else {
+            Err(job)
+        }
+    });
+    let job = ended.await.unwrap();
+    assert!(job.contains(expected), "{job}");
+}
+
+/// Returns a listener that never responds, and its URL as a container.
+fn silent_container() -> (TcpListener, String) {
+    let listener = TcpListener::bind("127.0.0.1:0").unwrap();
+    let url = format!(
+        "http://{}/account/container?sig=x",
+        listener.local_addr().unwrap()
+    );
+    (listener, url)
+}
+
+#[tokio::test]
+async fn a_queued_job_is_bound_to_its_policy_and_its_input() {
+    let hub = OwnHub::start("job-origins", 1, &[]).await;
+    let (_listener, silent) = silent_container();
+    let exporter = Client::with_new_policy(&hub, "exporter", "RegistryRead").await;
+    let running = exporter.create_job("export", &silent).await;
+    let queued = exporter.create_job("export", &silent).await;
+
+    let input = || hub.request(Method::PUT, "/admin/files/in/devices.txt");
+    expect(input().body(r#"{"id":"intended"}"#), 201).await;
+    let folder = format!("https://{}/files/in", hub_name(&hub).await);
+    let import = Client::owner(&hub, &[]).create_job("import", &folder).await;
+    expect(input().body(r#"{"id":"replaced"}"#), 201).await;
+
+    expect(hub.request(Method::DELETE, "/admin/policies/exporter"), 204).await;
+    for job in [running, queued] {
+        assert_ends_with(&hub, &job, "the policy exporter was changed or deleted").await;
+    }
+    assert_ends_with(&hub, &import, "changed since the job was created").await;
+    expect(hub.request(Method::GET, "/devices/replaced"), 404).await;
+}
+
+#[tokio::test]
+async fn least_privilege_removes_the_indirect_access_of_policies() {
+    let hub = OwnHub::start("least-privilege", 1, &[]).await;
+    let writer = Client::with_new_policy(&hub, "writer", "RegistryRead, RegistryWrite").await;
+    let service = Client::with_new_policy(&hub, "consumer", "ServiceConnect").await;
+    hub.device("app").await;
+    hub.device("lamp").await;
+    let folder = format!("https://{}/files/out", hub_name(&hub).await);
+    let export = Client::owner(&hub, &[]).create_job("export", &folder).await;
+    assert_ends_with(&hub, &export, "completed").await;
+
+    // The default keeps what these rights have always allowed.
+    let backend = json!({"profile": "backend", "primaryPassword": "secret"});
+    let file = "/admin/files/out/devices.txt";
+    expect(
+        writer
+            .request(Method::PUT, "/devices/app/mqtt")
+            .json(&backend),
+        200,
+    )
+    .await;
+    expect(service.request(Method::GET, file), 200).await;
+
+    let setting = json!({"access": {"least_privilege": true}});
+    hub.call(Method::PATCH, "/admin/hub", Some(&setting)).await;
+    let (_listener, loopback) = silent_container();
+    let export = writer.create_job("export", &loopback).await;
+    expect(service.request(Method::GET, file), 401).await;
+    expect(hub.request(Method::GET, file), 200).await;
+    check_logins(&hub, &writer).await;
+    assert_ends_with(&hub, &export, "is an address of a node").await;
+}
+
+/// `app` has the profile `backend`, and `lamp` has none.
+async fn check_logins(hub: &OwnHub, writer: &Client<'_>) {
+    let owner = Client::owner(hub, &[]);
+    let scoped = Client::owner(hub, &["devices", "lamp"]);
+    for (client, device, change, status) in [
+        (writer, "lamp", json!({"profile": "backend"}), 401),
+        (&scoped, "lamp", json!({"profile": "backend"}), 401),
+        (writer, "app", json!({"secondaryPassword": "other"}), 401),
+        (writer, "app", json!({"primaryPassword": null}), 200),
+        (
+            writer,
+            "lamp",
+            json!({"profile": "tasmota", "primaryPassword": "other"}),
+            200,
+        ),
+        (&owner, "app", json!({"primaryPassword": "other"}), 200),
+    ] {
+        let request = client.request(Method::PUT, &format!("/devices/{device}/mqtt"));
+        expect(request.json(&change), status).await;
+    }
+
+    let certificate = json!({"type": "certificateAuthority"});
+    let update = writer
+        .request(Method::PUT, "/devices/app")
+        .header("If-Match", "*");
+    expect(
+        update.json(&json!({"deviceId": "app", "authentication": certificate})),
+        401,
+    )
+    .await;
+    let bulk = json!([{"id": "app", "importMode": "update", "authentication": certificate}]);
+    let line = json!({"id": "imported", "mqtt": {"profile": "backend"}});
+    for (path, body, status) in [("/devices", bulk, 400), ("/admin/import", line, 200)] {
+        let text = expect(writer.request(Method::POST, path).json(&body), status).await;
+        assert!(text.contains("under least privilege"), "{path}: {text}");
+    }
+    expect(hub.request(Method::GET, "/devices/imported"), 404).await;
+}
