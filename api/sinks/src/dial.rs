@@ -92,7 +92,8 @@ impl Dialer {
         match self.confined.as_deref() {
             Some((confinement, nodes)) if nodes.contains(&reached) || is_local(reached) => {
                 confinement.violate(&format!(
-                    "{address} is an address of a node, which only the first hub may reach, under least privilege only for its owner, \
+                    "{address} is an address of a node, which only the first hub may reach \
+                 (under least privilege, only its owner) \
                  unless the operator changes routing.denied_networks"
                 ))
             }
