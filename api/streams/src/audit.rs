@@ -60,7 +60,7 @@ impl Audit {
             name = %stream.target,
             stream = %stream.id,
             stream_name = stream.name,
-            by = format!("policy {}", stream.policy),
+            by = caller(&stream.policy),
             peer = stream.service_peer,
             device_peer = stream.device_peer,
             hub = self.label,
@@ -83,5 +83,14 @@ impl Audit {
                 tracing::warn!(stream = %id, %error, "the event of a device stream was not stored");
             }
         }));
+    }
+}
+
+/// Names who requested a stream. In place of a policy, a user's stream has `user` and a space before their name.
+fn caller(policy: &str) -> String {
+    if policy.starts_with("user ") {
+        policy.to_owned()
+    } else {
+        format!("policy {policy}")
     }
 }

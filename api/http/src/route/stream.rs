@@ -103,7 +103,7 @@ async fn request(call: Call, target: Identity) -> Answer {
         name: name(call.params.get("name"))?,
         policy: principal
             .user()
-            .map_or_else(|| principal.policy.clone(), ToString::to_string),
+            .map_or_else(|| principal.policy.clone(), |user| format!("user {user}")),
         policy_key: principal.key(),
         connect_timeout: Duration::from_secs(seconds(&call, CONNECT_TIMEOUT_HEADER)?.unwrap_or(0)),
         response_timeout: Duration::from_secs(response_seconds.unwrap_or(STREAM_HANDSHAKE_SECONDS)),
