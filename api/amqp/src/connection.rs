@@ -126,10 +126,8 @@ pub(crate) struct Connection {
     unwritten: usize,
     open: Option<metrics::Open>,
     last_revalidation: Instant,
-    /// The hub's revision against which the service links were last revalidated.
-    revision: Option<u64>,
     /// The revision of the hub's settings against which the service links were last checked.
-    revalidated_revision: u64,
+    revalidated_revision: Option<u64>,
     /// Limits the number of tokens that wait for a partition leader.
     leader_waits: Arc<Semaphore>,
     /// Whether the client closed the connection without an error.
@@ -183,8 +181,7 @@ impl Connection {
             unwritten: 0,
             open: None,
             last_revalidation: now,
-            revision: None,
-            revalidated_revision: 0,
+            revalidated_revision: None,
             leader_waits: Arc::new(Semaphore::new(cbs::MAX_WAITING_TOKENS)),
             is_clean: false,
         }
@@ -249,8 +246,6 @@ impl Connection {
                 Some(done) = unconstrained(self.work.next()), if !self.work.is_empty() => {
                     // A link must not deliver what was read after its revocation.
                     self.revalidate_if_revised(&mut slice).await;
-                    // What was read after a revocation must not be sent.
-                    self.revalidate_if_due(&mut slice).await;
                     self.handle_done(done, &mut slice).await;
                 }
                 () = tokio::time::sleep_until(deadline.into()) => self.on_deadline(),

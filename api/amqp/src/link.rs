@@ -29,7 +29,7 @@ const REGISTRATION_REQUESTS: u32 = 4;
 /// Bytes allowed for sections and properties beside the bodies.
 const SECTIONS: usize = 64 * 1024;
 /// Maximum size in bytes of a `$cbs` or `$management` request, which holds a token and its audience.
-const MAX_REQUEST: u64 = 16 * 1024;
+const MAX_REQUEST: u64 = 2 * roost_model::limits::MAX_JWT_BYTES as u64;
 
 /// An attached link.
 #[derive(Debug)]

@@ -20,10 +20,14 @@ impl Query {
             .filter(|pair| !pair.is_empty())
             .map(|pair| {
                 let (name, value) = pair.split_once('=').unwrap_or((pair, ""));
-                let value = match name.eq_ignore_ascii_case("text") {
-                    // Free text, which forms and most libraries write with a plus sign for a space.
-                    true => decode(&value.replace('+', " "))?,
-                    false => decode(value)?,
+                // Forms and most libraries write a plus sign for a space. In ids, it stands for itself.
+                let is_free_text = ["text", "group", "subject"]
+                    .iter()
+                    .any(|free| name.eq_ignore_ascii_case(free));
+                let value = if is_free_text {
+                    decode(&value.replace('+', " "))?
+                } else {
+                    decode(value)?
                 };
                 Ok((decode(name)?, value))
             })

@@ -13,10 +13,10 @@ use crate::grants::ValidTokens;
 use crate::link::Kind;
 
 impl Connection {
-    /// Ends the links and drops the tokens that are no longer valid: once per interval, and when the hub changes.
+    /// Ends the links and drops the tokens that are no longer valid; at most once per interval.
     pub(super) async fn revalidate_if_due(&mut self, slice: &mut TimeSlice) {
         let now = Instant::now();
-        if !self.update_revision() && now < self.last_revalidation + REVALIDATION_INTERVAL {
+        if now < self.last_revalidation + REVALIDATION_INTERVAL {
             return;
         }
         self.grants.forget_expired(self.edge.now());
@@ -41,26 +41,16 @@ impl Connection {
             return;
         }
         let revision = self.edge.client().revision();
-        if std::mem::replace(&mut self.revalidated_revision, revision) != revision {
-            self.revalidate_links(slice).await;
+        if self.revalidated_revision.replace(revision) == Some(revision) {
+            return;
         }
-    }
-
-    /// Returns whether the hub's revision has changed, and makes the next change wake the connection.
-    fn update_revision(&mut self) -> bool {
-        if !self.grants.has_policies() {
-            return false;
-        }
-        let revision = self.edge.client().revision();
-        if self.revision.replace(revision) == Some(revision) {
-            return false;
-        }
+        // Wakes an idle connection at the next change.
         let hub = self.edge.client().clone();
         self.start_work(async move {
             hub.revision_changed(revision).await;
             Done::Nothing
         });
-        true
+        self.revalidate_links(slice).await;
     }
 
     /// Ends the service links whose authorization or consumer group is gone.

@@ -52,6 +52,10 @@ impl Edge {
             return None;
         }
         let (issuer, key_id) = unknown_key(text, &directory, Purpose::Access, now)?;
+        // An excluded client causes no fetch. Authorization refuses it.
+        if self.peer.is_some() && !self.access().service_networks.allows(self.peer) {
+            return None;
+        }
         let hub = self.client().clone();
         Some(Box::pin(async move {
             hub.find_signing_key(&issuer, &key_id)
