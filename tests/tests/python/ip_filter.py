@@ -72,7 +72,7 @@ class Client:
         self.socket.sendall(b"\x82" + size + bytes(4) + data if self.is_framed else data)
 
     def expect(self, pattern):
-        while not (found := re.search(pattern, self.unread, re.S)):
+        while not (found := re.search(pattern, self.unread, re.DOTALL)):
             data = self.socket.recv(65536)
             assert data, (pattern, self.unread)
             self.unread += data
@@ -124,6 +124,9 @@ class Story:
         self.hub.call("PUT", "/enrollments/new", {"attestation": KEYS})
         self.registration = f"{self.hub.call('GET', '/admin/provisioning')['idScope']}/registrations/new"
         self.hub.roost("files", "put", os.environ["REQUESTS_CA_BUNDLE"], "--as", "image")
+        # A job hands links only to connected devices.
+        pump = Client(PLANT, self.node, 8883)
+        assert pump.connack("pump", f"{self.host}/pump", self.token("pump")) == 0
         self.hub.roost("job", "create", "j", "--where", "deviceId = 'pump'", "--desired", '{"a":"${file:image}"}')
         link = until("a link", lambda: self.hub.call("GET", "/twins/pump")["properties"]["desired"].get("a"))
         self.link = urllib.parse.urlsplit(link["url"]).path
@@ -159,7 +162,7 @@ class Story:
         return [Client(source, self.node, port), Client(source, self.node).upgrade(protocol)]
 
     def device_ways(self, source):
-        own, registers = self.token("pump"), token(self.registration, KEY, "registration")
+        own, registers = (self.token("pump"), token(self.registration, KEY, "registration"))
         yield self.allows(source, "/devices/pump/messages/events", own, method="POST")
         yield self.allows(source, "/devices/pump/messages/devicebound", self.owner)
         yield self.allows(source, "/devices/pump/modules", own)
@@ -258,7 +261,10 @@ class Story:
         kept.send(packet(0xC0, b""))
         kept.expect(b"\xd0")
         assert b"401002" in self.get(ELSEWHERE, "/twins/pump").read(), "the address is checked before the credential"
-        until("a record in the feed", lambda: b"ipFilter" in self.get(OFFICE, "/admin/events?from=earliest&text=ipFilter", self.owner).read())
+        until(
+            "a record in the feed",
+            lambda: b"ipFilter" in self.get(OFFICE, "/admin/events?from=earliest&text=ipFilter", self.owner).read(),
+        )
 
     def policies(self):
         self.set(service_networks="any", service_policies="iothubowner")
@@ -287,7 +293,9 @@ class Story:
         for user, sni in [("lamp@home.test", None), ("lamp", "home.test"), ("lamp", "balancer.test")]:
             for password, code in [("second", 0), ("first", 0), ("wrong", 4)]:
                 assert Client(PLANT, self.node, 8883, sni).connack("lamp", user, password) == code, (user, password)
-        other.call("PATCH", "/admin/hub?force=true", {"access": {"service_networks": OFFICE, "device_networks": OFFICE}})
+        other.call(
+            "PATCH", "/admin/hub?force=true", {"access": {"service_networks": OFFICE, "device_networks": OFFICE}}
+        )
         assert self.allows(PLANT, "/twins/pump", self.owner, Host="balancer.test")
         assert Client(PLANT, self.node, 8883, "home.test").connack("lamp", "lamp", "first") == 0
         assert other.request("GET", "/devices").status_code == 401
