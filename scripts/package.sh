@@ -27,7 +27,7 @@ done
 place 0644 node/package/roost.rules.yml $share/roost/prometheus/roost.rules.yml
 place 0644 node/package/roost.board.json $share/roost/grafana/roost.board.json
 place 0644 LICENSE $share/doc/roost/copyright
-for page in README.md $(find docs -name "*.md" -o -name "*.svg" | sort); do
+for page in README.md SECURITY.md $(find docs -name "*.md" -o -name "*.svg" | sort); do
   place 0644 "$page" "$share/doc/roost/$page"
 done
 "$binary" config example >"$work/node.toml"
