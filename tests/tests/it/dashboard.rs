@@ -1,5 +1,5 @@
 //! The dashboard in Chromium. The stories are in `tests/tests/browser/stories.js`; they start a cluster of their own
-//! at 127.0.84.1, because they kill a node.
+//! at 127.0.84.1, because they kill a node. Those of `single_sign_on.js` have theirs at 127.0.84.11.
 
 use std::path::Path;
 use std::process::Command;
@@ -15,21 +15,41 @@ fn node_modules(root: &Path, package: &str) -> String {
     String::from_utf8(output.stdout).unwrap().trim().to_owned()
 }
 
-#[test]
-fn people_run_a_fleet_from_the_browser() {
+/// Runs a file of `tests/tests/browser`, and asserts that it passes and reaches the test named `last`.
+fn run_stories(script: &str, folder: &str, arguments: &[String], last: &str) {
     let root = Path::new(env!("CARGO_MANIFEST_DIR")).join("..");
     let modules = ["api/http/ui", "tests/tests/node"].map(|package| node_modules(&root, package));
     let output = Command::new("node")
         // Suppresses the warning about IP addresses as TLS server names.
         .args(["--no-deprecation", "--test-reporter=spec"])
-        .arg(root.join("tests/tests/browser/stories.js"))
+        .arg(root.join("tests/tests/browser").join(script))
         .arg(roost_binary().unwrap())
-        .arg(Path::new(env!("CARGO_TARGET_TMPDIR")).join("it-dashboard"))
+        .arg(Path::new(env!("CARGO_TARGET_TMPDIR")).join(folder))
+        .args(arguments)
         .env("NODE_PATH", modules.join(":"))
         .output()
         .unwrap();
     let [stories, errors] =
         [&output.stdout, &output.stderr].map(|text| String::from_utf8_lossy(text));
     assert!(output.status.success(), "{stories}\n{errors}");
-    assert!(stories.contains("✔ a failover is seen"), "{stories}");
+    assert!(stories.contains(&format!("✔ {last}")), "{stories}");
+}
+
+#[test]
+fn people_run_a_fleet_from_the_browser() {
+    run_stories("stories.js", "it-dashboard", &[], "a failover is seen");
+}
+
+#[test]
+fn people_and_back_ends_use_single_sign_on() {
+    let script = Path::new(env!("CARGO_MANIFEST_DIR")).join("../scripts/python-env.sh");
+    let output = Command::new(script).output().unwrap();
+    assert!(output.status.success(), "{output:?}");
+    let python = String::from_utf8(output.stdout).unwrap().trim().to_owned();
+    run_stories(
+        "single_sign_on.js",
+        "it-single-sign-on",
+        &[python],
+        "the SDKs work",
+    );
 }

@@ -1,0 +1,208 @@
+// People and back ends with the tokens of a real OpenID Connect provider. The tests run in order.
+"use strict";
+
+const assert = require("node:assert/strict");
+const { spawn } = require("node:child_process");
+const { once } = require("node:events");
+const fs = require("node:fs");
+const net = require("node:net");
+const path = require("node:path");
+const readline = require("node:readline");
+const { after, before, test } = require("node:test");
+const { audit, launch, openTab } = require("./browser");
+const { Hub, KEY, until } = require("./hub");
+const { AUDIENCE, IdentityProvider } = require("./provider");
+
+const [binary, folder, python] = process.argv.slice(2);
+const HOST = "127.0.84.11";
+/** Another site than the dashboard's, so that the cookies' `SameSite` matters. */
+const PROVIDER_HOST = "127.0.84.20";
+const STAFF = ["--issuer", "staff"];
+process.env.XDG_CONFIG_HOME = path.join(folder, "config");
+
+let hub, provider, browser;
+
+before(async () => {
+  fs.rmSync(folder, { recursive: true, force: true });
+  hub = await Hub.start(binary, folder, HOST);
+  provider = await IdentityProvider.start(folder, PROVIDER_HOST, [`${hub.url}/ui/oidc/${HOST}/staff/callback`]);
+  browser = await launch();
+  await hub.register("lamp");
+  await (await hub.connect("lamp")).send({ lit: true });
+  const settings = ["--url", provider.url, "--audience", AUDIENCE, "--client-id", "roost", "--issuer-ca", provider.ca];
+  await asOwner("issuer", "set", "staff", ...settings);
+  await asOwner("role", "grant", "reader", ...STAFF, "--group", "support");
+  await asOwner("role", "grant", "contributor", ...STAFF, "--group", "fleet operators");
+  await asOwner("role", "grant", "contributor", ...STAFF, "--subject", "billing");
+});
+
+after(async () => {
+  await browser?.close();
+  provider?.stop();
+  await hub?.stop();
+});
+
+const asOwner = (...words) => hub.roost(...words, "--connection-string", hub.connectionString("iothubowner"));
+
+async function visit(url) {
+  const tab = await openTab(browser, { ignoreHTTPSErrors: true });
+  await tab.goto(url);
+  return tab;
+}
+
+async function enterName(tab, user) {
+  await tab.getByLabel("User").fill(user);
+  await tab.push("Continue");
+}
+
+async function signIn(tab, user) {
+  await tab.getByRole("link", { name: "Sign in with staff" }).click();
+  await enterName(tab, user);
+}
+
+/** Starts a program. `nextLine()` returns undefined once it has exited. */
+function start(program, words, environment) {
+  const child = spawn(program, words, { env: { ...hub.environment, ...environment }, stdio: ["pipe", "pipe", "inherit"] });
+  hub.children.push(child);
+  const lines = readline.createInterface({ input: child.stdout })[Symbol.asyncIterator]();
+  return Object.assign(child, { exited: once(child, "exit"), nextLine: async () => (await lines.next()).value });
+}
+
+test("a reader sees only what the role allows, and is cut off at every node when blocked", async () => {
+  const tab = await visit(hub.url);
+  await tab.sees("Sign in with staff");
+  await audit(tab, "sign-in with an issuer");
+  await signIn(tab, "ada");
+  await tab.sees("Ada Lovelace");
+  await tab.go("devices/lamp/twin");
+  await tab.sees("Read-only");
+  for (const name of ["Save", "Show keys", "Disable", "Delete", "Methods", "Messages", "Access", "Tunnels"]) {
+    assert.equal(await tab.getByText(name, { exact: true }).count(), 0, name);
+  }
+  const { value } = (await tab.context().cookies(hub.url)).find(({ name }) => name === "roost");
+  const [payload, signature] = value.split(".");
+  const content = Buffer.from(payload, "base64url").toString();
+  assert.doesNotMatch(content, /choir/);
+  const call = (url, route, method = "GET", cookie = value) =>
+    fetch(`${url}/ui/api${route}`, { method, headers: { cookie: `roost=${cookie}`, origin: url } });
+  assert.match(await (await call(hub.url, "/devices/lamp", "DELETE")).text(), /role registry-contributor/);
+  const edited = Buffer.from(content.replace("support", "fleet operators")).toString("base64url");
+  assert.equal((await call(hub.url, "/devices/lamp", "GET", `${edited}.${signature}`)).status, 401);
+  const urls = hub.manifest.nodes.map((node) => node.dashboard);
+  let openStreams = 0;
+  for (const url of urls) {
+    const device = await call(url, "/devices/lamp");
+    assert.equal(device.status, 200);
+    assert.ok(!(await device.text()).includes(KEY));
+    const headers = { cookie: `roost=${value}`, accept: "text/event-stream" };
+    const stream = await fetch(`${url}/ui/api/messages/events/merged`, { headers });
+    assert.match(stream.headers.get("content-type"), /event-stream/);
+    openStreams += 1;
+    stream.text().then(() => openStreams--);
+  }
+
+  await asOwner("user", "block", ...STAFF, "--subject", "ada");
+  for (const url of urls) assert.equal((await call(url, "/devices/lamp")).status, 401, url);
+  await until("the end of the streams", () => openStreams === 0);
+  await tab.sees("Your session has ended");
+  await tab.getByRole("link", { name: "Sign in with staff" }).click();
+  await tab.sees("has blocked the user ada");
+  assert.match(await asOwner("user", "blocked"), /staff +ada/);
+  await asOwner("user", "unblock", ...STAFF, "--subject", "ada");
+  await tab.getByRole("link", { name: "Sign in with staff" }).click();
+  await tab.sees("Ada Lovelace");
+  assert.deepEqual(tab.faults, []);
+  await tab.context().close();
+});
+
+test("a failed sign-in shows its cause", async () => {
+  const tab = await visit(hub.url);
+  await signIn(tab, "");
+  await tab.sees("no name was given");
+  await tab.goto(`${hub.url}/ui/oidc/${HOST}/staff/callback?code=a&state=b`);
+  await tab.sees("was not started in this browser");
+  await signIn(tab, "guest");
+  await tab.sees("has no role in this hub");
+  await tab.context().close();
+});
+
+test("commands act in the name of the person who has signed in", async () => {
+  const login = start(binary, ["login", HOST]);
+  const tab = await visit((await login.nextLine()).replace("Open ", ""));
+  await tab.push("Confirm");
+  await enterName(tab, "grace");
+  await tab.sees("Return to the terminal");
+  assert.deepEqual(await login.exited, [0, null]);
+  assert.match(await hub.roost("whoami"), /Grace Hopper.*contributor/s);
+
+  const file = path.join(process.env.XDG_CONFIG_HOME, "roost/login.json");
+  assert.equal(fs.statSync(file).mode & 0o777, 0o600);
+  const stored = JSON.parse(fs.readFileSync(file));
+  Object.assign(stored.tokens, { access_token: "expired", expires_at: 0 });
+  fs.writeFileSync(file, JSON.stringify(stored));
+  // The provider rotates refresh tokens, so only one of these commands may renew it.
+  await Promise.all([hub.roost("device", "create", "kettle"), hub.roost("whoami")]);
+  await until("the audit record", async () =>
+    (await hub.request("GET", "/admin/events?category=Administrative")).text.includes("Grace Hopper"),
+  );
+  await assert.rejects(hub.roost("policy", "list"), /role owner/);
+  await assert.rejects(hub.roost("sas"), /needs a key/);
+  await asOwner("role", "revoke", "contributor", ...STAFF, "--group", "fleet operators");
+  await assert.rejects(hub.roost("device", "list"), /role reader/);
+  await hub.roost("logout");
+  assert.match(await hub.roost("whoami"), /iothubowner/);
+});
+
+test("a script gives its token in a file", async () => {
+  const file = path.join(folder, "token.jwt");
+  fs.writeFileSync(file, `${await provider.backEndToken()}\n`);
+  assert.match(await asOwner("issuer", "test", `@${file}`), /roles +contributor/);
+  await assert.rejects(asOwner("issuer", "test", "opaque"), /refuses this token/);
+  assert.match(await hub.roost("whoami", "--token", `@${file}`), /subject +billing/);
+});
+
+test("the SDKs work through a key rotation and while the provider is down", async () => {
+  const { ca, event_hub } = hub.manifest;
+  const words = ["--host", HOST, "--stream", event_hub.match(/EntityPath=([^;]+)/)[1], "--device", "lamp", "--ca", ca];
+  const trust = { NODE_EXTRA_CA_CERTS: ca, REQUESTS_CA_BUNDLE: ca, SSL_CERT_FILE: ca, NO_PROXY: HOST, no_proxy: HOST };
+  const programs = [
+    start(process.execPath, ["--no-deprecation", path.join(__dirname, "../node/token_credential.js"), ...words], trust),
+    start(python, [path.join(__dirname, "../python/token_credential.py"), ...words], trust),
+  ];
+  const use = async (token) => {
+    for (const program of programs) program.stdin.write(`${token}\n`);
+    for (const program of programs) assert.equal(await program.nextLine(), "done", program.spawnfile);
+  };
+  await use(await provider.backEndToken());
+  provider.rotateKey();
+  await use(await provider.backEndToken());
+  const unseen = await provider.backEndToken();
+  provider.stop();
+  await use(unseen);
+  assert.match(await asOwner("issuer", "list", "--json"), /key-1/);
+  assert.equal((await hub.call("GET", "/devices/lamp/messages/queue")).length, 6);
+});
+
+test("behind a load balancer the page has its public URL, and the IP filter sees the client", async () => {
+  await asOwner("hub", "set", "access.service_networks=127.0.0.0/8,192.0.2.1");
+  const { id, pid, dashboard } = hub.manifest.nodes[2];
+  const { hostname: host, port } = new URL(dashboard);
+  const sessionFor = async (client) => {
+    const socket = net.connect({ host, port, localAddress: PROVIDER_HOST });
+    socket.write(`PROXY TCP4 ${client} ${host} 1000 ${port}\r\n`);
+    socket.write("GET /ui/session HTTP/1.1\r\nHost: inner\r\nConnection: close\r\n\r\n");
+    return Buffer.concat(await socket.toArray().catch(() => [])).toString();
+  };
+  process.kill(pid, "SIGKILL");
+  await until("the node's exit", () => !fs.existsSync(`/proc/${pid}`));
+  start(binary, ["node", "--config", path.join(folder, `node-${id}.toml`)], {
+    ROOST_DATA: undefined,
+    ROOST_LOG__FILTER: "error",
+    ROOST_PROXY__FROM: `["${PROVIDER_HOST}"]`,
+    ROOST_DASHBOARD__PROXY_PROTOCOL: "true",
+    ROOST_DASHBOARD__PUBLIC_URL: "https://ops.test/",
+  });
+  const link = `https://ops.test/ui/oidc/${HOST}/staff`;
+  await until("the link", async () => (await sessionFor("192.0.2.1")).includes(link));
+  await until("the refusal", async () => (await sessionFor("192.0.2.2")).includes('"issuers":[]'));
+});
