@@ -18,6 +18,7 @@ mod config;
 mod cookie;
 mod keys;
 mod limits;
+mod offered;
 mod session;
 mod sign_in;
 

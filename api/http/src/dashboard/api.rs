@@ -9,6 +9,7 @@ use actix_web::{HttpMessage as _, HttpRequest};
 use roost_model::pool::PoolPermit;
 use roost_model::{Action, ErrorCode};
 
+use super::offered::{Treatment, treatment};
 use super::session::{self, Scope, Session};
 use super::{Dashboard, browser, keys, limits};
 use crate::audit::{self, Record};
@@ -16,90 +17,13 @@ use crate::call::HideKeys;
 use crate::error::{ApiError, Code};
 use crate::feed::Routine;
 use crate::observe::RouteLabel;
-use crate::route::{Access, Route};
+use crate::route::Access;
 use crate::router;
 
 const PREFIX: &str = "/ui/api";
 
 /// The request header with which the page asks for keys to be included in a response.
 const SHOW_KEYS_HEADER: &str = "roost-show-keys";
-
-/// How a route's successful response is post-processed.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
-enum Treatment {
-    Unchanged,
-    WithoutKeys,
-    Download,
-}
-
-/// Routes whose responses hold no secret, by method and template.
-const UNCHANGED: &[(&str, &str)] = &[
-    ("DELETE", "/devices/{id}"),
-    ("GET", "/devices/{id}/connection"),
-    ("GET", "/devices/{id}/modules/{mid}/connection"),
-    ("POST", "/devices/query"),
-    ("POST", "/devices/{id}/messages/devicebound"),
-    ("DELETE", "/devices/{id}/commands"),
-    ("GET", "/devices/{id}/messages/queue"),
-    ("GET", "/devices/{id}/messages/deadletters"),
-    ("DELETE", "/devices/{id}/messages/deadletters/{sequence}"),
-    (
-        "POST",
-        "/devices/{id}/messages/deadletters/{sequence}/resubmit",
-    ),
-    ("GET", "/twins/{id}"),
-    ("PATCH", "/twins/{id}"),
-    ("POST", "/twins/{id}/methods"),
-    ("GET", "/twins/{id}/modules/{mid}"),
-    ("PATCH", "/twins/{id}/modules/{mid}"),
-    ("POST", "/twins/{id}/modules/{mid}/methods"),
-    ("GET", "/jobs/v2/query"),
-    ("GET", "/jobs/v2/{id}"),
-    ("POST", "/jobs/v2/{id}/cancel"),
-    ("POST", "/jobs/v2/{id}/pause"),
-    ("POST", "/jobs/v2/{id}/resume"),
-    ("GET", "/configurations"),
-    ("GET", "/configurations/{id}"),
-    ("GET", "/admin/routing"),
-    ("GET", "/admin/routing/health"),
-    ("GET", "/admin/routing/endpoints/{name}/deadLetters"),
-    ("POST", "/admin/routing/endpoints/{name}/deadLetters/resend"),
-    ("GET", "/admin/files"),
-    ("GET", "/admin/files-status"),
-    ("DELETE", "/admin/files/{path}"),
-    ("GET", "/admin/streams"),
-    ("DELETE", "/admin/streams/{stream}"),
-    ("GET", "/admin/cluster"),
-    ("GET", "/admin/hubs"),
-    ("GET", "/admin/addresses"),
-    ("GET", "/admin/certificates"),
-    ("GET", "/admin/hub/certificate"),
-    ("GET", "/admin/overview"),
-    ("GET", "/admin/events"),
-    ("GET", "/messages/events/merged"),
-    ("GET", "/messages/events/lag"),
-    ("GET", "/devices/{id}/mqtt"),
-    ("GET", "/admin/profiles"),
-    ("GET", "/admin/provisioning"),
-    ("GET", "/admin/provisioning/registrations"),
-];
-
-/// Routes whose responses can hold keys.
-const WITH_KEYS: &[(&str, &str)] = &[
-    ("GET", "/devices"),
-    ("GET", "/devices/{id}"),
-    ("PUT", "/devices/{id}"),
-    ("GET", "/devices/{id}/modules"),
-    ("GET", "/devices/{id}/modules/{mid}"),
-    ("GET", "/admin/policies"),
-    ("GET", "/admin/policies/{name}"),
-    ("POST", "/enrollments/query"),
-    ("PUT", "/enrollments/{id}"),
-    ("POST", "/enrollments/{id}/attestationmechanism"),
-    ("POST", "/enrollmentGroups/query"),
-    ("PUT", "/enrollmentGroups/{id}"),
-    ("POST", "/enrollmentGroups/{id}/attestationmechanism"),
-];
 
 /// An authorized call, ready to be forwarded to its route.
 struct Admitted {
@@ -215,36 +139,9 @@ fn operator_token(session: &Session) -> Result<HeaderValue, ApiError> {
     HeaderValue::from_str(&token).map_err(ApiError::internal)
 }
 
-/// Returns `None` for a route that the dashboard does not expose. A new route stays closed until its response has been
-/// checked for secrets.
-fn treatment(route: &Route) -> Option<Treatment> {
-    match (route.method.as_str(), route.template) {
-        ("GET", "/admin/files/{path}") => Some(Treatment::Download),
-        line if WITH_KEYS.contains(&line) => Some(Treatment::WithoutKeys),
-        line if UNCHANGED.contains(&line) => Some(Treatment::Unchanged),
-        _ => None,
-    }
-}
-
 fn record_shown_keys(request: &HttpRequest, session: &Session) {
     let record = Record::begin_action(request, "show keys", request.path());
     Record::set_caller(request, Some(&session.principal), "");
     session::attribute_to_hub(request, &session.edge);
     record.answered(&crate::respond::nothing());
-}
-
-#[cfg(test)]
-mod tests {
-    use super::{UNCHANGED, WITH_KEYS};
-    use crate::route;
-
-    #[test]
-    fn every_offered_route_exists_and_checks_a_policy() {
-        for line in UNCHANGED.iter().chain(WITH_KEYS) {
-            let mut routes = route::all();
-            let route = routes.find(|route| (route.method.as_str(), route.template) == *line);
-            let is_guarded = route.is_some_and(|route| route.access.actions().is_some());
-            assert!(is_guarded, "{line:?}");
-        }
-    }
 }
