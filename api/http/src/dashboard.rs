@@ -4,7 +4,7 @@
 //! request ─ gate ─┬─ /, /ui/app.js, …   assets
 //!   same origin?  ├─ /ui/session        a signed token in, a cookie out
 //!                 ├─ /ui/oidc/…         a sign-in at a provider, a cookie out
-//!                 └─ /ui/api/…          offered route? ─ cookie to caller ─ dispatch ─ keys removed
+//!                 └─ /ui/api/…          offered route? ─ cookie to caller ─ dispatch, without keys
 //! ```
 //!
 //! It has its own port because the device port requests a client certificate, which makes browsers prompt the user.
@@ -16,7 +16,6 @@ mod browser;
 mod code_flow;
 mod config;
 mod cookie;
-mod keys;
 mod limits;
 mod offered;
 mod session;

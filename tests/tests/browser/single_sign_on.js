@@ -143,7 +143,7 @@ test("commands act in the name of the person who has signed in", async () => {
   // The provider rotates refresh tokens, so only one of these commands may renew it.
   await Promise.all([hub.roost("device", "create", "kettle"), hub.roost("whoami")]);
   await until("the audit record", async () =>
-    (await hub.request("GET", "/admin/events?category=Administrative")).text.includes("Grace Hopper"),
+    (await hub.request("GET", "/admin/events?from=earliest&category=Administrative")).text.includes("Grace Hopper"),
   );
   await assert.rejects(hub.roost("policy", "list"), /role owner/);
   await assert.rejects(hub.roost("sas"), /needs a key/);

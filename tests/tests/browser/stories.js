@@ -223,7 +223,7 @@ story("keys are shown only on request, and the feed says so", async () => {
   await tab.go("operations?category=Administrative");
   await tab.row("Show keys").getByText("/admin/policies/service").waitFor();
   for (const route of ["/devices", "/devices/lamp-7", "/admin/policies/service"]) {
-    assert.doesNotMatch(await (await tab.request.get(`${hub.url}/ui/api${route}`)).text(), /(primary|secondary)Key/);
+    assert.doesNotMatch(await (await tab.request.get(`${hub.url}/ui/api${route}`)).text(), /(primary|secondary)Key":"/);
   }
 });
 

@@ -11,7 +11,7 @@ use roost_model::{Action, ErrorCode};
 
 use super::offered::{Treatment, treatment};
 use super::session::{self, Scope, Session};
-use super::{Dashboard, browser, keys, limits};
+use super::{Dashboard, browser, limits};
 use crate::audit::{self, Record};
 use crate::call::HideKeys;
 use crate::error::{ApiError, Code};
@@ -76,9 +76,8 @@ pub(super) async fn forward(
         Treatment::WithoutKeys if admitted.shows_keys => {
             record_shown_keys(response.request(), &admitted.session);
         }
-        Treatment::WithoutKeys => response = keys::remove_from(response).await,
         Treatment::Download => browser::force_download(response.headers_mut()),
-        Treatment::Unchanged => {}
+        Treatment::WithoutKeys | Treatment::Unchanged => {}
     }
     let permit = admitted.permit;
     Ok(response.map_body(|_, body| limits::with_permit(body, permit)))
