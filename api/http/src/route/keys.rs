@@ -1,7 +1,7 @@
 //! `/devices/keys/regenerate`: replaces the keys of identities.
 
 use actix_web::http::StatusCode;
-use roost_model::ErrorCode;
+use roost_model::{Action, ErrorCode};
 
 use crate::audit::{ChangedItem, Effect, Record};
 use crate::call::Call;
@@ -62,13 +62,16 @@ pub(crate) async fn regenerate(mut call: Call) -> Answer {
     let rotated = result.rotated_keys.len();
     let failed = result.errors.len();
     Record::set_counts(&call.request, rotated, failed);
+    if !call.allows(Action::ReadKeys) {
+        result.rotated_keys.clear();
+    }
     if result.errors.is_empty() {
         return respond::document(&result);
     }
     let code = ErrorCode::BulkRegenerateDeviceKeyOperationFailure;
     let error = ApiError::new(code, result.failure());
     result.error = Some(error.body());
-    let status = if result.rotated_keys.is_empty() {
+    let status = if rotated == 0 {
         StatusCode::BAD_REQUEST
     } else {
         StatusCode::MULTI_STATUS
