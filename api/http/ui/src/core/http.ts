@@ -1,5 +1,6 @@
 // Requests to the node that served the page.
 import type { Error as ErrorBody } from "../schemas";
+import { parseExact, stringify } from "./json";
 import { createStore } from "./store";
 
 /** A refusal or failure in words. `status` is 0 when the node did not answer. */
@@ -14,7 +15,7 @@ export class Failure extends Error {
 
 export interface Options {
   method?: string;
-  /** Sent as JSON, unless it is a string. */
+  /** Sent as JSON, unless it is a string or a file. */
   body?: unknown;
   headers?: Record<string, string>;
   signal?: AbortSignal;
@@ -39,7 +40,7 @@ export function reasonIn(body: string): string | undefined {
 export async function send(path: string, { body, method, headers, signal }: Options = {}): Promise<Response> {
   const response = await fetch(`/ui${path}`, {
     method: method ?? (body === undefined ? "GET" : "POST"),
-    body: typeof body === "string" ? body : JSON.stringify(body),
+    body: typeof body === "string" || body instanceof Blob ? body : stringify(body),
     headers: { "content-type": "application/json", ...headers },
     signal,
   }).catch(() => {
@@ -56,6 +57,10 @@ export async function api<T>(path: string, options?: Options): Promise<T> {
   const text = await (await send(`/api${path}`, options)).text();
   return text ? JSON.parse(text) : (undefined as T);
 }
+
+/** Like `api`, for a document that is edited and written back: its numbers keep their digits. */
+export const apiExact = async <T>(path: string, options?: Options): Promise<T> =>
+  parseExact<T>(await (await send(`/api${path}`, options)).text());
 
 export interface Page<T> {
   rows: T[];

@@ -1,4 +1,5 @@
 // The page's place, behind `#`: `#/devices/lamp-1/twin?module=meter`.
+import "./draft";
 import { createStore } from "./store";
 
 export interface Place {

@@ -19,16 +19,6 @@ interface Props<T> {
   children?: Content;
 }
 
-/** A word of a shell's command line. */
-export const shellWord = (text: string): string =>
-  /^[\w.:-]+$/.test(text) ? text : `'${text.replaceAll("'", "'\\''")}'`;
-
-/** ` --name value` for each option that has a value. */
-export const flags = (options: Record<string, string | undefined>): string =>
-  Object.entries(options)
-    .map(([name, value]) => (value ? ` --${name} ${shellWord(value)}` : ""))
-    .join("");
-
 const withoutSerial = <T,>({ serial: _, ...record }: Numbered<T>): unknown => record;
 
 /** The newest records of a stream. It holds still while it is paused, which opening a record does too. */

@@ -1,6 +1,7 @@
 // The dialog and the toast, of which there is one each.
 import type { VNode } from "preact";
 import { useLayoutEffect, useRef } from "preact/hooks";
+import { mayDiscard } from "../core/draft";
 import { api, type Options } from "../core/http";
 import { changes } from "../core/load";
 import { createStore } from "../core/store";
@@ -15,6 +16,9 @@ const toast = createStore<{ tone: Tone; title: string } | undefined>(undefined);
 
 export const closeDialog = (): void => dialog.set(undefined);
 addEventListener("hashchange", closeDialog);
+
+/** Closes the dialog, but asks first if it holds a draft. */
+export const dismissDialog = (): void => void (mayDiscard("dialog") && closeDialog());
 
 export function notify(title: string, tone: Tone = "good"): void {
   const shown = { title, tone };
@@ -105,9 +109,15 @@ export function Overlays(): VNode {
     element.current?.close();
     if (open) element.current?.showModal();
   }, [open]);
+  // A browser does not always let a page prevent Escape, so a dialog with a draft is opened again instead.
+  const onClose = (): void => {
+    if (element.current?.open || !dialog.value) return;
+    element.current?.showModal();
+    dismissDialog();
+  };
   return (
     <>
-      <dialog ref={element} aria-labelledby="dialog-title" onClose={() => element.current?.open || closeDialog()}>
+      <dialog ref={element} aria-labelledby="dialog-title" onClose={onClose}>
         <h2 id="dialog-title">{open?.title}</h2>
         {open?.content}
       </dialog>

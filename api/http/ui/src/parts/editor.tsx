@@ -1,0 +1,215 @@
+// Forms that are described by their fields and show their equivalent command.
+import type { VNode } from "preact";
+import { useLayoutEffect, useRef, useState } from "preact/hooks";
+import { useDraft } from "../core/draft";
+import { Failure } from "../core/http";
+import { changes } from "../core/load";
+import { Button, type Fields } from "./controls";
+import { type Input, InputField } from "./input";
+import { type Content, ErrorNotice } from "./layout";
+import { closeDialog, copyButton, dialog, dismissDialog, notify, notifyFailure } from "./overlay";
+
+export type Inputs = (Input | false)[];
+export type Files = Record<string, File | undefined>;
+
+/** A failure that concerns the field named `field`. */
+export class FieldError extends Failure {
+  constructor(
+    readonly field: string,
+    message: string,
+  ) {
+    super(message, 400);
+  }
+}
+
+/** The callbacks get the values of the fields that are shown, so a hidden field has no effect. */
+export interface EditorProps {
+  submit: string;
+  look?: "primary" | "destroy";
+  intro?: Content;
+  initial?: Record<string, string | undefined>;
+  inputs?: Inputs | ((values: Fields) => Inputs);
+  /** May throw while the form is incomplete. Passwords are replaced by `SECRET`. */
+  command: (values: Fields) => string;
+  /** Must succeed with the present values before the form can be submitted. Returns what to show. */
+  dryRun?: (values: Fields, files: Files) => Promise<Content>;
+  run: (values: Fields, files: Files) => Promise<unknown>;
+  /** The toast after a success. */
+  done?: string;
+}
+
+export const Command = ({ text }: { text: string }): VNode => (
+  <div class="command">
+    <span class="soft">Equivalent command</span>
+    {text && copyButton("Copy command", () => text)}
+    <pre>{text || "# Complete the form to see the command."}</pre>
+  </div>
+);
+
+function validate(inputs: Input[], values: Fields): void {
+  for (const { name, label, type, required } of inputs) {
+    const text = values[name]?.trim();
+    if (!text && required) throw new FieldError(name, `${label} is required`);
+    if (text && type === "number" && !/^-?\d+(\.\d+)?$/.test(text)) {
+      throw new FieldError(name, `${label} must be a number`);
+    }
+    try {
+      if (text && type === "json") JSON.parse(text);
+    } catch (error) {
+      throw new FieldError(name, `${label} is not JSON: ${(error as Error).message}`);
+    }
+  }
+}
+
+/** Returns the field that a refusal concerns: by its pattern, or else the one that the message names first. */
+function refusedField(error: Failure, inputs: Input[]): Input | undefined {
+  const editable = inputs.filter((input) => !input.disabled);
+  if (error instanceof FieldError) return editable.find((input) => input.name === error.field);
+  if (![400, 404, 409, 412, 413].includes(error.status)) return undefined;
+  const normalize = (text: string): string => ` ${text.toLowerCase().replace(/\W+/g, " ").trim()} `;
+  const message = normalize(error.message);
+  const position = ({ name, label }: Input): number =>
+    Math.min(...[name.replace(/.*\./, ""), label].map((text) => message.indexOf(normalize(text))).filter((at) => at >= 0));
+  return (
+    editable.find((input) => input.refusal?.test(error.message)) ??
+    editable.filter((input) => position(input) < Infinity).sort((a, b) => position(a) - position(b))[0]
+  );
+}
+
+function commandText({ command }: EditorProps, inputs: Input[], values: Fields): string {
+  const secrets = inputs.filter(({ name, type }) => type === "password" && values[name]);
+  try {
+    validate(inputs, values);
+    return command({ ...values, ...Object.fromEntries(secrets.map(({ name }) => [name, "SECRET"])) });
+  } catch {
+    return "";
+  }
+}
+
+/** Returns the fields that are shown, and their values. A drop-down list starts at its first choice. */
+function resolve({ inputs = [], initial }: EditorProps, typed: Fields): { inputs: Input[]; values: Fields } {
+  const all = { ...initial, ...typed } as Fields;
+  const shown = (typeof inputs === "function" ? inputs(all) : inputs).filter((input) => input !== false);
+  const values = shown.map(({ name, choices = {} }) => [name, all[name] ?? Object.keys(choices)[0] ?? ""]);
+  return { inputs: shown, values: Object.fromEntries(values) };
+}
+
+interface Progress {
+  isBusy?: boolean;
+  error?: Failure;
+  /** The result of the last dry run, and the input that it checked. */
+  checked?: { typed: Fields; report: Content };
+}
+
+export function Editor(props: EditorProps & { onClose?: () => void }): VNode {
+  const { submit, look = "primary", intro, initial, dryRun, run, done, onClose } = props;
+  const [typed, setTyped] = useState<Fields>({});
+  const [saved, setSaved] = useState(typed);
+  const [{ isBusy, error, checked }, setProgress] = useState<Progress>({});
+  const files = useRef<Files>({}).current;
+  const form = useRef<HTMLFormElement>(null);
+  const { inputs, values } = resolve(props, typed);
+  const refused = error && refusedField(error, inputs);
+  const needsDryRun = dryRun && checked?.typed !== typed;
+  const isDirty = Object.entries(typed).some(([name, text]) => text !== (saved[name] ?? initial?.[name] ?? ""));
+  useDraft(isDirty && !isBusy, onClose ? "dialog" : "page");
+  useLayoutEffect(() => {
+    const target = form.current?.querySelector<HTMLElement>("[aria-invalid=true], .outcome:not(:empty)");
+    target?.closest("details")?.setAttribute("open", "");
+    target?.focus();
+    target?.scrollIntoView({ block: "center" });
+  }, [error, checked]);
+
+  const onSubmit = async (event: SubmitEvent): Promise<void> => {
+    event.preventDefault();
+    if (isBusy) return;
+    setProgress({ isBusy: true, checked });
+    try {
+      validate(inputs, values);
+      if (needsDryRun) return setProgress({ checked: { typed, report: await dryRun(values, files) } });
+      await run(values, files);
+      setSaved(typed);
+      setProgress({});
+      if (done) notify(done);
+      onClose?.();
+      changes.set(changes.value + 1);
+    } catch (failure) {
+      if (form.current) setProgress({ error: failure as Failure });
+      else notifyFailure(failure as Failure);
+    }
+  };
+  const field = (input: Input): VNode => (
+    <InputField
+      key={input.name}
+      input={input}
+      value={values[input.name] ?? ""}
+      error={input === refused ? error?.message : undefined}
+      onChange={(value, file) => {
+        files[input.name] = file;
+        setTyped((last) => ({ ...last, [input.name]: value }));
+      }}
+    />
+  );
+  const advanced = inputs.filter((input) => input.advanced);
+  return (
+    <form ref={form} class="stack editor" method="post" onSubmit={onSubmit} spellcheck={false} autocapitalize="off">
+      {intro && <div>{intro}</div>}
+      {inputs.length > 0 && <div class="fields">{inputs.filter((input) => !input.advanced).map(field)}</div>}
+      {advanced.length > 0 && (
+        <details>
+          <summary>More options</summary>
+          <div class="fields">{advanced.map(field)}</div>
+        </details>
+      )}
+      <div class="outcome stack" aria-live="polite">
+        {!refused && <ErrorNotice error={error} />}
+        {!needsDryRun && checked?.report}
+      </div>
+      <Command text={commandText(props, inputs, values)} />
+      <div class="row end">
+        {onClose && <Button onClick={dismissDialog}>Back</Button>}
+        {/* The second click of a double click must not confirm a dry run that nobody has read. */}
+        <button type="submit" class={`button ${look}`} aria-disabled={isBusy} onClick={(event) => dryRun && event.detail > 1 && event.preventDefault()}>
+          {needsDryRun ? "Dry run" : submit}
+        </button>
+      </div>
+    </form>
+  );
+}
+
+/** Opens an editor in the dialog. A success closes it, unless `run` has opened another dialog. */
+export function openEditor(title: string, props: EditorProps): void {
+  const onClose = (): void => void (dialog.value === opened && closeDialog());
+  const opened = { title, content: <Editor key={title} {...props} onClose={onClose} /> };
+  dialog.set(opened);
+}
+
+/** Returns a button that opens an editor. `describe` runs on the click, and may read from the hub first. */
+export function editorButton(
+  label: string,
+  title: string,
+  describe: () => EditorProps | Promise<EditorProps>,
+  look?: "primary" | "danger",
+): VNode {
+  const open = async (): Promise<void> => openEditor(title, await describe());
+  return (
+    <Button look={look} onClick={() => open().catch(notifyFailure)}>
+      {label}
+    </Button>
+  );
+}
+
+/** Returns a button for a destructive action, which asks first. */
+export const confirmButton = (
+  label: string,
+  subject: string,
+  consequence: Content,
+  command: string,
+  run: () => Promise<unknown>,
+): VNode =>
+  editorButton(
+    label,
+    `${label} ${subject}?`,
+    () => ({ submit: label, look: "destroy", intro: consequence, command: () => command, run }),
+    "danger",
+  );
