@@ -30,10 +30,11 @@ use tokio_rustls::TlsConnector;
 use self::codec::{Packet, encode};
 use self::link::Link;
 
-pub use self::ack::Ack;
-pub use self::codec::{DecodeError, QoS};
+pub use self::codec::DecodeError;
+pub use self::codec::encode::{Version, connect as encode_connect, publish as encode_publish};
 pub use self::error::{ClientError, ConnectError, Ended};
-pub use self::options::{ConnectOptions, Tls, Will};
+pub use self::link::Ack;
+pub use self::options::{ConnectOptions, QoS, Tls, Will};
 
 /// A message from the broker. QoS 1 messages are acknowledged as soon as they are queued for the caller.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -106,7 +107,7 @@ impl Client {
         S: AsyncRead + AsyncWrite + Unpin + Send + 'static,
     {
         let mut buffer = BytesMut::with_capacity(512);
-        encode::connect(&mut buffer, &options)?;
+        encode::connect(&mut buffer, Version::Three, &options)?;
         stream.write_all(&buffer).await?;
         stream.flush().await?;
         buffer.clear();

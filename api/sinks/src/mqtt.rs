@@ -6,10 +6,12 @@ mod packet;
 
 use std::borrow::Cow;
 
+use bytes::BytesMut;
 use futures::future::BoxFuture;
 use roost_actors::sink::{Destination, Sink, Verdict};
 use roost_model::routing::{Encoding, Endpoint, Failure, FailureKind, RoutedMessage, Secret};
 use roost_model::{HubName, Timestamp};
+use roost_mqtt::client::{ConnectOptions, Version, encode_connect, encode_publish};
 use tokio::io::{AsyncWriteExt as _, BufReader};
 
 use crate::dial::{Dialer, Server};
@@ -19,11 +21,13 @@ use crate::invalid::{InvalidSetting, first_url, invalid, parameter};
 use crate::metered::{Meter, Metered};
 use crate::template::Template;
 use crate::tls::{self, Stream, Tls};
-use packet::{BrokerLimits, Packet, Reason, Version};
+use packet::{BrokerLimits, Packet, Reason};
 
 /// Maximum number of unacknowledged messages. Matches Mosquitto's default for outgoing messages.
 const WINDOW: usize = 20;
 const BATCH: usize = 500;
+/// The sink sends no pings: the route worker closes idle connections sooner, and reopens closed ones.
+const KEEP_ALIVE_SECONDS: u16 = 120;
 
 pub(crate) struct Settings {
     server: Server,
@@ -104,10 +108,16 @@ impl Settings {
             Some(id) => id.replace("{partition}", &to.partition.to_string()),
             None => format!("{}-{}-{}", to.hub, to.endpoint.name, to.partition),
         };
-        let login = [
-            self.username.as_deref(),
-            self.password.as_ref().map(Secret::expose),
-        ];
+        let options = ConnectOptions {
+            username: self.username.clone(),
+            password: self
+                .password
+                .as_ref()
+                .map(Secret::expose)
+                .map(str::to_owned),
+            keep_alive: KEEP_ALIVE_SECONDS,
+            ..ConnectOptions::new(self.server.to_string(), client_id)
+        };
         let mut version = Version::Five;
         loop {
             let meter = Meter::default();
@@ -115,9 +125,9 @@ impl Settings {
                 meter.attach(tls::open(dialer, &self.server, self.tls.as_ref()).await?),
             );
             let answer = async {
-                stream
-                    .write_all(&packet::connect(version, &client_id, login))
-                    .await?;
+                let mut connect = BytesMut::new();
+                encode_connect(&mut connect, version, &options).map_err(std::io::Error::other)?;
+                stream.write_all(&connect).await?;
                 stream.flush().await?;
                 packet::read(&mut stream).await
             };
@@ -182,7 +192,7 @@ impl Broker {
     ) -> Result<(), Failure> {
         let window = self.limits.receive_maximum.min(WINDOW);
         let mut in_flight = 0;
-        let mut out = Vec::new();
+        let mut out = BytesMut::new();
         loop {
             while in_flight < window
                 && self.stream.buffer().is_empty()
@@ -196,16 +206,23 @@ impl Broker {
                         continue;
                     }
                 };
-                let packet = packet::publish(self.version, id, &topic, &self.payload(message));
-                if packet.len() > self.limits.max_packet_bytes {
-                    let size = packet.len();
+                let start = out.len();
+                let payload = self.payload(message);
+                if let Err(error) =
+                    encode_publish(&mut out, self.version, &topic, &payload, Some(id))
+                {
+                    verdicts.push(Verdict::Unfit(error.to_string()));
+                    continue;
+                }
+                let size = out.len() - start;
+                if size > self.limits.max_packet_bytes {
+                    out.truncate(start);
                     let limit = self.limits.max_packet_bytes;
                     verdicts.push(Verdict::Unfit(format!(
                         "its packet has {size} bytes, and the broker takes {limit}"
                     )));
                     continue;
                 }
-                out.extend(packet);
                 verdicts.push(Verdict::Unsent);
                 in_flight += 1;
             }

@@ -1,52 +1,11 @@
-//! Acknowledgements, and the futures that wait for them.
+//! Acknowledgements, and their waiters.
 
-use std::future::Future;
-use std::pin::Pin;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicUsize, Ordering};
-use std::task::{Context, Poll, ready};
 
 use bytes::Bytes;
 use parking_lot::Mutex;
 use tokio::sync::oneshot;
-
-use super::error::ClientError;
-use super::link::Link;
-
-/// Resolves when the broker has acknowledged a message, or every message of a batch. Dropping it does not cancel the
-/// publish.
-#[derive(Debug)]
-pub struct Ack(Option<Waiting>);
-
-#[derive(Debug)]
-struct Waiting {
-    receiver: oneshot::Receiver<()>,
-    link: Arc<Link>,
-}
-
-impl Ack {
-    /// Returns an `Ack` that is already resolved.
-    pub(super) fn immediate() -> Self {
-        Self(None)
-    }
-
-    pub(super) fn new(receiver: oneshot::Receiver<()>, link: Arc<Link>) -> Self {
-        Self(Some(Waiting { receiver, link }))
-    }
-}
-
-impl Future for Ack {
-    type Output = Result<(), ClientError>;
-
-    fn poll(mut self: Pin<&mut Self>, context: &mut Context<'_>) -> Poll<Self::Output> {
-        let Some(waiting) = &mut self.0 else {
-            return Poll::Ready(Ok(()));
-        };
-        let received = ready!(Pin::new(&mut waiting.receiver).poll(context));
-        // the sender is dropped only when the connection ends
-        Poll::Ready(received.map_err(|_| waiting.link.ended_error()))
-    }
-}
 
 /// Counts down the acknowledgements of one batch.
 #[derive(Debug)]

@@ -10,32 +10,6 @@ use thiserror::Error;
 
 pub(super) use self::decode::decode;
 
-/// Quality of service. A hub does not support QoS 2.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]
-pub enum QoS {
-    #[default]
-    AtMostOnce,
-    AtLeastOnce,
-}
-
-impl QoS {
-    pub(super) fn bits(self) -> u8 {
-        match self {
-            Self::AtMostOnce => 0,
-            Self::AtLeastOnce => 1,
-        }
-    }
-
-    /// Converts a SUBACK return code. Returns `None` for a refusal.
-    pub(super) fn from_grant(code: u8) -> Option<Self> {
-        match code {
-            0 => Some(Self::AtMostOnce),
-            1 => Some(Self::AtLeastOnce),
-            _ => None,
-        }
-    }
-}
-
 /// A packet from the broker.
 #[derive(Debug, PartialEq, Eq)]
 pub(super) enum Packet {

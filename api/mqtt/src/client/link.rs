@@ -1,17 +1,20 @@
 //! The shared state of a client connection: write buffer and packets in flight.
 
+use std::pin::Pin;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
+use std::task::{Context, Poll, ready};
 
 use bytes::{Bytes, BytesMut};
 use parking_lot::Mutex;
 use tokio::sync::{Notify, Semaphore, oneshot, watch};
 
-use super::ack::{Ack, Answer, Batch, Waiter};
-use super::codec::{EncodeError, QoS, encode};
+use super::ack::{Answer, Batch, Waiter};
+use super::codec::encode::Version;
+use super::codec::{EncodeError, encode};
 use super::error::{ClientError, Ended};
 use super::inflight::{AckEffect, Inflight};
-use super::options::ConnectOptions;
+use super::options::{ConnectOptions, QoS};
 
 /// Outgoing bytes above which publishers wait for the writer.
 const HIGH_WATER: usize = 1 << 20;
@@ -69,7 +72,15 @@ impl Link {
     ) -> Result<Ack, ClientError> {
         self.wait_for_room().await?;
         if qos == QoS::AtMostOnce {
-            self.send(|state| Ok(encode::publish(&mut state.buffer, topic, payload, None)?))?;
+            self.send(|state| {
+                Ok(encode::publish(
+                    &mut state.buffer,
+                    Version::Three,
+                    topic,
+                    payload,
+                    None,
+                )?)
+            })?;
             return Ok(Ack::immediate());
         }
         let permit = self
@@ -277,7 +288,7 @@ impl Link {
 impl State {
     fn publish(&mut self, topic: &str, payload: &[u8], waiter: Waiter) -> Result<(), ClientError> {
         self.request(waiter, |buffer, id| {
-            encode::publish(buffer, topic, payload, Some(id))
+            encode::publish(buffer, Version::Three, topic, payload, Some(id))
         })
     }
 
@@ -292,5 +303,40 @@ impl State {
             self.inflight.pop();
             error.into()
         })
+    }
+}
+
+/// Resolves when the broker has acknowledged a message, or every message of a batch. Dropping it does not cancel the
+/// publish.
+#[derive(Debug)]
+pub struct Ack(Option<Waiting>);
+
+#[derive(Debug)]
+struct Waiting {
+    receiver: oneshot::Receiver<()>,
+    link: Arc<Link>,
+}
+
+impl Ack {
+    /// Returns an `Ack` that is already resolved.
+    fn immediate() -> Self {
+        Self(None)
+    }
+
+    fn new(receiver: oneshot::Receiver<()>, link: Arc<Link>) -> Self {
+        Self(Some(Waiting { receiver, link }))
+    }
+}
+
+impl Future for Ack {
+    type Output = Result<(), ClientError>;
+
+    fn poll(mut self: Pin<&mut Self>, context: &mut Context<'_>) -> Poll<Self::Output> {
+        let Some(waiting) = &mut self.0 else {
+            return Poll::Ready(Ok(()));
+        };
+        let received = ready!(Pin::new(&mut waiting.receiver).poll(context));
+        // the sender is dropped only when the connection ends
+        Poll::Ready(received.map_err(|_| waiting.link.ended_error()))
     }
 }

@@ -7,7 +7,31 @@ use std::time::Duration;
 use bytes::Bytes;
 use rustls_pki_types::ServerName;
 
-use super::codec::QoS;
+/// Quality of service. A hub does not support QoS 2.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]
+pub enum QoS {
+    #[default]
+    AtMostOnce,
+    AtLeastOnce,
+}
+
+impl QoS {
+    pub(super) fn bits(self) -> u8 {
+        match self {
+            Self::AtMostOnce => 0,
+            Self::AtLeastOnce => 1,
+        }
+    }
+
+    /// Converts a SUBACK return code. Returns `None` for a refusal.
+    pub(super) fn from_grant(code: u8) -> Option<Self> {
+        match code {
+            0 => Some(Self::AtMostOnce),
+            1 => Some(Self::AtLeastOnce),
+            _ => None,
+        }
+    }
+}
 
 /// The broker's address and the fields of CONNECT.
 #[derive(Clone)]

@@ -1,29 +1,18 @@
-//! The packets of a client that only publishes.
+//! Reads a broker's responses to a client that only publishes.
 //!
 //! Source: OASIS MQTT 5.0, sections 2 and 3, and MQTT 3.1.1.
 
 use std::fmt;
 use std::io::{self, ErrorKind};
 
-use bytes::{Buf as _, BufMut as _};
+use bytes::Buf as _;
 use roost_model::routing::FailureKind;
 use tokio::io::{AsyncRead, AsyncReadExt as _};
 
-const CONNECT: u8 = 0x10;
 const CONNACK: u8 = 0x20;
-const PUBLISH_QOS_1: u8 = 0x32;
 const PUBACK: u8 = 0x40;
 const DISCONNECT: u8 = 0xE0;
-/// The sink sends no pings: the route worker closes idle connections sooner, and reopens closed ones.
-const KEEP_ALIVE_SECONDS: u16 = 120;
 const MAX_INCOMING_BYTES: usize = 64 << 10;
-
-/// An MQTT version, whose discriminant is its protocol level.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(super) enum Version {
-    Three = 4,
-    Five = 5,
-}
 
 /// A reason code of version 5, or a return code of a CONNACK of 3.1.1.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -80,51 +69,6 @@ impl fmt::Display for Reason {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         write!(f, "{} (code {:#04x})", self.meaning().1, self.0)
     }
-}
-
-/// Encodes a CONNECT with a clean session. `login` is the user name and the password.
-pub(super) fn connect(version: Version, client_id: &str, login: [Option<&str>; 2]) -> Vec<u8> {
-    let mut body = Vec::new();
-    put_text(&mut body, "MQTT");
-    body.put_u8(version as u8);
-    body.put_u8((u8::from(login[0].is_some()) << 7) | (u8::from(login[1].is_some()) << 6) | 0b10);
-    body.put_u16(KEEP_ALIVE_SECONDS);
-    put_no_properties(&mut body, version);
-    for text in std::iter::once(client_id).chain(login.into_iter().flatten()) {
-        put_text(&mut body, text);
-    }
-    frame(CONNECT, &body, &[])
-}
-
-pub(super) fn publish(version: Version, id: u16, topic: &str, payload: &[u8]) -> Vec<u8> {
-    let mut header = Vec::with_capacity(topic.len() + 5);
-    put_text(&mut header, topic);
-    header.put_u16(id);
-    put_no_properties(&mut header, version);
-    frame(PUBLISH_QOS_1, &header, payload)
-}
-
-fn put_text(out: &mut Vec<u8>, text: &str) {
-    out.put_u16(text.len() as u16);
-    out.put_slice(text.as_bytes());
-}
-
-fn put_no_properties(out: &mut Vec<u8>, version: Version) {
-    out.extend((version == Version::Five).then_some(0));
-}
-
-fn frame(first: u8, header: &[u8], payload: &[u8]) -> Vec<u8> {
-    let mut length = header.len() + payload.len();
-    let mut out = Vec::with_capacity(length + 5);
-    out.put_u8(first);
-    while length >= 0x80 {
-        out.put_u8(length as u8 | 0x80);
-        length >>= 7;
-    }
-    out.put_u8(length as u8);
-    out.put_slice(header);
-    out.put_slice(payload);
-    out
 }
 
 pub(super) async fn read(stream: &mut (impl AsyncRead + Unpin)) -> io::Result<Packet> {

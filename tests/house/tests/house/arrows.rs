@@ -14,10 +14,6 @@ const NOT_PRODUCT: &[&str] = &["benches", "chaos", "tests"];
 const TOLERATED: &[(&str, &str, &str)] = &[
     // A recursive type: maps hold values, and a value may be a map.
     ("api/amqp", "codec::map", "codec::value"),
-    // A link keeps its waiters, and a waiter asks its link why it ended.
-    ("api/mqtt", "client::ack", "client::link"),
-    // The options are the fields of CONNECT, the codec's QoS among them.
-    ("api/mqtt", "client::codec", "client::options"),
     // The mux owns its links, and a link's task dials with the mux's transport.
     ("cluster", "net::rpc::core", "net::rpc::link"),
     // A connection routes frames to its calls and streams, whose handles write to it.

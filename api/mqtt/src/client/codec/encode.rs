@@ -2,23 +2,41 @@
 
 use bytes::{BufMut, BytesMut};
 
-use super::{EncodeError, QoS};
-use crate::client::options::ConnectOptions;
+use super::EncodeError;
+use crate::client::options::{ConnectOptions, QoS};
 
 /// Largest remaining length (MQTT 3.1.1, 2.2.3).
 const MAX_REMAINING: usize = 268_435_455;
 
-const PROTOCOL_LEVEL: u8 = 4;
+/// An MQTT version, whose discriminant is its protocol level.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+#[non_exhaustive]
+pub enum Version {
+    Three = 4,
+    Five = 5,
+}
 
-pub(in crate::client) fn connect(
+impl Version {
+    /// Returns an empty property list, which only version 5 encodes.
+    fn no_properties(self) -> &'static [u8] {
+        if self == Self::Five { &[0] } else { &[] }
+    }
+}
+
+/// Appends a CONNECT.
+///
+/// # Errors
+/// A string or the packet is too long.
+pub fn connect(
     out: &mut BytesMut,
+    version: Version,
     options: &ConnectOptions,
 ) -> Result<(), EncodeError> {
     let mut flags = u8::from(options.clean_session) << 1;
-    let mut length = 10 + 2 + options.client_id.len();
+    let mut length = 10 + version.no_properties().len() + 2 + options.client_id.len();
     if let Some(will) = &options.will {
         flags |= 0x04 | will.qos.bits() << 3 | u8::from(will.retain) << 5;
-        length += 4 + will.topic.len() + will.payload.len();
+        length += version.no_properties().len() + 4 + will.topic.len() + will.payload.len();
     }
     if let Some(username) = &options.username {
         flags |= 0x80;
@@ -30,11 +48,13 @@ pub(in crate::client) fn connect(
     }
     header(out, 0x10, length)?;
     text(out, b"MQTT")?;
-    out.put_u8(PROTOCOL_LEVEL);
+    out.put_u8(version as u8);
     out.put_u8(flags);
     out.put_u16(options.keep_alive);
+    out.put_slice(version.no_properties());
     text(out, options.client_id.as_bytes())?;
     if let Some(will) = &options.will {
+        out.put_slice(version.no_properties());
         text(out, will.topic.as_bytes())?;
         text(out, &will.payload)?;
     }
@@ -44,9 +64,13 @@ pub(in crate::client) fn connect(
     Ok(())
 }
 
-/// A PUBLISH; QoS 1 exactly if there is an id. Nothing is written on an error.
-pub(in crate::client) fn publish(
+/// Appends a PUBLISH, with QoS 1 if there is an id.
+///
+/// # Errors
+/// A string or the packet is too long. Nothing is written.
+pub fn publish(
     out: &mut BytesMut,
+    version: Version,
     topic: &str,
     payload: &[u8],
     id: Option<u16>,
@@ -56,12 +80,13 @@ pub(in crate::client) fn publish(
     header(
         out,
         0x30 | u8::from(id.is_some()) << 1,
-        2 + topic.len() + id_length + payload.len(),
+        2 + topic.len() + id_length + version.no_properties().len() + payload.len(),
     )?;
     text(out, topic.as_bytes())?;
     if let Some(id) = id {
         out.put_u16(id);
     }
+    out.put_slice(version.no_properties());
     out.put_slice(payload);
     Ok(())
 }

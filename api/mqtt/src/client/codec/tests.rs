@@ -6,8 +6,9 @@ use ntex::util::{BytePageSize, BytePages};
 use ntex_mqtt::v3::codec as peer;
 use proptest::prelude::*;
 
+use super::encode::Version;
 use super::*;
-use crate::client::options::{ConnectOptions, Will};
+use crate::client::options::{ConnectOptions, QoS, Will};
 
 const MAX: usize = 1 << 20;
 
@@ -40,7 +41,7 @@ fn connect_is_understood_with_all_its_fields() {
         ..ConnectOptions::new("host:1883", "client")
     };
     let mut out = BytesMut::new();
-    encode::connect(&mut out, &options).unwrap();
+    encode::connect(&mut out, Version::Three, &options).unwrap();
     let peer::Decoded::Packet(peer::Packet::Connect(connect), _) = read_by_peer(&out) else {
         panic!("not a CONNECT");
     };
@@ -144,7 +145,7 @@ fn a_packet_over_the_limit_is_refused_before_it_arrives() {
 fn a_text_that_is_too_long_is_refused_and_nothing_is_written() {
     let mut out = BytesMut::new();
     let topic = "t".repeat(70_000);
-    assert!(encode::publish(&mut out, &topic, b"", None).is_err());
+    assert!(encode::publish(&mut out, Version::Three, &topic, b"", None).is_err());
     assert!(encode::subscribe(&mut out, 1, &[(&topic, QoS::AtMostOnce)]).is_err());
     assert!(out.is_empty());
 }
@@ -163,7 +164,7 @@ proptest! {
         id in proptest::option::of(1..u16::MAX),
     ) {
         let mut out = BytesMut::new();
-        encode::publish(&mut out, &topic, &payload, id).unwrap();
+        encode::publish(&mut out, Version::Three, &topic, &payload, id).unwrap();
         let peer::Decoded::Publish(publish, body, _) = read_by_peer(&out) else {
             panic!("not a PUBLISH");
         };
