@@ -51,6 +51,7 @@ pub use config::RoutingConfig;
 use dial::Dialer;
 use invalid::InvalidSetting;
 pub use otlp::{InvalidOtlpConfig, OtlpConfig, OtlpExporter};
+pub use tls::TrustedCertificates;
 
 /// Opens the sinks of all kinds.
 #[derive(Debug)]

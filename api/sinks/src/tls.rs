@@ -16,7 +16,7 @@ use tokio_rustls::TlsConnector;
 use crate::dial::{Dialer, Server};
 use crate::failure::describe;
 use crate::invalid::{InvalidSetting, invalid};
-use given::GivenCertificates;
+pub use given::TrustedCertificates;
 
 /// Read once, when the first endpoint needs them.
 static MACHINE_ROOTS: LazyLock<Arc<RootCertStore>> = LazyLock::new(|| {
@@ -52,14 +52,20 @@ pub(crate) fn check(endpoint: &Endpoint) -> Result<(), InvalidSetting> {
 impl Tls {
     pub(crate) fn parse(endpoint: &Endpoint) -> Result<Self, InvalidSetting> {
         let provider = Arc::new(rustls::crypto::ring::default_provider());
-        let builder = ClientConfig::builder_with_provider(Arc::clone(&provider))
+        let builder = ClientConfig::builder_with_provider(provider)
             .with_safe_default_protocol_versions()
             .map_err(|error| invalid("url", error))?;
         let builder = match &endpoint.ca_certificate {
             None => builder.with_root_certificates(Arc::clone(&MACHINE_ROOTS)),
             Some(pem) => {
-                let verifier =
-                    GivenCertificates::new(certificates("caCertificate", pem)?, provider)?;
+                let trusted = certificates("caCertificate", pem)?;
+                // The verifier would skip a malformed certificate.
+                for certificate in &trusted {
+                    let parsed = RootCertStore::empty().add(certificate.clone());
+                    parsed.map_err(|error| invalid("caCertificate", error))?;
+                }
+                let verifier = TrustedCertificates::new(trusted)
+                    .map_err(|error| invalid("caCertificate", error))?;
                 builder
                     .dangerous()
                     .with_custom_certificate_verifier(Arc::new(verifier))

@@ -1,44 +1,42 @@
-//! Trusts the certificates in an endpoint's `caCertificate`: CAs, and a server by its own certificate.
+//! The certificate verifier for an endpoint's `caCertificate` and the command line's `--ca`.
 
 use std::sync::Arc;
 
+use roost_model::Timestamp;
 use roost_model::x509::CertificateFacts;
 use rustls::client::danger::{HandshakeSignatureValid, ServerCertVerified, ServerCertVerifier};
-use rustls::client::{WebPkiServerVerifier, verify_server_name};
-use rustls::crypto::CryptoProvider;
+use rustls::client::{VerifierBuilderError, WebPkiServerVerifier, verify_server_name};
 use rustls::server::ParsedCertificate;
 use rustls::{CertificateError, DigitallySignedStruct, Error, RootCertStore, SignatureScheme};
 use rustls_pki_types::{CertificateDer, ServerName, UnixTime};
 
-use crate::invalid::{InvalidSetting, invalid};
-
+/// Verifies that a server's certificate is one of the given certificates, or is issued by one.
 #[derive(Debug)]
-pub(super) struct GivenCertificates {
+#[non_exhaustive]
+pub struct TrustedCertificates {
     certificates: Vec<CertificateDer<'static>>,
     as_roots: Arc<WebPkiServerVerifier>,
 }
 
-impl GivenCertificates {
-    pub(super) fn new(
-        certificates: Vec<CertificateDer<'static>>,
-        provider: Arc<CryptoProvider>,
-    ) -> Result<Self, InvalidSetting> {
+impl TrustedCertificates {
+    /// Creates a verifier that trusts `certificates`.
+    ///
+    /// # Errors
+    /// None of them can be parsed.
+    pub fn new(certificates: Vec<CertificateDer<'static>>) -> Result<Self, VerifierBuilderError> {
         let mut roots = RootCertStore::empty();
-        for certificate in &certificates {
-            roots
-                .add(certificate.clone())
-                .map_err(|error| invalid("caCertificate", error))?;
-        }
+        roots.add_parsable_certificates(certificates.iter().cloned());
+        let provider = Arc::new(rustls::crypto::ring::default_provider());
         let as_roots =
-            WebPkiServerVerifier::builder_with_provider(Arc::new(roots), provider).build();
+            WebPkiServerVerifier::builder_with_provider(Arc::new(roots), provider).build()?;
         Ok(Self {
-            as_roots: as_roots.map_err(|error| invalid("caCertificate", error))?,
             certificates,
+            as_roots,
         })
     }
 }
 
-impl ServerCertVerifier for GivenCertificates {
+impl ServerCertVerifier for TrustedCertificates {
     fn verify_server_cert(
         &self,
         shown: &CertificateDer<'_>,
@@ -53,13 +51,7 @@ impl ServerCertVerifier for GivenCertificates {
                 .verify_server_cert(shown, intermediates, name, ocsp, now);
         }
         // `openssl req -x509` marks its certificate as a CA, which path validation rejects as a leaf.
-        let facts = CertificateFacts::read(shown).map_err(|_| CertificateError::BadEncoding)?;
-        if now.as_secs() < facts.not_before.as_secs() {
-            return Err(CertificateError::NotValidYet.into());
-        }
-        if now.as_secs() > facts.not_after.as_secs() {
-            return Err(CertificateError::Expired.into());
-        }
+        check_time(shown, now)?;
         verify_server_name(&ParsedCertificate::try_from(shown)?, name)?;
         Ok(ServerCertVerified::assertion())
     }
@@ -87,4 +79,26 @@ impl ServerCertVerifier for GivenCertificates {
     fn supported_verify_schemes(&self) -> Vec<SignatureScheme> {
         self.as_roots.supported_verify_schemes()
     }
+}
+
+fn check_time(certificate: &[u8], now: UnixTime) -> Result<(), CertificateError> {
+    let facts = CertificateFacts::read(certificate).map_err(|_| CertificateError::BadEncoding)?;
+    let at = |time: Timestamp| {
+        UnixTime::since_unix_epoch(std::time::Duration::from_secs(time.as_secs()))
+    };
+    if now.as_secs() < facts.not_before.as_secs() {
+        let not_before = at(facts.not_before);
+        return Err(CertificateError::NotValidYetContext {
+            time: now,
+            not_before,
+        });
+    }
+    if now.as_secs() > facts.not_after.as_secs() {
+        let not_after = at(facts.not_after);
+        return Err(CertificateError::ExpiredContext {
+            time: now,
+            not_after,
+        });
+    }
+    Ok(())
 }

@@ -4,15 +4,10 @@ use std::path::Path;
 use std::sync::Arc;
 
 use roost::files::{self, FileError};
-use roost_model::Timestamp;
-use roost_model::x509::{CertificateFacts, certificates_from};
-use rustls::client::danger::{HandshakeSignatureValid, ServerCertVerified, ServerCertVerifier};
-use rustls::client::{WebPkiServerVerifier, verify_server_name};
-use rustls::server::ParsedCertificate;
-use rustls::{
-    CertificateError, ClientConfig, DigitallySignedStruct, RootCertStore, SignatureScheme,
-};
-use rustls_pki_types::{CertificateDer, ServerName, UnixTime};
+use roost_model::x509::certificates_from;
+use roost_sinks::TrustedCertificates;
+use rustls::ClientConfig;
+use rustls_pki_types::CertificateDer;
 
 /// Builds a TLS configuration that trusts the CAs and server certificates in a PEM or DER file, like `curl --cacert`.
 ///
@@ -28,95 +23,10 @@ pub(super) fn trusting_bytes(bytes: &[u8], source: &Path) -> Result<ClientConfig
     let given = certificates_from(bytes);
     let given = given.map_err(|error| unusable(error.to_string()))?;
     let given: Vec<_> = given.into_iter().map(CertificateDer::from).collect();
-    let mut roots = RootCertStore::empty();
-    roots.add_parsable_certificates(given.iter().cloned());
-    let authorities = WebPkiServerVerifier::builder(Arc::new(roots)).build();
-    let authorities = authorities.map_err(|error| unusable(error.to_string()))?;
-    let verifier = Arc::new(Given { authorities, given });
+    let verifier = TrustedCertificates::new(given).map_err(|error| unusable(error.to_string()))?;
     let config = ClientConfig::builder().dangerous();
-    let config = config.with_custom_certificate_verifier(verifier);
+    let config = config.with_custom_certificate_verifier(Arc::new(verifier));
     Ok(config.with_no_client_auth())
-}
-
-/// Certificates that were given as trusted.
-#[derive(Debug)]
-struct Given {
-    authorities: Arc<WebPkiServerVerifier>,
-    given: Vec<CertificateDer<'static>>,
-}
-
-impl ServerCertVerifier for Given {
-    fn verify_server_cert(
-        &self,
-        end_entity: &CertificateDer<'_>,
-        intermediates: &[CertificateDer<'_>],
-        server_name: &ServerName<'_>,
-        ocsp_response: &[u8],
-        now: UnixTime,
-    ) -> Result<ServerCertVerified, rustls::Error> {
-        if !self.given.iter().any(|given| given == end_entity) {
-            let authorities = &self.authorities;
-            let chain = intermediates;
-            return authorities.verify_server_cert(
-                end_entity,
-                chain,
-                server_name,
-                ocsp_response,
-                now,
-            );
-        }
-        // The certificate is trusted directly, so there is no chain to build: check only its validity and name.
-        check_time(end_entity, now)?;
-        verify_server_name(&ParsedCertificate::try_from(end_entity)?, server_name)?;
-        Ok(ServerCertVerified::assertion())
-    }
-
-    fn verify_tls12_signature(
-        &self,
-        message: &[u8],
-        certificate: &CertificateDer<'_>,
-        signature: &DigitallySignedStruct,
-    ) -> Result<HandshakeSignatureValid, rustls::Error> {
-        let authorities = &self.authorities;
-        authorities.verify_tls12_signature(message, certificate, signature)
-    }
-
-    fn verify_tls13_signature(
-        &self,
-        message: &[u8],
-        certificate: &CertificateDer<'_>,
-        signature: &DigitallySignedStruct,
-    ) -> Result<HandshakeSignatureValid, rustls::Error> {
-        let authorities = &self.authorities;
-        authorities.verify_tls13_signature(message, certificate, signature)
-    }
-
-    fn supported_verify_schemes(&self) -> Vec<SignatureScheme> {
-        self.authorities.supported_verify_schemes()
-    }
-}
-
-fn check_time(certificate: &[u8], now: UnixTime) -> Result<(), CertificateError> {
-    let facts = CertificateFacts::read(certificate).map_err(|_| CertificateError::BadEncoding)?;
-    let time = Timestamp::from_secs(now.as_secs());
-    let at = |time: Timestamp| {
-        UnixTime::since_unix_epoch(std::time::Duration::from_secs(time.as_secs()))
-    };
-    if time.as_secs() < facts.not_before.as_secs() {
-        let not_before = at(facts.not_before);
-        return Err(CertificateError::NotValidYetContext {
-            time: now,
-            not_before,
-        });
-    }
-    if time.as_secs() > facts.not_after.as_secs() {
-        let not_after = at(facts.not_after);
-        return Err(CertificateError::ExpiredContext {
-            time: now,
-            not_after,
-        });
-    }
-    Ok(())
 }
 
 #[cfg(test)]
@@ -124,6 +34,9 @@ mod tests {
     use std::time::Duration;
 
     use rcgen::{BasicConstraints, CertificateParams, IsCa, KeyPair};
+    use rustls::CertificateError;
+    use rustls::client::danger::ServerCertVerifier as _;
+    use rustls_pki_types::{ServerName, UnixTime};
 
     use super::*;
 
@@ -149,16 +62,11 @@ mod tests {
         let _ = provider.install_default();
         let given = certificates_from(&std::fs::read(file).unwrap()).unwrap();
         let given: Vec<_> = given.into_iter().map(CertificateDer::from).collect();
-        let mut roots = RootCertStore::empty();
-        roots.add_parsable_certificates(given.iter().cloned());
-        let authorities = WebPkiServerVerifier::builder(Arc::new(roots))
-            .build()
-            .unwrap();
         let name = ServerName::try_from(name).unwrap();
         // Days of 2026.
         let now = Duration::from_secs(1_767_225_600 + day * 24 * 3600);
         let now = UnixTime::since_unix_epoch(now);
-        let given = Given { authorities, given };
+        let given = TrustedCertificates::new(given).unwrap();
         given
             .verify_server_cert(shown, &[], &name, &[], now)
             .map(drop)
