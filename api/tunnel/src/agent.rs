@@ -11,7 +11,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use reqwest::header::SEC_WEBSOCKET_PROTOCOL;
-use roost_model::{HubName, Identity, SymmetricKey, Timestamp};
+use roost_model::{HubName, Identity, SymmetricKey, Timestamp, exponential_backoff};
 use roost_mqtt::azure;
 use roost_mqtt::client::{Client, ConnectError, ConnectOptions, QoS};
 use tokio::time::Instant;
@@ -53,7 +53,7 @@ impl Agent {
     /// Runs forever, reconnecting with exponential backoff and jitter.
     pub async fn run(self) {
         let agent = Arc::new(self);
-        let mut backoff = INITIAL_BACKOFF;
+        let mut failures = 0;
         for address in agent.addresses.iter().cycle() {
             match agent.connect(address).await {
                 Ok(client) => {
@@ -63,13 +63,14 @@ impl Agent {
                     tracing::warn!(address, "disconnected: {}", client.closed().await);
                     // Two agents with one identity must not displace each other in a tight loop.
                     if since.elapsed() > MAX_BACKOFF {
-                        backoff = INITIAL_BACKOFF;
+                        failures = 0;
                     }
                 }
                 Err(error) => tracing::warn!(address, "cannot connect: {}", causes(&*error)),
             }
+            let backoff = exponential_backoff(INITIAL_BACKOFF, MAX_BACKOFF, failures);
             tokio::time::sleep(backoff.mul_f64(rand::random_range(0.5..1.0))).await;
-            backoff = (backoff * 2).min(MAX_BACKOFF);
+            failures = failures.saturating_add(1);
         }
     }
 

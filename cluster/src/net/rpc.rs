@@ -24,7 +24,6 @@
 //! - Bytes that break the protocol end the connection they came on, and nothing else.
 
 mod acceptor;
-mod backoff;
 mod board;
 mod call;
 mod connection;

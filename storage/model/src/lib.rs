@@ -38,6 +38,7 @@
 //! | [`codec`], [`level`] | versioned bincode encoding and cluster feature levels |
 
 mod action;
+mod backoff;
 pub mod byte_size;
 pub mod channel;
 pub mod codec;
@@ -87,6 +88,7 @@ mod user;
 pub mod x509;
 
 pub use action::{Action, Actions};
+pub use backoff::exponential_backoff;
 pub use byte_size::{ByteSize, InvalidByteSize};
 pub use channel::{Channel, Channels};
 pub use codec::CodecError;

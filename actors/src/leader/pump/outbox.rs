@@ -3,7 +3,7 @@
 use std::collections::VecDeque;
 use std::time::Duration;
 
-use roost_model::LockToken;
+use roost_model::{LockToken, exponential_backoff};
 use tokio::time::Instant;
 
 use super::held::HeldLocks;
@@ -16,22 +16,12 @@ const MIN_BACKOFF: Duration = Duration::from_millis(25);
 const MAX_BACKOFF: Duration = Duration::from_secs(1);
 
 /// First in, first out; one call at a time, so that messages stay in order.
-#[derive(Debug)]
+#[derive(Debug, Default)]
 pub(super) struct Outbox {
     messages: VecDeque<ReceivedMessage>,
     /// When to try again after a failure.
     retry_at: Option<Instant>,
-    backoff: Duration,
-}
-
-impl Default for Outbox {
-    fn default() -> Self {
-        Self {
-            messages: VecDeque::new(),
-            retry_at: None,
-            backoff: MIN_BACKOFF,
-        }
-    }
+    failures: u32,
 }
 
 impl Outbox {
@@ -62,13 +52,13 @@ impl Outbox {
     pub(super) fn remove_delivered(&mut self, count: usize) {
         self.messages.drain(..count);
         self.retry_at = None;
-        self.backoff = MIN_BACKOFF;
+        self.failures = 0;
     }
 
     /// Schedules the batch again. An edge that did not answer may get it twice.
     pub(super) fn back_off(&mut self, now: Instant) {
-        self.retry_at = Some(now + self.backoff);
-        self.backoff = (self.backoff * 2).min(MAX_BACKOFF);
+        self.retry_at = Some(now + exponential_backoff(MIN_BACKOFF, MAX_BACKOFF, self.failures));
+        self.failures = self.failures.saturating_add(1);
     }
 
     pub(super) fn next_batch(&self) -> Vec<ReceivedMessage> {

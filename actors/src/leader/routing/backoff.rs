@@ -2,6 +2,7 @@
 
 use std::time::Duration;
 
+use roost_model::exponential_backoff;
 use roost_model::routing::{Failure, FailureKind};
 use tokio::time::sleep;
 
@@ -101,8 +102,8 @@ fn backoff(
     partition: u16,
     asked: Option<Duration>,
 ) -> Duration {
-    let doubled = first.saturating_mul(2u32.saturating_pow(earlier_failures));
-    let own = doubled.min(last) * u32::from(32 - partition % 8) / 32;
+    let base = exponential_backoff(first, last, earlier_failures);
+    let own = base * u32::from(32 - partition % 8) / 32;
     own.max(asked.unwrap_or_default().min(MAX_RETRY_AFTER))
 }
 

@@ -11,12 +11,14 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
 
+use rand::rngs::StdRng;
+use rand::{Rng as _, SeedableRng as _};
+use roost_model::exponential_backoff;
 use roost_model::{Incarnation, Level, NodeId};
 use tokio::sync::{Notify, watch};
 use tokio::time::{Instant, sleep};
 use tokio_util::sync::CancellationToken;
 
-use super::backoff::Backoff;
 use super::call::CallError;
 use super::connection::Connection;
 use super::core::Core;
@@ -151,7 +153,8 @@ impl Link {
         let seed = options
             .seed
             .map_or_else(rand::random, |seed| seed ^ self.id);
-        let mut backoff = Backoff::new(options.backoff_first, options.backoff_longest, seed);
+        let mut random = StdRng::seed_from_u64(seed);
+        let mut failures = 0;
         let mut failures = BTreeMap::new();
         let mut left = None;
         let mut addresses = self.addresses.iter().map(String::as_str).cycle();
@@ -177,7 +180,7 @@ impl Link {
                     left = matches!(ended, Some(Ended::ByPeer)).then(Instant::now);
                     // A peer that accepts only to close must not be dialed in a tight loop.
                     if since.elapsed() > options.backoff_longest {
-                        backoff.reset();
+                        failures = 0;
                     }
                 }
                 Err(error) => {
@@ -193,9 +196,14 @@ impl Link {
                     self.set(State::Down);
                 }
             }
+            let backoff =
+                exponential_backoff(options.backoff_first, options.backoff_longest, failures);
+            failures = failures.saturating_add(1);
+            // Jitter keeps nodes from reconnecting in lockstep.
+            let delay = backoff.mul_f64(random.random_range(0.5..=1.0));
             tokio::select! {
-                () = sleep(backoff.delay()) => {}
-                () = self.nudged.notified() => backoff.reset(),
+                () = sleep(delay) => {}
+                () = self.nudged.notified() => failures = 0,
             }
         }
     }
