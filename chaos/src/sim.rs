@@ -17,6 +17,7 @@ mod clock;
 mod disk;
 mod drill;
 mod endpoint;
+mod event;
 mod history;
 mod hubs;
 mod invariant;

@@ -10,10 +10,10 @@ use anyhow::ensure;
 use parking_lot::Mutex;
 use roost_actors::{HubClient, HubError, ReadFrom};
 use roost_model::{
-    ConnectionEpoch, DeviceId, ErrorCode, Identity, MessageSource, PartitionId, Record,
-    SequenceNumber, Timestamp, UnitId,
+    DeviceId, ErrorCode, Identity, MessageSource, PartitionId, SequenceNumber, Timestamp, UnitId,
 };
 
+use super::event::{Place, StoredEvent};
 use super::history::Operation;
 use super::node::SimNode;
 use super::timekeeping::Doubts;
@@ -43,54 +43,11 @@ pub(super) struct Audit {
     pub(super) routed: Option<Routed>,
 }
 
-/// Where an event stands.
-pub(super) type Place = (PartitionId, SequenceNumber);
-
-/// An event of the workload.
-#[derive(Debug, Clone)]
-pub(super) struct StoredEvent {
-    pub(super) place: Place,
-    pub(super) device: String,
-    pub(super) epoch: ConnectionEpoch,
-    pub(super) number: u64,
-    /// Its date, as the hub tells it.
-    pub(super) enqueued_at: Timestamp,
-    /// Whether that is the date of the event before it, of whatever kind.
-    pub(super) shares_date: bool,
-    /// The world's time at which it was found to be kept no more, in milliseconds.
-    pub(super) gone_at: Option<u64>,
-}
-
-// === impl Audit ===
-
 impl Audit {
     /// Returns whether an event may have been past retention on arrival. A resumed virtual machine's clock is seconds
     /// behind, which matters when retention is that short.
     pub(super) fn may_come_old(&self, sent: &Operation) -> bool {
         self.retention < A_WHILE && self.doubts.touch(sent.asked_at, sent.answered_at)
-    }
-}
-
-// === impl StoredEvent ===
-
-impl StoredEvent {
-    /// Only this workload stores telemetry.
-    /// `before` is the date of the event before it.
-    pub(super) fn read(
-        place: Place,
-        enqueued_at: Timestamp,
-        before: Timestamp,
-        record: &Record,
-    ) -> anyhow::Result<StoredEvent> {
-        Ok(StoredEvent {
-            place,
-            device: record.identity()?.device.as_str().to_owned(),
-            epoch: record.epoch(),
-            number: std::str::from_utf8(&record.event()?.body)?.parse()?,
-            enqueued_at,
-            shares_date: enqueued_at == before,
-            gone_at: None,
-        })
     }
 }
 

@@ -12,7 +12,7 @@ use roost_model::routing::{Endpoint, EndpointKind, Failure, FailureKind, RoutedM
 use roost_model::{Precondition, Timestamp};
 use serde_json::json;
 
-use super::audit::Place;
+use super::event::Place;
 
 /// Its name in the routing.
 pub(super) const ENDPOINT: &str = "e";

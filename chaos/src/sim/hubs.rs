@@ -16,9 +16,10 @@ use roost_model::{Incarnation, Level, NodeId, UnitId};
 use self::operator::Goal;
 use super::history::{Operation, Outcome};
 use super::node::SimNode;
+use super::plan::PARTITIONS;
 use super::random::Random;
 use super::workload::{Workload, new_processes};
-use super::world::{PARTITIONS, World};
+use super::world::World;
 use super::{invariant, plan};
 
 /// Percentage of worlds that get a second hub.

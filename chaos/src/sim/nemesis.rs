@@ -9,8 +9,9 @@ use roost_model::{NodeId, PartitionId};
 
 use super::disk::{Database, Loss};
 use super::node::Standstill;
+use super::plan::PARTITIONS;
 use super::random::Random;
-use super::world::{PARTITIONS, World};
+use super::world::World;
 pub(super) use fault::Fault;
 
 /// Between two faults, in milliseconds.

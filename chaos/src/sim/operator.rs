@@ -12,9 +12,8 @@ use roost_model::{ErrorCode, Level, NodeId};
 use super::history::{Call, History, Outcome, Value};
 use super::lan::{ADDRESS, SimLan};
 use super::node::SimNode;
-use super::plan;
+use super::plan::{self, NODES};
 use super::random::Random;
-use super::world::NODES;
 
 /// A new node has this much time to get replicas before another one is removed.
 const OVERLAP: Duration = Duration::from_secs(2);

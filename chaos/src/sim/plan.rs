@@ -15,8 +15,15 @@ use roost_model::{
 
 use super::node::NodePlan;
 use super::random::Random;
-use super::world::{HUB, NODES, PARTITIONS, SECOND_HUB};
 
+/// The first hub's name.
+pub(super) const HUB: &str = "sim.roost.internal";
+/// The name of the hub that some worlds create, delete and create again.
+pub(super) const SECOND_HUB: &str = "second.roost.internal";
+/// Nodes of a world.
+pub(super) const NODES: u64 = 3;
+/// Partitions of its first hub.
+pub(super) const PARTITIONS: u16 = 2;
 const PORT: u16 = 7400;
 const DAY: Duration = Duration::from_secs(24 * 60 * 60);
 /// Exceeds any clock error, so nothing expires.

@@ -23,8 +23,9 @@ use serde_json::{Value, json};
 use super::disk::Loss;
 use super::hubs::{Schedule, SimHubs};
 use super::node::Standstill;
+use super::plan::{HUB, PARTITIONS, SECOND_HUB};
 use super::stories::{LIMIT, done, formed, pass};
-use super::world::{HUB, PARTITIONS, SECOND_HUB, World};
+use super::world::World;
 
 const SCOPE: &str = "0sim";
 const DEVICE: &str = "pump";

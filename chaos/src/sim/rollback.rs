@@ -18,8 +18,9 @@ use super::disk::Loss;
 use super::invariant;
 use super::nemesis::Fault;
 use super::node::SimNode;
+use super::plan::{NODES, PARTITIONS};
 use super::random::Random;
-use super::world::{NODES, PARTITIONS, World};
+use super::world::World;
 
 const STEP_TIMEOUT: Duration = Duration::from_secs(60);
 /// Either history gets up to this many entries in each partition, so that either can be the longer one.

@@ -13,11 +13,11 @@ use super::drill;
 use super::hubs::{Schedule, SimHub, SimHubs};
 use super::invariant;
 use super::nemesis::Nemesis;
-use super::plan::Conditions;
+use super::plan::{Conditions, NODES};
 use super::random::Random;
 use super::rollback;
 use super::workload::Probes;
-use super::world::{NODES, World};
+use super::world::World;
 
 const FORMING: Duration = Duration::from_secs(60);
 const SETTING_UP: Duration = Duration::from_secs(60);

@@ -37,9 +37,9 @@ use roost_partition::{Command, Detach, DetachReason};
 use super::disk::{Database, Loss};
 use super::hubs::SimHubs;
 use super::node::SimNode;
-use super::plan::Conditions;
+use super::plan::{Conditions, NODES, PARTITIONS};
 use super::workload::Workload;
-use super::world::{NODES, PARTITIONS, World};
+use super::world::World;
 use super::{operator, run};
 use crate::entropy;
 

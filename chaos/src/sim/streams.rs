@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 use roost_cluster::PartitionHandle;
 use roost_model::{MessageSource, NodeId, PartitionId, SequenceNumber, Timestamp, UnitId};
 
-use super::audit::StoredEvent;
+use super::event::StoredEvent;
 use super::node::SimNode;
 
 /// Events that are read at once.

@@ -11,8 +11,10 @@ use std::time::Duration;
 use roost_cluster::TimeSource;
 use roost_model::{Level, NodeId};
 
+use super::history::History;
+use super::network::SimNetwork;
 use super::node::{Services, SimNode};
-use super::world::{NODES, World};
+use super::plan::NODES;
 
 /// By how many milliseconds the cluster's time may be off.
 pub(super) const TOLERANCE: u64 = 1_000;
@@ -44,6 +46,15 @@ pub(super) struct Timekeeping {
     largest_error: u64,
 }
 
+/// The parts of the world that a check reads.
+#[derive(Debug)]
+pub(super) struct WorldView<'a> {
+    pub(super) now: u64,
+    pub(super) nodes: &'a BTreeMap<NodeId, SimNode>,
+    pub(super) network: &'a SimNetwork,
+    pub(super) history: &'a History,
+}
+
 /// Why a node's time may be wrong, and in which direction.
 #[derive(Debug, Clone, Copy)]
 enum Excuse {
@@ -72,8 +83,8 @@ impl Doubts {
 
 impl Timekeeping {
     /// Looks at the time of every node.
-    pub(super) fn check_nodes(&mut self, world: &World) {
-        let now = world.time.now();
+    pub(super) fn check_nodes(&mut self, world: &WorldView<'_>) {
+        let now = world.now;
         let reason = self.reason(world, now);
         if !matches!(self.excuse, Some(Excuse::Any(_))) {
             self.excuse = reason.or(self.excuse);
@@ -97,7 +108,7 @@ impl Timekeeping {
     }
 
     /// Handles nodes whose time is wrong: records a violation unless the error is permitted.
-    fn doubt(&mut self, world: &World, off: &[(NodeId, i64)]) {
+    fn doubt(&mut self, world: &WorldView<'_>, off: &[(NodeId, i64)]) {
         let excuse = self.excuse;
         let errors = off.iter().map(|(_, ahead)| ahead.unsigned_abs());
         self.largest_error = errors.fold(self.largest_error, u64::max);
@@ -106,14 +117,14 @@ impl Timekeeping {
             let why = excuse.map_or("for no reason", Excuse::why);
             for (node, ahead) in off {
                 let what = format_args!("the time of n{node} is off by {ahead} ms: {why}");
-                world.history().note(what);
+                world.history.note(what);
             }
         }
         let is_excused = |ahead| excuse.is_some_and(|excuse| excuse.covers(ahead));
         let mut faults = off.iter().filter(|(_, ahead)| !is_excused(*ahead));
         if let Some((node, ahead)) = faults.next().filter(|_| !self.is_told) {
             self.is_told = true;
-            let at = world.time.now();
+            let at = world.now;
             self.breaches.push(format!(
                 "at {at} the time of node {node} is off by {ahead} ms"
             ));
@@ -142,7 +153,7 @@ impl Timekeeping {
     }
 
     /// Why nodes may not know the time at this moment, if there is a reason.
-    fn reason(&mut self, world: &World, now: u64) -> Option<Excuse> {
+    fn reason(&mut self, world: &WorldView<'_>, now: u64) -> Option<Excuse> {
         let nodes = || world.nodes.values();
         for node in nodes() {
             if node.clock().ahead().unsigned_abs() > WRONG {
@@ -201,7 +212,7 @@ fn has_time(services: &Services) -> bool {
 }
 
 /// Whether a node can tell others the time when they start.
-fn knows_the_time(world: &World, node: &SimNode) -> bool {
+fn knows_the_time(world: &WorldView<'_>, node: &SimNode) -> bool {
     let is_there = node.is_awake() && !world.network.is_disturbed(node.id());
     is_there && node.services().is_some_and(has_time)
 }

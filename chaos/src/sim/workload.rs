@@ -36,8 +36,9 @@ use tokio::sync::watch;
 
 use super::history::{Access, Call, History, Open, Outcome, Register, Value};
 use super::node::{Services, SimNode};
+use super::plan::{HUB, SECOND_HUB};
 use super::random::Random;
-use super::world::{HUB, SECOND_HUB, World};
+use super::world::World;
 use crate::uploads::Uploads;
 pub(super) use messages::number;
 pub(super) use probe::Probes;

@@ -22,17 +22,9 @@ use super::node::SimNode;
 use super::plan::{self, Conditions};
 use super::random::Random;
 use super::streams::Streams;
-use super::timekeeping::Timekeeping;
+use super::timekeeping::{Timekeeping, WorldView};
 use super::upgrade::Upgrade;
 
-/// The first hub's name.
-pub(super) const HUB: &str = "sim.roost.internal";
-/// The name of the hub that some worlds create, delete and create again.
-pub(super) const SECOND_HUB: &str = "second.roost.internal";
-/// Nodes of a world.
-pub(super) const NODES: u64 = 3;
-/// Partitions of its first hub.
-pub(super) const PARTITIONS: u16 = 2;
 /// Interval between checks for exited processes, in milliseconds.
 const SUPERVISE_EVERY: u64 = 20;
 /// How long it takes until such a process is started again, in milliseconds.
@@ -195,9 +187,12 @@ impl World {
         }
         if now.is_multiple_of(SUPERVISE_EVERY) {
             self.supervise(now)?;
-            let mut timekeeping = std::mem::take(&mut self.timekeeping);
-            timekeeping.check_nodes(self);
-            self.timekeeping = timekeeping;
+            self.timekeeping.check_nodes(&WorldView {
+                now,
+                nodes: &self.nodes,
+                network: &self.network,
+                history: &self.history,
+            });
         }
         if now.is_multiple_of(READ_EVERY) {
             self.streams.follow_replicas(&self.nodes, now)?;

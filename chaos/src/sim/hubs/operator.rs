@@ -9,7 +9,7 @@ use roost_model::{ErrorCode, Permissions, SharedAccessPolicy, SymmetricKey, Unit
 
 use crate::sim::history::{Call, History, Outcome, Value};
 use crate::sim::node::Services;
-use crate::sim::world::SECOND_HUB;
+use crate::sim::plan::SECOND_HUB;
 
 /// The delay between two attempts.
 const RETRY: Duration = Duration::from_millis(100);

@@ -5,7 +5,8 @@ use std::collections::BTreeMap;
 use roost_model::{NodeId, UnitId};
 use roost_partition::invariant;
 
-use crate::sim::world::{NODES, World};
+use crate::sim::plan::NODES;
+use crate::sim::world::World;
 
 /// Compares a hub's replicas on all running nodes, as far as they have applied the same. With
 /// `thorough` every row of each is looked at as well.

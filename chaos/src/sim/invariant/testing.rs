@@ -3,8 +3,9 @@
 use roost_model::{ConnectionEpoch, NodeId, PartitionId, SequenceNumber, Timestamp};
 
 use super::Check;
-use crate::sim::audit::{Audit, StoredEvent};
+use crate::sim::audit::Audit;
 use crate::sim::clock::{WorldTime, date};
+use crate::sim::event::StoredEvent;
 use crate::sim::history::{Call, History, Open, Operation, Outcome, Value};
 
 /// A history that a test writes step by step.

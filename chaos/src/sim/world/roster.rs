@@ -4,9 +4,10 @@ use std::collections::BTreeSet;
 
 use roost_model::{Incarnation, NodeId};
 
-use super::{NODES, World};
+use super::World;
 use crate::sim::node::SimNode;
 use crate::sim::operator;
+use crate::sim::plan::NODES;
 use crate::sim::random::Random;
 
 /// Nodes that may join in a run.

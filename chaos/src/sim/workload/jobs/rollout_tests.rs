@@ -16,10 +16,11 @@ use serde_json::{Value, json};
 
 use super::{id, rows};
 use crate::sim::disk::Loss;
+use crate::sim::plan::PARTITIONS;
 use crate::sim::random::Random;
 use crate::sim::stories::{LIMIT, done, formed, pass};
 use crate::sim::workload::{Device, Workload, telemetry};
-use crate::sim::world::{PARTITIONS, World};
+use crate::sim::world::World;
 
 const POLL_MILLIS: u64 = 250;
 const MAX_POLLS: usize = 240;
