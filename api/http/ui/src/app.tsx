@@ -2,18 +2,18 @@
 import type { VNode } from "preact";
 import { useErrorBoundary, useLayoutEffect, useRef, useState } from "preact/hooks";
 import { refusals } from "./core/http";
-import { deviceLink, place, withParams } from "./core/location";
-import { findProblems } from "./core/problems";
+import { place } from "./core/location";
+import { health, problemTone, useHealthPolling } from "./core/problems";
 import { isSignedIn, may, refreshSession, type Session, session, signInProblem, signOut } from "./core/session";
 import { createPreference } from "./core/store";
 import { useVitalsPolling, vitals } from "./core/vitals";
 import { type Entry, PAGES } from "./navigation";
-import { isCondition } from "./pages/devices";
 import { SignIn } from "./pages/sign-in";
 import { Button } from "./parts/controls";
 import { Icon } from "./parts/icon";
 import { type Content, Empty, ErrorNotice, Heading, Notice } from "./parts/layout";
 import { closeDialog, notify, notifyFailure, Overlays } from "./parts/overlay";
+import { GlobalSearch } from "./parts/search";
 import { showShortcuts } from "./shortcuts";
 
 /** `light`, `dark`, or empty for the system's. */
@@ -23,20 +23,6 @@ function switchTheme(): void {
   const system = matchMedia("(prefers-color-scheme: dark)").matches ? "dark" : "light";
   const next = (theme.value || system) === "dark" ? "light" : "dark";
   theme.set(next === system ? "" : next);
-}
-
-/** Opens a device by its id, the devices that meet a condition, or a query. */
-function search(event: SubmitEvent): void {
-  event.preventDefault();
-  const form = event.target as HTMLFormElement;
-  const q = `${new FormData(form).get("q")}`.trim();
-  if (!q) return;
-  location.hash = /^select\s/i.test(q)
-    ? withParams("#/queries", { q })
-    : isCondition(q)
-      ? withParams("#/devices", { q })
-      : deviceLink(q);
-  form.reset();
 }
 
 function Menu({ offered, current }: { offered: Entry[]; current?: Entry }): VNode {
@@ -57,13 +43,14 @@ function Menu({ offered, current }: { offered: Entry[]; current?: Entry }): VNod
 }
 
 /** The worst problem, on every page but the overview, which lists all. */
-function Health(): Content {
-  const { data, error } = vitals.use();
-  const problems = data && !error ? findProblems(data) : [];
+function Health({ hub, isShown }: { hub: string; isShown: boolean }): Content {
+  const { data, error } = health.use();
+  useHealthPolling(hub);
+  const worst = isShown && !error && data?.problems[0];
   return (
-    problems[0] && (
-      <a class={`badge ${problems[0].tone}`} href="#/overview" aria-label={problems[0].title}>
-        <span>{problems[0].title}</span>
+    worst && (
+      <a class={`badge ${problemTone(worst)}`} href="#/overview" aria-label={worst.title}>
+        <span>{worst.title}</span>
       </a>
     )
   );
@@ -128,21 +115,9 @@ function Shell({ hub }: Session): VNode {
             <span class="soft">{hub?.name ?? "Cluster"}</span>
           </span>
         </a>
-        <form class="search" onSubmit={search} hidden={!hub}>
-          <Icon name="search" />
-          <input
-            id="search"
-            name="q"
-            aria-label="Go to a device, or query"
-            placeholder="Go to a device, or query"
-            autocomplete="off"
-            autocapitalize="off"
-            spellcheck={false}
-          />
-          <kbd>/</kbd>
-        </form>
+        {hub && <GlobalSearch />}
         <span class="grow" />
-        {current !== PAGES[0] && <Health />}
+        {hub && may("read-devices") && <Health hub={hub.name} isShown={current !== PAGES[0]} />}
         <Button look="plain minor" label="Keyboard shortcuts" onClick={showShortcuts}>
           <Icon name="keyboard" />
         </Button>

@@ -1,3 +1,4 @@
+import { ExactNumber, stringify } from "./json";
 import { now } from "./session";
 
 type Maybe = number | null | undefined;
@@ -7,8 +8,12 @@ export const NONE = "–";
 // Nothing here uses `Intl`: its first use loads locale data, which delays a page's first content by 30 ms.
 const grouped = (value: number): string => `${value}`.replace(/\d+/, (whole) => whole.replace(/\B(?=(...)+$)/g, ","));
 
-/** `1,234.57` */
-export const count = (value: Maybe): string => (value == null ? NONE : grouped(Number(value.toFixed(2))));
+/** Two decimals, or three significant digits below 1: `1,234.57`, `0.004`. */
+export const count = (value: Maybe): string =>
+  value == null ? NONE : grouped(Number(Math.abs(value) < 1 ? value.toPrecision(3) : value.toFixed(2)));
+
+/** All digits: `1,234.5678`. */
+export const exact = (value: Maybe): string => (value == null ? NONE : grouped(value));
 
 /** Three significant digits: `1.23K`. */
 export function short(value: Maybe): string {
@@ -46,7 +51,7 @@ export function clock(time: string | number): string {
 }
 
 /** `2026-01-31` and `23:59:59` */
-function local(date: Date): [string, string] {
+export function local(date: Date): [string, string] {
   const join = (separator: string, ...parts: number[]): string =>
     parts.map((part) => `${part}`.padStart(2, "0")).join(separator);
   return [
@@ -58,14 +63,14 @@ function local(date: Date): [string, string] {
 /** `deviceDisconnect` as `device disconnect`. */
 export const words = (name: string): string => name.replace(/([a-z])([A-Z])/g, "$1 $2").toLowerCase();
 
-export const pretty = (value: unknown): string => JSON.stringify(value, null, 2);
+export const pretty = (value: unknown): string => stringify(value, 2);
 
 export const isObject = (value: unknown): value is Record<string, unknown> =>
-  typeof value === "object" && value !== null && !Array.isArray(value);
+  typeof value === "object" && value !== null && !Array.isArray(value) && !(value instanceof ExactNumber);
 
 /** A value in a table's cell. */
 export const cell = (value: unknown): string =>
-  value === undefined ? NONE : typeof value === "string" ? value : JSON.stringify(value);
+  value === undefined ? NONE : typeof value === "string" ? value : stringify(value);
 
 /** The values in nested objects, by their paths. */
 export function leaves(value: unknown, path = "", depth = 10): [string, unknown][] {

@@ -1,21 +1,16 @@
-// The hub's numbers since the page was opened. The hub keeps no history; longer ones are for Prometheus.
+// The hub's numbers since the page was opened. The overview adds the history that the nodes keep.
 import { useLayoutEffect } from "preact/hooks";
-import type { Overview } from "../schemas";
+import type { Overview, OverviewSample } from "../schemas";
 import { duration, sum } from "./format";
 import { api, type Failure } from "./http";
 import type { Loaded } from "./load";
-import { isUp } from "./problems";
 import { createStore, visible } from "./store";
 
 export type Tone = "good" | "warn" | "bad" | "info" | "idle";
 
-export interface Sample {
+export interface Sample extends Partial<Omit<OverviewSample, "time">> {
   time: number;
   events?: number | null;
-  connected?: number | null;
-  rate?: number;
-  fsync?: number | null;
-  lag?: number;
 }
 
 /** Something that happened to the cluster. */
@@ -46,13 +41,6 @@ const lastLed = new Map<number, number>();
 function differences(before: Overview | undefined, after: Overview, time: number): Change[] {
   const found: Change[] = [];
   const add = (tone: Tone, text: string): unknown => found.unshift({ time, tone, text });
-  for (const later of after.nodes) {
-    const [{ id }, answers] = [later, isUp(later)];
-    const earlier = before?.nodes.find((node) => node.id === id);
-    if (earlier && isUp(earlier) !== answers) {
-      add(answers ? "good" : "bad", `Node ${id} ${answers ? "answers again" : "stopped answering"}`);
-    }
-  }
   for (const { id, leader, term } of after.partitions) {
     const earlier = before?.partitions.find((partition) => partition.id === id);
     if (earlier && earlier.leader !== leader) {
@@ -65,6 +53,9 @@ function differences(before: Overview | undefined, after: Overview, time: number
   return found;
 }
 
+export const recordChange = (change: Change): void =>
+  vitals.set({ ...vitals.value, changes: [change, ...vitals.value.changes] });
+
 function record(data: Overview): void {
   const { samples, changes, data: before } = vitals.value;
   const time = Date.parse(data.time);
@@ -73,13 +64,13 @@ function record(data: Overview): void {
   const sample: Sample = {
     time,
     events,
-    connected: data.connectedDevices,
-    fsync: data.fsyncP99Ms,
-    rate:
+    connectedDevices: data.connectedDevices,
+    fsyncP99Ms: data.fsyncP99Ms,
+    eventsPerSecond:
       events != null && base?.events != null
         ? Math.max(0, ((events - base.events) * 1000) / (time - base.time))
         : undefined,
-    lag: sum(consumerGroups, (group) => group.events),
+    unreadEvents: sum(consumerGroups, (group) => group.events),
   };
   vitals.set({
     data,

@@ -3,7 +3,7 @@ import { bytes, count, milliseconds } from "../core/format";
 import { capitalize } from "../core/http";
 import { type Loaded, useApi } from "../core/load";
 import { withParams } from "../core/location";
-import { isUp } from "../core/problems";
+import { health, nodeState } from "../core/problems";
 import { isOperator, session } from "../core/session";
 import { vitals } from "../core/vitals";
 import { Icon } from "../parts/icon";
@@ -14,6 +14,10 @@ import type { ClusterStatus, NodeOverview, NodeStatus, PartitionOverview } from 
 
 /** What the hub's overview and the operator's status say of a node. Either may be out of the session's reach. */
 type Node = Partial<NodeOverview & NodeStatus> & { id: number };
+
+/** A session without a hub has only the operator's status. */
+const stateOf = (node: Node): string => nodeState(node.id) ?? (node.answers ? "up" : session.value?.hub ? "unknown" : "down");
+const isUp = (node: Node): boolean => stateOf(node) !== "down";
 
 function merge(overview: NodeOverview[] = [], status: NodeStatus[] = []): Node[] {
   const nodes = new Map<number, Node>();
@@ -43,7 +47,7 @@ function role(partition: PartitionOverview, node: Node): Content {
 }
 
 const nodeCard = (node: Node): VNode => (
-  <Card key={node.id} title={`Node ${node.id}`} note={code(node.address)} actions={badge(isUp(node) ? "up" : "down")}>
+  <Card key={node.id} title={`Node ${node.id}`} note={code(node.address)} actions={badge(stateOf(node))}>
     <Facts
       facts={{
         Sessions: count(node.connections),
@@ -84,6 +88,7 @@ function Changes(): VNode {
 }
 
 export function Cluster(): VNode {
+  health.use();
   const overview = vitals.use().data;
   const { data: status, error } = useApi<ClusterStatus>(
     isOperator() && withParams("/admin/cluster", { hub: session.value?.hub?.name }),

@@ -1,46 +1,46 @@
 import type { VNode } from "preact";
+import { useState } from "preact/hooks";
 import { count, duration, milliseconds, plural, short } from "../core/format";
 import { part, useApi } from "../core/load";
-import { findProblems, isUp } from "../core/problems";
-import { isOperator, isOwner, session } from "../core/session";
+import { linkWith, place } from "../core/location";
+import { health, nodeState, problemLink, problemTone } from "../core/problems";
+import { DAY, HOUR, MINUTE, type Range } from "../core/scale";
+import { may } from "../core/session";
 import { type Sample, vitals } from "../core/vitals";
 import { Chart, type Point } from "../parts/chart";
+import { Button } from "../parts/controls";
 import { operationColumns, useFeed } from "../parts/feed";
 import { Icon } from "../parts/icon";
-import { Card, type Content, Empty, Heading, Notice } from "../parts/layout";
+import { Card, type Content, Empty, ErrorNotice, Heading, Notice, Tabs } from "../parts/layout";
 import { Table } from "../parts/table";
-import { badge, soft } from "../parts/values";
-import type { ClusterStatus, Overview as Document, RoutingHealth } from "../schemas";
+import { ago, badge, device, soft } from "../parts/values";
+import type { AlarmPage, Overview as Document, OverviewHistory } from "../schemas";
 
-const SLOW_REFRESH_MS = 5000;
+const SPANS: Record<string, number | undefined> = { "10m": 10 * MINUTE, "1h": HOUR };
+const SHOWN_ALARMS = 5;
 const RECENT_OPERATIONS = 10;
 
-function Status({ data }: { data: Document }): VNode {
-  const hub = encodeURIComponent(session.value?.hub?.name ?? "");
-  const answering = data.nodes.filter(isUp).length;
-  // A node that comes or goes makes the last answer stale at once.
-  const cluster = useApi<ClusterStatus>(
-    isOperator() && answering === data.nodes.length && `/admin/cluster?hub=${hub}`,
-    SLOW_REFRESH_MS,
-  );
-  const routing = useApi<RoutingHealth>(isOwner() && "/admin/routing/health", SLOW_REFRESH_MS);
-  const problems = findProblems(data, cluster.data, routing.data?.value);
-  const tone = problems[0]?.tone ?? "good";
+function Status({ data }: { data: Document }): Content {
+  const { data: report, error } = health.use();
+  if (error || !report) return <ErrorNotice error={error} />;
+  const { nodes, problems } = report;
+  const answering = nodes.filter((node) => node.state !== "down").length;
+  const tone = problems[0] ? problemTone(problems[0]) : "good";
   return (
     <div class="card">
       <div class={`verdict ${tone}`} role="status">
         <Icon name={tone} />
         <h2>{problems.length ? plural(problems.length, "problem") : "All well"}</h2>
         <span class="soft">
-          {answering} of {plural(data.nodes.length, "node")} up,{" "}
+          {answering} of {plural(nodes.length, "node")} up,{" "}
           {data.partitions.filter((partition) => partition.leader).length} of{" "}
           {plural(data.partitions.length, "partition")} serving
         </span>
       </div>
-      {problems.map(({ tone, title, detail, page }, index) => (
-        <a key={index} class="problem" href={`#/${page}`}>
-          <Notice tone={tone} title={title}>
-            {detail}
+      {problems.map((problem, index) => (
+        <a key={index} class="problem" href={problemLink(problem)}>
+          <Notice tone={problemTone(problem)} title={problem.title}>
+            {problem.detail}
           </Notice>
         </a>
       ))}
@@ -48,23 +48,74 @@ function Status({ data }: { data: Document }): VNode {
   );
 }
 
+/** Returns the nodes' samples, followed by the newer ones of this page. */
+function useHistory(live: Sample[]): Sample[] {
+  const { data } = useApi<OverviewHistory>("/admin/overview/history", MINUTE);
+  const stored = data?.samples.map((sample) => ({ ...sample, time: Date.parse(sample.time) })) ?? [];
+  const end = stored.at(-1)?.time ?? 0;
+  return [...stored, ...live.filter((sample) => sample.time > end)];
+}
+
 function Numbers({ data, samples }: { data: Document; samples: Sample[] }): VNode {
-  const points = (name: keyof Sample): Point[] =>
-    samples.flatMap((sample): Point[] => (sample[name] == null ? [] : [[sample.time, sample[name]]]));
+  const { since = "" } = place.use().params;
+  const [zoom, setZoom] = useState<Range & { since: string }>();
+  const history = useHistory(samples);
+  const to = Date.parse(data.time);
+  const from = Math.max(to - (SPANS[since] ?? DAY), Math.min(history[0]?.time ?? to, to - MINUTE));
+  const range = zoom?.since === since ? zoom : { from, to };
+  const shown = history.filter(({ time }) => time >= range.from && time <= range.to);
+  const chart = (title: string, name: keyof Sample, note: string, format = count): VNode => (
+    <Chart
+      title={title}
+      points={shown.flatMap(({ time, [name]: value }): Point[] => (value == null ? [] : [{ time, value }]))}
+      range={range}
+      value={format(samples.at(-1)?.[name])}
+      note={note}
+      format={format}
+      longestGap={2.5 * MINUTE}
+      isFromZero
+      onZoom={(chosen) => setZoom({ ...chosen, since })}
+    />
+  );
   const oldest = Math.max(0, ...data.consumerGroups.map((group) => group.ageSeconds ?? 0));
   return (
-    <div class="stats">
-      <Chart isSparkline title="Connected devices" points={points("connected")} note={`of ${count(data.devices)}`} />
-      <Chart isSparkline title="Events" points={points("rate")} format={short} note="a second" />
-      <Chart isSparkline title="Slowest disk sync" points={points("fsync")} format={milliseconds} note="p99" />
-      <Chart
-        isSparkline
-        title="Consumer lag"
-        points={points("lag")}
-        format={short}
-        note={oldest ? `unread, oldest ${duration(oldest)}` : "unread events"}
-      />
-    </div>
+    <>
+      <div class="row">
+        <Tabs
+          look="chips"
+          choices={{ "10m": "10 min", "1h": "1 h", "": "24 h" }}
+          current={since}
+          link={(chosen) => linkWith({ since: chosen })}
+        />
+        {range === zoom ? <Button onClick={() => setZoom(undefined)}>Reset zoom</Button> : soft("Drag in a chart to zoom")}
+      </div>
+      <div class="stats">
+        {chart("Connected devices", "connectedDevices", `of ${count(data.devices)}`)}
+        {chart("Events", "eventsPerSecond", "a second", short)}
+        {chart("Slowest disk sync", "fsyncP99Ms", "p99", milliseconds)}
+        {chart("Consumer lag", "unreadEvents", oldest ? `unread, oldest ${duration(oldest)}` : "unread events")}
+      </div>
+    </>
+  );
+}
+
+function OpenAlarms(): Content {
+  const { data } = useApi<AlarmPage>(may("read-twins") && `/alarms?max=${SHOWN_ALARMS}`);
+  return (
+    data?.alarms[0] && (
+      <Card title="Open alarms" note="Devices that have gone silent" actions={<a href="#/alarms">All alarms</a>}>
+        <Table
+          label="Open alarms"
+          rows={{ data: data.alarms }}
+          columns={[
+            ["Device", (alarm) => device(alarm.deviceId)],
+            ["Rule", (alarm) => alarm.rule],
+            ["Last message", (alarm) => (alarm.lastMessageTime ? ago(alarm.lastMessageTime) : soft("never"))],
+            ["Raised", (alarm) => ago(alarm.since), "minor"],
+          ]}
+        />
+      </Card>
+    )
   );
 }
 
@@ -84,6 +135,7 @@ function Activity(): VNode {
 }
 
 function Nodes({ data }: { data: Document }): VNode {
+  health.use();
   const leads = (id: number): number => data.partitions.filter((partition) => partition.leader === id).length;
   return (
     <Card title="Nodes" actions={<a href="#/cluster">Details</a>}>
@@ -92,7 +144,7 @@ function Nodes({ data }: { data: Document }): VNode {
         rows={{ data: data.nodes }}
         columns={[
           ["Node", (node) => <b>{node.id}</b>],
-          ["State", (node) => badge(isUp(node) ? "up" : "down"), "wide"],
+          ["State", (node) => badge(nodeState(node.id) ?? "unknown"), "wide"],
           ["Leads", (node) => leads(node.id), "number"],
           ["Sessions", (node) => count(node.connections), "number"],
         ]}
@@ -122,7 +174,7 @@ export function Overview(): VNode {
     <>
       <Heading
         title="Overview"
-        note="All nodes together. The charts begin when you open the dashboard, and keep ten minutes."
+        note="All nodes together. The charts reach back 24 hours, as far as the nodes have run."
       />
       {data && (
         <>
@@ -135,6 +187,7 @@ export function Overview(): VNode {
             </div>
           )}
           <Numbers data={data} samples={samples} />
+          <OpenAlarms />
           <div class="split">
             <Activity />
             <div class="stack">

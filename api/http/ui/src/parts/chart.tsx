@@ -1,65 +1,173 @@
 import type { VNode } from "preact";
 import { useState } from "preact/hooks";
-import { clock, count } from "../core/format";
+import { clock, count, exact, short } from "../core/format";
+import { type Range, SECOND, timeTicks, valueTicks } from "../core/scale";
 import { Stat } from "./layout";
 
-export type Point = [time: number, value: number];
+export interface Point {
+  time: number;
+  value: number;
+  /** Present if `value` is the mean of several values. */
+  spread?: { count: number; min: number; max: number };
+}
 
 interface Props {
   title: string;
   /** The oldest first. */
   points: Point[];
-  format?: (value: number | undefined) => string;
+  range: Range;
+  /** Stands above the chart, with `note`, while no point is picked. */
+  value: string;
   note?: string;
-  /** A small chart from zero, without axes. */
-  isSparkline?: boolean;
+  format?: (value: number) => string;
+  /** The line is interrupted between points that are further apart than this. */
+  longestGap: number;
+  isFromZero?: boolean;
+  onZoom: (range: Range) => void;
 }
 
-/** The newest value of a series above its line. The pointer picks an earlier one. */
-export function Chart({ title, points, format = count, note, isSparkline }: Props): VNode {
+/** A drag across fewer percent of the width is a click. */
+const SHORTEST_DRAG = 2;
+/** Each point is marked in a series of at most this length. */
+const MOST_DOTS = 40;
+
+const lowOf = (point: Point): number => point.spread?.min ?? point.value;
+const highOf = (point: Point): number => point.spread?.max ?? point.value;
+const tickLabel = (value: number): string => (Number(value.toPrecision(3)) === value ? short(value) : exact(value));
+
+function splitAtGaps(points: Point[], longestGap: number): Point[][] {
+  const runs: Point[][] = [];
+  let previous = -Infinity;
+  for (const point of points) {
+    if (point.time - previous > longestGap) runs.push([]);
+    runs.at(-1)?.push(point);
+    previous = point.time;
+  }
+  return runs;
+}
+
+function percentAt({ clientX, currentTarget }: PointerEvent): number {
+  const { left, width } = (currentTarget as Element).getBoundingClientRect();
+  return Math.min(100, Math.max(0, (100 * (clientX - left)) / width));
+}
+
+const describe = ({ time, spread }: Point): string =>
+  clock(time) + (spread ? ` · mean of ${count(spread.count)}, ${exact(spread.min)} to ${exact(spread.max)}` : "");
+
+/** The value axis, and the positions of times and values in percent of the plot. */
+interface Scales {
+  low: number;
+  high: number;
+  ticks: number[];
+  x: (time: number) => number;
+  y: (value: number) => number;
+}
+
+function scalesOf({ points, range, isFromZero }: Props): Scales {
+  const low = points.length ? Math.min(...points.map(lowOf)) : 0;
+  const high = points.length ? Math.max(...points.map(highOf)) : 0;
+  const isWhole = points.every((point) => Number.isInteger(lowOf(point)) && Number.isInteger(highOf(point)));
+  const ticks = valueTicks(isFromZero ? 0 : low, high, isWhole ? 1 : 0);
+  const bottom = ticks[0] ?? 0;
+  const top = ticks.at(-1) ?? 1;
+  return {
+    low,
+    high,
+    ticks,
+    x: (time) => Math.max(0, (100 * (time - range.from)) / (range.to - range.from)),
+    y: (value) => 100 * ((top - value) / (top - bottom)) || 0,
+  };
+}
+
+function lines({ title, points, longestGap, isFromZero, format = exact }: Props, scales: Scales): VNode {
+  const { low, high, ticks, x, y } = scales;
+  const runs = splitAtGaps(points, longestGap);
+  const trace = (run: Point[], pick = (point: Point): number => point.value): string =>
+    run.map((point) => `${x(point.time).toFixed(2)} ${y(pick(point)).toFixed(1)}`).join(" ");
+  const area = (run: Point[]): string =>
+    `M${trace(run, highOf)} ${trace(run.toReversed(), isFromZero ? () => 0 : lowOf)}Z`;
+  const dots = runs.filter((run) => run.length === 1 || points.length <= MOST_DOTS).flat();
+  const summary = points.length ? `from ${format(low)} to ${format(high)}` : "no values";
+  return (
+    <svg viewBox="0 0 100 100" preserveAspectRatio="none" role="img" aria-label={`${title}: ${summary}`}>
+      <path class="rules" d={ticks.map((tick) => `M0 ${y(tick)}H100`).join("")} />
+      <path class="area" d={runs.map(area).join("")} />
+      <path class="line" d={runs.map((run) => `M${trace(run)}`).join("")} />
+      <path class="line dots" d={dots.map((point) => `M${trace([point])}h.001`).join("")} />
+    </svg>
+  );
+}
+
+/** A series over time. The pointer or the arrow keys pick a point, and dragging zooms. */
+export function Chart(props: Props): VNode {
+  const { title, points, range, value, note, format = exact, onZoom } = props;
   const [pointer, setPointer] = useState<number>();
-  const values = points.map(([, value]) => value);
-  const [first, last] = [points[0]?.[0] ?? 0, points.at(-1)?.[0] ?? 0];
-  const [low, high] = [isSparkline ? 0 : Math.min(...values), Math.max(...values)];
-  const x = (time: number): number => (last > first ? (100 * (time - first)) / (last - first) : 100);
-  const y = (value: number): number => (high > low ? 92 - (84 * (value - low)) / (high - low) : isSparkline ? 92 : 50);
-  const line = points.map(([time, value]) => `${x(time).toFixed(2)} ${y(value).toFixed(1)}`).join(" ");
-  const picked = pointer === undefined ? undefined : points.find(([time]) => x(time) >= pointer);
-  const marked = picked ?? points.at(-1);
-  const follow = ({ clientX, currentTarget }: PointerEvent): void => {
-    const { left, width } = (currentTarget as Element).getBoundingClientRect();
-    setPointer((100 * (clientX - left)) / width);
+  const [dragStart, setDragStart] = useState<number>();
+  const scales = scalesOf(props);
+  const { ticks, x, y } = scales;
+  const distances = pointer === undefined ? [] : points.map((point) => Math.abs(x(point.time) - pointer));
+  const index = distances.indexOf(Math.min(...distances));
+  const picked = points[index];
+  const shown = picked ? (picked.spread ? count : format)(picked.value) : value;
+  const secondsAt = (percent: number): number => (range.from + ((range.to - range.from) * percent) / 100) / SECOND;
+  const press = (event: PointerEvent): void => {
+    if (event.button) return;
+    (event.currentTarget as Element).setPointerCapture(event.pointerId);
+    setDragStart(percentAt(event));
+    setPointer(percentAt(event));
+  };
+  const release = (event: PointerEvent): void => {
+    const end = percentAt(event);
+    setDragStart(undefined);
+    if (dragStart === undefined || Math.abs(end - dragStart) < SHORTEST_DRAG) return;
+    onZoom({
+      from: Math.floor(secondsAt(Math.min(dragStart, end))) * SECOND,
+      to: Math.ceil(secondsAt(Math.max(dragStart, end))) * SECOND,
+    });
   };
   return (
-    <Stat title={title} value={format(marked?.[1])} note={picked ? `at ${clock(picked[0])}` : note}>
-      <div
-        class={isSparkline ? "plot" : "plot tall"}
-        onPointerMove={follow}
-        onPointerLeave={() => setPointer(undefined)}
-      >
-        {marked && (
-          <>
-            <svg
-              viewBox="0 0 100 100"
-              preserveAspectRatio="none"
-              role="img"
-              aria-label={`${title}: from ${format(Math.min(...values))} to ${format(high)}`}
-            >
-              {!isSparkline && <path class="rules" d="M0 8H100M0 50H100M0 92H100" />}
-              {last > first && <path class="area" d={`M0 100 ${line}V100`} />}
-              <path class="line" d={`M${line}`} />
-            </svg>
-            <i style={{ left: `${x(marked[0])}%`, top: `${y(marked[1])}%` }} />
-          </>
-        )}
-      </div>
-      {!isSparkline && (
-        <div class="axis soft">
-          <span>{clock(first)}</span>
-          <span>{`min ${format(low)} · max ${format(high)}`}</span>
-          <span>{clock(last)}</span>
+    <Stat title={title} value={shown}>
+      <div class="soft readout">{picked ? describe(picked) : note}</div>
+      <div class="chart">
+        <div class="value-axis" aria-hidden="true">
+          {ticks.map((tick) => (
+            <span key={tick}>{tickLabel(tick)}</span>
+          ))}
         </div>
-      )}
+        <div
+          class="plot"
+          onPointerDown={press}
+          onPointerUp={release}
+          onPointerCancel={() => setDragStart(undefined)}
+          onPointerMove={(event) => setPointer(percentAt(event))}
+          onPointerLeave={(event) => event.pointerType === "touch" || setPointer(undefined)}
+        >
+          {lines(props, scales)}
+          {picked && <i style={{ left: `${x(picked.time)}%`, top: `${y(picked.value)}%` }} />}
+          {dragStart !== undefined && pointer !== undefined && (
+            <div style={{ left: `${Math.min(dragStart, pointer)}%`, width: `${Math.abs(pointer - dragStart)}%` }} />
+          )}
+          <input
+            type="range"
+            aria-label={`Points of ${title}`}
+            aria-valuetext={picked ? `${shown}, ${describe(picked)}` : shown}
+            max={points.length}
+            value={picked ? index : points.length}
+            onInput={({ currentTarget }) => {
+              const point = points[currentTarget.valueAsNumber];
+              setPointer(point && x(point.time));
+            }}
+            onBlur={() => setPointer(undefined)}
+          />
+        </div>
+        <div class="time-axis" aria-hidden="true">
+          {timeTicks(range).map(({ time, label }) => (
+            <span key={time} style={{ left: `${x(time)}%` }} hidden={x(time) > 95}>
+              {label}
+            </span>
+          ))}
+        </div>
+      </div>
     </Stat>
   );
 }

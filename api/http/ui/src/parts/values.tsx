@@ -9,7 +9,7 @@ import type { Content } from "./layout";
 const TONES: [Tone, RegExp][] = [
   ["good", /^(connected|enabled|healthy|completed|assigned|done|up|verified|in sync|held)$/],
   ["info", /^(running|soaking|assigning|enforced)$/],
-  ["warn", /^(degraded|paused|warning|differs|not reported|unverified)$/],
+  ["warn", /^(degraded|slow|paused|warning|differs|not reported|unverified)$/],
   ["bad", /^(unhealthy|dead|failed|aborted|error|down|disabled)$/],
 ];
 

@@ -1,0 +1,67 @@
+// The search field in the header.
+import type { VNode } from "preact";
+import { useLayoutEffect, useState } from "preact/hooks";
+import { api, page } from "../core/http";
+import { useLoad } from "../core/load";
+import { deviceLink, encode, withParams } from "../core/location";
+import { may } from "../core/session";
+import type { Device } from "../schemas";
+import { Icon } from "./icon";
+
+const MOST_SUGGESTIONS = 8;
+const TYPING_PAUSE_MS = 150;
+const CONDITIONS = ["status = 'disabled'", "connectionState = 'Connected'", "connectionState = 'Disconnected'"];
+
+export const ID_CHARACTERS = /^[\w\-.%*?!(),:=@$'+#]{0,128}$/;
+
+/** An id has no spaces, double quotes or angle brackets, but may have `=`, `'` and `(`. */
+export const isCondition = (text: string): boolean =>
+  /[\s<>"]|^(tags|properties|capabilities)\..*=|^\w+!?='.*'$|^(is_\w+|startswith|endswith)\(/i.test(text);
+
+/** Returns the page of the device with this id, or else that of the query or of the matching devices. */
+async function destination(q: string): Promise<string> {
+  if (/^select\s/i.test(q)) return withParams("#/queries", { q });
+  const route = `/${may("read-devices") ? "devices" : "twins"}/${encode(q)}`;
+  const exists = ID_CHARACTERS.test(q) && (await api(route).catch(() => false));
+  return exists ? deviceLink(q) : withParams("#/devices", { q });
+}
+
+export function GlobalSearch(): VNode {
+  const [text, setText] = useState("");
+  const [prefix, setPrefix] = useState("");
+  useLayoutEffect(() => {
+    const timer = setTimeout(() => setPrefix(text.trim()), TYPING_PAUSE_MS);
+    return () => clearTimeout(timer);
+  }, [text]);
+  const { data } = useLoad(
+    may("read-devices") && ID_CHARACTERS.test(prefix) && prefix,
+    () => page<Device>(`/devices?top=${MOST_SUGGESTIONS}`, prefix, undefined, MOST_SUGGESTIONS),
+    0,
+  );
+  const candidates = [...(data?.rows.map((row) => row.deviceId) ?? []), ...CONDITIONS];
+  const submit = async (event: SubmitEvent): Promise<void> => {
+    event.preventDefault();
+    if (text.trim()) location.hash = await destination(text.trim());
+    setText("");
+  };
+  return (
+    <form class="search" onSubmit={submit}>
+      <Icon name="search" />
+      <input
+        id="search"
+        list="suggestions"
+        aria-label="Go to a device, or query"
+        placeholder="Go to a device, or query"
+        autocomplete="off"
+        autocapitalize="off"
+        spellcheck={false}
+        value={text}
+        onInput={(event) => setText(event.currentTarget.value)}
+      />
+      <datalist id="suggestions">
+        {candidates.map((value) => value.startsWith(prefix) && <option key={value} value={value} />)}
+      </datalist>
+      <kbd>/</kbd>
+    </form>
+  );
+}
