@@ -10,8 +10,8 @@ use parking_lot::Mutex;
 use tokio::sync::{Notify, Semaphore, oneshot, watch};
 
 use super::ack::{Answer, Batch, Waiter};
-use super::codec::encode::Version;
-use super::codec::{EncodeError, encode};
+use super::codec::EncodeError;
+use super::codec::encode::{self, Version};
 use super::error::{ClientError, Ended};
 use super::inflight::{AckEffect, Inflight};
 use super::options::{ConnectOptions, QoS};

@@ -13,8 +13,7 @@ use std::time::Duration;
 
 use rand::rngs::StdRng;
 use rand::{Rng as _, SeedableRng as _};
-use roost_model::exponential_backoff;
-use roost_model::{Incarnation, Level, NodeId};
+use roost_model::{Incarnation, Level, NodeId, exponential_backoff};
 use tokio::sync::{Notify, watch};
 use tokio::time::{Instant, sleep};
 use tokio_util::sync::CancellationToken;
@@ -154,7 +153,7 @@ impl Link {
             .seed
             .map_or_else(rand::random, |seed| seed ^ self.id);
         let mut random = StdRng::seed_from_u64(seed);
-        let mut failures = 0;
+        let mut retries = 0;
         let mut failures = BTreeMap::new();
         let mut left = None;
         let mut addresses = self.addresses.iter().map(String::as_str).cycle();
@@ -180,7 +179,7 @@ impl Link {
                     left = matches!(ended, Some(Ended::ByPeer)).then(Instant::now);
                     // A peer that accepts only to close must not be dialed in a tight loop.
                     if since.elapsed() > options.backoff_longest {
-                        failures = 0;
+                        retries = 0;
                     }
                 }
                 Err(error) => {
@@ -197,13 +196,13 @@ impl Link {
                 }
             }
             let backoff =
-                exponential_backoff(options.backoff_first, options.backoff_longest, failures);
-            failures = failures.saturating_add(1);
+                exponential_backoff(options.backoff_first, options.backoff_longest, retries);
+            retries = retries.saturating_add(1);
             // Jitter keeps nodes from reconnecting in lockstep.
             let delay = backoff.mul_f64(random.random_range(0.5..=1.0));
             tokio::select! {
                 () = sleep(delay) => {}
-                () = self.nudged.notified() => failures = 0,
+                () = self.nudged.notified() => retries = 0,
             }
         }
     }
