@@ -18,7 +18,9 @@ mod calm;
 mod coverage;
 mod crew;
 mod device;
+mod evidence;
 mod history;
+mod hit;
 mod invariant;
 mod journal;
 mod ledger;
@@ -34,14 +36,15 @@ mod tunnel;
 mod work;
 mod workload;
 
+pub use evidence::Evidence;
+pub use hit::Hit;
 pub use journal::Tally;
-pub use nemesis::Hit;
 pub use plan::Plan;
-pub use report::{Evidence, Report};
+pub use report::Report;
 
 pub(crate) use calm::settled;
+pub(crate) use hit::Excuse;
 pub(crate) use operation::Operation;
-pub(crate) use report::Excuse;
 pub(crate) use work::{Done, Hands, Work};
 
 use anyhow::Context;

@@ -34,7 +34,7 @@ pub async fn run(plan: &Plan) -> anyhow::Result<Report> {
     story.needs_copies(1, 2).await?;
     story.goes_back(1).await?;
     story.all_are_upgraded().await?;
-    for node in 1..=story::NODES {
+    for node in 1..=plan::NODES {
         story.goes_back(node).await?;
     }
     story.all_are_upgraded().await?;

@@ -1,5 +1,6 @@
 use std::collections::BTreeMap;
 
+use reqwest::Method;
 use serde::Deserialize;
 
 use super::{Patience, ServiceClient, until};
@@ -89,6 +90,14 @@ impl ClusterStatus {
 }
 
 impl ServiceClient {
+    /// Nodes and leaders as this node sees them.
+    ///
+    /// # Errors
+    /// As for [`ServiceClient::call`].
+    pub async fn cluster(&self) -> anyhow::Result<ClusterStatus> {
+        self.call(Method::GET, "/admin/cluster", None).await
+    }
+
     /// Waits until the cluster status at this node satisfies `condition`.
     ///
     /// # Errors

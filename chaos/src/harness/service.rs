@@ -13,7 +13,7 @@ use roost_model::{
 use serde::de::DeserializeOwned;
 use serde_json::{Value, json};
 
-use super::{ClusterStatus, DevFile, DevNode, DeviceCredential, Event, EventPage, from_now, http};
+use super::{DevFile, DevNode, DeviceCredential, Event, EventPage, from_now, http};
 
 /// Everything but the unreserved characters of RFC 3986.
 const RESERVED: &AsciiSet = &NON_ALPHANUMERIC
@@ -241,14 +241,6 @@ impl ServiceClient {
             .page(partition, "from=latest")
             .await?
             .next_sequence_number)
-    }
-
-    /// Nodes and leaders as this node sees them.
-    ///
-    /// # Errors
-    /// As for [`ServiceClient::call`].
-    pub async fn cluster(&self) -> anyhow::Result<ClusterStatus> {
-        self.call(Method::GET, "/admin/cluster", None).await
     }
 }
 

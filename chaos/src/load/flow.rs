@@ -3,7 +3,24 @@ use std::time::Duration;
 use parking_lot::Mutex;
 use tokio::time::Instant;
 
-use super::journal::{NOTABLE, Wait};
+/// Shorter waits are harmless and too numerous to record.
+pub(super) const NOTABLE: Duration = Duration::from_millis(50);
+
+/// A time without an acknowledgement for a device that was owed one, or could not send.
+#[derive(Debug, Clone, Copy)]
+pub(crate) struct Wait {
+    pub(crate) until: Instant,
+    pub(crate) length: Duration,
+}
+
+impl Wait {
+    /// Returns the longest wait that ended between `begin` and `end`. `waits` must be ordered by end time.
+    pub(super) fn longest(waits: &[Self], begin: Instant, end: Instant) -> Duration {
+        let first = waits.partition_point(|wait| wait.until < begin);
+        let during = waits[first..].iter().take_while(|wait| wait.until <= end);
+        during.map(|wait| wait.length).max().unwrap_or_default()
+    }
+}
 
 /// Tracks a partition's write availability: periods without any acknowledgement while devices wait. A single device may
 /// wait longer because of queueing.

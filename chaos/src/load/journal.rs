@@ -4,10 +4,7 @@ use std::time::Duration;
 use roost_model::DeviceId;
 use tokio::time::Instant;
 
-use super::flow::Flow;
-
-/// Shorter waits are harmless and too numerous to record.
-pub(super) const NOTABLE: Duration = Duration::from_millis(50);
+use super::flow::{Flow, NOTABLE, Wait};
 
 /// A device's sent and acknowledged messages. Its size depends on connections and long waits, not on the message count.
 ///
@@ -44,22 +41,6 @@ pub(crate) struct Connection {
     pub(crate) acked: u64,
     /// When and why it broke, if it did.
     pub(crate) broken: Option<(Instant, String)>,
-}
-
-/// A time without an acknowledgement for a device that was owed one, or could not send.
-#[derive(Debug, Clone, Copy)]
-pub(crate) struct Wait {
-    pub(crate) until: Instant,
-    pub(crate) length: Duration,
-}
-
-impl Wait {
-    /// Returns the longest wait that ended between `begin` and `end`. `waits` must be ordered by end time.
-    pub(super) fn longest(waits: &[Self], begin: Instant, end: Instant) -> Duration {
-        let first = waits.partition_point(|wait| wait.until < begin);
-        let during = waits[first..].iter().take_while(|wait| wait.until <= end);
-        during.map(|wait| wait.length).max().unwrap_or_default()
-    }
 }
 
 impl Journal {

@@ -3,9 +3,9 @@
 use anyhow::ensure;
 
 use super::crew::Crew;
+use super::evidence::Evidence;
 use super::journal::Journal;
 use super::ledger::{Access, EntryCall, Ledger};
-use super::report::Evidence;
 use super::work::Work;
 use crate::harness::until;
 use crate::load::COVERAGE_TIMEOUT;

@@ -20,9 +20,10 @@ use std::time::Duration;
 use serde_json::Value;
 use tokio::time::Instant;
 
+use super::evidence::Evidence;
 use super::history::History;
+use super::hit::Excuse;
 use super::ledger::Ledger;
-use super::report::{Evidence, Excuse};
 use super::session::Session;
 use super::workload::feedback::Batch;
 use crate::load::Run;

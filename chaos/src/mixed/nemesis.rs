@@ -1,57 +1,15 @@
-use std::time::Duration;
-
 use anyhow::Context;
 use tokio::time::Instant;
 
 use super::NODES;
-use super::report::Excuse;
+use super::hit::Hit;
 use super::work::Work;
 use crate::harness::{ClusterStatus, Fleet, Patience};
-use crate::load::{Journal, Stalls};
 
 /// How long the survivors may take to have a leader for every partition.
 const ELECTIONS: Patience = Patience::seconds(90);
 /// Timeout for a restarted node to become ready, catch up and regain its share of leaders.
 const RETURN: Patience = Patience::seconds(180);
-/// A connection may break a moment after the node at its other end was killed.
-const GRACE: Duration = Duration::from_secs(2);
-
-/// The record of one round.
-#[derive(Debug, Clone)]
-pub struct Hit {
-    pub victim: u64,
-    /// Partitions that the victim led.
-    pub led: usize,
-    pub(super) killed: Instant,
-    /// Every partition had a leader among the survivors.
-    pub(super) elected: Instant,
-    pub(super) restarted: Instant,
-    /// Everything went on with all nodes.
-    pub(super) end: Instant,
-}
-
-impl Hit {
-    /// The longest wait for an acknowledgement among the publishers at surviving nodes.
-    pub(super) fn longest_stall(&self, journals: &[Journal]) -> Duration {
-        let mut survivors = Vec::from_iter(journals);
-        survivors.retain(|journal| journal.node_at(self.killed) != Some(self.victim));
-        Stalls::between(self.killed, self.end, &survivors).longest
-    }
-
-    /// Describes the publishers' connections to surviving nodes that broke during this round.
-    pub(super) fn dropped_connections(&self, journals: &[Journal]) -> Vec<String> {
-        let dropped = |journal: &Journal| journal.dropped(Some(self.victim), self.killed, self.end);
-        journals.iter().flat_map(dropped).collect()
-    }
-
-    pub(super) fn excuse(&self) -> Excuse {
-        Excuse {
-            node: self.victim,
-            from: self.killed,
-            to: self.restarted + GRACE,
-        }
-    }
-}
 
 /// Kills nodes and starts them again.
 #[derive(Debug)]

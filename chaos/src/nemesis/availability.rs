@@ -5,7 +5,8 @@ use std::time::Duration;
 
 use super::Fault;
 use super::goal::{Goal, Goals};
-use super::strike::{Hold, Strike};
+use super::hit::Hold;
+use super::strike::Strike;
 use crate::load::{Journal, Stalls};
 
 /// The devices' view of one fault, from injection to recovery.

@@ -31,8 +31,8 @@ use std::str::FromStr;
 
 use anyhow::Context;
 
+use super::hit::Hit;
 use super::scene::Scene;
-use super::strike::Hit;
 
 /// A kind of fault.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]

@@ -8,7 +8,8 @@ use anyhow::Context;
 use serde_json::{Value, json};
 use tokio::time::Instant;
 
-use super::strike::{Hold, Strike};
+use super::hit::Hold;
+use super::strike::Strike;
 use crate::load::Journal;
 use crate::mixed::Operation;
 

@@ -9,7 +9,8 @@ use anyhow::Context;
 use tokio::time::Instant;
 
 use super::availability::Availability;
-use super::strike::{Hold, Strike};
+use super::hit::Hold;
+use super::strike::Strike;
 use super::{Fault, Goals, Plan};
 use crate::mixed::{self, Done};
 use timeline::Timeline;
@@ -128,7 +129,7 @@ impl fmt::Display for Report {
 mod tests {
     use std::time::Duration;
 
-    use super::super::strike::Hit;
+    use super::super::hit::Hit;
     use super::*;
     use crate::load::Stalls;
     use crate::nemesis::Glimpse;

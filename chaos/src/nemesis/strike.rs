@@ -4,34 +4,11 @@ use std::time::Duration;
 use tokio::time::Instant;
 
 use super::Fault;
+use super::hit::{Hit, Hold};
 use crate::mixed::Excuse;
 
 /// A disconnect may lag its cause by this much.
 const GRACE: Duration = Duration::from_secs(2);
-
-/// Whether a fault took effect.
-#[derive(Debug, Clone, PartialEq, Eq)]
-pub enum Hold {
-    /// Its effect was observed.
-    Installed,
-    /// Unsupported on this machine, for the given reason.
-    Skipped(String),
-    /// Injected, but no effect was observed.
-    Indeterminate(String),
-}
-
-/// The effects of a fault, as its injector reports them.
-#[derive(Debug, Clone)]
-pub(super) struct Hit {
-    /// The affected nodes. Disruption at any other node counts as a violation.
-    pub(super) places: Vec<u64>,
-    pub(super) begun: Instant,
-    /// When the fault was removed.
-    pub(super) ended: Instant,
-    pub(super) hold: Hold,
-    /// The observations, as text.
-    pub(super) note: String,
-}
 
 /// A fault, and how the cluster came through.
 #[derive(Debug, Clone)]
@@ -45,31 +22,6 @@ pub struct Strike {
     pub(super) healed: Instant,
     pub hold: Hold,
     pub note: String,
-}
-
-impl Hit {
-    /// A fault that this machine does not permit.
-    pub(super) fn skipped(why: impl Into<String>) -> Self {
-        let now = Instant::now();
-        Self {
-            places: Vec::new(),
-            begun: now,
-            ended: now,
-            hold: Hold::Skipped(why.into()),
-            note: String::new(),
-        }
-    }
-}
-
-impl Hold {
-    /// Returns `Installed` if `seen`, and `Indeterminate` otherwise.
-    pub(super) fn seen(seen: bool, otherwise: impl Into<String>) -> Self {
-        if seen {
-            Self::Installed
-        } else {
-            Self::Indeterminate(otherwise.into())
-        }
-    }
 }
 
 impl Strike {
@@ -96,16 +48,6 @@ impl Strike {
             from: self.begun,
             to: self.healed + GRACE,
         })
-    }
-}
-
-impl fmt::Display for Hold {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        match self {
-            Self::Installed => f.write_str("installed"),
-            Self::Skipped(why) => write!(f, "skipped: {why}"),
-            Self::Indeterminate(why) => write!(f, "indeterminate: {why}"),
-        }
     }
 }
 

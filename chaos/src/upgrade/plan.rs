@@ -1,7 +1,12 @@
 use std::net::Ipv4Addr;
 use std::path::PathBuf;
 
-use crate::harness::Release;
+use crate::harness::{Patience, Release};
+
+pub(super) const NODES: u64 = 3;
+
+/// A timeout generous enough for a machine that is also compiling.
+pub(super) const PATIENCE: Patience = Patience::seconds(180);
 
 /// From what the cluster is upgraded, and how large its load is.
 #[derive(Debug, Clone)]

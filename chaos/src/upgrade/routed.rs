@@ -6,7 +6,7 @@ use base64::engine::general_purpose::STANDARD;
 use reqwest::Method;
 use serde_json::{Value, json};
 
-use super::story::{NODES, PATIENCE};
+use super::plan::{NODES, PATIENCE};
 use crate::harness::{Arrival, Fleet, ServiceClient, Target, until};
 use crate::load::{Journal, Load, Publisher};
 use crate::routes::{Delivery, audit};

@@ -8,19 +8,17 @@ use anyhow::{Context, bail, ensure};
 use roost_model::Level;
 use tokio::time::Instant;
 
+use super::plan::{NODES, PATIENCE};
 use super::routed::Routed;
 use super::{Plan, Report, Step};
 use crate::harness::{
-    ClusterStatus, EVERYTHING, Fleet, FleetPlan, Logs, Patience, Place, Release, Signal, until,
+    ClusterStatus, EVERYTHING, Fleet, FleetPlan, Logs, Place, Release, Signal, until,
 };
 use crate::load::Pace;
 use crate::mixed::{Evidence, Excuse, Hands, LIMITS, Work, settled};
 
-pub(super) const NODES: u64 = 3;
 /// Messages per second of each telemetry-only device.
 const RATE: u32 = 20;
-/// A timeout generous enough for a machine that is also compiling.
-pub(super) const PATIENCE: Patience = Patience::seconds(180);
 /// A disconnect may lag its cause by this much.
 const GRACE: Duration = Duration::from_secs(2);
 /// The hub's error for a partition that changes too fast to be compared.

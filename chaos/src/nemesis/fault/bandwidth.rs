@@ -1,8 +1,8 @@
 use tokio::time::Instant;
 
 use crate::nemesis::ground::Burden;
+use crate::nemesis::hit::{Hit, Hold};
 use crate::nemesis::scene::Scene;
-use crate::nemesis::strike::{Hit, Hold};
 
 /// Limits a node's outgoing bandwidth. Excess packets are queued, and dropped if they wait too long.
 pub(super) async fn strike(scene: &mut Scene) -> anyhow::Result<Hit> {

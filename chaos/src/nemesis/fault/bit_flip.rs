@@ -3,8 +3,8 @@ use std::path::Path;
 
 use super::damage;
 use crate::nemesis::chance::Chance;
+use crate::nemesis::hit::Hit;
 use crate::nemesis::scene::Scene;
-use crate::nemesis::strike::Hit;
 
 /// Kills a node, flips one bit of its data, and restarts it.
 pub(super) async fn strike(scene: &mut Scene) -> anyhow::Result<Hit> {

@@ -3,8 +3,8 @@ use std::time::Duration;
 use tokio::time::{Instant, sleep_until};
 
 use super::wrong_clock::{Stored, is_off_by, others_tell};
+use crate::nemesis::hit::{Hit, Hold};
 use crate::nemesis::scene::Scene;
-use crate::nemesis::strike::{Hit, Hold};
 
 /// The clock offset in seconds. It exceeds event retention and the lifetimes of tokens and messages.
 const WRONG: i32 = 2 * 24 * 60 * 60;

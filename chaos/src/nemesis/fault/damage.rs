@@ -7,8 +7,8 @@ use anyhow::Context;
 use tokio::time::Instant;
 
 use crate::nemesis::chance::Chance;
+use crate::nemesis::hit::{Hit, Hold};
 use crate::nemesis::scene::Scene;
-use crate::nemesis::strike::{Hit, Hold};
 
 /// The two databases of a node, as its folder has them.
 const DATABASES: [&str; 2] = ["log", "state"];

@@ -2,8 +2,8 @@ use tokio::time::Instant;
 
 use crate::harness::{Patience, until};
 use crate::nemesis::ground::Burden;
+use crate::nemesis::hit::{Hit, Hold};
 use crate::nemesis::scene::Scene;
-use crate::nemesis::strike::{Hit, Hold};
 
 /// An answer that is late takes at least this many milliseconds.
 const LATE: u128 = 40;

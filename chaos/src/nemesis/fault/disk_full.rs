@@ -3,8 +3,8 @@ use std::time::Duration;
 
 use super::dead_disk::{self, Death};
 use crate::nemesis::ground::Disks;
+use crate::nemesis::hit::Hit;
 use crate::nemesis::scene::Scene;
-use crate::nemesis::strike::Hit;
 
 /// Fills the busiest leader's disk and expects the node to exit, then frees the space and restarts the node.
 pub(super) async fn strike(scene: &mut Scene) -> anyhow::Result<Hit> {

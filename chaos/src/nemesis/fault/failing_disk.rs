@@ -2,8 +2,8 @@ use std::io::Write as _;
 
 use super::dead_disk::{self, Death};
 use crate::nemesis::ground::Disks;
+use crate::nemesis::hit::Hit;
 use crate::nemesis::scene::Scene;
-use crate::nemesis::strike::Hit;
 
 /// Fails all writes and fsyncs of the busiest leader and expects it to exit, then repairs its disk and restarts it.
 pub(super) async fn strike(scene: &mut Scene) -> anyhow::Result<Hit> {

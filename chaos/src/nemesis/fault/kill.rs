@@ -2,8 +2,8 @@ use std::os::unix::process::ExitStatusExt;
 
 use tokio::time::Instant;
 
+use crate::nemesis::hit::{Hit, Hold};
 use crate::nemesis::scene::Scene;
-use crate::nemesis::strike::{Hit, Hold};
 
 const SIGKILL: i32 = 9;
 

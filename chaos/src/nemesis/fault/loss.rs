@@ -1,7 +1,7 @@
 use tokio::time::Instant;
 
+use crate::nemesis::hit::{Hit, Hold};
 use crate::nemesis::scene::Scene;
-use crate::nemesis::strike::{Hit, Hold};
 
 /// Percent of the packets to the node that are lost.
 const LOST: u32 = 10;

@@ -1,6 +1,6 @@
 use super::separation::{around, separate};
+use crate::nemesis::hit::Hit;
 use crate::nemesis::scene::Scene;
-use crate::nemesis::strike::Hit;
 
 /// Isolates the node that leads the fewest partitions.
 pub(super) async fn strike(scene: &mut Scene) -> anyhow::Result<Hit> {

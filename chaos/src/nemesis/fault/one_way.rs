@@ -1,6 +1,6 @@
 use super::separation::separate;
+use crate::nemesis::hit::Hit;
 use crate::nemesis::scene::Scene;
-use crate::nemesis::strike::Hit;
 
 /// Drops the busiest leader's packets to other nodes. It still receives theirs.
 pub(super) async fn strike(scene: &mut Scene) -> anyhow::Result<Hit> {

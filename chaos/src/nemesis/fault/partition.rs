@@ -1,8 +1,8 @@
 use anyhow::Context;
 
 use super::separation::separate;
+use crate::nemesis::hit::Hit;
 use crate::nemesis::scene::Scene;
-use crate::nemesis::strike::Hit;
 
 /// Cuts the link between two nodes. All others still reach both.
 pub(super) async fn strike(scene: &mut Scene) -> anyhow::Result<Hit> {

@@ -3,8 +3,8 @@ use std::fs;
 use rustix::process::{Pid, Signal};
 use tokio::time::Instant;
 
+use crate::nemesis::hit::{Hit, Hold};
 use crate::nemesis::scene::Scene;
-use crate::nemesis::strike::{Hit, Hold};
 
 /// Pauses the busiest leader with SIGSTOP, leaving its connections open, then resumes it.
 pub(super) async fn strike(scene: &mut Scene) -> anyhow::Result<Hit> {

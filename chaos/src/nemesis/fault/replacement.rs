@@ -1,7 +1,7 @@
 use tokio::time::Instant;
 
+use crate::nemesis::hit::{Hit, Hold};
 use crate::nemesis::scene::Scene;
-use crate::nemesis::strike::{Hit, Hold};
 
 /// A node dies with its data, and a new one takes its place.
 pub(super) async fn strike(scene: &mut Scene) -> anyhow::Result<Hit> {

@@ -4,9 +4,9 @@ use std::path::Path;
 use anyhow::Context;
 use tokio::time::Instant;
 
+use crate::nemesis::hit::{Hit, Hold};
 use crate::nemesis::scene::Scene;
 use crate::nemesis::shell::run;
-use crate::nemesis::strike::{Hit, Hold};
 
 /// How often a node is started on the copy, as a service manager would retry.
 const STARTS: usize = 3;

@@ -1,7 +1,7 @@
 use tokio::time::Instant;
 
+use crate::nemesis::hit::{Hit, Hold};
 use crate::nemesis::scene::Scene;
-use crate::nemesis::strike::{Hit, Hold};
 
 /// Restarts each node gracefully, waiting for recovery in between, as in a rolling upgrade.
 pub(super) async fn strike(scene: &mut Scene) -> anyhow::Result<Hit> {

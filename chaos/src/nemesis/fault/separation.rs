@@ -2,8 +2,8 @@
 
 use tokio::time::Instant;
 
+use crate::nemesis::hit::{Hit, Hold};
 use crate::nemesis::scene::Scene;
-use crate::nemesis::strike::{Hit, Hold};
 
 /// Drops all packets from the first node of each pair to the second. If `led`, other nodes must take over the
 /// partitions led by the first of `places`. Clients still reach all nodes.

@@ -4,8 +4,8 @@ use tokio::task::spawn_blocking;
 use tokio::time::{Instant, interval, sleep};
 
 use crate::nemesis::ground::Disks;
+use crate::nemesis::hit::{Hit, Hold};
 use crate::nemesis::scene::Scene;
-use crate::nemesis::strike::{Hit, Hold};
 
 /// Duration of each freeze.
 const STILL: Duration = Duration::from_millis(200);

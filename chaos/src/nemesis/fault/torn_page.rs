@@ -9,8 +9,8 @@ use anyhow::{Context, ensure};
 use tokio::time::Instant;
 
 use crate::nemesis::chance::Chance;
+use crate::nemesis::hit::{Hit, Hold};
 use crate::nemesis::scene::Scene;
-use crate::nemesis::strike::{Hit, Hold};
 
 /// Bytes that a disk writes atomically.
 const PAGE: usize = 4096;

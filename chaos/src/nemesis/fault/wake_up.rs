@@ -2,8 +2,8 @@ use rustix::process::Signal;
 use tokio::time::Instant;
 
 use super::wrong_clock::{Stored, is_off_by, others_tell};
+use crate::nemesis::hit::{Hit, Hold};
 use crate::nemesis::scene::Scene;
-use crate::nemesis::strike::{Hit, Hold};
 
 /// The clock offset in seconds. It exceeds the default lifetime of cloud-to-device messages.
 const BEHIND: i32 = -3 * 60 * 60;

@@ -42,6 +42,20 @@ impl Burden {
     }
 }
 
+impl Network {
+    /// Impairs all packets that a node sends.
+    ///
+    /// # Errors
+    /// Neither the kernel nor a program can do it.
+    pub(in crate::nemesis) fn burden(
+        &self,
+        place: u64,
+        burden: Burden,
+    ) -> anyhow::Result<Burdened<'_>> {
+        Burdened::new(self, place, burden)
+    }
+}
+
 impl<'a> Burdened<'a> {
     pub(super) fn new(network: &'a Network, place: u64, burden: Burden) -> anyhow::Result<Self> {
         let by = match network.shape(place, burden.queue()) {

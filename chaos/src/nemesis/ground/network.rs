@@ -4,8 +4,6 @@ use std::net::{IpAddr, Ipv4Addr, Ipv6Addr};
 use anyhow::Context;
 use rustix::process::{Pid, Signal};
 
-use super::burden::{Burden, Burdened};
-use super::torn::Torn;
 use super::wire::Wire;
 use crate::nemesis::shell::run;
 
@@ -106,23 +104,6 @@ impl Network {
     pub(in crate::nemesis) fn launcher(&self, place: u64) -> Vec<String> {
         let space = format!("--net=/run/netns/{}", self.space(place));
         vec!["nsenter".to_owned(), space, "--".to_owned()]
-    }
-
-    /// Returns a guard for cutting links.
-    pub(in crate::nemesis) fn tear(&self) -> Torn<'_> {
-        Torn::new(self)
-    }
-
-    /// Impairs all packets that a node sends.
-    ///
-    /// # Errors
-    /// Neither the kernel nor a program can do it.
-    pub(in crate::nemesis) fn burden(
-        &self,
-        place: u64,
-        burden: Burden,
-    ) -> anyhow::Result<Burdened<'_>> {
-        Burdened::new(self, place, burden)
     }
 
     /// From now on packets to `place` that match `which` are lost, and counted.

@@ -10,6 +10,13 @@ pub(in crate::nemesis) struct Torn<'a> {
     places: BTreeSet<u64>,
 }
 
+impl Network {
+    /// Returns a guard for cutting links.
+    pub(in crate::nemesis) fn tear(&self) -> Torn<'_> {
+        Torn::new(self)
+    }
+}
+
 impl<'a> Torn<'a> {
     pub(super) fn new(network: &'a Network) -> Self {
         Self {

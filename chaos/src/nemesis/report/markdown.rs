@@ -2,7 +2,7 @@ use std::fmt::Write;
 
 use super::Report;
 use crate::load::Stalls;
-use crate::nemesis::strike::Hold;
+use crate::nemesis::hit::Hold;
 
 /// The report as a page.
 pub(super) fn render(report: &Report) -> String {

@@ -5,7 +5,8 @@ use tokio::time::Instant;
 use crate::load::Journal;
 use crate::mixed::Operation;
 use crate::nemesis::Fault;
-use crate::nemesis::strike::{Hold, Strike};
+use crate::nemesis::hit::Hold;
+use crate::nemesis::strike::Strike;
 
 const WIDTH: f64 = 1200.0;
 /// The height of each of the two curves.

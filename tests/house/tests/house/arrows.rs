@@ -7,8 +7,8 @@ use super::circles::ModuleGraph;
 use super::imports::{self, Import};
 use super::source::Halves;
 
-/// Folders whose crates are not part of the product.
-const NOT_PRODUCT: &[&str] = &["benches", "chaos", "tests"];
+/// Folders whose crates are not checked.
+const UNCHECKED: &[&str] = &["benches", "tests"];
 
 /// Imports that may close a cycle, as (crate folder, from, to).
 const TOLERATED: &[(&str, &str, &str)] = &[
@@ -77,7 +77,7 @@ const NODE: Floors = &[
     &["daemon"],
 ];
 
-/// The imports of each product crate, by its folder.
+/// The imports of each product crate and of `chaos`, by its folder.
 pub(super) fn product_imports() -> BTreeMap<String, Vec<Import>> {
     let mut files = Halves::all();
     for module in Vec::from_iter(files.iter().flat_map(Halves::test_modules)) {
@@ -86,7 +86,7 @@ pub(super) fn product_imports() -> BTreeMap<String, Vec<Import>> {
     let mut crates: BTreeMap<_, Vec<_>> = BTreeMap::new();
     for file in &files {
         if let Some((folder, below)) = file.path.to_str().and_then(|path| path.split_once("/src/"))
-            && !NOT_PRODUCT.iter().any(|other| file.path.starts_with(other))
+            && !UNCHECKED.iter().any(|other| file.path.starts_with(other))
         {
             crates
                 .entry(folder)
