@@ -10,6 +10,7 @@ mod access;
 mod ceilings;
 mod device_configuration;
 mod files;
+mod history;
 mod jobs;
 mod mqtt;
 mod mqtt_limits;
@@ -32,6 +33,7 @@ pub use self::device_configuration::{
     ContentKind, Deployment, DeviceConfiguration, Layer, Layering, ModulesContent, PathOwner,
 };
 pub use self::files::FileStoreSettings;
+pub use self::history::HistorySettings;
 pub use self::jobs::JobSettings;
 pub use self::mqtt::MqttSettings;
 pub use self::mqtt_limits::MqttLimits;
@@ -177,4 +179,5 @@ kinds! {
     MqttLimits "limits of plain MQTT", since Level::V0_4;
     OriginalName "original name", since Level::V0_4;
     UserDirectory "issuers", since Level::V0_4;
+    HistorySettings "settings of history", since Level::V0_4;
 }

@@ -25,6 +25,7 @@
 //! | [`plain`] | logins, publishes and retained messages of plain MQTT devices |
 //! | [`digital_twin`] | the Plug and Play view of a twin |
 //! | [`history`], [`feed`], [`throttle`] | past connections, the feed of operations, shares of rate limits |
+//! | [`telemetry`] | queries over a device's stored events, their fields and aggregates |
 //! | [`kv`] | key-value entries in partitions |
 //! | [`quota`], [`pool`] | the bounds of each kind of stored row; hubs' shares of a node's pools |
 //! | [`partition_hash`] | which partition a device lives in |
@@ -80,6 +81,7 @@ mod role;
 pub mod routing;
 pub mod sas;
 pub mod sequence;
+pub mod telemetry;
 pub mod text;
 pub mod throttle;
 pub mod time;

@@ -109,6 +109,7 @@ impl DocumentKind {
             Self::AccessSettings
             | Self::Ceilings
             | Self::FileStoreSettings
+            | Self::HistorySettings
             | Self::JobSettings
             | Self::MqttLimits
             | Self::MqttSettings

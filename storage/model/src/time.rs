@@ -1,11 +1,15 @@
 //! Timestamps. This module never reads a clock.
 
+mod strict;
+
 use std::fmt::{self, Write as _};
 use std::str::FromStr;
 use std::time::Duration;
 
 use ::time::{Date, Month, OffsetDateTime, PrimitiveDateTime, Time, UtcOffset};
 use thiserror::Error;
+
+pub use self::strict::InvalidTime;
 
 /// How IoT Hub prints "never" in identity documents (.NET's `DateTime.MinValue`).
 const NEVER_TEXT: &str = "0001-01-01T00:00:00";
@@ -107,25 +111,31 @@ impl Timestamp {
     ///
     /// Fails on malformed input and on any other time before 1970.
     pub fn parse_iso(text: &str) -> Result<Self, InvalidTimestamp> {
-        let (date, rest) = text.split_at_checked(10).ok_or(InvalidTimestamp)?;
-        let rest = rest.strip_prefix(['T', 't', ' ']).ok_or(InvalidTimestamp)?;
-        let has_seconds = rest.as_bytes().get(5) == Some(&b':');
-        let length = if has_seconds { 8 } else { 5 };
-        let (clock, rest) = rest.split_at_checked(length).ok_or(InvalidTimestamp)?;
-        let (millis, rest) = if has_seconds {
-            parse_fraction(rest)?
-        } else {
-            (0, rest)
-        };
-        let offset = parse_offset(rest)?;
-        let date = parse_date(date)?;
-        let moment = PrimitiveDateTime::new(date, parse_clock(clock)?).assume_offset(offset);
-        if date.year() == 1 {
+        let (moment, millis) = parse_date_time(text)?;
+        if moment.year() == 1 {
             return Ok(Self::NEVER);
         }
         let seconds = u64::try_from(moment.unix_timestamp()).map_err(|_| InvalidTimestamp)?;
         Ok(Self(seconds * 1000 + u64::from(millis)))
     }
+}
+
+/// Parses ISO 8601 into a whole second and the milliseconds after it.
+fn parse_date_time(text: &str) -> Result<(OffsetDateTime, u16), InvalidTimestamp> {
+    let (date, rest) = text.split_at_checked(10).ok_or(InvalidTimestamp)?;
+    let rest = rest.strip_prefix(['T', 't', ' ']).ok_or(InvalidTimestamp)?;
+    let has_seconds = rest.as_bytes().get(5) == Some(&b':');
+    let length = if has_seconds { 8 } else { 5 };
+    let (clock, rest) = rest.split_at_checked(length).ok_or(InvalidTimestamp)?;
+    let (millis, rest) = if has_seconds {
+        parse_fraction(rest)?
+    } else {
+        (0, rest)
+    };
+    let offset = parse_offset(rest)?;
+    let date = parse_date(date)?;
+    let moment = PrimitiveDateTime::new(date, parse_clock(clock)?).assume_offset(offset);
+    Ok((moment, millis))
 }
 
 fn parse_date(text: &str) -> Result<Date, InvalidTimestamp> {

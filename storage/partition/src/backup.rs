@@ -28,6 +28,7 @@ use crate::error::{PartitionError, SnapshotError};
 use crate::table::mark::{self, Mark};
 use crate::table::partition_row::{self, PartitionRow};
 use crate::table::rows::Rows;
+use crate::table::window::Window;
 use crate::table::{self, EVENT, IDENTITY, OF_A_BACKUP, PARTITION, TWIN, entry, event};
 use crate::unit;
 
@@ -205,6 +206,11 @@ impl PartitionBackup {
             &key(&mark::tail(from)),
             &key(&mark::tail(to.next())),
         );
+        for window in Window::up_to(&rows, to) {
+            for tail in window?.tails() {
+                batch.delete(PARTITION, &key(&tail));
+            }
+        }
         batch.put(PARTITION, &key(&partition_row::TAIL), &row.encode());
         Ok(store.write(batch)?)
     }

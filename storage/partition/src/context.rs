@@ -31,6 +31,7 @@ use crate::settings::Cadence;
 use crate::table::mark::Mark;
 use crate::table::partition_row::PartitionRow;
 use crate::table::rows::Rows;
+use crate::table::window::OpenWindow;
 use crate::transaction::Transaction;
 
 /// The state of one apply call. Each operation sees the writes of earlier ones.
@@ -45,6 +46,7 @@ pub(crate) struct Context<'a> {
     pub(crate) row: PartitionRow,
     pub(crate) tx: Transaction<'a>,
     pub(crate) sessions: &'a RwLock<Sessions>,
+    open_window: &'a RwLock<OpenWindow>,
     pub(crate) tally: Tally,
     pub(crate) catalog: Arc<Catalog>,
     /// Changes of desired properties for subscribed devices.
@@ -74,6 +76,7 @@ impl<'a> Context<'a> {
         row: PartitionRow,
         rows: &'a Rows,
         sessions: &'a RwLock<Sessions>,
+        open_window: &'a RwLock<OpenWindow>,
         catalog: Arc<Catalog>,
         cadence: Cadence,
     ) -> Self {
@@ -84,6 +87,7 @@ impl<'a> Context<'a> {
             row,
             tx: Transaction::new(rows),
             sessions,
+            open_window,
             tally: Tally::default(),
             catalog,
             desired_changes: Vec::new(),

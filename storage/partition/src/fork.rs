@@ -30,6 +30,7 @@ use crate::table::mark::{self, Mark};
 use crate::table::partition_row::{self, PartitionRow};
 use crate::table::pending_will::{self, PendingWill};
 use crate::table::rows::Rows;
+use crate::table::window::{OpenWindow, Window};
 use crate::table::{
     self, EVENT, IDENTITY, INDEX, PARTITION, SESSION, TWIN, entry, event, job, membership,
 };
@@ -103,6 +104,7 @@ pub fn fork_in_term(
     let next = SequenceNumber(raise(row.next.get(), at));
     carry_lanes_over(&rows, &row, next, at, &mut batch)?;
     pause_jobs(&rows, at, &mut batch)?;
+    close_window(&rows, &row, next, &mut batch)?;
     skip_event_numbers(&rows, &mut row, next, &mut batch);
     for counter in [&mut row.last_etag.0, &mut row.last_epoch.0] {
         *counter = raise(*counter, at);
@@ -296,6 +298,31 @@ fn carry_lanes_over(
             &rows.prefix.key(&lane::tail(lane.id)),
             &lane.encode(),
         );
+    }
+    Ok(())
+}
+
+/// Indexes the events since the last mark, in a window that also covers the numbers skipped up to `next`.
+///
+/// Does nothing in a partition without stored windows, whose cluster may be below [`Level::V0_4`].
+fn close_window(
+    rows: &Rows,
+    row: &PartitionRow,
+    next: SequenceNumber,
+    batch: &mut Batch,
+) -> Result<(), PartitionError> {
+    if Window::up_to(rows, row.next).next().transpose()?.is_none() {
+        return Ok(());
+    }
+    let first = row.sessions_written_at.max(row.begin).min(row.next);
+    let mut window = OpenWindow::new(first);
+    for stored in event::scan(rows, first, row.next) {
+        let stored = stored?;
+        window.add(&stored.header, &stored.records);
+    }
+    window.range.end = next;
+    for (tail, value) in window.into_rows() {
+        batch.put(PARTITION, &rows.prefix.key(&tail), &value);
     }
     Ok(())
 }

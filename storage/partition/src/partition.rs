@@ -84,7 +84,7 @@ impl Partition {
             row: loaded.row,
             applied: loaded.applied,
             catalog: loaded.catalog,
-            shared: Arc::new(Shared::new(published, loaded.sessions)),
+            shared: Arc::new(Shared::new(published, loaded.sessions, loaded.open_window)),
             stopped: false,
         })
     }

@@ -96,6 +96,30 @@ impl ReadView {
         Ok(reached)
     }
 
+    /// Calls `visit` with the tail and value of each row in `from..to`, until it breaks. Bypasses the block cache.
+    pub(crate) fn scan<T>(
+        &self,
+        table: TableId,
+        from: &[u8],
+        to: &[u8],
+        reverse: bool,
+        mut visit: impl FnMut(&[u8], &[u8]) -> Result<ControlFlow<T>, PartitionError>,
+    ) -> Result<ControlFlow<T>, PartitionError> {
+        let from = self.prefix.key(from);
+        let to = self.prefix.key(to);
+        let mut result = ControlFlow::Continue(());
+        let visit_row = |key: &[u8], value: &[u8]| {
+            let flow = visit(self.prefix.tail(key), value)?;
+            Ok::<_, PartitionError>(flow.map_break(|found| result = ControlFlow::Break(found)))
+        };
+        if reverse {
+            self.view.scan_reverse(table, &from, &to, visit_row)?;
+        } else {
+            self.view.scan(table, &from, &to, visit_row)?;
+        }
+        Ok(result)
+    }
+
     /// Returns a checksum of all rows. Equal replicas at the same position have equal ones.
     pub(crate) fn fingerprint(&self) -> Result<u64, PartitionError> {
         let mut digest = Digest::default();

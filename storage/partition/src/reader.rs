@@ -16,6 +16,7 @@ mod lanes;
 mod queues;
 mod registry_view;
 mod sessions;
+mod telemetry;
 mod twins;
 
 pub use events::EventBounds;

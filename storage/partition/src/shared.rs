@@ -11,6 +11,7 @@ use crate::index_waiters::IndexWaiters;
 use crate::sessions::Sessions;
 use crate::table::partition_row::PartitionRow;
 use crate::table::prefix::Prefix;
+use crate::table::window::OpenWindow;
 
 /// Minimum size of trimmed events that triggers a compaction.
 const MIN_RECLAIMED_BYTES: u64 = 16 << 20;
@@ -20,6 +21,8 @@ const MIN_RECLAIMED_BYTES: u64 = 16 << 20;
 pub(crate) struct Shared {
     pub(crate) published: RwLock<Published>,
     pub(crate) sessions: RwLock<Sessions>,
+    /// Ahead of the store while entries are applied.
+    pub(crate) open_window: RwLock<OpenWindow>,
     pub(crate) desired_changes: RwLock<DesiredChangeBuffer>,
     pub(crate) change_feeds: ChangeFeeds,
     pub(crate) index_waiters: IndexWaiters,
@@ -42,10 +45,11 @@ pub(crate) struct ExportGuard {
 }
 
 impl Shared {
-    pub(crate) fn new(published: Published, sessions: Sessions) -> Self {
+    pub(crate) fn new(published: Published, sessions: Sessions, open_window: OpenWindow) -> Self {
         Self {
             published: RwLock::new(published),
             sessions: RwLock::new(sessions),
+            open_window: RwLock::new(open_window),
             desired_changes: RwLock::default(),
             change_feeds: ChangeFeeds::default(),
             index_waiters: IndexWaiters::default(),

@@ -12,6 +12,7 @@
 //!                 5, see [`mod@file`]           uploads, files, file notifications
 //!                 6, see [`job`]                jobs, their records, applied configurations
 //!                 7, see [`entry`]              key-value entries
+//!                 8, see [`window`]             the index from devices to their events
 //!  0  partition   (no copy, no tail)            pointer: the current copy
 //!  1  identity    identity key                  IdentityRecord
 //!  2  session     identity key                  SessionState
@@ -50,6 +51,7 @@ pub(crate) mod queue_expiry;
 pub(crate) mod rows;
 pub(crate) mod session;
 pub(crate) mod twin;
+pub(crate) mod window;
 
 use roost_engine::{TableId, TableSpec};
 

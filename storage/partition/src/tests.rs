@@ -27,5 +27,6 @@ mod sessions;
 mod snapshots;
 mod subscriptions;
 mod support;
+mod telemetry;
 mod twins;
 mod units;

@@ -117,6 +117,37 @@ impl View {
         })
     }
 
+    /// Like [`View::scan`], in descending order.
+    ///
+    /// # Errors
+    /// Same as [`View::scan`].
+    pub fn scan_reverse<E: From<EngineError>>(
+        &self,
+        table: TableId,
+        from: &[u8],
+        to: &[u8],
+        mut visit: impl FnMut(&[u8], &[u8]) -> Result<ControlFlow<()>, E>,
+    ) -> Result<(), E> {
+        if from >= to {
+            return Ok(());
+        }
+        self.snapshot.with_dependent(|families, snapshot| {
+            let family = families.of_key(table, from)?;
+            let mut options = bounds(from, to);
+            options.fill_cache(false);
+            let mut rows = snapshot.raw_iterator_cf_opt(&family, options);
+            rows.seek_to_last();
+            while let Some((key, value)) = rows.item() {
+                if visit(key, value)?.is_break() {
+                    return Ok(());
+                }
+                rows.prev();
+            }
+            rows.status()
+                .map_err(|error| E::from(self.failure.on_read(error)))
+        })
+    }
+
     /// Hands a cursor over each range (table, `from` inclusive, `to` exclusive) to `walk`, in the
     /// order of the ranges.
     ///

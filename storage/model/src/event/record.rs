@@ -114,6 +114,18 @@ impl Record {
         Ok(Some(record))
     }
 
+    /// Iterates over concatenated records without decoding them, and yields the [`identity_key`] and the bytes of each.
+    /// Ends early at a truncated record.
+    pub fn frames(mut records: &[u8]) -> impl Iterator<Item = (&[u8], &[u8])> {
+        std::iter::from_fn(move || {
+            let (raw, rest) = records.split_at(frame_len(records).ok()?);
+            let (header, content) = raw.split_at_checked(FIXED)?;
+            let key_len = u16::from_le_bytes(*header.last_chunk::<2>()?);
+            records = rest;
+            Some((content.get(..usize::from(key_len))?, raw))
+        })
+    }
+
     fn read_header(raw: Bytes) -> Result<Self, RecordError> {
         let mut rest = raw.get(PREFIX..).ok_or(RecordError::Truncated)?;
         let [version] = read_array(&mut rest)?;

@@ -10,7 +10,7 @@ use crate::table::partition_row::{self, PartitionRow};
 use crate::table::queue::{self, QueueHeader, RowKind};
 use crate::table::{
     CHECKPOINT, EVENT, FEEDBACK, PARTITION, QUEUE, QUEUE_EXPIRY, SESSION, checkpoint, entry, event,
-    feedback, file, job, membership, queue_expiry, session,
+    feedback, file, job, membership, queue_expiry, session, window,
 };
 
 /// Far above any real counter, and low enough that counters cannot overflow.
@@ -29,6 +29,7 @@ pub(super) fn row(table: TableId, tail: &Bytes, value: &Bytes) -> Result<(), Par
         PARTITION if tail.first() == Some(&file::TAG) => file::check(tail, value, HIGHEST_COUNTER),
         PARTITION if tail.first() == Some(&job::TAG) => job::check(tail, value),
         PARTITION if tail.first() == Some(&entry::TAG) => entry::check(tail, value),
+        PARTITION if tail.first() == Some(&window::TAG) => window::check(tail, value),
         PARTITION => Mark::decode(tail, value).map(drop),
         SESSION => session::decode(value).map(drop),
         CHECKPOINT => checkpoint::decode(value).map(drop),

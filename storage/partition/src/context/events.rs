@@ -1,10 +1,11 @@
 //! The event stream.
 
-use roost_model::{BatchError, BatchHeader, SequenceNumber, Timestamp};
+use roost_model::{BatchError, BatchHeader, Level, SequenceNumber, Timestamp};
 
 use super::Context;
 use crate::error::PartitionError;
 use crate::table::mark::{self, Mark};
+use crate::table::window::{self, OpenWindow, Window};
 use crate::table::{self, EVENT, PARTITION, SESSION};
 
 impl Context<'_> {
@@ -27,6 +28,7 @@ impl Context<'_> {
         let value = table::event::encode(&header, records);
         self.tx.put_unread(EVENT, &table::event::tail(base), &value);
         self.new_batches.push(base);
+        self.open_window.write().add(&header, records);
         self.row.next = next;
         self.row.last_enqueued_at = header.enqueued_at;
         self.row.appended_bytes += records.len() as u64;
@@ -40,7 +42,7 @@ impl Context<'_> {
         Ok(base)
     }
 
-    /// Writes the dirty session rows and a [`Mark`].
+    /// Writes the dirty session rows and a [`Mark`], and closes the window of the index.
     fn write_sessions(&mut self) {
         let tx = &mut self.tx;
         self.sessions.write().write_dirty(|key, state| {
@@ -55,6 +57,33 @@ impl Context<'_> {
         self.new_marks.push(mark);
         self.row.sessions_written_at = mark.sequence;
         self.row.sessions_written_bytes = mark.bytes;
+        let closed = std::mem::replace(
+            &mut *self.open_window.write(),
+            OpenWindow::new(mark.sequence),
+        );
+        debug_assert_eq!(closed.range.end, mark.sequence);
+        if self.level >= Level::V0_4 {
+            for (tail, value) in closed.into_rows() {
+                self.tx.put(PARTITION, &tail, value);
+            }
+        }
+    }
+
+    /// Deletes the windows of the index that end at or before `end`. Deletes by key, because a range tombstone for each
+    /// bucket at every trim would slow down reads of the whole table.
+    fn trim_windows(&mut self, end: SequenceNumber) -> Result<(), PartitionError> {
+        let from = window::tail(self.row.begin);
+        let to = window::tail(end.next());
+        let rows: Vec<_> = self
+            .tx
+            .rows(PARTITION, &from, &to)
+            .collect::<Result<_, _>>()?;
+        for (tail, value) in rows {
+            for tail in Window::decode(&tail, &value)?.tails() {
+                self.tx.delete(PARTITION, &tail);
+            }
+        }
+        Ok(())
     }
 
     /// Deletes all batches that end at or before `before`.
@@ -75,6 +104,7 @@ impl Context<'_> {
             .delete_range_unread(EVENT, &table::event::tail(begin), &table::event::tail(end));
         let marks = (mark::tail(begin), mark::tail(end.next()));
         self.tx.delete_range_unread(PARTITION, &marks.0, &marks.1);
+        self.trim_windows(end)?;
         self.row.begin = end;
         Ok(())
     }

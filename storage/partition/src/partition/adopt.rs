@@ -55,6 +55,7 @@ impl Partition {
             // Publish under the sessions lock, so that readers see sessions and rows change together.
             let mut sessions = self.shared.sessions.write();
             *sessions = loaded.sessions;
+            *self.shared.open_window.write() = loaded.open_window;
             *self.shared.desired_changes.write() = DesiredChangeBuffer::default();
             self.publish();
         }

@@ -74,6 +74,7 @@ impl Partition {
             self.row,
             &self.rows,
             &self.shared.sessions,
+            &self.shared.open_window,
             Arc::clone(&self.catalog),
             self.settings.cadence,
         );

@@ -12,6 +12,7 @@ use crate::sessions::Sessions;
 use crate::table::partition_row::PartitionRow;
 use crate::table::prefix::{self, Prefix};
 use crate::table::rows::Rows;
+use crate::table::window::OpenWindow;
 use crate::table::{self, OF_A_PARTITION, SESSION};
 
 /// The in-memory state loaded from one copy of a partition.
@@ -19,6 +20,7 @@ pub(super) struct Loaded {
     pub(super) row: PartitionRow,
     pub(super) applied: Applied,
     pub(super) sessions: Sessions,
+    pub(super) open_window: OpenWindow,
     pub(super) catalog: Arc<Catalog>,
 }
 
@@ -31,12 +33,14 @@ pub(super) fn load(rows: &Rows, id: PartitionId) -> Result<Loaded, PartitionErro
         sessions.insert(&tail, table::session::decode(&value)?);
     }
     let mut at = row.sessions_written_at;
+    let mut open_window = OpenWindow::new(at);
     for batch in table::event::scan(rows, row.sessions_written_at, row.next) {
         let batch = batch?;
         if batch.header.base_sequence != at {
             return Err(PartitionError::EventMissing(at));
         }
         sessions.fold(&batch)?;
+        open_window.add(&batch.header, &batch.records);
         at = batch.header.next_sequence();
     }
     if at != row.next {
@@ -49,6 +53,7 @@ pub(super) fn load(rows: &Rows, id: PartitionId) -> Result<Loaded, PartitionErro
             membership,
         },
         sessions,
+        open_window,
         catalog: Arc::new(Catalog::read(rows)?),
     })
 }

@@ -10,7 +10,7 @@ use crate::table::{CHECKPOINT, FEEDBACK, QUEUE, QUEUE_EXPIRY};
 use crate::{BackupCounts, BackupRow, PartitionBackup, TrimEvents, fork, schedule_wills};
 
 /// A group of a hub whose events are in a shard, unlike those of the source.
-const TARGET: GroupId = GroupId(7 << 16 | 2);
+pub(super) const TARGET: GroupId = GroupId(7 << 16 | 2);
 
 /// Backs up `source` and restores it into a new replica, calling `meanwhile` before each batch of events.
 pub(super) fn restored(

@@ -1,0 +1,137 @@
+//! Selects stored events by sender, source and time.
+
+use std::ops::Range;
+
+use base64::Engine as _;
+use base64::engine::general_purpose::URL_SAFE_NO_PAD;
+use bincode::{Decode, Encode};
+use ring::digest::{SHA256, digest};
+
+use crate::codec;
+use crate::event::{EventSources, Record, SystemProperty, identity_key};
+use crate::id::{DeviceId, Generation, Identity, PartitionId};
+use crate::sequence::SequenceNumber;
+use crate::time::Timestamp;
+
+/// A selection of the events in one partition.
+#[derive(Debug, Clone, Encode, Decode)]
+#[non_exhaustive]
+pub struct EventQuery {
+    pub partition: PartitionId,
+    devices: Vec<DeviceId>,
+    /// The key and generation of the only identity that matches.
+    identity: Option<(Vec<u8>, Generation)>,
+    /// An empty set matches all sources.
+    pub sources: EventSources,
+    /// Enqueued times.
+    pub times: Range<Timestamp>,
+    /// A replica responds only once it has applied all of these.
+    pub sequences: Range<SequenceNumber>,
+    pub newest_first: bool,
+}
+
+/// How far a scan for an [`EventQuery`] got.
+#[derive(Debug, Clone, Default, Encode, Decode)]
+#[non_exhaustive]
+pub struct ScanSummary {
+    /// The sequence numbers that remain to be scanned. Empty if the scan is complete.
+    pub remaining: Range<SequenceNumber>,
+    /// If the budget was exhausted, a range of times that was scanned completely. It may be empty.
+    pub within_budget: Option<Range<Timestamp>>,
+    /// The partition's oldest retained event.
+    pub begin: SequenceNumber,
+    /// The time of that event.
+    pub retained_from: Option<Timestamp>,
+    /// The size of the batches that were read.
+    pub bytes: u64,
+}
+
+impl EventQuery {
+    /// Selects the events before `end` of these devices and their modules, including deleted ones, newest first.
+    pub fn of_devices(partition: PartitionId, devices: Vec<DeviceId>, end: SequenceNumber) -> Self {
+        Self {
+            partition,
+            devices,
+            identity: None,
+            sources: EventSources::NONE,
+            times: Timestamp::NEVER..Timestamp::MAX,
+            sequences: SequenceNumber::FIRST..end,
+            newest_first: true,
+        }
+    }
+
+    /// Selects the events before `end` of one generation of an identity, newest first. Those of a device include the
+    /// messages of its plain MQTT clients.
+    pub fn of_identity(
+        partition: PartitionId,
+        identity: &Identity,
+        generation: Generation,
+        end: SequenceNumber,
+    ) -> Self {
+        Self {
+            identity: Some((identity_key(identity), generation)),
+            ..Self::of_devices(partition, vec![identity.device.clone()], end)
+        }
+    }
+
+    /// Returns the devices whose events can match.
+    pub fn devices(&self) -> &[DeviceId] {
+        &self.devices
+    }
+
+    /// Returns whether a record of one of [`EventQuery::devices`] has a selected identity and source.
+    pub fn matches(&self, record: &Record) -> bool {
+        if !self.sources.is_empty() && !self.sources.contains(record.source()) {
+            return false;
+        }
+        let Some((key, generation)) = &self.identity else {
+            return true;
+        };
+        match record.identity_key().strip_prefix(key.as_slice()) {
+            Some([]) => record.generation() == *generation,
+            // A client is a temporary module. Generations grow, so those of a deleted predecessor have lower ones.
+            Some([0, ..]) => {
+                record.generation().get() >= generation.get()
+                    && record
+                        .first_system_property(SystemProperty::MqttDelivery)
+                        .is_some()
+            }
+            _ => false,
+        }
+    }
+
+    /// Returns the cursor that continues a scan, or `None` if it is complete.
+    pub fn cursor(&self, scan: &ScanSummary) -> Option<String> {
+        let remaining = &scan.remaining;
+        let position = if self.newest_first {
+            remaining.end
+        } else {
+            remaining.start
+        };
+        (!remaining.is_empty()).then(|| format!("{position}.{}", self.fingerprint()))
+    }
+
+    /// Returns the query that continues at `cursor`, or `None` if that is not a cursor of this query.
+    pub fn resume(mut self, cursor: &str) -> Option<Self> {
+        let (position, fingerprint) = cursor.split_once('.')?;
+        let position = SequenceNumber(position.parse().ok()?);
+        if fingerprint != self.fingerprint() || position > self.sequences.end {
+            return None;
+        }
+        if self.newest_first {
+            self.sequences.end = position;
+        } else {
+            self.sequences.start = position;
+        }
+        Some(self)
+    }
+
+    fn fingerprint(&self) -> String {
+        let selection = Self {
+            sequences: Range::default(),
+            ..self.clone()
+        };
+        let hash = digest(&SHA256, &codec::encode(1, &selection));
+        URL_SAFE_NO_PAD.encode(&hash.as_ref()[..9])
+    }
+}

@@ -1,0 +1,76 @@
+//! Parses the bounds of time ranges, where a guessed zone or unit would silently select the wrong data.
+
+use thiserror::Error;
+
+use super::{LAST_PRINTABLE, Timestamp};
+
+/// A smaller number is a time before 1974 in milliseconds, and almost certainly means seconds.
+const MIN_MILLISECONDS: u64 = 100_000_000_000;
+
+/// The error returned by [`Timestamp::parse_strict`]. Its text follows the name of the parameter.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Error)]
+#[non_exhaustive]
+pub enum InvalidTime {
+    #[error("must have a time zone: add Z for UTC, or an offset such as +02:00")]
+    NoZone,
+    #[error("must be in Unix milliseconds, not seconds: multiply it by 1000")]
+    Seconds,
+    #[error("must not be before 1970")]
+    BeforeEpoch,
+    #[error("must not be after the year 9999: a number is read as Unix milliseconds")]
+    TooLate,
+    #[error("must be a time such as 2026-05-01T10:00:00Z, or Unix milliseconds")]
+    Malformed,
+}
+
+impl Timestamp {
+    /// Parses ISO 8601 with a time zone, or Unix milliseconds.
+    ///
+    /// # Errors
+    /// [`InvalidTime`].
+    pub fn parse_strict(text: &str) -> Result<Self, InvalidTime> {
+        if let Ok(number) = text.parse::<i128>() {
+            return match u64::try_from(number) {
+                Ok(1..MIN_MILLISECONDS) => Err(InvalidTime::Seconds),
+                Ok(millis) if millis <= LAST_PRINTABLE => Ok(Self(millis)),
+                _ if number < 0 => Err(InvalidTime::BeforeEpoch),
+                _ => Err(InvalidTime::TooLate),
+            };
+        }
+        let (moment, millis) = super::parse_date_time(text).map_err(|_| InvalidTime::Malformed)?;
+        let seconds =
+            u64::try_from(moment.unix_timestamp()).map_err(|_| InvalidTime::BeforeEpoch)?;
+        let after_date = text.get(10..).unwrap_or_default();
+        if !after_date.contains(['Z', 'z', '+', '-', '−']) {
+            return Err(InvalidTime::NoZone);
+        }
+        Ok(Self(seconds * 1000 + u64::from(millis)))
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn an_ambiguous_or_impossible_time_is_refused_with_its_cause() {
+        for (text, expected) in [
+            ("0", Ok(0)),
+            ("1795248000000", Ok(1_795_248_000_000)),
+            ("2026-11-21T10:00+02:00", Ok(1_795_248_000_000)),
+            ("2026-11-21T08:00:00", Err(InvalidTime::NoZone)),
+            ("1795248000", Err(InvalidTime::Seconds)),
+            ("1795248000000000", Err(InvalidTime::TooLate)),
+            ("-1", Err(InvalidTime::BeforeEpoch)),
+            ("0001-01-01T00:00:00Z", Err(InvalidTime::BeforeEpoch)),
+            ("1970-01-01T00:00:00+01:00", Err(InvalidTime::BeforeEpoch)),
+            ("yesterday", Err(InvalidTime::Malformed)),
+        ] {
+            assert_eq!(
+                Timestamp::parse_strict(text),
+                expected.map(Timestamp),
+                "{text}"
+            );
+        }
+    }
+}

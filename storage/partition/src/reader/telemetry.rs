@@ -1,0 +1,341 @@
+//! Finds the events of devices through the [index](crate::table::window).
+
+use std::ops::{ControlFlow, Range};
+
+use bytes::Bytes;
+use roost_model::document::HistorySettings;
+use roost_model::telemetry::{EventQuery, ScanSummary};
+use roost_model::{BatchHeader, Record, SequenceNumber, Timestamp};
+
+use super::Reader;
+use crate::error::PartitionError;
+use crate::read_view::ReadView;
+use crate::table::window::{self, Window};
+use crate::table::{EVENT, PARTITION, event, identity};
+
+/// Consecutive events that are either all indexed or all unindexed.
+#[derive(Clone)]
+struct Span {
+    range: Range<SequenceNumber>,
+    /// The first sequence numbers of the batches to read. `None` if the span is not indexed.
+    batches: Option<Vec<SequenceNumber>>,
+}
+
+/// Looks up some devices in the index.
+struct Lookup {
+    view: ReadView,
+    hashes: Vec<u32>,
+    open: Span,
+}
+
+/// The progress of one query.
+struct Scan<'a, F> {
+    query: &'a EventQuery,
+    budget: &'a HistorySettings,
+    visit: F,
+    remaining: Range<SequenceNumber>,
+    events: u32,
+    bytes: u64,
+    /// The time of the last batch that was read.
+    reached: Timestamp,
+    is_exhausted: bool,
+}
+
+impl Reader {
+    /// Passes the events that match `query` to `visit`, until it breaks or `budget` is exhausted. The event at which it
+    /// breaks counts as remaining.
+    ///
+    /// # Errors
+    /// Fails on a database error or on corrupt or missing rows.
+    pub fn scan_events(
+        &self,
+        query: &EventQuery,
+        budget: &HistorySettings,
+        visit: impl FnMut(SequenceNumber, Timestamp, Record) -> ControlFlow<()>,
+    ) -> Result<ScanSummary, PartitionError> {
+        let _guard = self.shared.export_guard();
+        let lookup = self.lookup(query)?;
+        let retained = lookup.view.events();
+        let mut remaining = intersection(&query.sequences, &retained);
+        let times = &query.times;
+        if !times.start.is_never() {
+            remaining.start = remaining.start.max(self.sequence_at_or_after(times.start)?);
+        }
+        let newest = self.bounds().last_enqueued_at;
+        remaining.end = remaining.end.min(self.sequence_at_or_after(times.end)?);
+        let mut scan = Scan {
+            query,
+            budget,
+            visit,
+            remaining,
+            events: 0,
+            bytes: 0,
+            reached: Timestamp::NEVER,
+            is_exhausted: false,
+        };
+        while !scan.remaining.is_empty() && scan.read_span(&lookup)?.is_continue() {}
+
+        let mut summary = ScanSummary::default();
+        if scan.is_exhausted {
+            let after = |time: Timestamp| Timestamp(time.0.saturating_add(1));
+            summary.within_budget = Some(if query.newest_first {
+                after(scan.reached)..times.end.min(after(newest))
+            } else {
+                times.start..scan.reached
+            });
+        }
+        summary.remaining = scan.remaining;
+        summary.begin = retained.start;
+        summary.retained_from = self.oldest_enqueued_at()?;
+        summary.bytes = scan.bytes;
+        Ok(summary)
+    }
+
+    /// Copies from the open window, and then takes a view. The two need not be of the same entry: each states the range
+    /// that it covers, and a window that is closed but not yet written is scanned.
+    fn lookup(&self, query: &EventQuery) -> Result<Lookup, PartitionError> {
+        let devices = query.devices().iter();
+        let hashes: Vec<u32> = devices
+            .map(|device| window::hash(identity::device_key(device)))
+            .collect();
+        let open = {
+            let window = self.shared.open_window.read();
+            let batches = hashes
+                .iter()
+                .flat_map(|hash| window.batches(*hash))
+                .collect();
+            Span {
+                range: window.range.clone(),
+                batches: Some(batches),
+            }
+        };
+        let view = self.read(|rows, _| ReadView::new(rows.store.view(), rows.prefix, self.id))?;
+        Ok(Lookup { view, hashes, open })
+    }
+}
+
+fn intersection(
+    one: &Range<SequenceNumber>,
+    other: &Range<SequenceNumber>,
+) -> Range<SequenceNumber> {
+    one.start.max(other.start)..one.end.min(other.end)
+}
+
+// === impl Lookup ===
+
+impl Lookup {
+    /// Returns the span that contains `sequence`.
+    fn span_at(&self, sequence: SequenceNumber) -> Result<Span, PartitionError> {
+        if self.open.range.contains(&sequence) {
+            return Ok(self.open.clone());
+        }
+        let next = self.first_window(sequence.next()..SequenceNumber(u64::MAX), false)?;
+        if let Some(window) = next
+            .as_ref()
+            .filter(|window| window.range.contains(&sequence))
+        {
+            return self.load(window);
+        }
+        let mut range = self.view.events();
+        let previous = self.first_window(range.start..sequence.next(), true)?;
+        let neighbours = previous.iter().chain(&next).map(|window| &window.range);
+        for indexed in neighbours.chain([&self.open.range]) {
+            if indexed.end <= sequence {
+                range.start = range.start.max(indexed.end);
+            } else {
+                range.end = range.end.min(indexed.start);
+            }
+        }
+        Ok(Span {
+            range,
+            batches: None,
+        })
+    }
+
+    /// Returns the first stored window, in the given direction, that ends within `ends`.
+    fn first_window(
+        &self,
+        ends: Range<SequenceNumber>,
+        reverse: bool,
+    ) -> Result<Option<Window>, PartitionError> {
+        let from = window::tail(ends.start);
+        let to = window::tail(ends.end);
+        let found = self
+            .view
+            .scan(PARTITION, &from, &to, reverse, |tail, value| {
+                Window::decode(tail, value).map(ControlFlow::Break)
+            })?;
+        Ok(found.break_value())
+    }
+
+    fn load(&self, window: &Window) -> Result<Span, PartitionError> {
+        let mut batches = Vec::new();
+        for hash in &self.hashes {
+            if let Some(tail) = window.postings_tail(*hash) {
+                let value = self
+                    .view
+                    .get(PARTITION, &tail)?
+                    .ok_or_else(window::corrupt)?;
+                batches.extend(window::batches(
+                    window::decode_postings(&value)?,
+                    window.range.start,
+                    *hash,
+                ));
+            }
+        }
+        Ok(Span {
+            range: window.range.clone(),
+            batches: Some(batches),
+        })
+    }
+
+    /// Returns the first sequence number of the batch that contains `sequence`.
+    fn batch_start(&self, sequence: SequenceNumber) -> Result<SequenceNumber, PartitionError> {
+        let from = self.view.first_tail(EVENT);
+        let to = event::tail(sequence.next());
+        let found = self.view.scan(EVENT, &from, &to, true, |_, value| {
+            Ok(ControlFlow::Break(decode_header(value)?.base_sequence))
+        })?;
+        found
+            .break_value()
+            .ok_or(PartitionError::EventMissing(sequence))
+    }
+}
+
+fn decode_header(batch: &[u8]) -> Result<BatchHeader, PartitionError> {
+    BatchHeader::decode(batch).map_err(|error| PartitionError::row("event", error))
+}
+
+// === impl Scan ===
+
+impl<F: FnMut(SequenceNumber, Timestamp, Record) -> ControlFlow<()>> Scan<'_, F> {
+    /// Returns the next event in the order of the query. Some must remain.
+    fn position(&self) -> SequenceNumber {
+        if self.query.newest_first {
+            SequenceNumber(self.remaining.end.get() - 1)
+        } else {
+            self.remaining.start
+        }
+    }
+
+    /// Marks `range`, and everything that precedes it in the order of the query, as scanned.
+    fn advance_past(&mut self, range: Range<SequenceNumber>) {
+        if self.query.newest_first {
+            self.remaining.end = self.remaining.end.min(range.start);
+        } else {
+            self.remaining.start = self.remaining.start.max(range.end);
+        }
+    }
+
+    fn read_span(&mut self, lookup: &Lookup) -> Result<ControlFlow<()>, PartitionError> {
+        let span = lookup.span_at(self.position())?;
+        debug_assert!(span.range.contains(&self.position()));
+        let mut range = intersection(&span.range, &self.remaining);
+        if range.start > span.range.start {
+            range.start = lookup.batch_start(range.start)?;
+        }
+        let mut reads: Vec<Range<SequenceNumber>> = Vec::new();
+        match span.batches {
+            None => reads.push(range),
+            Some(mut batches) => {
+                batches.retain(|base| range.contains(base));
+                batches.sort_unstable();
+                batches.dedup();
+                reads.extend(batches.into_iter().map(|base| base..base.next()));
+            }
+        }
+        if self.query.newest_first {
+            reads.reverse();
+        }
+        for bases in reads {
+            if self.read_batches(&lookup.view, bases)?.is_break() {
+                return Ok(ControlFlow::Break(()));
+            }
+        }
+        self.advance_past(span.range);
+        Ok(ControlFlow::Continue(()))
+    }
+
+    /// Reads the batches that begin within `bases`, and checks that they cover it.
+    fn read_batches(
+        &mut self,
+        view: &ReadView,
+        bases: Range<SequenceNumber>,
+    ) -> Result<ControlFlow<()>, PartitionError> {
+        let from = event::tail(bases.start);
+        let to = event::tail(bases.end);
+        let length = bases.end.get() - bases.start.get();
+        // Seeking backwards is slower, and a single row has no order.
+        let reverse = self.query.newest_first && length > 1;
+        let mut covered = 0;
+        let flow = view.scan(EVENT, &from, &to, reverse, |_, batch| {
+            let header = decode_header(batch)?;
+            covered += header
+                .next_sequence()
+                .min(bases.end)
+                .get()
+                .saturating_sub(header.base_sequence.get());
+            self.read_batch(&header, &batch[BatchHeader::LEN..])
+        })?;
+        if flow.is_continue() && covered != length {
+            return Err(PartitionError::EventMissing(bases.start));
+        }
+        Ok(flow)
+    }
+
+    fn read_batch(
+        &mut self,
+        header: &BatchHeader,
+        records: &[u8],
+    ) -> Result<ControlFlow<()>, PartitionError> {
+        if self.bytes >= self.budget.max_bytes_per_query.bytes() {
+            self.is_exhausted = true;
+            return Ok(ControlFlow::Break(()));
+        }
+        self.bytes += records.len() as u64;
+        self.reached = header.enqueued_at;
+        for (sequence, record) in self.matches(header, records)? {
+            self.is_exhausted = self.events >= self.budget.max_events_per_query;
+            if self.is_exhausted || (self.visit)(sequence, header.enqueued_at, record).is_break() {
+                return Ok(ControlFlow::Break(()));
+            }
+            self.events += 1;
+            self.advance_past(sequence..sequence.next());
+        }
+        self.advance_past(header.base_sequence..header.next_sequence());
+        Ok(ControlFlow::Continue(()))
+    }
+
+    /// Returns copies of a batch's remaining matches, in the order of the query.
+    fn matches(
+        &self,
+        header: &BatchHeader,
+        records: &[u8],
+    ) -> Result<Vec<(SequenceNumber, Record)>, PartitionError> {
+        let mut found = Vec::new();
+        let mut sequence = header.base_sequence;
+        for (key, raw) in Record::frames(records) {
+            let sender = identity::device_part(key);
+            let is_selected = self
+                .query
+                .devices()
+                .iter()
+                .any(|device| identity::device_key(device) == sender);
+            if is_selected && self.remaining.contains(&sequence) {
+                let record = Record::try_from(Bytes::copy_from_slice(raw))?;
+                if self.query.matches(&record) {
+                    found.push((sequence, record));
+                }
+            }
+            sequence = sequence.next();
+        }
+        // A batch without records is a gap that a fork has left.
+        if !records.is_empty() && sequence != header.next_sequence() {
+            return Err(PartitionError::EventMissing(sequence));
+        }
+        if self.query.newest_first {
+            found.reverse();
+        }
+        Ok(found)
+    }
+}

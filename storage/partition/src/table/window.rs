@@ -1,0 +1,195 @@
+//! The index from devices to the batches that hold their events. A *window* is the span between two marks.
+//!
+//! ```text
+//! tail                                        value
+//! 8, hash % 64, first sequence number u64 BE  version, { hash u32 LE, offset of the batch in the window u32 LE } …
+//! 8, 64, end u64 BE                           first sequence number, a bit for each bucket that has a row
+//! ```
+//!
+//! Events that no window covers are not indexed, and readers scan them.
+
+use std::ops::Range;
+
+use roost_model::{BatchHeader, Record, SequenceNumber, codec};
+
+use super::rows::Rows;
+use super::{PARTITION, identity};
+use crate::digest::Digest;
+use crate::error::PartitionError;
+
+pub(crate) const TAG: u8 = 8;
+const VERSION: u8 = 1;
+const BUCKETS: u8 = 64;
+
+type Tail = [u8; 10];
+type Posting = [u8; 8];
+
+/// A window whose postings are stored.
+#[derive(Debug, Clone)]
+pub(crate) struct Window {
+    pub(crate) range: Range<SequenceNumber>,
+    buckets: u64,
+}
+
+/// The postings since the last mark, which are only in memory.
+#[derive(Debug)]
+pub(crate) struct OpenWindow {
+    pub(crate) range: Range<SequenceNumber>,
+    buckets: Vec<Vec<Posting>>,
+}
+
+/// Hashes a device id. The partition hash would not do: a partition's devices share part of it.
+pub(crate) fn hash(device: &[u8]) -> u32 {
+    Digest::of(device) as u32
+}
+
+fn bucket_of(hash: u32) -> u8 {
+    (hash % u32::from(BUCKETS)) as u8
+}
+
+fn bucket_tail(bucket: u8, sequence: SequenceNumber) -> Tail {
+    let mut tail = [TAG; 10];
+    tail[1] = bucket;
+    tail[2..].copy_from_slice(&sequence.get().to_be_bytes());
+    tail
+}
+
+/// Returns the tail of the window that ends at `end`.
+pub(crate) fn tail(end: SequenceNumber) -> Tail {
+    bucket_tail(BUCKETS, end)
+}
+
+pub(crate) fn decode_postings(value: &[u8]) -> Result<&[Posting], PartitionError> {
+    match value
+        .strip_prefix(&[VERSION])
+        .map(|rest| rest.as_chunks::<8>())
+    {
+        Some((postings, [])) => Ok(postings),
+        _ => Err(corrupt()),
+    }
+}
+
+/// Returns the first sequence number of each batch that has a posting with `hash`, in a window that begins at `first`.
+pub(crate) fn batches(
+    postings: &[Posting],
+    first: SequenceNumber,
+    hash: u32,
+) -> impl Iterator<Item = SequenceNumber> {
+    postings
+        .iter()
+        .map(|posting| u64::from_le_bytes(*posting))
+        .filter(move |posting| *posting as u32 == hash)
+        .filter_map(move |posting| first.checked_add(posting >> 32))
+}
+
+/// Checks that a row decodes.
+pub(crate) fn check(tail: &[u8], value: &[u8]) -> Result<(), PartitionError> {
+    match tail {
+        [TAG, 0..BUCKETS, first @ ..] if first.len() == 8 => decode_postings(value).map(drop),
+        _ => Window::decode(tail, value).map(drop),
+    }
+}
+
+pub(crate) fn corrupt() -> PartitionError {
+    PartitionError::row("partition", "the index of events is corrupt")
+}
+
+// === impl Window ===
+
+impl Window {
+    pub(crate) fn decode(tail: &[u8], value: &[u8]) -> Result<Self, PartitionError> {
+        let end: [u8; 8] = tail
+            .strip_prefix(&[TAG, BUCKETS])
+            .and_then(|rest| rest.try_into().ok())
+            .ok_or_else(corrupt)?;
+        let (_, (first, buckets)) = codec::decode::<(SequenceNumber, u64)>(VERSION, value)
+            .map_err(|error| PartitionError::row("partition", error))?;
+        let range = first..SequenceNumber(u64::from_be_bytes(end));
+        if range.is_empty() {
+            return Err(corrupt());
+        }
+        Ok(Self { range, buckets })
+    }
+
+    /// Returns the stored windows that end at or before `end`.
+    pub(crate) fn up_to(
+        rows: &Rows,
+        end: SequenceNumber,
+    ) -> impl Iterator<Item = Result<Self, PartitionError>> {
+        let from = tail(SequenceNumber::FIRST);
+        let to = tail(end.next());
+        rows.scan(PARTITION, &from, &to).map(|row| {
+            let (tail, value) = row?;
+            Self::decode(&tail, &value)
+        })
+    }
+
+    /// Returns the tail of the row with the postings of `hash`, if there is one.
+    pub(crate) fn postings_tail(&self, hash: u32) -> Option<Tail> {
+        self.stored_bucket(bucket_of(hash))
+    }
+
+    /// Returns the tails of all rows of the window.
+    pub(crate) fn tails(&self) -> impl Iterator<Item = Tail> {
+        (0..BUCKETS)
+            .filter_map(|bucket| self.stored_bucket(bucket))
+            .chain([tail(self.range.end)])
+    }
+
+    fn stored_bucket(&self, bucket: u8) -> Option<Tail> {
+        (self.buckets & (1 << bucket) != 0).then(|| bucket_tail(bucket, self.range.start))
+    }
+}
+
+// === impl OpenWindow ===
+
+impl OpenWindow {
+    pub(crate) fn new(first: SequenceNumber) -> Self {
+        Self {
+            range: first..first,
+            buckets: vec![Vec::new(); usize::from(BUCKETS)],
+        }
+    }
+
+    /// Adds the postings of the next batch.
+    pub(crate) fn add(&mut self, header: &BatchHeader, records: &[u8]) {
+        let offset = header.base_sequence.get() - self.range.start.get();
+        for (key, _) in Record::frames(records) {
+            let hash = hash(identity::device_part(key));
+            let posting = ((offset << 32) | u64::from(hash)).to_le_bytes();
+            let bucket = &mut self.buckets[usize::from(bucket_of(hash))];
+            if bucket.last() != Some(&posting) {
+                bucket.push(posting);
+            }
+        }
+        self.range.end = header.next_sequence();
+    }
+
+    /// Returns the first sequence number of each batch that has a posting with `hash`.
+    pub(crate) fn batches(&self, hash: u32) -> impl Iterator<Item = SequenceNumber> {
+        batches(
+            &self.buckets[usize::from(bucket_of(hash))],
+            self.range.start,
+            hash,
+        )
+    }
+
+    /// Returns the rows that store the window.
+    pub(crate) fn into_rows(self) -> Vec<(Tail, Vec<u8>)> {
+        debug_assert!(!self.range.is_empty());
+        let mut rows = Vec::new();
+        let mut stored = 0u64;
+        for (bucket, postings) in (0..BUCKETS).zip(&self.buckets) {
+            if !postings.is_empty() {
+                stored |= 1 << bucket;
+                let value = [[VERSION].as_slice(), postings.as_flattened()].concat();
+                rows.push((bucket_tail(bucket, self.range.start), value));
+            }
+        }
+        rows.push((
+            tail(self.range.end),
+            codec::encode(VERSION, &(self.range.start, stored)),
+        ));
+        rows
+    }
+}
