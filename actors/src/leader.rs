@@ -9,6 +9,7 @@
 mod activity;
 mod admission;
 mod agent;
+mod alarms;
 mod configurations;
 mod credential;
 mod deployments;
@@ -79,6 +80,7 @@ struct TermState {
     lanes: LaneTable,
     copy_failure: files::CopyFailure,
     jobs: jobs::JobTable,
+    alarm_counts: alarms::RuleCounts,
     /// When a fetch of each issuer's key set last failed to find the key that it was made for.
     key_misses: IssuerLocks<Option<tokio::time::Instant>>,
     /// Held while sessions are revalidated.
@@ -101,6 +103,7 @@ impl Leadership {
             lanes: LaneTable::default(),
             copy_failure: Default::default(),
             jobs: Default::default(),
+            alarm_counts: Default::default(),
             key_misses: Default::default(),
             revalidation: Default::default(),
         });

@@ -2,6 +2,7 @@
 
 pub(crate) mod access;
 pub(crate) mod admission;
+pub(crate) mod alarms;
 pub mod auth;
 mod credential;
 pub(crate) mod device_stream;
@@ -178,6 +179,7 @@ pub fn describe() {
     routing::describe_metrics();
     files::describe_metrics();
     jobs::describe_metrics();
+    alarms::describe_metrics();
     oidc::describe_metrics();
     throttle::describe_metrics();
 }

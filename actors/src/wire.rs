@@ -11,6 +11,7 @@
 //! tag (the next are 33 and 16) and may answer under `[0]`. [`crate::ask`] sends it only to nodes
 //! whose release knows its level. No message names its hub: the cluster layer carries that.
 
+pub(crate) mod alarms;
 pub(crate) mod credential;
 pub(crate) mod device_stream;
 pub(crate) mod encoding;
@@ -40,6 +41,7 @@ pub(crate) mod throttle;
 pub(crate) mod trouble;
 pub(crate) mod twin;
 
+use roost_model::alarm::AlarmCounts;
 use roost_model::device_stream::StreamSummary;
 use roost_model::document::{AppliedConfiguration, ConfigurationCounts};
 use roost_model::feed::FeedPage;
@@ -48,7 +50,7 @@ use roost_model::history::Connection;
 use roost_model::job::{JobFile, JobId, LinkToken, ShareReport, TransferJob};
 use roost_model::kv::Entry;
 use roost_model::routing::SetAside;
-use roost_model::{ETag, FeedbackBatch, LockToken, SymmetricKeys};
+use roost_model::{ETag, FeedbackBatch, LockToken, SymmetricKeys, Timestamp};
 use roost_partition::{DeadLetterView, FileOutcome, WaitingMessage};
 
 use error::{ItemFailure, Refused};
@@ -193,6 +195,10 @@ request::requests! {
         ReadHistory [30, 4] -> [0] Vec<Connection>, AtLeader, Always, 6;
         ReadLogin [30, 5] -> [0] entries::LoginView, AtLeader, Always, 6;
         SetLogins [30, 6] -> [0] Vec<Option<ItemFailure>>, AtLeader, IfNotStarted, 6;
+    }
+    alarms {
+        CountAlarms [30, 20] -> [0] Vec<(Timestamp, AlarmCounts)>, AtLeader, Always, 7;
+        ReadLastMessages [30, 21] -> [0] Vec<Timestamp>, AtLeader, Always, 7;
     }
     gateway {
         ReadGateway [31, 0] -> [0] Option<gateway::GatewayView>, AtLeader, Always, 6;

@@ -6,7 +6,7 @@ use std::sync::Arc;
 use futures::future::try_join_all;
 use roost_cluster::{MetaCommand, MetaState};
 use roost_model::routing::{
-    EndpointKind, Health, HubRouting, InvalidRouting, RouteSource, Routing,
+    EndpointKind, Health, HubRouting, InvalidRouting, RouteInput, RouteSource, Routing,
 };
 use roost_model::{ErrorCode, Level, Precondition};
 
@@ -51,6 +51,13 @@ impl HubClient {
         }) {
             self.context
                 .require_documents("routes events of jobs and digital twins")?;
+        }
+        if document
+            .routes
+            .iter()
+            .any(|route| route.input() == RouteInput::DeviceAlarmEvents)
+        {
+            self.require_alarms()?;
         }
         if writes_own_files(&document) {
             self.context.require_documents("stores files")?;

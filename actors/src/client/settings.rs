@@ -4,8 +4,8 @@ use std::marker::PhantomData;
 
 use futures::future::BoxFuture;
 use roost_model::document::{
-    AccessSettings, FileStoreSettings, JobSettings, MqttLimits, MqttSettings, SettingsSection,
-    ThrottleSettings, TunnelSettings,
+    AccessSettings, AlarmSettings, FileStoreSettings, JobSettings, MqttLimits, MqttSettings,
+    SettingsSection, ThrottleSettings, TunnelSettings,
 };
 use roost_model::{ETag, ErrorCode, InvalidConfiguration, Precondition};
 use serde::Serialize;
@@ -24,6 +24,7 @@ const SECTIONS: &[&dyn Section] = &[
     &SectionOf::<MqttLimits>(PhantomData),
     &SectionOf::<ThrottleSettings>(PhantomData),
     &SectionOf::<AccessSettings>(PhantomData),
+    &SectionOf::<AlarmSettings>(PhantomData),
 ];
 
 /// A type-erased [`SettingsSection`].

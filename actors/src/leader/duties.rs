@@ -3,8 +3,8 @@
 use futures::future::BoxFuture;
 
 use super::{
-    Leadership, configurations, events, files, gateway, jobs, login, oidc, partition, query, queue,
-    readers, revocation, routing,
+    Leadership, alarms, configurations, events, files, gateway, jobs, login, oidc, partition,
+    query, queue, readers, revocation, routing,
 };
 
 /// Creates a duty's future. Called before the term's first request is served, so that it can subscribe to events
@@ -30,6 +30,7 @@ const DUTIES: &[Duty] = &[
     |leader| Box::pin(oidc::refresh_key_sets(leader)),
     |leader| Box::pin(configurations::reconcile_configurations(leader)),
     |leader| Box::pin(login::wills::publish_wills(leader)),
+    |leader| Box::pin(alarms::monitor_devices(leader)),
 ];
 
 /// The duties of one term, not yet running.

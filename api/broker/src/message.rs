@@ -2,8 +2,9 @@
 
 use bytes::Bytes;
 use roost_actors::StoredEvent;
+use roost_model::event::EventKind;
 use roost_model::plain::Publish;
-use roost_model::{Event, Identity, MessageSource, PartitionId, SystemProperty, Timestamp};
+use roost_model::{Event, Identity, PartitionId, SystemProperty, Timestamp};
 
 use crate::profile::{HUB_EVENTS_LEVEL, TELEMETRY_LEVEL};
 
@@ -35,7 +36,7 @@ impl Message {
             Some(mut publish) => (take_tags(&mut publish), publish),
             None => (
                 Vec::new(),
-                to_publish(hub_topic(record.source(), &sender), record.event().ok()?),
+                to_publish(hub_topic(record.kind(), &sender), record.event().ok()?),
             ),
         };
         Some(Self {
@@ -87,13 +88,13 @@ pub(crate) fn is_expired(publish: &Publish, now: Timestamp) -> bool {
 }
 
 /// Returns the topic of an event that no plain client has published.
-fn hub_topic(source: MessageSource, sender: &Identity) -> String {
+fn hub_topic(source: EventKind, sender: &Identity) -> String {
     let mut id = topic_level(sender.device.as_str());
     if let Some(module) = &sender.module {
         id = format!("{id}/modules/{}", topic_level(module.as_str()));
     }
     match source {
-        MessageSource::Telemetry => format!("{TELEMETRY_LEVEL}/{id}/messages/events"),
+        EventKind::Telemetry => format!("{TELEMETRY_LEVEL}/{id}/messages/events"),
         source => format!("{HUB_EVENTS_LEVEL}/events/{}/{id}", source.name()),
     }
 }

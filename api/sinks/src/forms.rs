@@ -121,7 +121,7 @@ pub(crate) fn headers<'m>(
 ) -> Vec<(&'m str, Cow<'m, str>)> {
     let mut all = vec![
         (EVENT_ID, global_id(hub, message).into()),
-        ("iothub-message-source", message.source.name().into()),
+        ("iothub-message-source", message.kind().name().into()),
         ("iothub-enqueuedtime", message.enqueued_at.to_iso().into()),
         (
             "iothub-connection-device-id",

@@ -58,7 +58,7 @@ impl Template {
         let values = [
             message.sender.device.as_str(),
             module,
-            message.source.name(),
+            message.kind().name(),
         ];
         let used = Self::PLACEHOLDERS
             .iter()

@@ -95,7 +95,7 @@ impl Serialize for SystemProperties<'_> {
             let other = other.map(|(_, other)| (*other, value.clone()));
             std::iter::once((name, value)).chain(other)
         });
-        to.collect_map(both.chain([("iothub-message-source", Cow::from(self.0.source.name()))]))
+        to.collect_map(both.chain([("iothub-message-source", Cow::from(self.0.kind().name()))]))
     }
 }
 
@@ -189,7 +189,7 @@ impl Webhook {
             source: format!("//{}", self.hub),
             r#type: match message.source {
                 MessageSource::Telemetry => "Microsoft.Devices.DeviceTelemetry".to_owned(),
-                other => format!("Roost.{}", other.name()),
+                _ => format!("Roost.{}", message.kind().name()),
             },
             subject: match &message.sender.module {
                 Some(module) => format!("devices/{device}/modules/{module}"),

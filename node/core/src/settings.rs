@@ -3,8 +3,8 @@
 use std::collections::BTreeMap;
 
 use roost_model::document::{
-    AccessSettings, FileStoreSettings, JobSettings, MqttLimits, MqttSettings, SettingsSection,
-    ThrottleSettings, TunnelSettings,
+    AccessSettings, AlarmSettings, FileStoreSettings, JobSettings, MqttLimits, MqttSettings,
+    SettingsSection, ThrottleSettings, TunnelSettings,
 };
 use roost_model::{HubConfiguration, HubName};
 use serde_json::{Value, json};
@@ -40,6 +40,7 @@ pub fn section_defaults() -> Settings {
         ThrottleSettings::NAME: ThrottleSettings::default(),
         MqttSettings::NAME: MqttSettings::default(),
         AccessSettings::NAME: AccessSettings::default(),
+        AlarmSettings::NAME: AlarmSettings::default(),
     }));
     defaults.extend(each(&json!({MqttLimits::NAME: MqttLimits::default()})));
     defaults

@@ -7,6 +7,7 @@
 //! an *opaque* kind lives in a crate above this one, which validates it whenever it reads it.
 
 mod access;
+mod alarms;
 mod ceilings;
 mod device_configuration;
 mod files;
@@ -27,6 +28,7 @@ use bincode::{Decode, Encode};
 use thiserror::Error;
 
 pub use self::access::{AccessSettings, NetworkList, PolicyList};
+pub use self::alarms::{AlarmRule, AlarmRules, AlarmSettings};
 pub use self::ceilings::Ceilings;
 pub use self::device_configuration::{
     AppliedConfiguration, ConfigurationCounts, ConfigurationRemovals, ConfigurationStatus,
@@ -180,4 +182,6 @@ kinds! {
     OriginalName "original name", since Level::V0_4;
     UserDirectory "issuers", since Level::V0_4;
     HistorySettings "settings of history", since Level::V0_4;
+    AlarmSettings "settings of alarms", since Level::V0_4;
+    AlarmRules "alarm rules", since Level::V0_4;
 }

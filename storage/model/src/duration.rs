@@ -64,6 +64,11 @@ pub fn parse(text: &str) -> Result<Duration, InvalidDuration> {
     })
 }
 
+/// Formats a duration as [`parse`] reads it.
+pub fn to_text(duration: Duration) -> String {
+    format_duration(duration).to_string()
+}
+
 /// Replaces each unit `M` in `text` with `unit`. Returns `None` if there is none.
 fn with_unit_for_m(text: &str, unit: &str) -> Option<String> {
     let mut written = String::new();

@@ -55,6 +55,10 @@ pub enum Keyspace {
     PublishRules,
     /// The credentials to which an identity's download links are bound. Deleted with it. Written only from level 7.
     LinkCredentials,
+    /// The time of each device's last telemetry, apart from that of its current sessions. Written only from level 7.
+    LastMessage,
+    /// Open [alarms](crate::alarm::Alarm), by device and rule. Written only from level 7.
+    Alarm,
 }
 
 /// The name of an entry within its partition. Entries are ordered by keyspace and bytes.
@@ -108,7 +112,7 @@ impl MoveLock {
 impl Keyspace {
     /// Returns whether transactions may write this keyspace. Only the state machine writes the others.
     pub fn is_writable(self) -> bool {
-        self >= Self::Enrollment
+        self >= Self::Enrollment && !matches!(self, Self::LastMessage | Self::Alarm)
     }
 }
 

@@ -39,6 +39,7 @@
 //! | [`codec`], [`level`] | versioned bincode encoding and cluster feature levels |
 
 mod action;
+pub mod alarm;
 mod backoff;
 pub mod byte_size;
 pub mod channel;

@@ -88,6 +88,8 @@ impl Keyspace {
             Self::SharedSubscription => {
                 (LOG_ENTRY, None, Quota::Setting("mqtt.max_stream_sessions"))
             }
+            Self::LastMessage => (SMALL, Some(Telemetry), identities),
+            Self::Alarm => (SMALL, None, Quota::Setting("alarms.max_rules")),
             Self::Audit => (LOG_ENTRY, None, Quota::Fixed),
             Self::Intermediates => (2 * MAX_CHAIN_BYTES, Some(Connect), identities),
             Self::PublishRules => (LARGE, None, Quota::Documents),
@@ -107,6 +109,8 @@ impl DocumentKind {
             // Deleting a configuration must succeed when the budget is full.
             Self::ConfigurationRemovals => (Some(Job), Quota::Reserved),
             Self::AccessSettings
+            | Self::AlarmRules
+            | Self::AlarmSettings
             | Self::Ceilings
             | Self::FileStoreSettings
             | Self::HistorySettings

@@ -27,7 +27,7 @@ pub use endpoint::{ConnectionParts, Encoding, Endpoint, EndpointKind, FileSettin
 pub use lane::{Failure, FailureKind, Health, LaneId, LaneRecord, LaneStart, Seal, SetAside};
 pub use message::{Message, RoutedMessage, twin_for_conditions};
 pub use revise::HubRouting;
-pub use route::{BUILT_IN_ENDPOINT, Enrichment, FALLBACK_NAME, Route, RouteSource};
+pub use route::{BUILT_IN_ENDPOINT, Enrichment, FALLBACK_NAME, Route, RouteInput, RouteSource};
 pub use sample::Sample;
 pub use secret::{MASK, Secret};
 pub use selector::Selector;

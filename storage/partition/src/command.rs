@@ -146,6 +146,9 @@ impl Command {
             Self::JobCommand(op) if matches!(**op, JobCommand::ReconcileIfUnchanged(..)) => {
                 Level::V0_4
             }
+            Self::EntryCommand(op) if matches!(**op, EntryCommand::ChangeAlarms { .. }) => {
+                Level::V0_4
+            }
             Self::FileCommand(op) => op.level(),
             Self::SaveLaneDeadLetters(_)
             | Self::AnnounceStream(_)

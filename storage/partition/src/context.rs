@@ -8,6 +8,7 @@ mod feedback;
 mod identities;
 mod indexes;
 mod jobs;
+mod last_message;
 pub(crate) mod queue;
 mod retained;
 mod twins;

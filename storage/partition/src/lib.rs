@@ -23,6 +23,7 @@
 //! Writes are not synced: the log is. [`Flusher::flush`] returns the watermark up to which the log may be
 //! purged.
 
+mod alarm_monitor;
 mod backup;
 mod change_feed;
 mod chunk;
@@ -67,6 +68,7 @@ mod will;
 #[cfg(test)]
 mod tests;
 
+pub use alarm_monitor::AlarmMonitor;
 pub use backup::{BackupCounts, BackupFiles, BackupRow, PartitionBackup, suspend_jobs};
 pub use change_feed::ChangeFeed;
 pub use command::{Command, Envelope};
@@ -79,7 +81,7 @@ pub use hub_events::HubEvents;
 pub use import::Import;
 pub use index::IndexPath;
 pub use op::{
-    AddTargets, AnnounceStream, AppendEvents, Appended, Attach, Attached, BuildIndex,
+    AddTargets, AlarmChange, AnnounceStream, AppendEvents, Appended, Attach, Attached, BuildIndex,
     CatalogCommand, CommitFile, Connect, CreateIdentity, DeleteCheckpoint, DeleteDeadLetters,
     DeleteFile, DeleteIdentity, DeleteLane, Deleted, DeployModules, Detach, Detached, DirectShare,
     DropShare, EdgeKeys, EnqueueMessage, Enqueued, EntryCommand, ExpireUploads, FileCommand,

@@ -3,6 +3,7 @@
 //! `apply` enforces every rule; checks before proposing are advisory. It uses no clock or randomness, and either
 //! succeeds completely or rejects without side effects.
 
+mod alarm;
 mod announce_stream;
 mod append_events;
 mod attach;
@@ -31,6 +32,7 @@ mod trim_events;
 mod update_identity;
 mod update_twin;
 
+pub use alarm::AlarmChange;
 pub use announce_stream::AnnounceStream;
 pub use append_events::{AppendEvents, Appended};
 pub use attach::{Attach, Attached};

@@ -82,6 +82,11 @@ impl SessionState {
         });
     }
 
+    /// Returns the time of the session's last stored telemetry, if any.
+    pub(crate) fn last_message_at(&self) -> Option<Timestamp> {
+        (self.last_sequence > 0).then_some(self.last_activity_at)
+    }
+
     /// Returns the subscriptions that persist for the identity's next connection.
     pub(crate) fn subscriptions(&self) -> Option<Channels> {
         (!self.clean).then_some(self.channels)

@@ -4,7 +4,7 @@
 //! sessions that progressed, at an interval of stored events ([`crate::Cadence`]). The progress between a row
 //! and the end of the stream is read from the events themselves when a replica is opened.
 
-use std::collections::HashMap;
+use std::collections::{BTreeSet, HashMap};
 
 use roost_engine::SeededBug;
 use roost_model::{Channels, ConnectionEpoch, StoredBatch, Timestamp};
@@ -20,6 +20,8 @@ pub(crate) struct Sessions {
     by_key: HashMap<Box<[u8]>, Entry>,
     /// The number of device sessions, excluding modules.
     devices: usize,
+    /// The keys of module sessions, ordered so that those of a device are adjacent.
+    modules: BTreeSet<Vec<u8>>,
     /// Keys that became dirty. May contain stale keys and duplicates.
     dirty: Vec<Box<[u8]>>,
 }
@@ -50,6 +52,16 @@ impl Sessions {
         self.devices
     }
 
+    /// Returns the time of the last telemetry in the sessions of a device and its modules.
+    pub(crate) fn last_message_at(&self, device: &[u8]) -> Timestamp {
+        let modules = self.modules.range(device.to_vec()..).map(Vec::as_slice);
+        modules
+            .take_while(|key| table::identity::device_part(key) == device)
+            .chain([device])
+            .filter_map(|key| self.get(key)?.last_message_at())
+            .fold(Timestamp::NEVER, Timestamp::max)
+    }
+
     /// Iterates over the sessions in arbitrary order.
     pub(crate) fn iter(&self) -> impl Iterator<Item = (&[u8], &SessionState)> {
         self.by_key
@@ -65,12 +77,16 @@ impl Sessions {
         };
         let before = self.by_key.insert(key.into(), entry);
         self.devices += usize::from(before.is_none() && table::identity::is_device(key));
+        if !table::identity::is_device(key) {
+            self.modules.insert(key.to_vec());
+        }
         before.map(|entry| entry.state)
     }
 
     pub(crate) fn remove(&mut self, key: &[u8]) -> Option<SessionState> {
         let gone = self.by_key.remove(key)?;
         self.devices -= usize::from(table::identity::is_device(key));
+        self.modules.remove(key);
         Some(gone.state)
     }
 

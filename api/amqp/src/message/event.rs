@@ -50,7 +50,7 @@ pub(crate) fn event(stored: &StoredEvent) -> Result<Bytes, RecordError> {
             record.generation().to_string(),
         )
         .symbol("iothub-enqueuedtime", moment(stored.enqueued_at))
-        .symbol("iothub-message-source", record.source().name());
+        .symbol("iothub-message-source", record.kind().name());
     for property in ANNOTATED {
         if let Some(value) = event.system_property(property) {
             annotations = annotations.symbol(property.name(), value);

@@ -81,7 +81,7 @@ fn stamp(
         record.generation().to_string(),
     );
     set("iothub-enqueuedtime", enqueued.to_owned());
-    set("iothub-message-source", record.source().name().to_string());
+    set("iothub-message-source", record.kind().name().to_string());
     Ok(())
 }
 

@@ -2,8 +2,8 @@
 
 use roost_model::Limits;
 use roost_model::document::{
-    AccessSettings, FileStoreSettings, JobSettings, MqttLimits, MqttSettings, ThrottleSettings,
-    TunnelSettings,
+    AccessSettings, AlarmSettings, FileStoreSettings, JobSettings, MqttLimits, MqttSettings,
+    ThrottleSettings, TunnelSettings,
 };
 use serde::Serialize;
 use serde_json::Value;
@@ -41,6 +41,8 @@ pub(crate) struct HubSchema {
     mqtt: (),
     #[schema(schema_with = section::<AccessSettings>, required = false)]
     access: (),
+    #[schema(schema_with = section::<AlarmSettings>, required = false)]
+    alarms: (),
 }
 
 /// The two documents of the section `mqtt`.

@@ -5,10 +5,9 @@ use std::time::Duration;
 
 use roost_actors::{HubClient, ReadFrom};
 use roost_admin::{RouteTestMessage, RouteTestResult};
-use roost_model::routing::{
-    Message, Place, Route, RouteSource, Sample, Truth, twin_for_conditions,
-};
-use roost_model::{ErrorCode, MessageSource, PartitionId, SequenceNumber};
+use roost_model::event::EventKind;
+use roost_model::routing::{Message, Place, Route, RouteInput, Sample, Truth, twin_for_conditions};
+use roost_model::{ErrorCode, PartitionId, SequenceNumber};
 use serde::Deserialize;
 use serde_json::Value as Json;
 
@@ -31,7 +30,7 @@ struct TestRequest {
     route: Option<Route>,
     /// For `$testall`; `DeviceMessages` if absent.
     #[cfg_attr(test, schema(value_type = Option<String>))]
-    routing_source: Option<RouteSource>,
+    routing_source: Option<RouteInput>,
     message: Option<RouteTestMessage>,
     /// With `tags` and `properties`.
     #[cfg_attr(test, schema(value_type = Option<Object>))]
@@ -42,7 +41,7 @@ struct TestRequest {
 
 /// A message to try conditions on.
 enum Trial {
-    MadeUp(Sample, MessageSource),
+    MadeUp(Sample, EventKind),
     Stored(Box<Message>),
 }
 
@@ -58,7 +57,7 @@ pub(crate) async fn one(mut call: Call) -> Answer {
         .route
         .take()
         .ok_or_else(|| ApiError::missing("`route` is missing"))?;
-    request.routing_source = Some(route.source);
+    request.routing_source = Some(route.input());
     let (trial, twin) = Trial::of(request, call.hub()).await?;
     respond::long_document(usize::MAX, move || Ok(try_one(&route, &trial, &twin))).await
 }
@@ -98,7 +97,7 @@ pub(crate) async fn all(mut call: Call) -> Answer {
         ] {
             let is_open = matched.is_empty();
             for route in routes.iter().filter(|route| {
-                is_open && route.is_enabled && route.source.events() == trial.source()
+                is_open && route.is_enabled && route.input().events() == trial.source()
             }) {
                 let result = trial.evaluate(route, &twin);
                 results.insert(route.name.clone(), variant_name(result));
@@ -158,10 +157,10 @@ impl Trial {
         ))
     }
 
-    fn source(&self) -> MessageSource {
+    fn source(&self) -> EventKind {
         match self {
             Self::MadeUp(_, source) => *source,
-            Self::Stored(message) => message.source,
+            Self::Stored(message) => message.kind(),
         }
     }
 
@@ -171,7 +170,7 @@ impl Trial {
             route
                 .compile()
                 .ok()
-                .filter(|_| route.source.events() == self.source()),
+                .filter(|_| route.input().events() == self.source()),
             self,
         ) {
             (Some(condition), Self::MadeUp(sample, _)) => condition.evaluate(sample, twin),

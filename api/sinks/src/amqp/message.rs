@@ -59,7 +59,7 @@ pub(super) fn of(
         let time = Timestamp::from_milliseconds(message.enqueued_at.as_millis().cast_signed());
         annotations = annotations
             .insert("iothub-enqueuedtime", time)
-            .insert("iothub-message-source", message.source.name());
+            .insert("iothub-message-source", message.kind().name());
         for (name, value) in application
             .iter()
             .filter(|(name, _)| name.starts_with("iothub-connection-"))

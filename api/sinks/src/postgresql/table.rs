@@ -80,7 +80,7 @@ impl Table {
             (&self.partition, Type::INT4),
             (&column(batch, sequence), Type::INT8_ARRAY),
             (&column(batch, millis), Type::INT8_ARRAY),
-            (&column(batch, |one| one.source.name()), Type::TEXT_ARRAY),
+            (&column(batch, |one| one.kind().name()), Type::TEXT_ARRAY),
             (
                 &column(batch, |one| one.sender.device.as_str()),
                 Type::TEXT_ARRAY,

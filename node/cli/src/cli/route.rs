@@ -6,7 +6,7 @@ use anyhow::bail;
 use clap::{Args, Subcommand};
 use roost::output::{Paint, Table, one_line, pretty_json, say, tell};
 use roost_admin::{Route, Routing};
-use roost_model::routing::{Condition, FALLBACK_NAME, RouteSource};
+use roost_model::routing::{Condition, FALLBACK_NAME, RouteInput};
 use serde_json::Value;
 
 use super::{ignored, input};
@@ -93,9 +93,9 @@ struct Members {
     #[arg(long, visible_alias = "endpoint", value_name = "NAME")]
     endpoint_name: Option<String>,
     /// DeviceMessages (the default), TwinChangeEvents, DeviceLifecycleEvents, DeviceConnectionStateEvents,
-    /// DeviceJobLifecycleEvents or DigitalTwinChangeEvents
+    /// DeviceJobLifecycleEvents, DigitalTwinChangeEvents or DeviceAlarmEvents
     #[arg(long, visible_alias = "source", value_name = "SOURCE")]
-    source_type: Option<RouteSource>,
+    source_type: Option<RouteInput>,
     /// The condition that messages must match; all messages by default
     #[arg(long, allow_hyphen_values = true)]
     condition: Option<String>,
@@ -192,7 +192,7 @@ impl Members {
             route.endpoint_names = vec![name.clone()];
         }
         if let Some(source) = self.source_type {
-            route.source = format!("{source:?}");
+            route.source = source.to_string();
         }
         route.condition = self.condition.clone().or(route.condition.take());
         route.is_enabled = self.enabled.unwrap_or(route.is_enabled);

@@ -7,8 +7,8 @@ use bincode::{Decode, Encode};
 use serde_json::{Map, Value};
 
 use super::{
-    Document, DocumentKind, FileStoreSettings, InvalidDocument, JobSettings, MqttSettings,
-    SettingsSection, ThrottleSettings, TunnelSettings,
+    AlarmSettings, Document, DocumentKind, FileStoreSettings, InvalidDocument, JobSettings,
+    MqttSettings, SettingsSection, ThrottleSettings, TunnelSettings,
 };
 use crate::byte_size::ByteSize;
 use crate::configuration::{HubConfiguration, InvalidConfiguration};
@@ -36,7 +36,8 @@ const COUNTS: [&str; 8] = [
     "tunnels.max_per_device",
 ];
 /// Those that can have one from level 7.
-const COUNTS_SINCE_V0_4: [&str; 5] = [
+const COUNTS_SINCE_V0_4: [&str; 6] = [
+    "alarms.max_rules",
     "files.max_uploads_per_device",
     "jobs.job_history_seconds",
     "jobs.max_active_jobs",
@@ -119,6 +120,7 @@ impl Ceilings {
         sample.changed(&changed.lowering(&sample))?;
         changed.lower(FileStoreSettings::default())?;
         changed.lower(JobSettings::default())?;
+        changed.lower(AlarmSettings::default())?;
         changed.lower(MqttSettings::default())?;
         changed.lower(ThrottleSettings::default())?;
         changed.lower(TunnelSettings::default())?;

@@ -204,6 +204,7 @@ impl DeviceConfiguration {
         let unstable = program.lookups().iter().find_map(|lookup| match lookup {
             Lookup::Desired(_) => Some(DESIRED),
             Lookup::Configurations(_) => Some("configurations"),
+            _ if lookup.is_last_message_time() => Some(Lookup::LAST_MESSAGE_TIME),
             Lookup::Field(
                 field @ (RootField::ETag
                 | RootField::Version

@@ -26,9 +26,9 @@ use bincode::error::{DecodeError, EncodeError};
 use bytes::Bytes;
 use thiserror::Error;
 
-pub use encode::{Origin, encode_record};
+pub use encode::{Origin, encode_record, encode_record_as};
 
-use super::{AuthMethod, Event, MessageSource, SystemProperty, varint};
+use super::{AuthMethod, Event, EventKind, MessageSource, SystemProperty, varint};
 use crate::id::{ConnectionEpoch, DeviceId, Generation, Identity, ModuleId};
 use crate::limits::MAX_ID_CHARS;
 
@@ -94,7 +94,7 @@ pub struct Record {
     sequence: u64,
     generation: Generation,
     auth: AuthMethod,
-    source: MessageSource,
+    source: EventKind,
     /// Where the identity key ends and the properties begin; never past the end of `raw`.
     key_end: usize,
 }
@@ -133,7 +133,7 @@ impl Record {
             return Err(RecordError::UnknownVersion(version));
         }
         let [source, scope, kind] = read_array(&mut rest)?;
-        let source = MessageSource::from_code(source).ok_or(RecordError::UnknownCode)?;
+        let source = EventKind::from_code(source).ok_or(RecordError::UnknownCode)?;
         let auth = AuthMethod::from_codes(scope, kind).ok_or(RecordError::UnknownCode)?;
         let epoch = ConnectionEpoch(u64::from_le_bytes(read_array(&mut rest)?));
         let sequence = u64::from_le_bytes(read_array(&mut rest)?);
@@ -200,7 +200,12 @@ impl Record {
         self.auth
     }
 
+    /// Returns the nearest source to [`Record::kind`].
     pub fn source(&self) -> MessageSource {
+        self.source.source()
+    }
+
+    pub fn kind(&self) -> EventKind {
         self.source
     }
 

@@ -9,7 +9,9 @@ use super::body::{
     TextEncoding, UnreadableBody, declared_encoding, parse_object, replace_lone_surrogates,
 };
 use super::condition::Subject;
-use crate::event::{AuthMethod, Event, MessageSource, Record, RecordError, SystemProperty};
+use crate::event::{
+    AuthMethod, Event, EventKind, MessageSource, Record, RecordError, SystemProperty,
+};
 use crate::id::{Generation, Identity, PartitionId};
 use crate::plain::TOPIC_PROPERTY;
 use crate::sequence::SequenceNumber;
@@ -25,6 +27,7 @@ pub struct Message {
     pub source: MessageSource,
     pub sender: Identity,
     pub event: Event,
+    kind: EventKind,
     generation: Generation,
     auth: AuthMethod,
     /// Whether it is a plain MQTT publish, whose payload counts as JSON without being declared.
@@ -58,6 +61,7 @@ impl Message {
             sequence,
             enqueued_at,
             source: record.source(),
+            kind: record.kind(),
             sender: record.identity()?,
             is_plain: event
                 .system_property(SystemProperty::MqttDelivery)
@@ -67,6 +71,11 @@ impl Message {
             auth: record.auth(),
             body: OnceLock::new(),
         })
+    }
+
+    /// Returns the exact source, which the field `source` only approximates.
+    pub fn kind(&self) -> EventKind {
+        self.kind
     }
 
     /// Returns `{partition}-{sequence}`: unique in its hub, and the same whenever it is sent again.

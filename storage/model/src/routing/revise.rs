@@ -8,7 +8,7 @@ use super::document::{InvalidRouting, Routing};
 use super::endpoint::{Endpoint, EndpointKind, InvalidEndpoint};
 use super::intent;
 use super::lane::{LaneId, LaneStart};
-use super::route::{FALLBACK_NAME, RouteSource};
+use super::route::{FALLBACK_NAME, RouteInput, RouteSource};
 use crate::codec;
 use crate::etag::ETag;
 use crate::event::EventSources;
@@ -142,6 +142,7 @@ impl HubRouting {
         let routes = self.document.routes.iter();
         routes
             .filter(|route| route.is_enabled && route.source != RouteSource::DeviceMessages)
+            .filter(|route| route.input() != RouteInput::DeviceAlarmEvents)
             .fold(configured, |sources, route| {
                 sources.with(route.source.events())
             })

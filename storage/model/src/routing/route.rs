@@ -1,5 +1,6 @@
 //! Routes and enrichments.
 
+use std::fmt;
 use std::str::FromStr;
 
 use bincode::{Decode, Encode};
@@ -7,28 +8,58 @@ use serde::{Deserialize, Serialize};
 
 use super::condition::{Condition, InvalidCondition};
 use super::lenient::null_as_default;
-use crate::event::MessageSource;
+use crate::event::{EventKind, MessageSource};
 
 /// The event stream itself. It has every event, whatever routes say.
 pub const BUILT_IN_ENDPOINT: &str = "events";
 pub const FALLBACK_NAME: &str = "$fallback";
 
+/// Precedes the stored condition of a route for alarms, for which neither [`Route`] nor [`RouteSource`] can grow. No
+/// valid condition begins with it, and it never appears in JSON.
+const ALARM_PREFIX: &str = "\0alarms:";
+
 /// Sends the messages of a source that meet a condition to one endpoint.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, Encode, Decode)]
-#[serde(rename_all = "camelCase", deny_unknown_fields)]
+#[serde(try_from = "RouteJson", into = "RouteJson")]
 pub struct Route {
-    #[serde(default, deserialize_with = "null_as_default")]
     pub name: String,
-    #[serde(default)]
+    /// The nearest source to [`Route::input`].
     pub source: RouteSource,
-    /// `None` matches every message.
-    #[serde(default)]
+    /// The stored form of the condition; [`Route::compile`] reads it. `None` matches every message.
     pub condition: Option<String>,
     /// Exactly one.
-    #[serde(default)]
     pub endpoint_names: Vec<String>,
-    #[serde(default = "enabled")]
     pub is_enabled: bool,
+}
+
+#[derive(Serialize, Deserialize)]
+#[serde(
+    rename = "Route",
+    expecting = "struct Route",
+    rename_all = "camelCase",
+    deny_unknown_fields
+)]
+struct RouteJson {
+    #[serde(default, deserialize_with = "null_as_default")]
+    name: String,
+    #[serde(default)]
+    source: RouteInput,
+    #[serde(default)]
+    condition: Option<String>,
+    #[serde(default)]
+    endpoint_names: Vec<String>,
+    #[serde(default = "enabled")]
+    is_enabled: bool,
+}
+
+/// The source of a route: the extensible successor of [`RouteSource`].
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Deserialize)]
+#[serde(try_from = "String")]
+#[non_exhaustive]
+pub enum RouteInput {
+    Base(RouteSource),
+    /// Since [`Level::V0_4`](crate::Level::V0_4).
+    DeviceAlarmEvents,
 }
 
 /// The order of variants is the encoding: append only.
@@ -64,7 +95,21 @@ impl Route {
     /// # Errors
     /// Returns the first syntax or type error.
     pub fn compile(&self) -> Result<Condition, InvalidCondition> {
-        Condition::parse(self.condition.as_deref().unwrap_or_default())
+        Condition::parse(self.condition_text().unwrap_or_default())
+    }
+
+    /// Returns the route's source.
+    pub fn input(&self) -> RouteInput {
+        match &self.condition {
+            Some(stored) if stored.starts_with(ALARM_PREFIX) => RouteInput::DeviceAlarmEvents,
+            _ => RouteInput::Base(self.source),
+        }
+    }
+
+    /// Returns the condition as its author wrote it.
+    fn condition_text(&self) -> Option<&str> {
+        let stored = self.condition.as_deref()?;
+        (stored != ALARM_PREFIX).then(|| stored.strip_prefix(ALARM_PREFIX).unwrap_or(stored))
     }
 
     pub(super) fn leads_to(&self, endpoint: &str) -> bool {
@@ -131,5 +176,119 @@ impl TryFrom<String> for RouteSource {
 
     fn try_from(text: String) -> Result<Self, String> {
         text.parse()
+    }
+}
+
+impl TryFrom<RouteJson> for Route {
+    type Error = &'static str;
+
+    fn try_from(json: RouteJson) -> Result<Self, Self::Error> {
+        let text = json.condition.as_deref().unwrap_or_default();
+        if text.starts_with(ALARM_PREFIX) {
+            return Err("a condition must not begin with a control character");
+        }
+        let (source, condition) = match json.source {
+            RouteInput::Base(source) => (source, json.condition),
+            RouteInput::DeviceAlarmEvents => (
+                RouteSource::DeviceConnectionStateEvents,
+                Some([ALARM_PREFIX, text].concat()),
+            ),
+        };
+        Ok(Self {
+            name: json.name,
+            source,
+            condition,
+            endpoint_names: json.endpoint_names,
+            is_enabled: json.is_enabled,
+        })
+    }
+}
+
+impl From<Route> for RouteJson {
+    fn from(route: Route) -> Self {
+        Self {
+            source: route.input(),
+            condition: route.condition_text().map(str::to_owned),
+            name: route.name,
+            endpoint_names: route.endpoint_names,
+            is_enabled: route.is_enabled,
+        }
+    }
+}
+
+impl RouteInput {
+    /// Returns the kind of events that it selects.
+    pub fn events(self) -> EventKind {
+        match self {
+            Self::Base(source) => source.events().into(),
+            Self::DeviceAlarmEvents => EventKind::DeviceAlarm,
+        }
+    }
+}
+
+impl Default for RouteInput {
+    fn default() -> Self {
+        Self::Base(RouteSource::default())
+    }
+}
+
+impl fmt::Display for RouteInput {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        match self {
+            Self::Base(source) => write!(f, "{source:?}"),
+            Self::DeviceAlarmEvents => f.write_str("DeviceAlarmEvents"),
+        }
+    }
+}
+
+impl Serialize for RouteInput {
+    fn serialize<S: serde::Serializer>(&self, serializer: S) -> Result<S::Ok, S::Error> {
+        serializer.collect_str(self)
+    }
+}
+
+impl FromStr for RouteInput {
+    type Err = String;
+
+    /// Parses a source name, ignoring case.
+    fn from_str(text: &str) -> Result<Self, String> {
+        let alarms = Self::DeviceAlarmEvents.to_string();
+        if text.eq_ignore_ascii_case(&alarms) {
+            return Ok(Self::DeviceAlarmEvents);
+        }
+        RouteSource::from_str(text)
+            .map(Self::Base)
+            .map_err(|error| format!("{error}, {alarms}"))
+    }
+}
+
+impl TryFrom<String> for RouteInput {
+    type Error = String;
+
+    fn try_from(text: String) -> Result<Self, String> {
+        text.parse()
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use serde_json::json;
+
+    use super::*;
+
+    #[test]
+    fn a_route_for_alarms_reads_back_as_it_was_written() {
+        for condition in [None, Some("opType = 'alarmRaised'")] {
+            let written = json!({
+                "name": "r", "source": "DeviceAlarmEvents", "condition": condition,
+                "endpointNames": ["e"], "isEnabled": true,
+            });
+            let route: Route = serde_json::from_value(written.clone()).unwrap();
+            assert_eq!(route.input().events(), EventKind::DeviceAlarm);
+            route.compile().unwrap();
+            assert_eq!(json!(route), written);
+        }
+        assert!(Condition::parse(ALARM_PREFIX).is_err());
+        assert!(serde_json::from_value::<Route>(json!({"condition": ALARM_PREFIX})).is_err());
     }
 }

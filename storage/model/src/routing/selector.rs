@@ -8,7 +8,7 @@ use super::condition::{Condition, Truth};
 use super::document::Routing;
 use super::message::{Message, RoutedMessage};
 use super::route::{Enrichment, Route, names};
-use crate::event::MessageSource;
+use crate::event::EventKind;
 
 /// The compiled routes and enrichments of one endpoint.
 #[derive(Debug)]
@@ -22,7 +22,7 @@ pub struct Selector {
 #[derive(Debug)]
 struct CompiledRoute {
     name: String,
-    source: MessageSource,
+    source: EventKind,
     condition: Condition,
 }
 
@@ -107,13 +107,13 @@ impl CompiledRoute {
     fn new(route: &Route) -> Option<Self> {
         Some(Self {
             name: route.name.clone(),
-            source: route.source.events(),
+            source: route.input().events(),
             condition: route.compile().ok()?,
         })
     }
 
     fn evaluate(&self, message: &Message, twin: &Json) -> Truth {
-        if self.source == message.source {
+        if self.source == message.kind() {
             self.condition.evaluate(message, twin)
         } else {
             Truth::False

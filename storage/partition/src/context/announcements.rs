@@ -1,11 +1,14 @@
 //! Events that the hub stores about its devices, in the same write as the changes that they report.
 
+use roost_model::alarm::{Alarm, ClearReason};
 use roost_model::device_stream::StreamSummary;
+use roost_model::event::{EventKind, encode_record_as};
 use roost_model::job::{JobId, TargetRecord, TargetState};
 use roost_model::twin::{ChangeNotice, TwinDocument};
 use roost_model::{
     AuthKind, AuthMethod, AuthScope, ConnectionEpoch, Event, Generation, Identity, IdentityRecord,
-    MessageSource, Origin, SystemProperty, TwinRef, digital_twin, encode_record, identity_key,
+    MessageSource, Origin, SystemProperty, Timestamp, TwinRef, digital_twin, duration,
+    identity_key,
 };
 use serde::Serialize;
 use serde_json::{Value, json};
@@ -226,6 +229,34 @@ impl Context<'_> {
         self.announce(announcement, &record.to_json(job, identity))
     }
 
+    /// Emits the event for an alarm that was raised, or cleared for `reason`, whatever the hub's settings are.
+    pub(crate) fn announce_alarm(
+        &mut self,
+        hub: &str,
+        alarm: &Alarm,
+        reason: Option<ClearReason>,
+    ) -> Result<(), PartitionError> {
+        let last = alarm.last_message_at;
+        let mut body = json!({
+            "deviceId": alarm.device.as_str(),
+            "rule": alarm.rule,
+            "silentFor": duration::to_text(alarm.silent_for),
+            "since": alarm.since.to_iso(),
+            "lastMessageTime": (last != Timestamp::NEVER).then(|| last.to_iso()),
+        });
+        if let Some(reason) = reason {
+            body["reason"] = json!(reason);
+        }
+        let announcement = Announcement {
+            identity: &Identity::device(alarm.device.clone()),
+            generation: alarm.generation,
+            source: EventKind::DeviceAlarm.source(),
+            operation: reason.map_or("alarmRaised", |_| "alarmCleared"),
+            schema: "deviceAlarmNotification",
+        };
+        self.emit(hub, EventKind::DeviceAlarm, announcement, &body)
+    }
+
     /// Stores the hub's pending events as one batch. Called at the end of an entry, and
     /// before anything else is stored or trimmed.
     pub(crate) fn store_announcements(&mut self) -> Result<(), PartitionError> {
@@ -246,6 +277,18 @@ impl Context<'_> {
         let Some(hub) = self.hub.as_ref().filter(|hub| hub.contains(source)) else {
             return Ok(());
         };
+        let hub = hub.hub.clone();
+        self.emit(&hub, source.into(), announcement, body)
+    }
+
+    fn emit(
+        &mut self,
+        hub: &str,
+        kind: EventKind,
+        announcement: Announcement<'_>,
+        body: &impl Serialize,
+    ) -> Result<(), PartitionError> {
+        let source = announcement.source;
         let body = serde_json::to_vec(body).map_err(|error| PartitionError::row("twin", error))?;
         let sequence = self.row.next.get() + u64::from(self.announced_count);
         let content_type = match source {
@@ -257,7 +300,7 @@ impl Context<'_> {
                 let generation = announcement.generation.get();
                 format!("{generation:016x}{sequence:016x}")
             }),
-            (SystemProperty::UserId, hub.hub.clone()),
+            (SystemProperty::UserId, hub.to_owned()),
             (SystemProperty::ContentType, content_type.to_owned()),
             (SystemProperty::ContentEncoding, "utf-8".to_owned()),
         ];
@@ -266,7 +309,7 @@ impl Context<'_> {
             properties.push(text("moduleId", module.as_str()));
         }
         properties.extend([
-            text("hubName", &hub.hub),
+            text("hubName", hub),
             text("opType", announcement.operation),
             text("operationTimestamp", &self.at.to_iso()),
             text("iothub-message-schema", announcement.schema),
@@ -285,7 +328,7 @@ impl Context<'_> {
             epoch: ConnectionEpoch(0),
             sequence: 0,
         };
-        encode_record(&mut self.announced, &origin, &event);
+        encode_record_as(&mut self.announced, &origin, kind, &event);
         self.announced_count += 1;
         if self.announced.len() >= ROW_BYTES {
             self.store_announcements()?;

@@ -87,6 +87,7 @@ impl Context<'_> {
             return Ok(None);
         };
         self.tx.delete_unread(SESSION, &key);
+        self.save_last_message(&key, &state)?;
         state.record_end(record, self.at, reason);
         self.announce_connection(&record.identity, state.generation, state.epoch, false)?;
         self.trigger_will(&record.identity, &state, reason)?;

@@ -71,6 +71,9 @@ impl AppendEvents {
                     context.put_entry(&key, &());
                 }
                 match verdict {
+                    Verdict::Store if record.epoch() == ConnectionEpoch(0) => {
+                        context.note_sessionless_message(record.identity_key(), at)?;
+                    }
                     Verdict::Store => {}
                     Verdict::Duplicate => context.tally.duplicate(),
                     Verdict::Refuse(rejection) => exceptions.push((index, rejection)),

@@ -119,6 +119,9 @@ impl Attach {
             .put_unread(SESSION, &key, &table::session::encode(&state));
         context.note_session(&self.identity);
         let replaced = context.sessions.write().insert(&key, state);
+        if let Some(old) = &replaced {
+            context.save_last_message(&key, old)?;
+        }
         if let Some(old) = replaced.as_ref().filter(|old| is_plain(old.protocol)) {
             let is_delayed = old
                 .will

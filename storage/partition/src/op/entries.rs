@@ -5,6 +5,7 @@ use roost_model::kv::{Key, Keyspace, Transaction};
 use roost_model::plain::{Retained, RetainedLimits};
 use roost_model::{ETag, SequenceNumber};
 
+use super::alarm::AlarmChange;
 use crate::context::{Context, Stop};
 use crate::error::PartitionError;
 use crate::rejection::Rejection;
@@ -29,12 +30,18 @@ pub enum EntryCommand {
     IndexChildren,
     /// Publishes the next batch of wills whose delay has passed. Since level 7.
     PublishDueWills,
+    /// Raises and clears alarms. `hub` is the hub's short name, for their events. Since level 7.
+    ChangeAlarms {
+        hub: String,
+        changes: Vec<AlarmChange>,
+    },
 }
 
 impl EntryCommand {
     pub(crate) fn size_hint(&self) -> usize {
         match self {
             Self::Commit(transaction) => transaction.size(),
+            Self::ChangeAlarms { changes, .. } => changes.len() * AlarmChange::MAX_BYTES,
             Self::RemoveRetained(topics) => topics.iter().map(|(topic, _)| topic.len()).sum(),
             Self::SetRetainedLimits(_) | Self::IndexChildren | Self::PublishDueWills => 0,
         }
@@ -57,6 +64,11 @@ impl EntryCommand {
             }
             Self::IndexChildren => index_children(context)?,
             Self::PublishDueWills => context.publish_due_wills()?,
+            Self::ChangeAlarms { hub, changes } => {
+                for change in changes {
+                    change.apply(&hub, context)?;
+                }
+            }
         }
         Ok(ETag::default())
     }

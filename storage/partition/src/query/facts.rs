@@ -1,12 +1,13 @@
 //! The fields that the registry and the session add to a twin. Read only when a query needs them.
 
 use bytes::Bytes;
-use roost_model::{IdentityRecord, Status};
+use roost_model::kv::{Key, Keyspace};
+use roost_model::{IdentityRecord, Status, Timestamp};
 
 use super::RowSource;
 use crate::error::PartitionError;
 use crate::table::queue::{self, QueueHeader};
-use crate::table::{self, IDENTITY, QUEUE};
+use crate::table::{self, IDENTITY, PARTITION, QUEUE, entry};
 
 /// The registry and session fields of one identity.
 #[derive(Debug)]
@@ -52,6 +53,16 @@ impl RowSource<'_> {
         match self.view.get(QUEUE, &self.prefix.key(&tail))? {
             Some(bytes) => Ok(QueueHeader::decode(&bytes)?.depth),
             None => Ok(0),
+        }
+    }
+
+    /// Returns when the device or one of its modules last sent telemetry.
+    pub(super) fn last_message_at(&self, device: &[u8]) -> Result<Timestamp, PartitionError> {
+        let current = self.sessions.read().last_message_at(device);
+        let tail = entry::tail(&Key::new(Keyspace::LastMessage, device));
+        match self.view.get(PARTITION, &self.prefix.key(&tail))? {
+            Some(row) => Ok(current.max(entry::decode_own(&row)?)),
+            None => Ok(current),
         }
     }
 

@@ -110,6 +110,9 @@ impl Serialize for ValueAt<'_> {
                 map.end()
             }
             Lookup::Field(field) => object(row, *field, serializer),
+            lookup if lookup.is_last_message_time() => {
+                serializer.serialize_str(&row.last_message_at().to_iso())
+            }
             Lookup::Configurations(names) | Lookup::Record(names) => {
                 row.json_at(names).serialize(serializer)
             }

@@ -8,7 +8,7 @@ use roost_model::document::AppliedConfiguration;
 use roost_model::job::TargetRecord;
 use roost_model::query::{Elements, Lookup, Number, RootField, SortValue, Value};
 use roost_model::twin::Metadata;
-use roost_model::{Authentication, TwinRef, TwinSection};
+use roost_model::{Authentication, Timestamp, TwinRef, TwinSection};
 use serde_json::Value as Json;
 
 use super::RowSource;
@@ -90,6 +90,16 @@ impl<'a> Row<'a> {
         }
     }
 
+    /// Returns the time of the device's last telemetry. On error, sets `first_error`.
+    pub(super) fn last_message_at(&self) -> Timestamp {
+        self.source
+            .last_message_at(self.device.as_bytes())
+            .unwrap_or_else(|error| {
+                self.source.first_error.borrow_mut().get_or_insert(error);
+                Timestamp::NEVER
+            })
+    }
+
     /// Returns the value at a path.
     pub(super) fn value(&self, lookup: &Lookup) -> Value<'_> {
         match lookup {
@@ -97,6 +107,13 @@ impl<'a> Row<'a> {
             Lookup::Desired(names) => self.in_section(TwinSection::Desired, names),
             Lookup::Reported(names) => self.in_section(TwinSection::Reported, names),
             Lookup::Field(field) => self.field(*field).unwrap_or(Value::Undefined),
+            _ if lookup.is_last_message_time() => {
+                if self.is_module() || self.is_record() {
+                    Value::Undefined
+                } else {
+                    text(self.last_message_at().to_iso())
+                }
+            }
             Lookup::Configurations(names) | Lookup::Record(names) => {
                 self.json_at(names).map_or(Value::Undefined, Value::from)
             }

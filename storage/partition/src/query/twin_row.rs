@@ -5,7 +5,7 @@ use std::ops::ControlFlow;
 
 use roost_model::document::AppliedConfiguration;
 use roost_model::query::{Lookup, Program, Source, Value};
-use roost_model::{Generation, Identity, Status, TwinRef, identity_key};
+use roost_model::{Generation, Identity, Status, Timestamp, TwinRef, identity_key};
 
 use super::candidates::{self, Candidate};
 use super::plan::{KeyRange, Plan, QueryPlan, Way};
@@ -43,6 +43,16 @@ impl TwinRow<'_> {
         self.row
             .facts()
             .is_some_and(|facts| facts.status == Status::Enabled)
+    }
+
+    pub(crate) fn created_at(&self) -> Timestamp {
+        self.row
+            .facts()
+            .map_or(Timestamp::NEVER, |facts| facts.record.created_at)
+    }
+
+    pub(crate) fn last_message_at(&self) -> Timestamp {
+        self.row.last_message_at()
     }
 
     pub fn is_edge_device(&self) -> bool {

@@ -65,6 +65,18 @@ impl Reader {
         self.own_entry(&entry::key_of_device(Keyspace::Login, device))
     }
 
+    /// Returns when the device or one of its modules last sent telemetry.
+    pub fn last_message_at(&self, device: &DeviceId) -> Result<Timestamp, PartitionError> {
+        let current = self
+            .shared
+            .sessions
+            .read()
+            .last_message_at(device.as_str().as_bytes());
+        let saved: Option<Timestamp> =
+            self.own_entry(&entry::key_of_device(Keyspace::LastMessage, device))?;
+        Ok(current.max(saved.unwrap_or(Timestamp::NEVER)))
+    }
+
     /// Returns the retained-message limits, or `None` if the defaults apply.
     pub fn retained_limits(&self) -> Result<Option<RetainedLimits>, PartitionError> {
         self.own_entry(&entry::retained_limits_key())

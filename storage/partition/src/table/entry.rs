@@ -18,8 +18,11 @@
 //! | `RetainedTopic` | device, 0, topic | nothing |
 //! | `RetainedUsage` | device | [`RetainedLimits`] |
 //! | `RetainedRefusal` | identity key | [`RefusedRecords`] |
+//! | `LastMessage` | device | [`Timestamp`] |
+//! | `Alarm` | device, 0, rule | [`Alarm`] |
 
 use bincode::{Decode, Encode};
+use roost_model::alarm::Alarm;
 use roost_model::history::Connection;
 use roost_model::kv::{Entry, Key, Keyspace};
 use roost_model::plain::{Login, PublishRules, Retained, RetainedLimits};
@@ -133,6 +136,8 @@ pub(crate) fn check(tail: &[u8], row: &[u8]) -> Result<(), PartitionError> {
             decode_own::<RetainedLimits>(row).map(drop)
         }
         Keyspace::History => decode_own::<Vec<Connection>>(row).map(drop),
+        Keyspace::LastMessage => decode_own::<Timestamp>(row).map(drop),
+        Keyspace::Alarm => decode_own::<Alarm>(row).map(drop),
         Keyspace::Login => decode_own::<Login>(row).map(drop),
         Keyspace::PublishRules => decode_own::<PublishRules>(row).map(drop),
         Keyspace::ProfileUse => decode_own::<u64>(row).map(drop),

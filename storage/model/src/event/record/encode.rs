@@ -3,7 +3,7 @@
 use bytes::{BufMut as _, BytesMut};
 
 use super::{FIXED, KEY_SEPARATOR, PREFIX, VERSION, key_len};
-use crate::event::{AuthMethod, Event, MessageSource, varint};
+use crate::event::{AuthMethod, Event, EventKind, MessageSource, varint};
 use crate::id::{ConnectionEpoch, Generation, Identity};
 
 /// An event's authenticated sender. Separate from the [`Event`], so that a device cannot spoof it.
@@ -26,13 +26,22 @@ pub struct Origin<'a> {
 /// If the record were longer than `u32::MAX` bytes. The message limit that every edge enforces
 /// ([`crate::limits::Limits::max_message_bytes`]) is far below that.
 pub fn encode_record(out: &mut BytesMut, origin: &Origin<'_>, event: &Event) {
+    encode_record_as(out, origin, origin.source.into(), event);
+}
+
+/// Like [`encode_record`], with `source` in place of the origin's.
+///
+/// # Panics
+///
+/// As [`encode_record`].
+pub fn encode_record_as(out: &mut BytesMut, origin: &Origin<'_>, source: EventKind, event: &Event) {
     let length = encoded_len(origin.identity, event);
     let length_field = u32::try_from(length - PREFIX).expect("a record is shorter than 4 GiB");
     out.reserve(length);
     let start = out.len();
     let (scope, kind) = origin.auth.codes();
     out.put_u32_le(length_field);
-    out.put_slice(&[VERSION, origin.source.code(), scope, kind]);
+    out.put_slice(&[VERSION, source.code(), scope, kind]);
     out.put_u64_le(origin.epoch.get());
     out.put_u64_le(origin.sequence);
     out.put_u64_le(origin.generation.get());

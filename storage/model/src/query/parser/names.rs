@@ -6,7 +6,7 @@
 
 use super::super::ast::{Path, Source};
 use super::super::lexer::{self, Kind};
-use super::super::program::RootField;
+use super::super::program::{Lookup, RootField};
 use super::{Parsed, Parser, Spelling};
 use crate::nearest::{Reach, nearest};
 
@@ -189,7 +189,10 @@ impl Parser<'_> {
 fn top() -> Vec<&'static str> {
     let fields = RootField::ALL.iter().flat_map(|field| field.paths());
     let fields = fields.copied().filter(|path| !path.contains('.'));
-    fields.chain(SECTIONS).chain([ID]).collect()
+    fields
+        .chain(SECTIONS)
+        .chain([ID, Lookup::LAST_MESSAGE_TIME])
+        .collect()
 }
 
 /// Returns the subfields of a top-level field.

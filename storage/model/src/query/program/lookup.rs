@@ -17,7 +17,7 @@ pub enum Lookup {
     Nothing,
     /// `configurations` or a path below it.
     Configurations(Vec<String>),
-    /// A path in a job's record.
+    /// A path in a job's record, or a device's [`lastMessageTime`](Self::is_last_message_time).
     Record(Vec<String>),
 }
 
@@ -71,11 +71,19 @@ root_fields! {
 }
 
 impl Lookup {
+    pub(crate) const LAST_MESSAGE_TIME: &'static str = "lastMessageTime";
+
+    /// Returns whether it is the top-level field `lastMessageTime`, which has no [`RootField`].
+    pub fn is_last_message_time(&self) -> bool {
+        matches!(self, Self::Record(names) if names == &[Self::LAST_MESSAGE_TIME])
+    }
+
     pub(super) fn of(path: &Path, source: Source) -> Self {
         let names: Vec<&str> = path.names().iter().map(String::as_str).collect();
         let rest = |names: &[&str]| names.iter().map(|name| (*name).to_owned()).collect();
         match names.as_slice() {
             names if source == Source::Jobs && names != ["deviceId"] => Self::Record(rest(names)),
+            names @ [Self::LAST_MESSAGE_TIME] => Self::Record(rest(names)),
             ["configurations", inner @ ..] => Self::Configurations(rest(inner)),
             ["tags", inner @ ..] => Self::Tags(rest(inner)),
             ["properties", "desired", inner @ ..] => Self::Desired(rest(inner)),

@@ -1,0 +1,224 @@
+//! Alarm rules, open alarms, and the times of devices' last messages.
+
+use std::collections::BTreeMap;
+use std::time::Duration;
+
+use futures::future::try_join_all;
+use roost_model::alarm::{Alarm, AlarmCounts};
+use roost_model::document::{AlarmRule, AlarmRules, AlarmSettings};
+use roost_model::kv::{Key, Keyspace};
+use roost_model::{DeviceId, ErrorCode, Identity, Level, PartitionId, Precondition, Timestamp};
+
+use super::HubClient;
+use crate::wire::alarms::{CountAlarms, ReadLastMessages};
+use crate::wire::error::HubError;
+
+/// The alarms in one request to a leader.
+const READ_ALARMS: usize = 1000;
+/// The alarms that are read for one page, including those of other rules.
+const MAX_SCANNED_ALARMS: usize = 50_000;
+
+impl HubClient {
+    /// Returns the alarm rules by name.
+    ///
+    /// # Errors
+    /// As [`HubClient::document`].
+    pub fn alarm_rules(&self) -> Result<BTreeMap<String, AlarmRule>, HubError> {
+        let stored = self.document::<AlarmRules>("")?;
+        Ok(stored.map(|(rules, _)| rules.by_name).unwrap_or_default())
+    }
+
+    /// Returns one alarm rule.
+    ///
+    /// # Errors
+    /// 404000 if it does not exist.
+    pub fn alarm_rule(&self, name: &str) -> Result<AlarmRule, HubError> {
+        self.alarm_rules()?
+            .remove(name)
+            .ok_or_else(|| no_rule(name))
+    }
+
+    /// Creates or replaces an alarm rule.
+    ///
+    /// # Errors
+    /// 400004 for an invalid rule, 403002 past `alarms.max_rules`. 409000 if it exists and may not be replaced, and
+    /// before the cluster's upgrade is finished.
+    pub async fn put_alarm_rule(
+        &self,
+        name: &str,
+        silent_for: Duration,
+        target_condition: &str,
+        may_replace: bool,
+    ) -> Result<AlarmRule, HubError> {
+        self.require_alarms()?;
+        let limit = self.context.section::<AlarmSettings>()?.max_rules as usize;
+        let change = |rules: Option<AlarmRules>| {
+            let mut rules = rules.unwrap_or_default();
+            let exists = rules.by_name.contains_key(name);
+            let now = self.context.cluster.clock().now();
+            rules
+                .put(name, silent_for, target_condition, now)
+                .map_err(|error| HubError::new(ErrorCode::ArgumentInvalid, error.to_string()))?;
+            if exists && !may_replace {
+                let reason = format!("an alarm rule with the name {name} already exists");
+                return Err(HubError::new(ErrorCode::GenericConflict, reason));
+            }
+            if !exists && rules.by_name.len() > limit {
+                let reason = format!("the hub may have {limit} alarm rules (alarms.max_rules)");
+                return Err(HubError::new(ErrorCode::IotHubQuotaExceeded, reason));
+            }
+            Ok(Some(rules))
+        };
+        let stored = self.update_document("", Precondition::None, change).await?;
+        stored
+            .unwrap_or_default()
+            .by_name
+            .remove(name)
+            .ok_or_else(|| no_rule(name))
+    }
+
+    /// Deletes an alarm rule. The leaders then clear its alarms.
+    ///
+    /// # Errors
+    /// 404000 if it does not exist.
+    pub async fn delete_alarm_rule(&self, name: &str) -> Result<(), HubError> {
+        let change = |rules: Option<AlarmRules>| {
+            let mut rules = rules.unwrap_or_default();
+            rules.by_name.remove(name).ok_or_else(|| no_rule(name))?;
+            Ok(Some(rules))
+        };
+        self.update_document("", Precondition::None, change)
+            .await
+            .map(drop)
+    }
+
+    /// Returns the counts of the alarm rules, by their creation times. A partition contributes once its leader has
+    /// examined all its devices.
+    ///
+    /// # Errors
+    /// 503001 when a partition has no leader.
+    pub async fn alarm_counts(&self) -> Result<BTreeMap<Timestamp, AlarmCounts>, HubError> {
+        let mut sums = BTreeMap::<Timestamp, AlarmCounts>::new();
+        if self.alarm_rules()?.is_empty() {
+            return Ok(sums);
+        }
+        let requests = self
+            .all_partitions()
+            .map(|partition| self.ask(partition, CountAlarms));
+        for (rule, counts) in try_join_all(requests).await?.into_iter().flatten() {
+            let sum = sums.entry(rule).or_default();
+            sum.matched += counts.matched;
+            sum.open += counts.open;
+        }
+        Ok(sums)
+    }
+
+    /// Returns up to `limit` open alarms, ordered by partition, device and rule. If there may be more, also returns the
+    /// last alarm that was read, whose device and rule are the next call's `after`.
+    ///
+    /// # Errors
+    /// 404000 for an unknown rule, 404001 for an unknown device, 503001 when a partition has no leader.
+    pub async fn alarms(
+        &self,
+        rule: Option<&str>,
+        device: Option<&DeviceId>,
+        after: Option<(DeviceId, String)>,
+        limit: usize,
+    ) -> Result<(Vec<Alarm>, Option<Alarm>), HubError> {
+        if let Some(rule) = rule {
+            self.alarm_rule(rule)?;
+        }
+        let mut partitions = Vec::from_iter(self.all_partitions());
+        let mut prefix = Vec::new();
+        if let Some(device) = device {
+            self.identity(&Identity::device(device.clone())).await?;
+            partitions = vec![self.partition_of_name(device.as_str())];
+            prefix = Key::of_device(Keyspace::Alarm, device, &[]).bytes;
+        }
+        let mut alarms = Vec::new();
+        if self.document_versions::<AlarmRules>().is_empty() {
+            return Ok((alarms, None));
+        }
+        let mut last_key = None;
+        if let Some((device, rule)) = after {
+            let first = self.partition_of_name(device.as_str());
+            partitions.retain(|partition| *partition >= first);
+            last_key = Some(Key::of_device(Keyspace::Alarm, &device, rule.as_bytes()).bytes);
+        }
+        let mut scanned = 0;
+        for partition in partitions {
+            loop {
+                let mut entries = self
+                    .list_entries(
+                        partition,
+                        Keyspace::Alarm,
+                        &prefix,
+                        last_key.as_deref(),
+                        READ_ALARMS,
+                    )
+                    .await?;
+                for entry in &entries {
+                    let alarm = Alarm::from_entry(entry).map_err(|error| {
+                        HubError::new(
+                            ErrorCode::ServerError,
+                            format!("an alarm cannot be read: {error}"),
+                        )
+                    })?;
+                    if rule.is_none_or(|rule| rule == alarm.rule) {
+                        alarms.push(alarm.clone());
+                    }
+                    scanned += 1;
+                    if alarms.len() >= limit || scanned >= MAX_SCANNED_ALARMS {
+                        return Ok((alarms, Some(alarm)));
+                    }
+                }
+                last_key = entries.pop().map(|entry| entry.key.bytes);
+                if last_key.is_none() {
+                    break;
+                }
+            }
+        }
+        Ok((alarms, None))
+    }
+
+    /// Returns when each device or one of its modules last sent telemetry. The result is empty before the cluster's
+    /// upgrade is finished.
+    ///
+    /// # Errors
+    /// 503001 when a partition has no leader.
+    pub async fn last_message_times(
+        &self,
+        devices: Vec<DeviceId>,
+    ) -> Result<BTreeMap<DeviceId, Timestamp>, HubError> {
+        if self.level() < Level::V0_4 {
+            return Ok(BTreeMap::new());
+        }
+        let mut by_partition = BTreeMap::<PartitionId, Vec<DeviceId>>::new();
+        for device in devices {
+            let partition = self.partition_of_name(device.as_str());
+            by_partition.entry(partition).or_default().push(device);
+        }
+        let requests = by_partition
+            .clone()
+            .into_iter()
+            .map(|(partition, devices)| self.ask(partition, ReadLastMessages(devices)));
+        let times = try_join_all(requests).await?.into_iter().flatten();
+        Ok(by_partition.into_values().flatten().zip(times).collect())
+    }
+
+    /// Fails with 409000 unless all nodes support alarms.
+    pub(super) fn require_alarms(&self) -> Result<(), HubError> {
+        if self.level() < Level::V0_4 {
+            let reason = "alarms need all nodes upgraded: run `roost cluster upgrade`";
+            return Err(HubError::new(ErrorCode::GenericConflict, reason));
+        }
+        Ok(())
+    }
+}
+
+fn no_rule(name: &str) -> HubError {
+    HubError::new(
+        ErrorCode::GenericNotFound,
+        format!("there is no alarm rule {name:.64}"),
+    )
+}

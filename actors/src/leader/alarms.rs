@@ -1,0 +1,173 @@
+//! Raises and clears the alarms of a partition's silent devices.
+
+use std::collections::BTreeMap;
+use std::time::Duration;
+
+use roost_model::Timestamp;
+use roost_model::alarm::AlarmCounts;
+use roost_model::document::{AlarmRule, AlarmRules, DocumentKey, StoredDocument};
+use roost_model::kv::{Key, Keyspace};
+use roost_partition::{AlarmChange, AlarmMonitor, EntryCommand};
+use tokio::time::{Instant, sleep};
+
+use super::{Leadership, ServeAtLeader};
+use crate::node::alarms::OpenAlarmsGauge;
+use crate::node::offload;
+use crate::wire::alarms::{CountAlarms, ReadLastMessages};
+use crate::wire::error::{Refused, damaged};
+use crate::wire::request::Answer;
+
+const IDLE_INTERVAL: Duration = Duration::from_millis(500);
+/// The changes in one log entry.
+const BATCH_ALARMS: usize = 512;
+
+/// The counts of each rule, by its creation time.
+pub(super) type RuleCounts = parking_lot::Mutex<Vec<(Timestamp, AlarmCounts)>>;
+
+struct AlarmDuty {
+    leadership: Leadership,
+    /// The start of the term, or the end of the last outage within it.
+    available_since: Timestamp,
+    gauges: BTreeMap<String, OpenAlarmsGauge>,
+}
+
+/// Duty: monitors devices while the hub has alarm rules, or the partition has open alarms.
+pub(super) async fn monitor_devices(leadership: Leadership) {
+    let mut meta = leadership.context.meta.clone();
+    let mut duty = AlarmDuty {
+        available_since: leadership.now(),
+        gauges: BTreeMap::new(),
+        leadership,
+    };
+    loop {
+        let stored = duty.stored_rules();
+        if let Err(refused) = duty.run(stored.as_ref()).await {
+            duty.leadership
+                .back_off("monitoring silent devices", &refused)
+                .await;
+            duty.available_since = duty.leadership.now();
+            continue;
+        }
+        while duty.is_current(stored.as_ref()) {
+            if meta.changed().await.is_err() {
+                return;
+            }
+        }
+    }
+}
+
+impl AlarmDuty {
+    fn stored_rules(&self) -> Option<StoredDocument> {
+        let context = &self.leadership.context;
+        let meta = context.meta.borrow();
+        meta.document(context.hub.id(), &DocumentKey::of::<AlarmRules>(""))
+            .cloned()
+    }
+
+    fn is_current(&self, stored: Option<&StoredDocument>) -> bool {
+        self.stored_rules().map(|one| one.etag) == stored.map(|one| one.etag)
+    }
+
+    /// Applies one version of the rules until it is replaced, or there is nothing left to monitor.
+    async fn run(&mut self, stored: Option<&StoredDocument>) -> Result<(), Refused> {
+        let leadership = self.leadership.clone();
+        let rules = stored.map(StoredDocument::read::<AlarmRules>).transpose();
+        let rules = rules.map_err(|error| {
+            tracing::error!(%error, "cannot read the alarm rules");
+            Refused::Unknown
+        })?;
+        let rules = rules.unwrap_or_default();
+        self.gauges
+            .retain(|name, _| rules.by_name.contains_key(name));
+        let first = leadership
+            .reader()
+            .entries(&Key::new(Keyspace::Alarm, ""), None, 1);
+        if first.map_err(damaged)?.is_empty() && stored.is_none() {
+            return Ok(());
+        }
+        leadership.barrier().await?;
+        let copy = rules.clone();
+        let since = self.available_since;
+        let mut monitor = leadership
+            .read(move |reader| AlarmMonitor::new(reader, &copy, since).map(Box::new))
+            .await?;
+        let mut last_step = leadership.now();
+        while self.is_current(stored) && !monitor.is_finished() {
+            let now = leadership.now();
+            if now.since(last_step) >= AlarmRule::MIN_SILENT_FOR {
+                // The process was suspended or the clock has jumped, so devices get a grace period again.
+                return Err(Refused::Unknown);
+            }
+            last_step = now;
+            let begun = Instant::now();
+            let changes;
+            (changes, monitor) = leadership
+                .read(move |_| Ok((monitor.step(now)?, monitor)))
+                .await?;
+            let elapsed = begun.elapsed();
+            if let Some(counts) = monitor.counts() {
+                self.publish(&rules, counts);
+            }
+            for batch in changes.chunks(BATCH_ALARMS) {
+                self.propose(batch).await?;
+                last_step = leadership.now();
+            }
+            if monitor.has_backlog() {
+                leadership.budget().spend(elapsed).await;
+            } else {
+                sleep(IDLE_INTERVAL).await;
+            }
+        }
+        Ok(())
+    }
+
+    async fn propose(&self, changes: &[AlarmChange]) -> Result<(), Refused> {
+        let leadership = &self.leadership;
+        let settings = leadership.settings().ok_or(Refused::Unknown)?;
+        let begun = Instant::now();
+        let command = EntryCommand::ChangeAlarms {
+            hub: settings.configuration.name.short().to_owned(),
+            changes: changes.to_vec(),
+        };
+        leadership.propose(command).await?;
+        let hub = leadership.context.hub.label();
+        tracing::debug!(%hub, partition = %leadership.partition(), count = changes.len(), "changed alarms");
+        leadership.budget().spend(begun.elapsed()).await;
+        Ok(())
+    }
+
+    fn publish(&mut self, rules: &AlarmRules, counts: &[AlarmCounts]) {
+        let leadership = &self.leadership;
+        let mut published = Vec::new();
+        for ((name, rule), counts) in rules.by_name.iter().zip(counts) {
+            let gauge = self.gauges.entry(name.clone()).or_insert_with(|| {
+                OpenAlarmsGauge::new(leadership.context.hub.label(), leadership.partition(), name)
+            });
+            gauge.set(counts.open);
+            published.push((rule.created_at, *counts));
+        }
+        *leadership.state.alarm_counts.lock() = published;
+    }
+}
+
+impl ServeAtLeader for CountAlarms {
+    async fn serve(self, leadership: &Leadership) -> Answer<Self> {
+        leadership.barrier().await?;
+        Ok(leadership.state.alarm_counts.lock().clone())
+    }
+}
+
+impl ServeAtLeader for ReadLastMessages {
+    /// Takes no read barrier, because it follows a read of the same devices that did.
+    async fn serve(self, leadership: &Leadership) -> Answer<Self> {
+        let reader = leadership.reader().clone();
+        let count = self.0.len();
+        let read = move || {
+            self.0
+                .iter()
+                .map(|device| reader.last_message_at(device).map_err(damaged))
+                .collect()
+        };
+        offload::run(count, read).await?
+    }
+}

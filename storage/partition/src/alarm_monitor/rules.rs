@@ -1,0 +1,187 @@
+//! Decides which of one device's alarms to raise and clear.
+
+use std::time::Duration;
+
+use roost_model::Timestamp;
+use roost_model::alarm::{Alarm, ClearReason};
+use roost_model::document::{AlarmRule, AlarmRules};
+use roost_model::query::{Lookup, Program};
+
+use crate::error::PartitionError;
+use crate::op::AlarmChange;
+use crate::query::TwinRow;
+
+/// The longest time for which a new leader raises no alarm.
+const MAX_GRACE: Duration = Duration::from_secs(600);
+/// How long a new leader waits for a rule that is newer than its copy of the rules. After a restore, it may never come.
+const RULES_TIMEOUT: Duration = Duration::from_secs(60);
+
+/// A hub's rules, ordered by name.
+#[derive(Debug)]
+pub(super) struct CompiledRules {
+    all: Vec<CompiledRule>,
+    last_created_at: Timestamp,
+    /// Since when the partition has been able to receive messages.
+    available_since: Timestamp,
+}
+
+#[derive(Debug)]
+struct CompiledRule {
+    name: String,
+    rule: AlarmRule,
+    condition: Option<Program>,
+}
+
+/// What is kept in memory about a device. Bit `i` of a set stands for rule `i`.
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
+pub(super) struct DeviceState {
+    pub(super) matched: u128,
+    pub(super) open: u128,
+    /// When to examine the device again.
+    pub(super) due: Option<Timestamp>,
+}
+
+impl DeviceState {
+    /// Makes the device due no later than `at`.
+    pub(super) fn schedule(&mut self, at: Timestamp) {
+        self.due = Some(self.due.map_or(at, |due| due.min(at)));
+    }
+}
+
+impl CompiledRules {
+    pub(super) fn new(
+        rules: &AlarmRules,
+        available_since: Timestamp,
+    ) -> Result<Self, PartitionError> {
+        debug_assert!(rules.by_name.len() <= u128::BITS as usize);
+        let mut all = Vec::new();
+        for (name, rule) in &rules.by_name {
+            let condition = rule
+                .condition()
+                .map_err(|error| PartitionError::row("alarm rule", error))?;
+            all.push(CompiledRule {
+                name: name.clone(),
+                rule: rule.clone(),
+                condition,
+            });
+        }
+        Ok(Self {
+            all,
+            last_created_at: rules.last_created_at,
+            available_since,
+        })
+    }
+
+    pub(super) fn is_empty(&self) -> bool {
+        self.all.is_empty()
+    }
+
+    /// Returns whether a condition depends on reported properties.
+    pub(super) fn read_reported(&self) -> bool {
+        let conditions = self.all.iter().filter_map(|one| one.condition.as_ref());
+        conditions
+            .flat_map(Program::lookups)
+            .any(|lookup| matches!(lookup, Lookup::Reported(_)))
+    }
+
+    /// Returns a device's state and the changes to its `open` alarms. `row` is `None` for a deleted device, and
+    /// `event_at` is the time of a message that was seen in the stream.
+    pub(super) fn decide(
+        &self,
+        row: Option<&TwinRow<'_>>,
+        open: &[Alarm],
+        event_at: Timestamp,
+        now: Timestamp,
+    ) -> (DeviceState, Vec<AlarmChange>) {
+        let mut state = DeviceState::default();
+        let mut changes = Vec::new();
+        for alarm in open {
+            let timeout = self.available_since.saturating_add(RULES_TIMEOUT);
+            if alarm.rule_created_at > self.last_created_at && now < timeout {
+                state.schedule(timeout);
+            } else if let Some(reason) = self.clear_reason(alarm, row, event_at, now) {
+                changes.push(AlarmChange::Clear(alarm.clone(), reason));
+            }
+        }
+        let Some(row) = row.filter(|row| row.is_enabled()) else {
+            return (state, changes);
+        };
+        let last = row.last_message_at();
+        for (index, one) in self
+            .all
+            .iter()
+            .enumerate()
+            .filter(|(_, one)| one.matches(row))
+        {
+            state.matched |= 1 << index;
+            let grace = one.rule.silent_for.min(MAX_GRACE);
+            let due = one
+                .deadline(row, last)
+                .max(self.available_since.saturating_add(grace));
+            if open.iter().any(|alarm| alarm.rule == one.name) {
+                state.open |= 1 << index;
+            } else if now < due {
+                state.schedule(due);
+            } else {
+                let device = row.identity().device.clone();
+                changes.push(AlarmChange::Raise(Alarm::new(
+                    device,
+                    row.generation(),
+                    &one.name,
+                    &one.rule,
+                    last,
+                )));
+            }
+        }
+        (state, changes)
+    }
+
+    fn clear_reason(
+        &self,
+        alarm: &Alarm,
+        row: Option<&TwinRow<'_>>,
+        event_at: Timestamp,
+        now: Timestamp,
+    ) -> Option<ClearReason> {
+        let Some(row) = row.filter(|row| row.generation() == alarm.generation) else {
+            return Some(ClearReason::DeviceDeleted);
+        };
+        let Some(one) = self
+            .all
+            .iter()
+            .find(|one| one.rule.created_at == alarm.rule_created_at)
+        else {
+            return Some(ClearReason::RuleDeleted);
+        };
+        if !row.is_enabled() {
+            Some(ClearReason::DeviceDisabled)
+        } else if !one.matches(row) {
+            Some(ClearReason::NoLongerMatched)
+        } else if row.last_message_at().max(event_at) > alarm.last_message_at {
+            Some(ClearReason::MessageReceived)
+        } else if one.rule.silent_for > alarm.silent_for
+            && now < one.deadline(row, alarm.last_message_at)
+        {
+            Some(ClearReason::RuleChanged)
+        } else {
+            None
+        }
+    }
+}
+
+impl CompiledRule {
+    fn matches(&self, row: &TwinRow<'_>) -> bool {
+        self.condition
+            .as_ref()
+            .is_none_or(|condition| row.matches(condition))
+    }
+
+    fn deadline(&self, row: &TwinRow<'_>, last_message_at: Timestamp) -> Timestamp {
+        let silent_since = if last_message_at == Timestamp::NEVER {
+            row.created_at().max(self.rule.created_at)
+        } else {
+            last_message_at
+        };
+        silent_since.saturating_add(self.rule.silent_for)
+    }
+}
