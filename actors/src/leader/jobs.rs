@@ -11,6 +11,7 @@
 //! | `failures` | detects reported failures, also between two reports |
 //! | `soak` | fails targets that regress after their success |
 //! | `selection` | finds a job's targets |
+//! | `steps` | fails targets whose steps can never be committed |
 //! | `call` | calls a method once |
 //! | `links` | checks and renews links to files |
 
@@ -26,6 +27,7 @@ mod rules;
 pub(super) mod runner;
 mod selection;
 mod soak;
+mod steps;
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -39,6 +41,7 @@ use roost_partition::{JobCommand, JobOutcome, PartitionError, Reader, StepTarget
 use tokio::sync::{Notify, watch};
 
 use self::conflicts::Conflicts;
+use self::steps::{is_patch, propose_or_fail};
 use super::desired::notify_desired;
 use super::{Leadership, ServeAtLeader};
 use crate::node::jobs::targets_ended;
@@ -121,15 +124,19 @@ impl Leadership {
         [tags, desired]: [Option<Patch>; 2],
         steps: Vec<TargetStep>,
     ) -> Result<Vec<bool>, Refused> {
-        let command = StepTargets {
-            id: share.id.clone(),
-            number: share.number,
-            tags,
-            desired,
-            limits: (&self.context.limits()).into(),
-            steps,
+        let propose = |steps: Vec<TargetStep>| {
+            let has_patch = steps.iter().any(is_patch);
+            let command = StepTargets {
+                id: share.id.clone(),
+                number: share.number,
+                tags: tags.as_ref().filter(|_| has_patch).cloned(),
+                desired: desired.as_ref().filter(|_| has_patch).cloned(),
+                limits: (&self.context.limits()).into(),
+                steps,
+            };
+            Box::pin(self.propose_batch(JobCommand::Step(command)))
         };
-        self.propose_batch(JobCommand::Step(command)).await
+        propose_or_fail(share.kind, steps, propose).await
     }
 
     /// Returns `known`, updated with the jobs that have started since it was read.

@@ -12,6 +12,7 @@ use crate::leader::jobs::call::{Call, CallResult};
 use crate::leader::jobs::conflicts::{Conflicts, Precedence};
 use crate::leader::jobs::link_binding::{call_credential, store_credential, target_binding};
 use crate::leader::jobs::rules::{Decision, Moment, Rules, Target, UNREACHABLE_BACKOFF, patches};
+use crate::leader::jobs::steps::is_patch;
 use crate::wire::error::{Refused, damaged};
 
 /// The result of examining one identity.
@@ -328,10 +329,6 @@ impl Runner {
             binds_links: context.has_rollout_rules(),
         })
     }
-}
-
-fn is_patch(step: &TargetStep) -> bool {
-    matches!(step.action, StepAction::Patch { .. })
 }
 
 fn look(

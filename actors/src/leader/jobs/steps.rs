@@ -1,0 +1,96 @@
+//! Proposes steps so that a lasting rejection fails only the target that causes it.
+
+use roost_model::ErrorCode;
+use roost_model::job::{JobKind, TargetError, TargetFault, TargetState};
+use roost_partition::{StepAction, TargetStep};
+
+use crate::wire::error::{HubError, Refused};
+
+/// Proposes `steps` together, or one by one if that is rejected. Returns whether each was applied.
+pub(super) async fn propose_or_fail<F: Future<Output = Result<Vec<bool>, Refused>>>(
+    kind: JobKind,
+    steps: Vec<TargetStep>,
+    propose: impl Fn(Vec<TargetStep>) -> F,
+) -> Result<Vec<bool>, Refused> {
+    match propose(steps.clone()).await {
+        Err(refused) if is_lasting(&refused) && !steps.is_empty() => {}
+        result => return result,
+    }
+    let mut taken = Vec::new();
+    for step in steps {
+        match propose(vec![step.clone()]).await {
+            Err(refused) if is_lasting(&refused) => {
+                let action = failure(kind, refused);
+                propose(vec![TargetStep { action, ..step }]).await?;
+                taken.push(false);
+            }
+            result => taken.push(result?.contains(&true)),
+        }
+    }
+    Ok(taken)
+}
+
+pub(super) fn is_patch(step: &TargetStep) -> bool {
+    matches!(step.action, StepAction::Patch { .. })
+}
+
+/// Returns whether a retry cannot succeed. A conflict ends with the cluster's upgrade.
+fn is_lasting(refused: &Refused) -> bool {
+    let code = HubError::from(refused.clone()).code();
+    !code.is_transient() && code != ErrorCode::GenericConflict
+}
+
+fn failure(kind: JobKind, refused: Refused) -> StepAction {
+    let fault = if kind == JobKind::InvokeMethod {
+        TargetFault::MethodFailed
+    } else {
+        TargetFault::TwinUpdateRefused
+    };
+    StepAction::Set {
+        state: TargetState::Failed,
+        response: None,
+        error: Some(TargetError::new(fault, HubError::from(refused).to_string())),
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use std::cell::RefCell;
+    use std::future::ready;
+
+    use futures::FutureExt as _;
+    use roost_model::{DeviceId, Identity};
+
+    use super::*;
+
+    #[test]
+    fn only_a_lasting_rejection_fails_a_target_and_the_others_proceed() {
+        let kind = JobKind::InvokeMethod;
+        let steps = ["a", "b", "c"].map(|id| TargetStep {
+            identity: Identity::device(DeviceId::parse(id).unwrap()),
+            version: 0,
+            action: StepAction::Call,
+        });
+        let log = RefCell::new(Vec::new());
+        let run = |refused: Refused| {
+            let propose = |batch: Vec<TargetStep>| {
+                if batch.contains(&steps[1]) {
+                    return ready(Err(refused.clone()));
+                }
+                log.borrow_mut()
+                    .extend(batch.iter().map(|step| step.action.clone()));
+                ready(Ok(vec![true; batch.len()]))
+            };
+            propose_or_fail(kind, steps.to_vec(), propose)
+                .now_or_never()
+                .unwrap()
+        };
+        assert_eq!(run(Refused::Unknown), Err(Refused::Unknown));
+        let lasting = Refused::rejected(ErrorCode::MessageTooLarge, "too large");
+        assert_eq!(run(lasting.clone()), Ok(vec![true, false, true]));
+        assert_eq!(
+            log.take(),
+            [StepAction::Call, failure(kind, lasting), StepAction::Call]
+        );
+    }
+}
