@@ -107,6 +107,7 @@ pub(crate) struct Context {
     pub(crate) oidc: oidc::OidcState,
     pub(crate) reader_positions: report::ReaderPositions,
     pub(crate) metric_cache: jobs::MetricCache,
+    pub(crate) layering: jobs::LayeringCache,
     pub(crate) downloads: parking_lot::Mutex<jobs::Downloads>,
 }
 
@@ -223,6 +224,7 @@ impl Context {
             oidc: Default::default(),
             reader_positions: Default::default(),
             metric_cache: Default::default(),
+            layering: Default::default(),
             downloads: Default::default(),
         }
     }

@@ -27,7 +27,7 @@ use self::page::{MAX_UPDATE_BYTES, Page};
 use super::deployments::{self, applies};
 use super::identity_quota::remaining_quota;
 use super::{Leadership, ServeAtLeader};
-use crate::node::jobs::{layering, stored_configurations, twins_reconciled};
+use crate::node::jobs::{stored_configurations, twins_reconciled};
 use crate::wire::error::{Refused, damaged, not_found};
 use crate::wire::jobs::{CountConfigurations, ReadAppliedConfigurations};
 use crate::wire::request::Answer;
@@ -48,7 +48,7 @@ struct Inputs {
 }
 
 struct Reconciler {
-    layering: Layering,
+    layering: Arc<Layering>,
     /// See [`Inputs::tracks_values`].
     tracks_values: bool,
     limits: Limits,
@@ -104,8 +104,10 @@ async fn reconcile(leadership: &Leadership) -> Result<bool, Refused> {
         .get(&context.hub.id())
         .map_or(0, |hub| hub.settings.revision);
     let is_current = revision >= reader.reconciled_revision().map_err(damaged)?;
-    let hub = context.hub.id();
-    let compiled = leadership.read(move |_| Ok(layering(&state, hub))).await?;
+    let shared = Arc::clone(context);
+    let compiled = leadership
+        .read(move |_| Ok(shared.layering.get(&state, shared.hub.id())))
+        .await?;
     let Some(layering) = compiled.filter(|_| is_current) else {
         return Ok(false);
     };

@@ -12,7 +12,6 @@ use roost_partition::{DeployModules, JobCommand, PartitionError, Reader, Registr
 
 use super::identity_quota::remaining_quota;
 use super::{Leadership, ServeAtLeader};
-use crate::node::jobs::layering;
 use crate::wire::error::{Refused, damaged, not_found};
 use crate::wire::gateway::ApplyContent;
 use crate::wire::request::Answer;
@@ -153,7 +152,7 @@ impl ServeAtLeader for ApplyContent {
 }
 
 impl ApplyContent {
-    /// Merges the content with the device's deployments. Blocks, because it compiles all configurations.
+    /// Merges the content with the device's deployments. Blocks, because it may compile all configurations.
     fn into_command(
         self,
         leadership: &Leadership,
@@ -167,7 +166,10 @@ impl ApplyContent {
         let device = Identity::device(self.device);
         let mut content = ModulesContent::parse(&self.content).map_err(invalid)?;
         let meta = context.meta.borrow().clone();
-        let all = layering(&meta, context.hub.id()).unwrap_or_default();
+        let all = context
+            .layering
+            .get(&meta, context.hub.id())
+            .unwrap_or_default();
         let found = reader.map_twins(std::slice::from_ref(&device), |_, row| {
             row.map(|row| {
                 (

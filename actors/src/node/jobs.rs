@@ -1,6 +1,7 @@
 //! The settings and metrics of jobs, and the hub's configurations as this node knows them.
 
 use std::collections::BTreeMap;
+use std::sync::{Arc, Weak};
 
 use metrics::{Unit, counter, describe_counter, describe_gauge, gauge};
 use parking_lot::Mutex;
@@ -10,7 +11,7 @@ use roost_model::document::{
     StoredDocument,
 };
 use roost_model::job::{Job, JobCounts, JobId, JobSpec, JobTargets};
-use roost_model::{Level, PartitionId, Timestamp, UnitId, partition_of};
+use roost_model::{ETag, Level, PartitionId, Timestamp, UnitId, partition_of};
 use tokio::time::Instant;
 
 use super::Context;
@@ -84,8 +85,49 @@ pub(crate) fn stored_configurations(
     documents.flat_map(|all| all.of_kind(DocumentKind::DeviceConfiguration))
 }
 
+/// A hub's compiled configurations, which the partitions on this node share. They are freed with their last user.
+#[derive(Debug, Default)]
+pub(crate) struct LayeringCache(Mutex<(Versions, Weak<Layering>)>);
+
+/// The versions of the documents from which configurations were compiled.
+#[derive(Debug, Default, PartialEq)]
+struct Versions {
+    configurations: Vec<(String, ETag)>,
+    removals: Option<ETag>,
+}
+
+impl LayeringCache {
+    /// Returns the configurations in `meta`, or `None` if one is unreadable. Blocks while they are compiled.
+    pub(crate) fn get(&self, meta: &MetaState, hub: UnitId) -> Option<Arc<Layering>> {
+        let removals = meta.document(hub, &DocumentKey::of::<ConfigurationRemovals>(""));
+        let versions = Versions {
+            configurations: stored_configurations(meta, hub)
+                .map(|(id, stored)| (id.to_owned(), stored.etag))
+                .collect(),
+            removals: removals.map(|stored| stored.etag),
+        };
+        self.get_or_insert(versions, || compile(meta, hub))
+    }
+
+    fn get_or_insert(
+        &self,
+        versions: Versions,
+        build: impl FnOnce() -> Option<Layering>,
+    ) -> Option<Arc<Layering>> {
+        let mut cached = self.0.lock();
+        if cached.0 == versions
+            && let Some(layering) = cached.1.upgrade()
+        {
+            return Some(layering);
+        }
+        let layering = Arc::new(build()?);
+        *cached = (versions, Arc::downgrade(&layering));
+        Some(layering)
+    }
+}
+
 /// Compiles a hub's configurations. Returns `None` if one is unreadable, so that it is not treated as deleted.
-pub(crate) fn layering(meta: &MetaState, hub: UnitId) -> Option<Layering> {
+fn compile(meta: &MetaState, hub: UnitId) -> Option<Layering> {
     let all = stored_configurations(meta, hub)
         .map(|(id, stored)| Some((id.to_owned(), stored.read::<DeviceConfiguration>().ok()?)));
     let removals = meta.document(hub, &DocumentKey::of::<ConfigurationRemovals>(""));
@@ -159,5 +201,28 @@ impl Context {
     pub(crate) fn link_host(&self) -> Option<roost_model::HubName> {
         let set = roost_model::HubName::parse(&self.stored::<JobSettings>().link_host);
         set.ok().or_else(|| self.hub.name())
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn compiled_configurations_are_shared_until_one_changes() {
+        let cache = LayeringCache::default();
+        let get = |etag| {
+            let versions = Versions {
+                configurations: vec![("a".to_owned(), ETag(etag))],
+                removals: None,
+            };
+            cache
+                .get_or_insert(versions, || Some(Layering::default()))
+                .unwrap()
+        };
+        let first = get(1);
+        assert!(Arc::ptr_eq(&first, &get(1)));
+        assert_eq!(Arc::strong_count(&first), 1);
+        assert!(!Arc::ptr_eq(&first, &get(2)));
     }
 }
