@@ -12,6 +12,7 @@ use roost_model::document::{
 };
 use roost_model::job::JobTargets;
 use roost_model::query::{Aggregate, AggregateFunction, Item, Projection, Query, Select};
+use roost_model::twin::count_objects;
 use roost_model::{ETag, ErrorCode, Identity, Precondition};
 use tokio::time::Instant;
 
@@ -320,11 +321,9 @@ impl HubClient {
         if let Some((kind, content)) = draft.content.as_ref().filter(|_| is_new) {
             kind.check_size(content, &self.limits()).map_err(invalid)?;
         }
-        let as_json = |text: &str| serde_json::from_str::<serde_json::Value>(text).ok();
         let (instance, created_at, (kind, content)) = match (before, &draft.content) {
             (Some(one), Some((kind, content)))
-                if *kind != one.kind
-                    || (*content != one.content && as_json(content) != as_json(&one.content)) =>
+                if *kind != one.kind || !is_same_json(content, &one.content) =>
             {
                 return Err(invalid(
                     "the content of a configuration cannot be changed: create another one",
@@ -361,6 +360,13 @@ impl HubClient {
         }
         Ok(configuration)
     }
+}
+
+/// Compares two JSON texts. `given` is not parsed if it would take more memory than `stored`.
+fn is_same_json(given: &str, stored: &str) -> bool {
+    let parse = |text: &str| serde_json::from_str::<serde_json::Value>(text).ok();
+    given == stored
+        || (count_objects(given) <= count_objects(stored) && parse(given) == parse(stored))
 }
 
 fn not_found(id: &str) -> HubError {

@@ -15,7 +15,8 @@ mod names;
 use std::borrow::Cow;
 
 use roost_model::exact::check_integers;
-use roost_model::text;
+use roost_model::twin::check_object_count;
+use roost_model::{ErrorCode, text};
 use serde::Deserialize;
 
 use crate::error::ApiError;
@@ -43,6 +44,16 @@ pub(crate) fn text(body: &[u8]) -> Result<Cow<'_, str>, ApiError> {
             Err(error) => Err(ApiError::malformed(error.to_string())),
         },
     }
+}
+
+/// Decodes an update of twin sections whose size limits add up to `max_bytes`.
+///
+/// Errors: also MessageTooLarge if it has too many objects to fit.
+pub(crate) fn twin_text(body: &[u8], max_bytes: usize) -> Result<Cow<'_, str>, ApiError> {
+    let decoded = text(body)?;
+    check_object_count(&decoded, max_bytes)
+        .map_err(|error| ApiError::new(ErrorCode::MessageTooLarge, error.to_string()))?;
+    Ok(decoded)
 }
 
 /// [`UnknownFields::read`] for a document of Roost's own.

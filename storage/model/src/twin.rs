@@ -29,6 +29,7 @@
 mod check;
 mod document;
 mod encoding;
+mod expansion;
 mod json;
 mod merge;
 mod patch;
@@ -42,6 +43,7 @@ mod value;
 mod view;
 
 pub use document::{InvalidTwin, Twin, TwinRef, TwinSection};
+pub use expansion::{TooManyObjects, check_object_count, count_objects};
 pub use json::{ChangeNotice, DesiredNotice, DeviceTwin, Metadata, SectionJson, TwinDocument};
 pub use patch::Patch;
 pub use restore::StoredSection;

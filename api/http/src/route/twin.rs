@@ -12,7 +12,7 @@ use crate::dto::{ErrorBody, TwinDocumentSchema};
 use crate::error::ApiError;
 use crate::headers::if_match;
 use crate::respond::Answer;
-use crate::{offload, respond};
+use crate::{json, offload, respond};
 
 /// Reads a device's twin.
 #[cfg_attr(test, utoipa::path(get, path = "/twins/{id}", tag = "service", operation_id = "getTwin",
@@ -134,8 +134,14 @@ async fn get(call: &Call, identity: &Identity) -> Answer {
 async fn change(mut call: Call, identity: Identity, replace: bool) -> Answer {
     let precondition = if_match(call.headers()).unwrap_or(Precondition::None);
     let limits = call.edge().limits();
-    let change = move |request: TwinRequest| request.into_change(replace, precondition, &limits);
-    let change = call.json_as(change).await?;
+    let unknown_fields = call.unknown_fields;
+    let body = call.json_body().await?;
+    let change = offload::run(body.len(), move || {
+        let text = json::twin_text(&body, limits.max_tags_bytes + limits.max_desired_bytes)?;
+        let request: TwinRequest = unknown_fields.read("the body", &text)?;
+        request.into_change(replace, precondition, &limits)
+    })
+    .await?;
     twin_response(call.hub().update_twin(&identity, change).await?, Vec::new()).await
 }
 

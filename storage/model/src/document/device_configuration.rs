@@ -21,7 +21,7 @@ use super::{Document, DocumentKind, InvalidDocument};
 use crate::limits::{Limits, MAX_CONFIGURATION_METRICS, MAX_DOCUMENT_BYTES};
 use crate::query::{Lookup, Program, Query, RootField, Source};
 use crate::time::Timestamp;
-use crate::twin::{Object, Patch, TwinRef, TwinUpdate, Value};
+use crate::twin::{Object, Patch, TwinRef, TwinUpdate, Value, count_objects};
 
 const DESIRED: &str = "properties.desired";
 const MAX_ID_CHARS: usize = 128;
@@ -139,24 +139,6 @@ impl ContentKind {
         }
         Ok(())
     }
-}
-
-/// Counts the objects of a JSON text that are not empty.
-fn count_objects(json: &str) -> usize {
-    let mut count = 0;
-    let mut previous = 0;
-    let mut is_in_string = false;
-    let mut bytes = json.bytes().filter(|byte| !byte.is_ascii_whitespace());
-    while let Some(byte) = bytes.next() {
-        if byte == b'\\' {
-            bytes.next();
-        } else if byte == b'"' {
-            count += usize::from(!is_in_string && previous == b'{');
-            is_in_string = !is_in_string;
-        }
-        previous = byte;
-    }
-    count
 }
 
 impl ConfigurationRemovals {
