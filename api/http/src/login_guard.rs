@@ -8,6 +8,7 @@ use roost_broker::{LoginChange, get_profile};
 use roost_model::job::TransferOrigin;
 use roost_model::plain::Login;
 use roost_model::{Action, Actions, Authentication, DeviceId, ErrorCode, Permissions};
+use roost_provisioning::Administration;
 
 use crate::call::Call;
 use crate::error::ApiError;
@@ -48,6 +49,16 @@ impl LoginGuard {
         let is_restricted = hub.enforces_least_privilege(permissions, Action::WriteDevices)
             && !(permissions.allows_all(LOGIN_ACTIONS) && covers_hub());
         Self { is_restricted }
+    }
+
+    /// Applies the guard to the certificates of enrollments.
+    pub(crate) fn restrict(self, service: Administration) -> Administration {
+        if !self.is_restricted {
+            return service;
+        }
+        service.with_protected_logins(|hub, device, login| {
+            check_profile(hub, device, login.profile.as_deref()).is_err()
+        })
     }
 
     /// Checks a change of a login. Removing a password or the profile is always allowed.

@@ -15,7 +15,6 @@ const REVOKES: &[(&str, &str)] = &[
     ("DELETE", "/enrollmentGroups/{id}"),
     ("DELETE", "/enrollments/{id}"),
     ("POST", "/devices/keys/regenerate"),
-    ("PUT", "/devices/{id}/mqtt"),
 ];
 /// Those that do so with some bodies. Their handlers must call [`check`] or [`check_update`] before any change.
 const MAY_REVOKE: &[(&str, &str)] = &[
@@ -24,6 +23,7 @@ const MAY_REVOKE: &[(&str, &str)] = &[
     ("POST", "/enrollments"),
     ("PUT", "/devices/{id}"),
     ("PUT", "/devices/{id}/modules/{mid}"),
+    ("PUT", "/devices/{id}/mqtt"),
     ("PUT", "/enrollmentGroups/{id}"),
     ("PUT", "/enrollments/{id}"),
 ];

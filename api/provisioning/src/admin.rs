@@ -2,15 +2,18 @@
 
 mod change;
 mod enrollments;
+mod logins;
 mod registrations;
 mod settings;
 mod typed;
 
 use std::sync::atomic::{AtomicBool, Ordering};
 
+use roost_actors::HubClient;
 use roost_edge::Edge;
 use roost_model::document::Document;
-use roost_model::{Action, ETag, ErrorCode, Permissions, Precondition};
+use roost_model::plain::Login;
+use roost_model::{Action, DeviceId, ETag, ErrorCode, Permissions, Precondition};
 
 use crate::enrollment::Detail;
 use crate::error::Error;
@@ -22,7 +25,11 @@ pub struct Administration {
     edge: Edge,
     permissions: Permissions,
     shows_secrets: bool,
+    protected_logins: Option<LoginFilter>,
 }
+
+/// Returns whether the caller is denied a device's plain MQTT login.
+type LoginFilter = fn(&HubClient, &DeviceId, &Login) -> bool;
 
 /// A page of a list.
 #[derive(Debug, Clone)]
@@ -39,6 +46,7 @@ impl Administration {
             edge,
             permissions,
             shows_secrets: true,
+            protected_logins: None,
         }
     }
 
@@ -46,6 +54,14 @@ impl Administration {
     pub fn without_secrets(self) -> Administration {
         Administration {
             shows_secrets: false,
+            ..self
+        }
+    }
+
+    /// Refuses enrollments that could give a new certificate to a device whose plain MQTT login `is_protected`.
+    pub fn with_protected_logins(self, is_protected: LoginFilter) -> Administration {
+        Administration {
+            protected_logins: Some(is_protected),
             ..self
         }
     }

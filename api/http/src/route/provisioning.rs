@@ -18,6 +18,7 @@ use crate::call::Call;
 use crate::error::ApiError;
 use crate::headers::{self, CONTINUATION_HEADER};
 use crate::json;
+use crate::login_guard::LoginGuard;
 use crate::respond::{self, Answer};
 
 /// The maximum page size.
@@ -91,6 +92,7 @@ fn service(call: &Call) -> Administration {
         .as_ref()
         .map_or(Permissions::NONE, |one| one.permissions);
     let service = Administration::new(call.edge().clone(), permissions);
+    let service = LoginGuard::of_call(call).restrict(service);
     if call.allows(Action::ReadKeys) {
         service
     } else {

@@ -5,13 +5,14 @@ use std::collections::BTreeMap;
 use futures::future::join_all;
 use roost_admin::provisioning as api;
 use roost_model::kv::{Keyspace, Transaction};
-use roost_model::{ErrorCode, PartitionId, Precondition};
+use roost_model::{Action, ErrorCode, PartitionId, Precondition};
 
 use super::Administration;
 use crate::catalog::Catalog;
-use crate::enrollment::{Enrollment, EnrollmentKind, Parser};
+use crate::enrollment::{AllocationPolicy, Enrollment, EnrollmentKind, Parser};
 use crate::error::Error;
 use crate::id::Id;
+use crate::settings::Settings;
 use crate::store::{Store, encode, key};
 
 const MAX_GROUPS: usize = 200;
@@ -60,6 +61,48 @@ impl Change {
 }
 
 impl Administration {
+    pub(super) fn parser<'a>(
+        &'a self,
+        kind: EnrollmentKind,
+        settings: &'a Settings,
+        catalog: &'a Catalog,
+    ) -> Parser<'a> {
+        Parser {
+            edge: &self.edge,
+            settings,
+            authorities: &catalog.authorities,
+            kind,
+            may_read_twin: self.has_twins(),
+            may_set_twin: self.may_set_twin(),
+            may_set_webhook: self.is_owner(),
+        }
+    }
+
+    /// Returns the result of a change, unless least privilege forbids it.
+    async fn authorize_change(
+        &self,
+        parser: &Parser<'_>,
+        change: &Change,
+        stored: Option<&Enrollment>,
+    ) -> Outcome {
+        let after = change.decide(parser, stored)?;
+        if let Some(after) = &after {
+            Box::pin(self.check_logins(parser.settings, stored, after)).await?;
+        } else if stored.is_some_and(|stored| stored.policy == AllocationPolicy::Custom)
+            && !self.is_owner()
+            && self
+                .edge
+                .client()
+                .enforces_least_privilege(self.permissions, Action::WriteEnrollments)
+        {
+            // The caller could create it again without the webhook.
+            return Err(Error::not_permitted(
+                "under least privilege only an owner can delete an enrollment with a webhook: disable it instead",
+            ));
+        }
+        Ok(after)
+    }
+
     pub(super) async fn apply_one(&self, kind: EnrollmentKind, change: Change) -> Outcome {
         let changes = [change];
         let outcome = self.apply(kind, &changes).await?.pop();
@@ -74,15 +117,7 @@ impl Administration {
     ) -> Result<Vec<(&'c Change, Outcome)>, Error> {
         let settings = self.settings().await?;
         let catalog = Catalog::of(&self.edge)?;
-        let parser = Parser {
-            edge: &self.edge,
-            settings: &settings,
-            authorities: &catalog.authorities,
-            kind,
-            may_read_twin: self.has_twins(),
-            may_set_twin: self.may_set_twin(),
-            may_set_webhook: self.is_owner(),
-        };
+        let parser = self.parser(kind, &settings, &catalog);
         if kind == EnrollmentKind::Group {
             let mut outcomes = Vec::new();
             for change in changes {
@@ -147,7 +182,9 @@ impl Administration {
             if bytes >= TRANSACTION_BYTES {
                 break;
             }
-            let outcome = change.decide(parser, row.as_ref().map(|row| &row.value));
+            let outcome = self
+                .authorize_change(parser, change, row.as_ref().map(|row| &row.value))
+                .await;
             if let Ok(after) = &outcome {
                 let value = after.as_ref().map(encode);
                 bytes += value.as_ref().map_or(0, Vec::len);
@@ -169,7 +206,9 @@ impl Administration {
         let id = change.id.key();
         loop {
             let (stored, etag) = self.edge.client().document::<Enrollment>(&id)?.unzip();
-            let after = change.decide(parser, stored.as_ref())?;
+            let after = self
+                .authorize_change(parser, change, stored.as_ref())
+                .await?;
             if let Some(group) = &after {
                 check_among_groups(&*Catalog::of(&self.edge)?, group)?;
             }

@@ -79,6 +79,25 @@ impl Administration {
             .unwrap_or_default())
     }
 
+    /// Returns whether storing `document` would disable an enrollment, or replace its keys or certificates.
+    ///
+    /// # Errors
+    /// 404201 if there is none, 400004 for an invalid document.
+    pub async fn is_revocation(
+        &self,
+        kind: EnrollmentKind,
+        id: &str,
+        document: api::Enrollment,
+    ) -> Result<bool, Error> {
+        let (before, _) = self.find(kind, id).await?;
+        let settings = self.settings().await?;
+        let catalog = Catalog::of(&self.edge)?;
+        let after =
+            self.parser(kind, &settings, &catalog)
+                .parse(&before.id, document, Some(&before))?;
+        Ok((before.is_enabled && !after.is_enabled) || before.attestation != after.attestation)
+    }
+
     /// Deletes an enrollment. Its devices and their registrations stay.
     ///
     /// # Errors

@@ -80,3 +80,30 @@ async fn enrollments_imports_and_jobs_are_limited_and_revocations_are_not() {
         assert_eq!(delete.send().await.unwrap().status(), 204);
     }
 }
+
+#[tokio::test]
+async fn above_the_rate_logins_and_enrollments_can_only_be_revoked() {
+    let hub = OwnHub::start("revocation-rate", 1, &[]).await;
+    hub.device("lamp").await;
+    let login = "/devices/lamp/mqtt";
+    let enrollment = "/enrollments/sensor-0";
+    let profile = json!({"profile": "tasmota"});
+    assert_eq!(put(&hub, login, &profile).await, 200);
+    assert_eq!(enroll(&hub, 0).await, 200);
+    roost(&hub, "hub set throttle.registry_per_second=1").await;
+    let disabled = json!({"provisioningStatus": "disabled"});
+    let keys = json!({"primaryKey": "A".repeat(32), "secondaryKey": "B".repeat(32)});
+    let rekeyed = json!({"attestation": {"type": "symmetricKey", "symmetricKey": keys}});
+    for (path, repeated, revocation) in [
+        (login, profile, json!({"profile": null})),
+        (enrollment, json!({}), disabled.clone()),
+        (enrollment, disabled, rekeyed),
+    ] {
+        let is_refused = async || {
+            let status = put(&hub, path, &repeated).await;
+            (status == 429).then_some(()).ok_or(status)
+        };
+        until("a refusal", SOON, is_refused).await.unwrap();
+        assert_eq!(put(&hub, path, &revocation).await, 200, "{revocation}");
+    }
+}

@@ -140,6 +140,7 @@ async fn least_privilege_removes_the_indirect_access_of_policies() {
     expect(service.request(Method::GET, file), 401).await;
     expect(hub.request(Method::GET, file), 200).await;
     check_logins(&hub, &writer).await;
+    check_enrollments(&hub, &writer, &loopback).await;
     assert_ends_with(&hub, &export, "is an address of a node").await;
 }
 
@@ -180,4 +181,33 @@ async fn check_logins(hub: &OwnHub, writer: &Client<'_>) {
         assert!(text.contains("under least privilege"), "{path}: {text}");
     }
     expect(hub.request(Method::GET, "/devices/imported"), 404).await;
+}
+
+/// `app` has the profile `backend`. No device registers, so `webhook` is never called.
+async fn check_enrollments(hub: &OwnHub, writer: &Client<'_>, webhook: &str) {
+    let owner = Client::owner(hub, &[]);
+    for (client, device, digit, status) in [
+        (writer, "lamp", "A", 200),
+        (writer, "app", "A", 401),
+        (&owner, "app", "A", 200),
+        (writer, "app", "A", 200),
+        (writer, "app", "B", 401),
+    ] {
+        let pair = json!({"primary": {"info": {"sha256Thumbprint": digit.repeat(64)}}});
+        let body =
+            json!({"deviceId": device, "attestation": {"x509": {"clientCertificates": pair}}});
+        expect(
+            client.request(Method::PUT, "/enrollments/one").json(&body),
+            status,
+        )
+        .await;
+    }
+    expect(writer.request(Method::DELETE, "/enrollments/one"), 204).await;
+
+    let custom = json!({"allocationPolicy": "custom", "customAllocationDefinition": {"webhookUrl": webhook}});
+    for path in ["/enrollments/custom", "/enrollmentGroups/custom"] {
+        expect(owner.request(Method::PUT, path).json(&custom), 200).await;
+        expect(writer.request(Method::DELETE, path), 401).await;
+        expect(owner.request(Method::DELETE, path), 204).await;
+    }
 }

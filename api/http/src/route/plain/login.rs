@@ -2,7 +2,7 @@
 
 use roost_admin::MqttLogin;
 use roost_broker::{LoginChange, change_login, hash_password};
-use roost_model::plain::PasswordHash;
+use roost_model::plain::{Login, PasswordHash};
 use serde::{Deserialize, Deserializer};
 use serde_json::Value;
 
@@ -14,6 +14,7 @@ use crate::error::ApiError;
 use crate::login_guard::LoginGuard;
 use crate::offload;
 use crate::respond::{self, Answer};
+use crate::throttle;
 
 /// A change of a login. A field that is absent stays as it is, and null removes it.
 #[derive(Deserialize)]
@@ -34,6 +35,27 @@ pub(crate) struct LoginUpdate {
     primary_password_hash: Option<String>,
     /// In place of `secondaryPassword`.
     secondary_password_hash: Option<String>,
+}
+
+impl LoginUpdate {
+    /// Returns whether the update removes or replaces the profile or a password of `old`.
+    fn revokes(&self, old: &Login) -> bool {
+        let replaces = |old: Option<&PasswordHash>, is_given: bool, hash: Option<&str>| {
+            let new = hash.and_then(|hash| hash.parse::<PasswordHash>().ok());
+            old.is_some_and(|old| is_given || new.is_some_and(|new| new != *old))
+        };
+        (old.profile.is_some() && self.profile.as_ref().is_some_and(|new| *new != old.profile))
+            || replaces(
+                old.primary.as_ref(),
+                self.primary_password.is_some(),
+                self.primary_password_hash.as_deref(),
+            )
+            || replaces(
+                old.secondary.as_ref(),
+                self.secondary_password.is_some(),
+                self.secondary_password_hash.as_deref(),
+            )
+    }
 }
 
 /// Distinguishes an explicit `null` from an absent field.
@@ -81,6 +103,16 @@ pub(crate) async fn get(call: Call) -> Answer {
 pub(crate) async fn put(mut call: Call) -> Answer {
     let device = call.device_id()?;
     let update: LoginUpdate = call.json().await?;
+    if let Err(throttled) = throttle::check(&call) {
+        let view = Box::pin(call.hub().login(&device)).await;
+        if !view
+            .ok()
+            .and_then(|view| view.login)
+            .is_some_and(|old| update.revokes(&old))
+        {
+            return Err(throttled);
+        }
+    }
     let change = offload::always(move || {
         Ok(LoginChange {
             profile: update.profile,

@@ -203,11 +203,14 @@ fn requested_items(operation: &BulkEnrollmentOperation, kind: EnrollmentKind) ->
 
 pub(super) async fn serve_put(mut call: Call, kind: EnrollmentKind) -> Answer {
     let document: Enrollment = read_body(&mut call).await?;
-    let status = document.provisioning_status.as_deref();
-    if !status.is_some_and(|status| status.eq_ignore_ascii_case("disabled")) {
-        throttle::check(&call)?;
-    }
     let id = call.params.get("id");
+    if let Err(throttled) = throttle::check(&call) {
+        let service = service(&call);
+        let is_revocation = Box::pin(service.is_revocation(kind, id, document.clone())).await;
+        if !is_revocation.unwrap_or(false) {
+            return Err(throttled);
+        }
+    }
     let precondition = precondition(&call);
     tagged(
         &service(&call)

@@ -1,0 +1,132 @@
+//! Keeps an enrollment writer from giving its own certificate to a device with a privileged plain MQTT login.
+
+use roost_actors::HubClient;
+use roost_model::plain::Login;
+use roost_model::{DeviceId, ErrorCode};
+
+use super::{Administration, LoginFilter};
+use crate::catalog::Catalog;
+use crate::enrollment::{Enrollment, EnrollmentKind};
+use crate::error::Error;
+use crate::id::Id;
+use crate::settings::Settings;
+use crate::store::Store;
+
+impl Administration {
+    /// Refuses a change after which a new certificate can register as a device with a protected login.
+    pub(super) async fn check_logins(
+        &self,
+        settings: &Settings,
+        before: Option<&Enrollment>,
+        after: &Enrollment,
+    ) -> Result<(), Error> {
+        let Some(is_protected) = self.protected_logins else {
+            return Ok(());
+        };
+        if !self.adds_certificate(before, after)? {
+            return Ok(());
+        }
+        for hub in settings.hubs() {
+            // No device can register in a hub whose link has ended.
+            let Ok(hub) = settings.open(&self.edge, &hub) else {
+                continue;
+            };
+            match after.kind {
+                EnrollmentKind::Individual => {
+                    self.check_individual_login(hub.client(), is_protected, after)
+                        .await?
+                }
+                EnrollmentKind::Group => {
+                    self.check_group_logins(hub.client(), is_protected, settings.overwrite)
+                        .await?
+                }
+            }
+        }
+        Ok(())
+    }
+
+    fn adds_certificate(
+        &self,
+        before: Option<&Enrollment>,
+        after: &Enrollment,
+    ) -> Result<bool, Error> {
+        if let Some(thumbprints) = after.attestation.client_thumbprints() {
+            let known = before
+                .filter(|before| before.device_id == after.device_id)
+                .and_then(|before| before.attestation.client_thumbprints())
+                .unwrap_or_default();
+            return Ok(thumbprints.iter().any(|one| !known.contains(one)));
+        }
+        let catalog = Catalog::of(&self.edge)?;
+        Ok(catalog.signers(after).any(|new| {
+            before.is_none_or(|before| catalog.signers(before).all(|old| old.der != new.der))
+        }))
+    }
+
+    async fn check_individual_login(
+        &self,
+        hub: &HubClient,
+        is_protected: LoginFilter,
+        enrollment: &Enrollment,
+    ) -> Result<(), Error> {
+        let named = enrollment
+            .device_id
+            .clone()
+            .or_else(|| DeviceId::parse(enrollment.id.as_str()).ok());
+        let mut devices = Vec::from_iter(named);
+        devices.extend(self.assigned_device(&enrollment.id).await?);
+        devices.dedup();
+        for device in devices {
+            let login = match hub.login(&device).await {
+                Err(error) if error.code() == ErrorCode::DeviceNotFound => None,
+                view => view?.login,
+            };
+            if let Some(login) = login
+                && is_protected(hub, &device, &login)
+            {
+                return Err(refusal(&device, &login));
+            }
+        }
+        Ok(())
+    }
+
+    /// A group's CA can sign for any id, so it reaches every provisioned device, and with `overwrite` all others.
+    async fn check_group_logins(
+        &self,
+        hub: &HubClient,
+        is_protected: LoginFilter,
+        overwrite: bool,
+    ) -> Result<(), Error> {
+        for partition in Vec::from_iter(hub.partitions()) {
+            let mut page = hub.list_logins(partition, None).await?;
+            while let Some((last, _)) = page.last().cloned() {
+                for (device, login) in page {
+                    if is_protected(hub, &device, &login)
+                        && let Ok(id) = Id::parse("deviceId", device.as_str())
+                        && (overwrite || self.assigned_device(&id).await?.is_some())
+                    {
+                        return Err(refusal(&device, &login));
+                    }
+                }
+                page = hub.list_logins(partition, Some(&last)).await?;
+            }
+        }
+        Ok(())
+    }
+
+    async fn assigned_device(&self, id: &Id) -> Result<Option<DeviceId>, Error> {
+        let row = Store(&self.edge).registration(id).await?;
+        Ok(row
+            .and_then(|row| row.value.assignment)
+            .map(|assignment| assignment.device))
+    }
+}
+
+fn refusal(device: &DeviceId, login: &Login) -> Error {
+    let profile = login.profile.as_deref().unwrap_or_default();
+    let cause = format!(
+        "the certificate could register as {device}, whose profile {profile:?} reaches other devices' topics, so under \
+         least privilege it needs the role contributor or the right ServiceConnect, and a token for the whole hub"
+    );
+    Error::new(ErrorCode::IotHubUnauthorizedAccess, cause)
+}
