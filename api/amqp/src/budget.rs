@@ -1,14 +1,19 @@
 //! Bounds the deliveries that all connections of a node hold together.
 //!
 //! Link credit bounds each device, but a gateway has thousands of links. Above the budget, a connection that holds more than
-//! its share is not read, so the excess waits at the clients.
+//! its share is not read, so the excess waits at the clients. The budget is divided equally among the hubs that use it,
+//! and then among their connections.
 //!
 //! Only recent deliveries count. Old ones wait for a partition without a leader, and must not hold up the others.
 
+use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::sync::atomic::AtomicUsize;
 use std::sync::atomic::Ordering::Relaxed;
 use std::time::{Duration, Instant};
+
+use parking_lot::Mutex;
+use roost_model::UnitId;
 
 const MAX_DELIVERIES: usize = 16_384;
 /// A delivery counts in the period in which it came, and in the next one.
@@ -17,14 +22,18 @@ const PERIOD: Duration = Duration::from_secs(2);
 #[derive(Debug, Default)]
 pub(crate) struct Budget {
     deliveries: AtomicUsize,
-    /// The number of connections with in-flight deliveries.
-    holders: AtomicUsize,
+    /// The number of hubs with in-flight deliveries.
+    hubs: AtomicUsize,
+    /// The number of each hub's connections with in-flight deliveries; `None` for those that have no hub yet.
+    holders: Mutex<BTreeMap<Option<UnitId>, Arc<AtomicUsize>>>,
 }
 
 /// One connection's share of the budget.
 #[derive(Debug)]
 pub(crate) struct Share {
     budget: Arc<Budget>,
+    /// The entry of its hub in [`Budget::holders`].
+    holders: Arc<AtomicUsize>,
     period: Period,
     period_ends: Instant,
     current: usize,
@@ -36,9 +45,20 @@ pub(crate) struct Share {
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
 pub(crate) struct Period(u64);
 
+impl Budget {
+    fn holders_of(&self, hub: Option<UnitId>) -> Arc<AtomicUsize> {
+        let mut all = self.holders.lock();
+        if !all.contains_key(&hub) {
+            all.retain(|_, holders| Arc::strong_count(holders) > 1);
+        }
+        Arc::clone(all.entry(hub).or_default())
+    }
+}
+
 impl Share {
     pub(crate) fn new(budget: Arc<Budget>, now: Instant) -> Self {
         Self {
+            holders: budget.holders_of(None),
             budget,
             period: Period(0),
             period_ends: now + PERIOD,
@@ -46,6 +66,12 @@ impl Share {
             previous: 0,
             reported: 0,
         }
+    }
+
+    /// Counts the connection toward `hub` from the next [`Share::update`] on.
+    pub(crate) fn bind(&mut self, hub: UnitId) {
+        self.report(0);
+        self.holders = self.budget.holders_of(Some(hub));
     }
 
     /// Counts a delivery, and returns the period with which it is to be released.
@@ -74,18 +100,21 @@ impl Share {
 
     /// Returns whether the connection is to wait until some of its deliveries are released.
     pub(crate) fn is_exceeded(&self) -> bool {
-        let Budget {
-            deliveries,
-            holders,
-        } = &*self.budget;
-        deliveries.load(Relaxed) > MAX_DELIVERIES
-            && self.reported > MAX_DELIVERIES.div_ceil(holders.load(Relaxed).max(1))
+        if self.budget.deliveries.load(Relaxed) <= MAX_DELIVERIES {
+            return false;
+        }
+        let of_hub = MAX_DELIVERIES.div_ceil(self.budget.hubs.load(Relaxed).max(1));
+        self.reported > of_hub.div_ceil(self.holders.load(Relaxed).max(1))
     }
 
     fn report(&mut self, held: usize) {
         let before = std::mem::replace(&mut self.reported, held);
         adjust(&self.budget.deliveries, before, held);
-        adjust(&self.budget.holders, before.min(1), held.min(1));
+        if before == 0 && held > 0 && self.holders.fetch_add(1, Relaxed) == 0 {
+            self.budget.hubs.fetch_add(1, Relaxed);
+        } else if before > 0 && held == 0 && self.holders.fetch_sub(1, Relaxed) == 1 {
+            self.budget.hubs.fetch_sub(1, Relaxed);
+        }
     }
 }
 
@@ -127,6 +156,22 @@ mod tests {
     }
 
     #[test]
+    fn a_hub_with_many_connections_leaves_another_hub_its_half() {
+        let budget = Arc::default();
+        let now = Instant::now();
+        let shares = [0, 1, 1, 1].map(|hub| {
+            let mut share = holding(&budget, MAX_DELIVERIES / 2, now);
+            share.bind(UnitId(hub));
+            share.update(now);
+            share
+        });
+        assert_eq!(
+            shares.each_ref().map(Share::is_exceeded),
+            [false, true, true, true]
+        );
+    }
+
+    #[test]
     fn deliveries_that_are_stuck_stop_counting() {
         let budget = Arc::default();
         let now = Instant::now();
@@ -139,10 +184,7 @@ mod tests {
         share.release(Period(0));
         assert!(!share.is_exceeded());
         assert_eq!(
-            (
-                budget.deliveries.load(Relaxed),
-                budget.holders.load(Relaxed)
-            ),
+            (budget.deliveries.load(Relaxed), budget.hubs.load(Relaxed)),
             (0, 0)
         );
     }

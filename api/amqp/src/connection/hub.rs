@@ -102,6 +102,7 @@ impl Connection {
     fn bind(&mut self, edge: Edge) {
         self.edge = edge.clone();
         self.is_bound = true;
+        self.share.bind(edge.unit().id());
         self.start_work(async move { Done::HubDeleted(edge.deleted().await) });
     }
 }
