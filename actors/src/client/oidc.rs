@@ -4,7 +4,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use roost_model::oidc::{InvalidIssuer, Issuer, IssuerSettings, Provider, UserDirectory};
-use roost_model::{ErrorCode, Precondition};
+use roost_model::{Action, ErrorCode, Precondition, User};
 use tokio::time::Instant;
 
 use super::{HubClient, REQUEST_TIMEOUT};
@@ -28,16 +28,31 @@ impl HubClient {
     /// Replaces the hub's issuers with the result of `change`.
     ///
     /// # Errors
-    /// 400004 if `change` fails; otherwise as [`HubClient::update_document`].
+    /// 400004 if `change` fails, or if it locks `caller` out of a hub that no policy can manage;
+    /// otherwise as [`HubClient::update_document`].
     pub async fn update_user_directory(
         &self,
+        caller: Option<&User>,
         change: impl Fn(UserDirectory) -> Result<UserDirectory, InvalidIssuer>,
     ) -> Result<(), HubError> {
         let update = self.update_document::<UserDirectory>("", Precondition::None, |before| {
-            let after = change(before.unwrap_or_default()).map_err(invalid)?;
+            let mut after = change(before.unwrap_or_default()).map_err(invalid)?;
+            if let Some(user) = caller
+                && !self.allows_owner_policy()
+            {
+                after = after.require_owner(user).map_err(invalid)?;
+            }
             Ok((!after.issuers.is_empty()).then_some(after))
         });
         update.await.map(drop)
+    }
+
+    fn allows_owner_policy(&self) -> bool {
+        let access = self.context.access();
+        self.policies().iter().any(|policy| {
+            policy.permissions.allows(Action::ManageHub)
+                && access.service_policies.allows(&policy.name)
+        })
     }
 
     /// Fetches a provider's metadata and keys, creates or replaces the issuer `name`, and returns what it fetched.
@@ -46,6 +61,7 @@ impl HubClient {
     /// 400004 for invalid settings or an unusable provider; otherwise as [`HubClient::update_document`].
     pub async fn put_issuer(
         &self,
+        caller: Option<&User>,
         name: &str,
         settings: IssuerSettings,
     ) -> Result<Provider, HubError> {
@@ -59,8 +75,10 @@ impl HubClient {
             .fetch_provider(&issuer.settings)
             .await
             .map_err(invalid)?;
-        self.update_user_directory(|directory| directory.with_issuer(name, issuer.clone()))
-            .await?;
+        self.update_user_directory(caller, |directory| {
+            directory.with_issuer(name, issuer.clone())
+        })
+        .await?;
         Ok(issuer.provider)
     }
 

@@ -334,6 +334,11 @@ impl Call {
         offload::run(size, document).await
     }
 
+    /// Returns the caller, if it is a user of an identity provider.
+    pub(crate) fn user(&self) -> Option<&roost_model::User> {
+        self.principal.as_ref()?.user()
+    }
+
     /// Reads a JSON body without parsing it.
     pub(crate) async fn json_body(&mut self) -> Result<Bytes, ApiError> {
         let payload = self.take_declared(Size::Buffered)?;

@@ -57,6 +57,24 @@ impl UserDirectory {
         ))
     }
 
+    /// Returns the directory if `user` is an owner in it. For a hub that no policy can manage.
+    ///
+    /// # Errors
+    /// The user would be locked out.
+    pub fn require_owner(self, user: &User) -> Result<Self, InvalidIssuer> {
+        if self
+            .roles(user)
+            .is_ok_and(|roles| roles.contains(Role::Owner))
+        {
+            return Ok(self);
+        }
+        Err(InvalidIssuer(
+            "this could lock you out, because access.service_policies allows no owner's policy: \
+             allow one first, or have an owner whom it does not affect make the change"
+                .to_owned(),
+        ))
+    }
+
     /// Returns whether a subject is blocked at any issuer with the URL of `issuer`.
     pub fn is_blocked(&self, issuer: &Issuer, subject: &str) -> bool {
         self.issuers.values().any(|other| {

@@ -246,3 +246,26 @@ fn the_largest_directory_fits_a_document_passes_a_restore_and_cannot_grow() {
         "4 issuers",
     );
 }
+
+#[test]
+fn every_change_that_locks_an_owner_out_is_recognized() {
+    let ops = Grantee::Group("ops");
+    let before = || directory().with_grant("corp", ops, Role::Owner).unwrap();
+    let user = ada(&before(), "corp");
+    for after in [
+        before().without_issuer("corp"),
+        before().without_grant("corp", ops, Role::Owner),
+        before().with_block("corp", "ada").unwrap(),
+        before()
+            .with_issuer("corp", issuer(URL, "other", 2))
+            .unwrap(),
+    ] {
+        assert_refused(after.require_owner(&user), "lock you out");
+    }
+    for after in [
+        before().with_block("corp", "bob").unwrap(),
+        before().with_issuer("corp", issuer(URL, "hub", 2)).unwrap(),
+    ] {
+        after.require_owner(&user).unwrap();
+    }
+}

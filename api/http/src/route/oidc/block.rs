@@ -40,7 +40,9 @@ pub(crate) async fn create(mut call: Call) -> Answer {
     let user: BlockedUser = call.json().await?;
     audit(&call, &user.issuer, &user.subject);
     call.hub()
-        .update_user_directory(|directory| directory.with_block(&user.issuer, &user.subject))
+        .update_user_directory(call.user(), |directory| {
+            directory.with_block(&user.issuer, &user.subject)
+        })
         .await?;
     respond::nothing()
 }
@@ -65,7 +67,9 @@ pub(crate) async fn delete(call: Call) -> Answer {
         return Err(ApiError::new(Code::NOT_FOUND, "this user is not blocked"));
     }
     call.hub()
-        .update_user_directory(|directory| Ok(directory.without_block(name, subject)))
+        .update_user_directory(call.user(), |directory| {
+            Ok(directory.without_block(name, subject))
+        })
         .await?;
     respond::nothing()
 }

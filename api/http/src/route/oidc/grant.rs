@@ -48,7 +48,9 @@ pub(crate) async fn create(mut call: Call) -> Answer {
     let (grantee, role) = parse(&grant)?;
     audit(&call, &grant, role);
     call.hub()
-        .update_user_directory(|directory| directory.with_grant(&grant.issuer, grantee, role))
+        .update_user_directory(call.user(), |directory| {
+            directory.with_grant(&grant.issuer, grantee, role)
+        })
         .await?;
     respond::nothing()
 }
@@ -81,7 +83,7 @@ pub(crate) async fn delete(call: Call) -> Answer {
         return Err(ApiError::new(Code::NOT_FOUND, text));
     }
     call.hub()
-        .update_user_directory(|directory| {
+        .update_user_directory(call.user(), |directory| {
             Ok(directory.without_grant(&grant.issuer, grantee, role))
         })
         .await?;

@@ -63,7 +63,7 @@ pub(crate) async fn put(mut call: Call) -> Answer {
         &call.request,
         &format!("url={url:?}; audience={:?}", settings.audience),
     );
-    let provider = Box::pin(call.hub().put_issuer(name, settings.clone())).await?;
+    let provider = Box::pin(call.hub().put_issuer(call.user(), name, settings.clone())).await?;
     let status = if before.is_some() {
         StatusCode::OK
     } else {
@@ -84,7 +84,7 @@ pub(crate) async fn delete(call: Call) -> Answer {
         return Err(not_found(name));
     }
     call.hub()
-        .update_user_directory(|directory| Ok(directory.without_issuer(name)))
+        .update_user_directory(call.user(), |directory| Ok(directory.without_issuer(name)))
         .await?;
     respond::nothing()
 }
