@@ -7,6 +7,7 @@ export CARGO_TARGET_DIR ?= $(ROOST_CACHE)/target
 NODES ?=
 ADDRESS ?=
 DATA ?= roost-data
+DEMO ?=
 MINUTES ?= 10
 FAULTS ?=
 OLD ?=
@@ -34,11 +35,11 @@ build: ## build a fully optimized ./roost
 	@$(PREFLIGHT) release
 	@scripts/build.sh
 
-dev: ## build ./roost quickly and start a cluster on this machine (NODES=3 ADDRESS=127.0.0.1 DATA=roost-data)
+dev: ## build ./roost quickly and start a cluster on this machine (NODES=3 ADDRESS=127.0.0.1 DATA=roost-data; DEMO=1 adds a fleet)
 	@$(SETUP) build nodes
 	@$(PREFLIGHT) dev $(CLUSTER)
 	@scripts/build.sh --dev
-	@./roost dev $(CLUSTER)
+	@./roost dev $(CLUSTER) $(if $(filter-out 0,$(DEMO)),--demo)
 
 check: ## format, house rules, clippy and unit tests
 	@$(SETUP) build

@@ -9,6 +9,7 @@ mod cluster;
 mod completions;
 mod config;
 mod configuration;
+mod consumer_group;
 mod dashboard;
 mod dev;
 mod device;
@@ -29,6 +30,7 @@ mod lag;
 mod login;
 mod manual;
 mod method;
+mod module;
 mod monitor_events;
 mod node;
 mod pki;
@@ -91,6 +93,7 @@ enum Command {
     Addresses(addresses::AddressesArgs),
     Config(config::ConfigArgs),
     Device(device::DeviceArgs),
+    Module(module::ModuleArgs),
     Profile(profile::ProfileArgs),
     Retained(retained::RetainedArgs),
     C2d(c2d::C2dArgs),
@@ -102,6 +105,7 @@ enum Command {
     Registration(registration::RegistrationArgs),
     MonitorEvents(monitor_events::MonitorEventsArgs),
     Events(events::EventsArgs),
+    ConsumerGroup(consumer_group::ConsumerGroupArgs),
     Lag(lag::LagArgs),
     Simulate(simulate::SimulateArgs),
     Method(method::MethodArgs),
@@ -155,6 +159,7 @@ impl Cli {
             Command::Node(args) => block_on(args.execute()),
             Command::Addresses(args) => args.execute(),
             Command::Device(args) => block_on(args.execute()),
+            Command::Module(args) => block_on(args.execute()),
             Command::Profile(args) => block_on(args.execute()),
             Command::Retained(args) => block_on(args.execute()),
             Command::C2d(args) => block_on(args.execute()),
@@ -166,6 +171,7 @@ impl Cli {
             Command::Registration(args) => block_on(args.execute()),
             Command::MonitorEvents(args) => block_on(args.execute()),
             Command::Events(args) => block_on(args.execute()),
+            Command::ConsumerGroup(args) => block_on(args.execute()),
             Command::Lag(args) => block_on(args.execute()),
             Command::Simulate(args) => block_on(args.execute()),
             Command::Method(args) => block_on(args.execute()),

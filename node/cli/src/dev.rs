@@ -72,12 +72,13 @@ pub(crate) struct Options {
 }
 
 /// Runs the cluster until it is told to stop. `populate` runs once the nodes serve, before `dev.json` is written.
+/// Its result is dropped before the nodes stop.
 ///
 /// # Errors
 /// The cluster cannot be started; what was started is stopped again.
-pub(crate) async fn run(
+pub(crate) async fn run<T>(
     options: Options,
-    populate: impl AsyncFnOnce(&Manifest) -> Result<(), DevError>,
+    populate: impl AsyncFnOnce(&Manifest) -> Result<T, DevError>,
 ) -> Result<(), DevError> {
     let started = Instant::now();
     let mut signals = Signals::listen().map_err(DevError::Signals)?;
@@ -105,9 +106,10 @@ pub(crate) async fn run(
         () = signals.stop() => Err(DevError::Interrupted),
         manifest = come_up(&mut supervisor, &settings, &prepared, populate) => manifest,
     };
-    let manifest = match came_up.and_then(|manifest| manifest.write(&directory).map(|()| manifest))
-    {
-        Ok(manifest) => manifest,
+    let announced = came_up
+        .and_then(|(manifest, clients)| manifest.write(&directory).map(|()| (manifest, clients)));
+    let (manifest, clients) = match announced {
+        Ok(announced) => announced,
         Err(error) => {
             supervisor.stop_all(&mut signals).await;
             return match error {
@@ -135,6 +137,7 @@ pub(crate) async fn run(
         () = supervisor.watch(manifest, &directory) => {}
         () = signals.stop() => {}
     }
+    drop(clients);
     supervisor.stop_all(&mut signals).await;
     Ok(())
 }
@@ -167,14 +170,14 @@ fn plan(directory: &Path, options: &Options) -> Result<(Settings, Vec<DevNode>),
     Ok((settings, nodes))
 }
 
-async fn come_up(
+async fn come_up<T>(
     supervisor: &mut Supervisor,
     settings: &Settings,
     prepared: &Prepared,
-    populate: impl AsyncFnOnce(&Manifest) -> Result<(), DevError>,
-) -> Result<Manifest, DevError> {
+    populate: impl AsyncFnOnce(&Manifest) -> Result<T, DevError>,
+) -> Result<(Manifest, T), DevError> {
     supervisor.until_ready().await?;
     let manifest = Manifest::new(settings, prepared, supervisor.processes())?;
-    populate(&manifest).await?;
-    Ok(manifest)
+    let clients = populate(&manifest).await?;
+    Ok((manifest, clients))
 }

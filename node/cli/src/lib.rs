@@ -10,6 +10,7 @@ mod pki;
 mod released_tests;
 mod service;
 mod simulate;
+mod style;
 mod transfer;
 
 use std::process::ExitCode;

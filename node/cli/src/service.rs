@@ -28,7 +28,7 @@ mod trust;
 
 pub(crate) use client::ServiceClient;
 pub(crate) use credential::Credential;
-pub(crate) use device::{DeviceDraft, KeyKind};
+pub(crate) use device::{Device, DeviceDraft, KeyKind};
 pub(crate) use error::ServiceError;
 pub(crate) use files::{FileNotification, NewFile};
 pub(crate) use follow::{Follower, has_expired};

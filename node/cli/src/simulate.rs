@@ -8,6 +8,7 @@
 //!
 //! Latency runs from the moment at which a message was due, so that a stall shows in full.
 
+mod cold_room;
 mod device;
 mod message;
 mod progress;
@@ -29,6 +30,7 @@ use crate::service::{ServiceClient, ServiceError, Target, trusting};
 use device::SimulatedDevice;
 use stats::Stats;
 
+pub(crate) use cold_room::ColdRoom;
 pub(crate) use stats::Summary;
 
 /// How long to wait for the last acknowledgements, including any reconnects.
@@ -109,26 +111,77 @@ struct Shared {
     stop: CancellationToken,
 }
 
+impl Shared {
+    fn new(target: &Target, plan: Plan) -> Result<Self, SimulationError> {
+        let ca = target.ca().ok_or(SimulationError::NoAuthority)?;
+        Ok(Self {
+            places: places(target, plan.port)?,
+            tls: Arc::new(trusting(ca)?),
+            host: target.credential.hub().clone(),
+            stats: Stats::default(),
+            connecting: Semaphore::new(MAX_CONCURRENT_CONNECTS),
+            stop: CancellationToken::new(),
+            plan,
+        })
+    }
+}
+
+/// Cold rooms that run in the background until this is dropped.
+#[derive(Debug)]
+pub(crate) struct Fleet {
+    shared: Arc<Shared>,
+    devices: JoinSet<Result<(), SimulationError>>,
+}
+
+impl Fleet {
+    /// Creates an empty fleet whose devices send `rate` messages per second.
+    ///
+    /// # Errors
+    /// The target has no usable CA or host.
+    pub(crate) fn new(target: &Target, rate: f64) -> Result<Self, SimulationError> {
+        let plan = Plan {
+            devices: 0,
+            prefix: String::new(),
+            rate: Some(rate),
+            size: 0,
+            duration: None,
+            window: 16,
+            port: 8883,
+            cleanup: false,
+        };
+        Ok(Self {
+            shared: Arc::new(Shared::new(target, plan)?),
+            devices: JoinSet::new(),
+        })
+    }
+
+    /// Creates a device unless it exists, and starts it.
+    ///
+    /// # Errors
+    /// The hub refuses, or the device has no key.
+    pub(crate) async fn add(
+        &mut self,
+        service: &ServiceClient,
+        id: DeviceId,
+        room: ColdRoom,
+    ) -> Result<(), SimulationError> {
+        let (id, key) = registry::credential(service, id).await?;
+        let device = SimulatedDevice::new(Arc::clone(&self.shared), id, key, self.devices.len());
+        self.devices.spawn(device.with_room(room).run());
+        Ok(())
+    }
+}
+
 /// Runs the plan against a hub.
 ///
 /// # Errors
 /// Devices cannot be created or are refused.
 pub(crate) async fn run(target: &Target, plan: Plan) -> Result<Summary, SimulationError> {
     let service = ServiceClient::new(target)?;
-    let ca = target.ca().ok_or(SimulationError::NoAuthority)?;
-    let tls = Arc::new(trusting(ca)?);
-    let credentials = registry::prepare(&service, &plan).await?;
+    let shared = Arc::new(Shared::new(target, plan)?);
+    let credentials = registry::prepare(&service, &shared.plan).await?;
     let ids: Vec<DeviceId> = credentials.iter().map(|(id, _)| id.clone()).collect();
 
-    let shared = Arc::new(Shared {
-        places: places(target, plan.port)?,
-        tls,
-        host: target.credential.hub().clone(),
-        stats: Stats::default(),
-        connecting: Semaphore::new(MAX_CONCURRENT_CONNECTS),
-        stop: CancellationToken::new(),
-        plan,
-    });
     let started = Instant::now();
     let mut devices = JoinSet::new();
     for (number, (id, key)) in credentials.into_iter().enumerate() {

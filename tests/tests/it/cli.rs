@@ -12,6 +12,7 @@ mod monitor_events;
 mod pasted;
 mod policy;
 mod query;
+mod registry;
 mod simulate;
 mod stored_files;
 mod terminal;

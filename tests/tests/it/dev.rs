@@ -5,7 +5,7 @@ use std::net::TcpListener;
 use std::path::{Path, PathBuf};
 use std::process::Stdio;
 
-use roost_chaos::harness::{DevFile, ServiceClient, roost_binary};
+use roost_chaos::harness::{DevFile, Patience, ServiceClient, roost_binary, until};
 use tokio::io::{AsyncBufReadExt as _, BufReader};
 use tokio::process::{Child, Command};
 
@@ -80,6 +80,32 @@ impl Site {
         let output = process.wait_with_output().await.unwrap();
         assert!(!output.status.success(), "{output:?}");
         Err(String::from_utf8(output.stderr).unwrap())
+    }
+
+    /// Runs a command against the cluster, and returns its output.
+    async fn run(&self, line: &str) -> String {
+        let output = Command::new(roost_binary().unwrap())
+            .args(line.split(' '))
+            .env("ROOST_DATA", self.folder.join("new/data"))
+            .env_remove("ROOST_CONNECTION_STRING")
+            .env_remove("ROOST_CA")
+            .output()
+            .await
+            .unwrap();
+        assert!(output.status.success(), "{line}: {output:?}");
+        String::from_utf8(output.stdout).unwrap()
+    }
+
+    async fn until_shown(&self, line: &str, part: &str) {
+        let look = || async move {
+            let shown = self.run(line).await;
+            if shown.contains(part) {
+                Ok(())
+            } else {
+                Err(shown)
+            }
+        };
+        until(part, Patience::seconds(120), look).await.unwrap();
     }
 
     async fn assert_refused(&self, options: &str, cause: &str) {
@@ -180,4 +206,42 @@ async fn bad_input_is_refused_with_its_cause_and_leaves_no_folder() {
         Vec::from_iter(left.map(|entry| entry.unwrap().file_name())),
         ["notes.txt"]
     );
+}
+
+#[tokio::test]
+async fn the_demo_runs_again_after_a_restart_and_keeps_changes() {
+    let site = Site::new(40);
+    let cluster = site.start("--nodes 1 --demo").await.unwrap();
+    site.until_shown("job show cold-room-fw-1.1", "2 succeeded")
+        .await;
+    assert!(site.run("route list").await.contains("open-doors"));
+    assert!(
+        site.run("alarm rule list")
+            .await
+            .contains("silent-cold-rooms")
+    );
+    site.run("device disable cold-room-01").await;
+    site.run("device update cold-room-02 --x509-ca").await;
+    stop(cluster).await;
+
+    let cluster = site.start("--demo").await.unwrap();
+    assert!(
+        site.run("device show cold-room-01 --json")
+            .await
+            .contains(r#""status": "disabled""#)
+    );
+    site.run("device enable cold-room-01").await;
+    site.until_shown("device show cold-room-01", "Connected")
+        .await;
+    assert!(
+        site.run("monitor-events --device cold-room-01 --source Telemetry --count 1")
+            .await
+            .contains("temperature")
+    );
+    assert!(
+        site.run("method invoke cold-room-01 ping")
+            .await
+            .contains("setpoint")
+    );
+    stop(cluster).await;
 }

@@ -18,6 +18,7 @@ use roost_partition::BackupRow;
 
 use crate::fetch_backup::{Options, fetch};
 use crate::service::{ServiceClient, TargetArgs};
+use crate::style;
 
 const EXAMPLES: &str = "\
 Examples:
@@ -128,7 +129,8 @@ impl BackupArgs {
         let (_, lacking) = backup.count_files();
         ensure!(
             self.no_files || lacking == 0,
-            "the backup can be restored, but lacks {lacking} files that no node could read: see `roost files status`"
+            "the backup can be restored, but lacks {} that no node could read: see `roost files status`",
+            style::count(lacking, "file", "files")
         );
         Ok(())
     }
@@ -178,7 +180,8 @@ fn verify(input: &InputArgs) -> anyhow::Result<()> {
         Paint::stdout().good("whole".to_owned())
     } else {
         Paint::stdout().bad(format!(
-            "partial: it can be restored, but lacks {lacking} files"
+            "partial: it can be restored, but lacks {}",
+            style::count(lacking, "file", "files")
         ))
     };
     tell!(

@@ -11,6 +11,7 @@ use roost::output::{Paint, Table, pretty_json, say, tell};
 use roost_admin::CertificateAuthority;
 
 use crate::service::{Received, ServiceClient, TargetArgs};
+use crate::style;
 
 const EXAMPLES: &str = "\
 Examples:
@@ -110,7 +111,11 @@ impl CaArgs {
                 let path = ["admin", "certificates", &args.name, "crl"];
                 let authority = upload(&args.target, Method::PUT, &path, &args.list).await?;
                 let entries = authority.revocation_list.map_or(0, |list| list.entries);
-                say!("{} {} entries", Paint::stdout().good("in force:"), entries);
+                say!(
+                    "{} {}",
+                    Paint::stdout().good("in force:"),
+                    style::count(entries, "entry", "entries")
+                );
                 Ok(())
             }
             CaCommand::Delete(args) => {
@@ -145,7 +150,11 @@ impl ListArgs {
                 authority.name.clone(),
                 if authority.is_verified { "yes" } else { "no" }.to_owned(),
                 authority.subject.clone(),
-                authority.expiry.chars().take(10).collect(),
+                if style::is_terminal() {
+                    style::time(&authority.expiry)
+                } else {
+                    authority.expiry.chars().take(10).collect()
+                },
                 revoked.map_or_else(|| "-".to_owned(), |list| list.entries.to_string()),
             ]);
         }

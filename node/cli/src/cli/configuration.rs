@@ -5,7 +5,7 @@ mod content;
 use anyhow::ensure;
 use clap::{Args, Subcommand};
 use reqwest::Method;
-use roost::output::{Paint, Table, pretty_json, say, tell, value_text};
+use roost::output::{Paint, Table, one_line, pretty_json, say, tell, value_text};
 use roost_model::DeviceId;
 use serde::Serialize;
 use serde_json::{Value, json};
@@ -13,8 +13,9 @@ use serde_json::{Value, json};
 use self::content::{Content, MODULES_CONTENT};
 use super::identity::IdentityArgs;
 use super::input::{self, RawObject};
-use super::job::print_preview;
+use super::job::{print_fields, print_preview};
 use crate::service::{ServiceClient, TargetArgs};
+use crate::style;
 
 const EXAMPLES: &str = "\
 Examples:
@@ -53,7 +54,7 @@ enum ConfigurationCommand {
     Update(Fields),
     /// List configurations with their counts
     List(Common),
-    /// Show a configuration with its metrics, as JSON
+    /// Show a configuration with its metrics; piped output is JSON
     Show(Named),
     /// Delete a configuration; the next one by priority takes over its paths, or else twins keep their values
     Delete {
@@ -135,13 +136,7 @@ impl ConfigurationArgs {
             } => fields.create(&content, dry_run).await,
             ConfigurationCommand::Update(fields) => fields.update().await,
             ConfigurationCommand::List(common) => list(&common).await,
-            ConfigurationCommand::Show(Named { id, common }) => {
-                say!(
-                    "{}",
-                    pretty_json(&common.get(&["configurations", &id]).await?)?
-                );
-                Ok(())
-            }
+            ConfigurationCommand::Show(named) => named.show().await,
             ConfigurationCommand::Delete {
                 named,
                 remove_settings,
@@ -174,6 +169,36 @@ impl Common {
 }
 
 impl Named {
+    async fn show(&self) -> anyhow::Result<()> {
+        let found = self.common.get(&["configurations", &self.id]).await?;
+        if self.common.json || !style::is_terminal() {
+            say!("{}", pretty_json(&found)?);
+            return Ok(());
+        }
+        let pairs = |object: &Value| {
+            let fields = object.as_object().into_iter().flatten();
+            let pairs =
+                fields.map(|(name, value)| format!("{}={}", one_line(name), value_text(value)));
+            Vec::from_iter(pairs).join(", ")
+        };
+        print_fields([
+            ("id", value_text(&found["id"])),
+            ("where", value_text(&found["targetCondition"])),
+            ("priority", value_text(&found["priority"])),
+            ("labels", pairs(&found["labels"])),
+            ("created", style::time(value_text(&found["createdTimeUtc"]))),
+            (
+                "updated",
+                style::time(value_text(&found["lastUpdatedTimeUtc"])),
+            ),
+            ("devices", pairs(&found["systemMetrics"]["results"])),
+            ("metrics", pairs(&found["metrics"]["results"])),
+            ("queries", pairs(&found["metrics"]["queries"])),
+            ("content", value_text(&found["content"])),
+        ]);
+        Ok(())
+    }
+
     fn report(&self, verb: &str, document: &Value) -> anyhow::Result<()> {
         let paint = Paint::stdout();
         if self.common.json {

@@ -1,5 +1,6 @@
 //! `roost dev`
 
+mod demo;
 mod devices;
 mod owner;
 
@@ -18,6 +19,7 @@ use devices::DeviceFile;
 const EXAMPLES: &str = "\
 Examples:
   roost dev                        three nodes on 127.0.0.1, 127.0.0.2 and 127.0.0.3
+  roost dev --demo                 with a simulated fleet, a route, a rollout and an alarm
   roost dev --nodes 1              one node: quicker, nothing is replicated
   roost dev --fresh                delete what an earlier run left and start over
   roost dev --plaintext            also MQTT without TLS, at port 1883
@@ -53,6 +55,10 @@ pub(super) struct DevArgs {
     /// Delete the cluster in the folder first; other files stay
     #[arg(long)]
     fresh: bool,
+
+    /// Run a simulated fleet, and create a route, a rollout and an alarm rule for it unless they exist
+    #[arg(long)]
+    demo: bool,
 
     /// Name of the first hub [default: roost.local]
     #[arg(long, value_name = "NAME")]
@@ -117,9 +123,13 @@ impl DevArgs {
             if self.plaintext {
                 owner::allow_plaintext(manifest).await?;
             }
-            match devices {
-                Some(devices) => devices.import(manifest).await,
-                None => Ok(()),
+            if let Some(devices) = devices {
+                devices.import(manifest).await?;
+            }
+            if self.demo {
+                Box::pin(demo::start(manifest)).await.map(Some)
+            } else {
+                Ok(None)
             }
         };
         Ok(dev::run(options, populate).await?)

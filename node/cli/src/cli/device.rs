@@ -2,12 +2,14 @@
 
 mod connection_string;
 mod create;
+pub(super) mod credentials;
 mod delete;
 mod list;
 mod login;
 mod regenerate_key;
-mod show;
+pub(super) mod show;
 mod status;
+mod update;
 
 use clap::{Args, Subcommand};
 
@@ -24,6 +26,7 @@ Examples:
   roost device regenerate-key thermostat-1 --key secondary
   roost device disable thermostat-1 --reason stolen
   roost device enable thermostat-1
+  roost device update thermostat-1 --parent gateway-1
   roost device delete thermostat-1             closes its connection on any node";
 
 /// Manage device identities
@@ -39,6 +42,7 @@ enum DeviceCommand {
     Create(create::CreateArgs),
     Show(show::ShowArgs),
     List(list::ListArgs),
+    Update(update::UpdateArgs),
     Delete(delete::DeleteArgs),
     /// Close and refuse the connections of devices; their twins, keys and retained messages stay
     Disable(status::StatusArgs),
@@ -56,6 +60,7 @@ impl DeviceArgs {
             DeviceCommand::Create(args) => args.execute().await,
             DeviceCommand::Show(args) => args.execute().await,
             DeviceCommand::List(args) => args.execute().await,
+            DeviceCommand::Update(args) => args.execute().await,
             DeviceCommand::Delete(args) => args.execute().await,
             DeviceCommand::Disable(args) => args.execute("disabled").await,
             DeviceCommand::Enable(args) => args.execute("enabled").await,

@@ -16,6 +16,7 @@ use serde_json::json;
 
 use super::provisioning::Common;
 use crate::service::{ServiceClient, enrollments_path};
+use crate::style;
 use crate::transfer::{export_enrollments, import_enrollments};
 
 const EXAMPLES: &str = "\
@@ -49,7 +50,7 @@ enum EnrollmentCommand {
         #[command(flatten)]
         common: Common,
     },
-    /// Show an enrollment as JSON
+    /// Show an enrollment; piped output is JSON
     Show {
         #[command(flatten)]
         named: Named,
@@ -120,8 +121,16 @@ impl EnrollmentArgs {
             EnrollmentCommand::Import { file, common } => {
                 let (imported, failed) = import_enrollments(&common.connect()?, &file).await?;
                 let counts = json!({"imported": imported, "failed": failed});
-                common.report("imported", &format!("{imported} enrollments"), &counts)?;
-                ensure!(failed == 0, "{failed} enrollments were not imported");
+                common.report(
+                    "imported",
+                    &style::count(imported, "enrollment", "enrollments"),
+                    &counts,
+                )?;
+                ensure!(
+                    failed == 0,
+                    "{} not imported",
+                    style::count(failed, "enrollment was", "enrollments were")
+                );
                 Ok(())
             }
             EnrollmentCommand::Export { file, common } => {
@@ -129,7 +138,10 @@ impl EnrollmentArgs {
                 // The enrollments may be on standard output.
                 let done = Paint::stderr().good("exported");
                 let file = files::shown(&file, "output");
-                eprintln!("{done} {count} enrollments to {file}");
+                eprintln!(
+                    "{done} {} to {file}",
+                    style::count(count, "enrollment", "enrollments")
+                );
                 Ok(())
             }
             EnrollmentCommand::DeriveKey {
@@ -168,7 +180,7 @@ impl Named {
         if with_keys {
             enrollment.attestation = Some(attestation(&client, path, &self.id).await?);
         }
-        say!("{}", pretty_json(&enrollment)?);
+        say!("{}", style::document(&enrollment, self.common.json)?);
         Ok(())
     }
 

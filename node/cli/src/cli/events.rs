@@ -13,6 +13,7 @@ use serde::Deserialize;
 
 use crate::cli::input::device_id;
 use crate::service::{Follower, Received, ServiceClient, ServiceError, TargetArgs};
+use crate::style;
 
 const PATH: &[&str] = &["admin", "events"];
 
@@ -217,7 +218,7 @@ fn line(operation: &Operation, paint: Paint) -> String {
     };
     let category = one_line(&operation.category);
     let name = one_line(&operation.operation);
-    let time = paint.faint(one_line(&time));
+    let time = paint.faint(style::event_time(&operation.time, &time));
     let mut text = format!(
         "{time}  {level}  node {}  {category}  {name}",
         operation.node

@@ -7,6 +7,7 @@ use roost::files::{self, Target};
 use roost::output::{Paint, one_line, say};
 
 use crate::service::{ServiceClient, TargetArgs};
+use crate::style;
 use crate::transfer;
 
 const EXAMPLES: &str = "\
@@ -38,12 +39,9 @@ impl ExportArgs {
     pub(super) async fn execute(self) -> anyhow::Result<()> {
         let client = ServiceClient::new(&self.target.resolve()?)?;
         let exported = transfer::export(&client, &self.file, self.exclude_keys).await?;
-        let lines = exported.lines;
+        let lines = style::count(exported.lines, "device", "devices and modules");
         let file = &self.file;
-        let summary = format!(
-            "{lines} devices and modules to {}",
-            files::shown(file, "output")
-        );
+        let summary = format!("{lines} to {}", files::shown(file, "output"));
         match files::target(file) {
             // The devices may be on standard output.
             Ok(Target::Stream) => eprintln!("{} {summary}", Paint::stderr().good("exported")),

@@ -17,6 +17,7 @@ use roost::settings;
 use serde_json::Value;
 
 use crate::service::{ServiceClient, TargetArgs};
+use crate::style;
 
 const EXAMPLES: &str = "\
 Examples:
@@ -126,7 +127,7 @@ async fn read_settings(client: &ServiceClient) -> anyhow::Result<Value> {
 /// Formats a value in the syntax that `set` accepts.
 fn notation(value: &Value) -> String {
     match value {
-        Value::String(text) => text.clone(),
+        Value::String(text) => style::setting(text),
         Value::Array(items) => items.iter().map(notation).collect::<Vec<_>>().join(","),
         value => value.to_string(),
     }

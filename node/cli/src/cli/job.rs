@@ -9,8 +9,10 @@ use roost::output::{Table, json, say, tell, value_text};
 use roost_model::job::JobId;
 use serde_json::{Value, json};
 
+use super::input;
 use crate::service::{ServiceClient, TargetArgs};
-pub(super) use show::print_preview;
+use crate::style;
+pub(super) use show::{print_fields, print_preview};
 
 const EXAMPLES: &str = "\
 Examples:
@@ -116,11 +118,20 @@ impl Named {
     async fn control(&self, verb: &str) -> anyhow::Result<()> {
         let client = self.common.connect()?;
         let path = ["jobs", "v2", self.id.as_str(), verb];
-        let job = client
+        // The response does not say whether the request has changed the job.
+        let before = if style::is_terminal() {
+            read(&client, &self.id).await.ok()
+        } else {
+            None
+        };
+        let job: Value = client
             .send_json(Method::POST, &path, &json!({}))
             .await?
             .json()
             .await?;
+        if let Some(notice) = before.and_then(|before| no_effect(verb, &before, &job)) {
+            input::warn(&notice);
+        }
         show::print(&job, self.common.json)
     }
 
@@ -177,6 +188,23 @@ impl Named {
     }
 }
 
+/// Explains why `cancel`, `pause` or `resume` has changed nothing, given the job before and after the request.
+fn no_effect(verb: &str, before: &Value, after: &Value) -> Option<String> {
+    let was_paused = before["rolloutStatus"]["state"] == "paused";
+    let has_ended =
+        before["endTime"].is_string() || (after["status"] == "completed" && !was_paused);
+    let participle = match verb {
+        "cancel" if has_ended => "cancelled",
+        "pause" if has_ended || was_paused => "paused",
+        "resume" if has_ended || before["rolloutStatus"]["state"] == "running" => "resumed",
+        _ => return None,
+    };
+    Some(format!(
+        "nothing was {participle}: the job's status is already {}",
+        show::state(after)
+    ))
+}
+
 async fn read(client: &ServiceClient, id: &JobId) -> anyhow::Result<Value> {
     Ok(client
         .get(&["jobs", "v2", id.as_str()], &[])
@@ -201,11 +229,36 @@ async fn list(common: &Common, status: Option<&str>) -> anyhow::Result<()> {
         let id = value_text(&job["jobId"]);
         table.row([
             id,
-            value_text(&job["startTime"]),
+            style::time(value_text(&job["startTime"])),
             show::state(job),
             show::counts(job),
         ]);
     }
     tell!("{table}");
     Ok(())
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_request_that_changes_nothing_is_reported() {
+        let running = json!({"status": "running", "rolloutStatus": {"state": "running"}});
+        let paused = json!({"status": "running", "rolloutStatus": {"state": "paused"}});
+        let completed = json!({"status": "completed", "endTime": "t"});
+        let cancelled = json!({"status": "cancelled", "endTime": "t"});
+        assert_eq!(
+            no_effect("cancel", &running, &completed).unwrap(),
+            "nothing was cancelled: the job's status is already completed"
+        );
+        for (verb, before, after) in [
+            ("cancel", &running, &cancelled),
+            ("pause", &running, &paused),
+            ("resume", &paused, &running),
+        ] {
+            assert_eq!(no_effect(verb, before, after), None);
+            assert!(no_effect(verb, after, after).is_some(), "{verb}");
+        }
+    }
 }

@@ -11,6 +11,7 @@ use roost::output::{json, lines, say, tell};
 use roost_model::query::Query;
 
 use crate::service::{ServiceClient, TargetArgs};
+use crate::style;
 
 /// Rows requested per page; the hub may return fewer.
 const PAGE: usize = 1000;
@@ -89,7 +90,7 @@ impl QueryArgs {
             } else {
                 ""
             };
-            say!("({} rows{more})", found.len());
+            say!("({}{more})", style::count(found.len(), "row", "rows"));
         }
         Ok(())
     }

@@ -5,6 +5,7 @@ use roost::output::{Table, pretty_json, say, tell};
 use roost_admin::provisioning::{RegistrationPage, RegistrationState};
 
 use super::provisioning::Common;
+use crate::style;
 
 const EXAMPLES: &str = "\
 Examples:
@@ -30,7 +31,7 @@ enum RegistrationCommand {
         #[command(flatten)]
         common: Common,
     },
-    /// Show a registration as JSON
+    /// Show a registration; piped output is JSON
     Show(Named),
     /// Delete a registration; the device and its enrollment stay
     Delete(Named),
@@ -52,7 +53,7 @@ impl RegistrationArgs {
                 let answer = common.connect()?.get(&["registrations", &id], &[]).await?;
                 say!(
                     "{}",
-                    pretty_json(&answer.json::<RegistrationState>().await?)?
+                    style::document(&answer.json::<RegistrationState>().await?, common.json)?
                 );
                 Ok(())
             }
@@ -103,7 +104,7 @@ async fn list(group: Option<&str>, common: &Common) -> anyhow::Result<()> {
             one.status,
             one.assigned_hub.unwrap_or_default(),
             one.device_id.unwrap_or_default(),
-            one.last_updated_date_time_utc.unwrap_or_default(),
+            style::time(one.last_updated_date_time_utc.unwrap_or_default()),
             one.error_message.unwrap_or_default(),
         ]);
     }

@@ -6,6 +6,7 @@ use serde::Deserialize;
 use serde_json::Value;
 
 use crate::service::{ServiceClient, TargetArgs};
+use crate::style;
 
 const PATH: [&str; 2] = ["messages", "retained"];
 /// Characters of a payload in the table.
@@ -97,7 +98,7 @@ async fn list(client: &ServiceClient, filter: &str, json: bool) -> anyhow::Resul
             table.row([
                 text("topic"),
                 text("deviceId"),
-                text("enqueuedTimeUtc"),
+                style::time(text("enqueuedTimeUtc")),
                 message["size"].to_string(),
                 payload,
             ]);

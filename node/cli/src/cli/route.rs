@@ -11,6 +11,7 @@ use serde_json::Value;
 
 use super::{ignored, input};
 use crate::service::{ServiceClient, TargetArgs, route_position};
+use crate::style;
 
 const EXAMPLES: &str = "\
 Examples:
@@ -43,7 +44,7 @@ enum RouteCommand {
         #[command(flatten)]
         target: TargetArgs,
     },
-    /// Print a route as JSON
+    /// Print a route; piped output is JSON
     Show(Named),
     /// Create a route; its endpoint gets the messages that come from now on
     #[command(mut_arg("endpoint_name", |arg| arg.required(true)))]
@@ -115,7 +116,7 @@ impl RouteArgs {
                 let routing = connect(&target)?.routing().await?;
                 say!(
                     "{}",
-                    pretty_json(&routing.routes[route_position(&routing, &name)?])?
+                    style::document(&routing.routes[route_position(&routing, &name)?], false)?
                 );
                 return Ok(());
             }

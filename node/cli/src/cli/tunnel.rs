@@ -9,6 +9,7 @@ use roost_admin::DeviceStream;
 use roost_model::device_stream::StreamId;
 
 use crate::service::{Received, ServiceClient, TargetArgs};
+use crate::style;
 
 const EXAMPLES: &str = "\
 Examples:
@@ -97,7 +98,7 @@ impl ListArgs {
                 stream.name,
                 stream.policy,
                 stream.service_peer.unwrap_or_default(),
-                stream.requested_at,
+                style::time(stream.requested_at),
                 stream.bytes_to_device.to_string(),
                 stream.bytes_from_device.to_string(),
             ]);

@@ -65,6 +65,8 @@ pub(crate) enum DevError {
     Devices(String),
     #[error("--plaintext: {0}")]
     Plaintext(String),
+    #[error("--demo: {0}")]
+    Demo(String),
     #[error("{0}")]
     Ports(String),
     #[error(transparent)]

@@ -10,6 +10,7 @@ use roost::output::{Paint, Table};
 use super::nodes;
 use super::settings::Settings;
 use super::{LINK_LIFETIME, Manifest, sign_in_link};
+use crate::style;
 
 /// The summary for people; `dev.json` holds the same for programs.
 #[derive(Debug)]
@@ -59,10 +60,10 @@ impl fmt::Display for Summary<'_> {
         } = self;
         writeln!(
             f,
-            "{} hub {} on {} nodes, ready after {:.1} s\n",
+            "{} hub {} on {}, ready after {:.1} s\n",
             paint.good("Roost serves"),
             paint.strong(&settings.hub),
-            manifest.nodes.len(),
+            style::count(manifest.nodes.len(), "node", "nodes"),
             took.as_secs_f64()
         )?;
         let program = program();

@@ -15,6 +15,7 @@ use super::nodes::DevNode;
 use super::ready::Readiness;
 use super::summary::restart_command;
 use super::{DevError, Manifest, process};
+use crate::style;
 
 /// How long the nodes may take to become ready together.
 const READY_DEADLINE: Duration = Duration::from_secs(60);
@@ -165,7 +166,10 @@ impl Supervisor {
         if self.pids.is_empty() {
             return;
         }
-        note!("stopping {} nodes\n", self.pids.len());
+        note!(
+            "stopping {}\n",
+            style::count(self.pids.len(), "node", "nodes")
+        );
         self.pids.values().copied().for_each(process::terminate);
         let stopped = tokio::select! {
             stopped = tokio::time::timeout(STOP_DEADLINE, self.all_ended()) => stopped.is_ok(),

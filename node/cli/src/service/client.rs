@@ -353,6 +353,10 @@ impl ServiceClient {
 }
 
 impl Answer {
+    pub(crate) fn status(&self) -> reqwest::StatusCode {
+        self.response.status()
+    }
+
     /// Returns the response, for a body of any length.
     pub(super) fn into_response(self) -> Response {
         self.response

@@ -132,6 +132,23 @@ impl ServiceClient {
             .await
     }
 
+    /// Writes back an identity that was read and changed.
+    ///
+    /// # Errors
+    /// Another client has changed it since, or the hub refuses otherwise.
+    pub(crate) async fn update_identity(
+        &self,
+        identity: &Identity,
+        changed: &Device,
+    ) -> Result<Device, ServiceError> {
+        let path = path_of(&identity.device, identity.module.as_ref());
+        let etag = Some(changed.text("etag"));
+        self.send_json_if(reqwest::Method::PUT, &path, &changed.document, etag)
+            .await?
+            .json()
+            .await
+    }
+
     /// Returns whether an identity is connected, where, and how its last connection ended.
     ///
     /// # Errors

@@ -7,9 +7,12 @@ use std::time::Duration;
 use roost::clock;
 use roost_model::{DeviceId, Identity, SymmetricKey};
 use roost_mqtt::azure;
-use roost_mqtt::client::{Ack, Client, ClientError, ConnectError, ConnectOptions, QoS, Tls};
+use roost_mqtt::client::{
+    Ack, Client, ClientError, ConnectError, ConnectOptions, Message, QoS, Tls,
+};
 use tokio::time::{Instant, Interval, MissedTickBehavior, interval_at, sleep};
 
+use super::cold_room::ColdRoom;
 use super::{Place, Shared, SimulationError, message};
 
 /// As the SDKs do: a token for an hour, a new one with each connection.
@@ -30,6 +33,8 @@ pub(super) struct SimulatedDevice {
     /// Sent and not acknowledged yet, in order.
     pending: VecDeque<Pending>,
     next_number: u64,
+    /// `None` for a device that only generates load.
+    room: Option<ColdRoom>,
 }
 
 #[derive(Debug)]
@@ -58,7 +63,19 @@ impl SimulatedDevice {
             key,
             pending: VecDeque::new(),
             next_number: 1,
+            room: None,
         }
+    }
+
+    pub(super) fn with_room(mut self, room: ColdRoom) -> Self {
+        self.room = Some(room);
+        self
+    }
+
+    fn has_power(&self) -> bool {
+        self.room
+            .as_ref()
+            .is_none_or(|room| room.has_power_for(self.next_number))
     }
 
     fn place(&self) -> &Place {
@@ -90,7 +107,11 @@ impl SimulatedDevice {
         let period = Duration::from_secs_f64(1.0 / self.shared.plan.rate?);
         let start = Instant::now() + period.mul_f64(rand::random::<f64>());
         let mut schedule = interval_at(start, period);
-        schedule.set_missed_tick_behavior(MissedTickBehavior::Burst);
+        schedule.set_missed_tick_behavior(if self.room.is_some() {
+            MissedTickBehavior::Skip
+        } else {
+            MissedTickBehavior::Burst
+        });
         Some(schedule)
     }
 
@@ -109,8 +130,9 @@ impl SimulatedDevice {
             };
             match connected {
                 Ok(client) => return Ok(Some(client)),
-                // Retrying cannot fix bad credentials or an untrusted certificate.
-                Err(source) if is_final(&source) => {
+                // Retrying cannot fix bad credentials or an untrusted certificate. A room retries all the same,
+                // because the user may enable it again.
+                Err(source) if self.room.is_none() && is_final(&source) => {
                     return Err(SimulationError::Connect {
                         device: self.identity.device.clone(),
                         address: self.place().address.clone(),
@@ -151,6 +173,11 @@ impl SimulatedDevice {
         client: &Client,
         mut schedule: Option<&mut Interval>,
     ) -> Result<End, SimulationError> {
+        if self.room.is_some()
+            && let Err(error) = ColdRoom::subscribe(client, &self.identity).await
+        {
+            return lost(&self.identity, error);
+        }
         for pending in &mut self.pending {
             match client
                 .publish(&self.topic, &pending.body, QoS::AtLeastOnce)
@@ -162,7 +189,7 @@ impl SimulatedDevice {
             self.shared.stats.message_resent();
         }
         let shared = Arc::clone(&self.shared);
-        while !shared.stop.is_cancelled() {
+        while !shared.stop.is_cancelled() && self.has_power() {
             let has_room = self.pending.len() < shared.plan.window;
             tokio::select! {
                 biased;
@@ -171,6 +198,11 @@ impl SimulatedDevice {
                 },
                 due = next_due(schedule.as_deref_mut()), if has_room => {
                     if let Err(error) = self.send(client, due).await {
+                        return lost(&self.identity, error);
+                    }
+                }
+                Some(message) = client.next_message(), if self.room.is_some() => {
+                    if let Err(error) = self.reply(client, &message).await {
                         return lost(&self.identity, error);
                     }
                 }
@@ -185,12 +217,30 @@ impl SimulatedDevice {
         Ok(End::Finished)
     }
 
+    async fn reply(&mut self, client: &Client, message: &Message) -> Result<(), ClientError> {
+        if let Some(room) = &mut self.room
+            && let Some((topic, payload)) = room.reply(&message.topic, &message.payload)
+        {
+            client
+                .publish(&topic, payload.as_bytes(), QoS::AtMostOnce)
+                .await?
+                .await?;
+        }
+        Ok(())
+    }
+
     async fn send(&mut self, client: &Client, due: Instant) -> Result<(), ClientError> {
-        let body = message::body(
-            &self.identity.device,
-            self.next_number,
-            self.shared.plan.size,
-        );
+        let body = match &self.room {
+            Some(room) => room
+                .reading(clock::after(Duration::ZERO))
+                .to_string()
+                .into_bytes(),
+            None => message::body(
+                &self.identity.device,
+                self.next_number,
+                self.shared.plan.size,
+            ),
+        };
         let ack = client.publish(&self.topic, &body, QoS::AtLeastOnce).await?;
         self.shared.stats.message_sent();
         self.next_number += 1;

@@ -52,7 +52,8 @@ fn names(plan: &Plan) -> Result<Vec<DeviceId>, SimulationError> {
         .collect()
 }
 
-async fn credential(
+/// Creates a device unless it exists, and returns its key.
+pub(super) async fn credential(
     service: &ServiceClient,
     id: DeviceId,
 ) -> Result<(DeviceId, SymmetricKey), SimulationError> {

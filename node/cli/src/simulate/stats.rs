@@ -9,6 +9,7 @@ use hdrhistogram::Histogram;
 use serde::Serialize;
 
 use super::Plan;
+use crate::style;
 
 /// Counters of all devices.
 #[derive(Debug)]
@@ -125,8 +126,11 @@ impl fmt::Display for Summary {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         writeln!(
             f,
-            "sent          {} messages of {} B by {} devices in {:.1} s",
-            self.sent, self.size, self.devices, self.seconds
+            "sent          {} of {} B by {} in {:.1} s",
+            style::count(self.sent, "message", "messages"),
+            self.size,
+            style::count(self.devices, "device", "devices"),
+            self.seconds
         )?;
         writeln!(
             f,
@@ -141,15 +145,16 @@ impl fmt::Display for Summary {
         if self.reconnects > 0 {
             writeln!(
                 f,
-                "connections   lost and made again {} times, {} messages sent again",
-                self.reconnects, self.resent
+                "connections   lost and made again {}, {} sent again",
+                style::count(self.reconnects, "time", "times"),
+                style::count(self.resent, "message", "messages")
             )?;
         }
         if self.unacknowledged() > 0 {
             writeln!(
                 f,
-                "unknown       {} messages were not acknowledged",
-                self.unacknowledged()
+                "unknown       {} not acknowledged",
+                style::count(self.unacknowledged(), "message was", "messages were")
             )?;
         }
         Ok(())

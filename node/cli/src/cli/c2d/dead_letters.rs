@@ -7,6 +7,7 @@ use roost_model::DeviceId;
 use super::show;
 use crate::cli::input::device_id;
 use crate::service::{ServiceClient, TargetArgs};
+use crate::style;
 
 /// List, delete or resubmit a device's dead letters
 #[derive(Debug, Args)]
@@ -75,8 +76,8 @@ impl DeadLettersArgs {
                 table.row([
                     value_text(&letter["sequenceNumber"]),
                     value_text(&letter["reason"]),
-                    value_text(&letter["deadLetteredTimeUtc"]),
-                    value_text(&letter["enqueuedTimeUtc"]),
+                    style::time(value_text(&letter["deadLetteredTimeUtc"])),
+                    style::time(value_text(&letter["enqueuedTimeUtc"])),
                     show::message_id(letter),
                     show::body(letter),
                 ]);

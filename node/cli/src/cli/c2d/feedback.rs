@@ -7,6 +7,7 @@ use roost::output::{Paint, json, one_line, say, value_text};
 
 use crate::cli::duration;
 use crate::service::{ServiceClient, TargetArgs};
+use crate::style;
 
 /// The interval of polls while there is no feedback.
 const POLL_INTERVAL: Duration = Duration::from_secs(1);
@@ -59,7 +60,7 @@ impl FeedbackArgs {
         let status = value_text(&record["statusCode"]);
         let device = value_text(&record["deviceId"]);
         let id = value_text(&record["originalMessageId"]);
-        let at = value_text(&record["enqueuedTimeUtc"]);
+        let at = style::time(value_text(&record["enqueuedTimeUtc"]));
         let status = if status == "Success" {
             paint.good(status)
         } else {

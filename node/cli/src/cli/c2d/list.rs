@@ -7,6 +7,7 @@ use roost_model::DeviceId;
 use super::show;
 use crate::cli::input::device_id;
 use crate::service::{ServiceClient, TargetArgs};
+use crate::style;
 
 /// List a device's queued messages without removing them
 #[derive(Debug, Args)]
@@ -43,8 +44,8 @@ impl ListArgs {
                 }
                 table.row([
                     value_text(&message["sequenceNumber"]),
-                    value_text(&message["enqueuedTimeUtc"]),
-                    value_text(&message["expiryTimeUtc"]),
+                    style::time(value_text(&message["enqueuedTimeUtc"])),
+                    style::time(value_text(&message["expiryTimeUtc"])),
                     value_text(&message["deliveryCount"]),
                     show::message_id(message),
                     show::body(message),

@@ -6,6 +6,7 @@ use roost_model::DeviceId;
 
 use crate::cli::input::device_id;
 use crate::service::{ServiceClient, TargetArgs};
+use crate::style;
 
 /// Remove a device's queued messages, except those that are locked
 #[derive(Debug, Args)]
@@ -24,9 +25,9 @@ impl PurgeArgs {
         let purged = client.purge_messages(&self.device).await?;
         let paint = Paint::stdout();
         say!(
-            "{} {} messages for {}",
+            "{} {} for {}",
             paint.good("purged"),
-            purged.total_messages_purged,
+            style::count(purged.total_messages_purged, "message", "messages"),
             paint.name(&self.device)
         );
         Ok(())

@@ -4,13 +4,14 @@ use std::path::PathBuf;
 use std::time::Duration;
 
 use clap::{Args, ValueEnum};
-use roost::output::{Paint, one_line, say};
+use roost::output::{Paint, say};
 use roost::{clock, files};
 use roost_model::DeviceId;
 
 use crate::cli::duration;
 use crate::cli::input::device_id;
 use crate::service::{MessageDraft, ServiceClient, TargetArgs};
+use crate::style;
 
 /// Send a message to a device; it stays queued until the device receives it
 #[derive(Debug, Args)]
@@ -87,7 +88,7 @@ impl SendArgs {
             paint.strong(sent.sequence_number),
             paint.name(&self.device),
             sent.waiting,
-            one_line(&sent.expiry_time_utc)
+            style::time(&sent.expiry_time_utc)
         );
         Ok(())
     }

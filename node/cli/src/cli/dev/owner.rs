@@ -8,13 +8,17 @@ use crate::dev::{DevError, Manifest};
 use crate::service::{Credential, ServiceClient, Target};
 
 pub(super) fn client(manifest: &Manifest) -> anyhow::Result<ServiceClient> {
+    Ok(ServiceClient::new(&target(manifest)?)?)
+}
+
+pub(super) fn target(manifest: &Manifest) -> anyhow::Result<Target> {
     let addresses = manifest.nodes.iter().map(|node| node.address.to_string());
-    Ok(ServiceClient::new(&Target {
+    Ok(Target {
         credential: Credential::Key(manifest.connection_strings.iothubowner.parse()?),
         ca: Some(manifest.ca.clone()),
         hosts: addresses.collect(),
         is_development: true,
-    })?)
+    })
 }
 
 /// Turns on the hub's setting `mqtt.plaintext`, without which it refuses the devices of a plaintext listener.

@@ -4,6 +4,7 @@ use clap::Args;
 use roost::output::{Table, json, say, tell};
 
 use crate::service::{ServiceClient, TargetArgs};
+use crate::style;
 
 /// The maximum number of devices per request (identity registry, "List identities").
 const MAX_TOP: u16 = 1000;
@@ -50,7 +51,7 @@ impl ListArgs {
                 device.text("status").to_owned(),
                 device.text("connectionState").to_owned(),
                 device.authentication().to_owned(),
-                device.text("lastActivityTime").to_owned(),
+                style::time(device.text("lastActivityTime")),
             ]);
         }
         tell!("{table}");

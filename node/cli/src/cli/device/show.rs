@@ -1,6 +1,7 @@
 //! `roost device show`
 
 mod connection;
+mod details;
 
 use anyhow::Context as _;
 use clap::Args;
@@ -11,6 +12,7 @@ use roost_model::Identity;
 
 use crate::cli::identity::IdentityArgs;
 use crate::service::{KeyKind, Received, ServiceClient, TargetArgs};
+use crate::style;
 use connection::{connection_line, ending_line, history_table, trouble_line};
 
 /// Show a device or module, with its recent errors and its last connections
@@ -18,6 +20,16 @@ use connection::{connection_line, ending_line, history_table, trouble_line};
 pub(super) struct ShowArgs {
     #[command(flatten)]
     identity: IdentityArgs,
+
+    #[command(flatten)]
+    options: ShowOptions,
+}
+
+#[derive(Debug, Args)]
+pub(in crate::cli) struct ShowOptions {
+    /// Show its connection strings on a terminal too; piped output and --json always have the keys
+    #[arg(long)]
+    keys: bool,
 
     /// Print the whole identity as JSON
     #[arg(long)]
@@ -29,8 +41,13 @@ pub(super) struct ShowArgs {
 
 impl ShowArgs {
     pub(super) async fn execute(self) -> anyhow::Result<()> {
+        self.options.show(self.identity.identity()).await
+    }
+}
+
+impl ShowOptions {
+    pub(in crate::cli) async fn show(self, identity: Identity) -> anyhow::Result<()> {
         let client = ServiceClient::new(&self.target.resolve()?)?;
-        let identity = self.identity.identity();
         let mut device = client.identity(&identity).await?;
         let connection = client.connection(&identity).await?;
         let login = mqtt_login(&client, &identity).await?;
@@ -50,6 +67,12 @@ impl ShowArgs {
         let ended = ending_line(&connection);
         let troubles = Vec::from_iter(connection.trouble.iter().map(trouble_line));
         let profile = login.as_ref().and_then(|login| login.profile.as_deref());
+        let last_activity = style::time(device.text("lastActivityTime"));
+        let details = if style::is_terminal() {
+            details::read(&client, &identity, &device).await
+        } else {
+            Vec::new()
+        };
         let paint = Paint::stdout();
         say!("{}", paint.strong(&identity));
         let mut lines = vec![
@@ -60,7 +83,10 @@ impl ShowArgs {
         lines.extend(troubles.iter().map(|line| ("trouble", line.as_str())));
         lines.extend([
             ("last ended", ended.as_str()),
-            ("last activity", device.text("lastActivityTime")),
+            ("last activity", last_activity.as_str()),
+        ]);
+        lines.extend(details.iter().map(|(label, text)| (*label, text.as_str())));
+        lines.extend([
             ("authentication", device.authentication()),
             ("profile", profile.unwrap_or_default()),
             ("MQTT password", login.as_deref().map_or("", passwords)),
@@ -77,7 +103,11 @@ impl ShowArgs {
             ("secondary", KeyKind::Secondary),
         ] {
             if let Some(own) = device.connection_string(client.host(), &identity, kind)? {
-                say!("  {label:<16}{own}");
+                if self.keys || !style::is_terminal() {
+                    say!("  {label:<16}{own}");
+                } else {
+                    say!("  {label:<16}{}", paint.faint("hidden; --keys shows it"));
+                }
             }
         }
         if !connection.history.is_empty() {

@@ -2,11 +2,11 @@
 
 use anyhow::Context as _;
 use clap::Args;
-use reqwest::Method;
 use roost::output::{Paint, say};
 use roost_model::{DeviceId, Identity};
 use serde_json::json;
 
+use super::credentials::CredentialChange;
 use crate::cli::input::device_id;
 use crate::service::{ServiceClient, TargetArgs};
 
@@ -30,22 +30,14 @@ impl StatusArgs {
         let client = ServiceClient::new(&self.target.resolve()?)?;
         let paint = Paint::stdout();
         for id in &self.devices {
-            let mut device = client.identity(&Identity::device(id.clone())).await?;
+            let identity = Identity::device(id.clone());
+            let mut device = client.identity(&identity).await?;
             if device.text("status") != status || self.reason.is_some() {
                 device.document["status"] = json!(status);
                 device.document["statusReason"] = json!(self.reason);
-                if let Some(fields) = device.document.as_object_mut() {
-                    // Without this field the hub keeps the credentials, which the caller may not be able to read.
-                    fields.remove("authentication");
-                }
-                let etag = Some(device.text("etag"));
+                CredentialChange::Keep.apply(&mut device.document)?;
                 client
-                    .send_json_if(
-                        Method::PUT,
-                        &["devices", id.as_str()],
-                        &device.document,
-                        etag,
-                    )
+                    .update_identity(&identity, &device)
                     .await
                     .with_context(|| format!("cannot change the status of {id}"))?;
             }

@@ -5,6 +5,7 @@ use roost::output::{Paint, Table, pretty_json, say, tell};
 use roost_admin::EndpointDeadLetters;
 
 use crate::service::{Received, ServiceClient, TargetArgs};
+use crate::style;
 
 /// Dead-letter one pending event, to unblock the events after it
 #[derive(Debug, Args)]
@@ -77,7 +78,7 @@ impl ListArgs {
         }
         let mut table = Table::new(["event", "at", "reason"]);
         for letter in pages.iter().flat_map(|page| page.value.clone()) {
-            table.row([letter.event, letter.time, letter.reason]);
+            table.row([letter.event, style::time(letter.time), letter.reason]);
         }
         tell!("{table}");
         Ok(())

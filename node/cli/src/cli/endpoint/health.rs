@@ -7,6 +7,7 @@ use roost_admin::{EndpointHealth, EndpointPartition, RoutingHealth};
 use serde_json::json;
 
 use crate::service::{Received, ServiceClient, TargetArgs, endpoint_named};
+use crate::style;
 
 /// How many of the latest dead letters are shown.
 const MAX_SHOWN_DEAD_LETTERS: usize = 20;
@@ -101,10 +102,14 @@ impl ShowArgs {
                 })
             );
         }
-        if let Some(time) = &one.last_successful_send_attempt_time {
+        if let Some(time) = one
+            .last_successful_send_attempt_time
+            .as_ref()
+            .map(style::time)
+        {
             say!("  {:<24}{time}", "last success");
         }
-        if let Some(time) = &one.last_known_error_time {
+        if let Some(time) = one.last_known_error_time.as_ref().map(style::time) {
             say!(
                 "  {:<24}{time}: {}",
                 "last error",
@@ -178,7 +183,11 @@ fn print_dead_letters(endpoint: &EndpointHealth) {
     };
     let mut table = Table::new(["dead letter", "at", "reason"]);
     for one in &letters[letters.len().saturating_sub(MAX_SHOWN_DEAD_LETTERS)..] {
-        table.row([one.event.clone(), one.time.clone(), one.reason.clone()]);
+        table.row([
+            one.event.clone(),
+            style::time(&one.time),
+            one.reason.clone(),
+        ]);
     }
     tell!("\n{table}");
     let name = one_line(&endpoint.endpoint_id);

@@ -5,6 +5,7 @@ use indicatif::HumanBytes;
 use roost::output::{json, one_line, say};
 
 use crate::service::{ServiceClient, TargetArgs};
+use crate::style;
 
 /// List files by name, with the time of their upload and their size
 #[derive(Debug, Args)]
@@ -38,7 +39,7 @@ impl ListArgs {
                     let size = HumanBytes(file.size_in_bytes).to_string();
                     say!(
                         "{}  {size:>11}  {}",
-                        one_line(&file.last_modified),
+                        style::time(&file.last_modified),
                         one_line(&file.name)
                     );
                 }

@@ -7,6 +7,7 @@ use roost::output::{Table, one_line, pretty_json, say, tell};
 use roost_admin::{FileReport, FileStatus};
 
 use crate::service::{Received, ServiceClient, TargetArgs};
+use crate::style;
 
 /// Show the files' totals and health; fails if a disk is full, files are unavailable, or the object store fails
 #[derive(Debug, Args)]
@@ -53,10 +54,10 @@ fn print(status: &FileStatus) {
     if let Some(store) = &status.object_store {
         let paused = if store.is_paused { " (paused)" } else { "" };
         say!(
-            "object store   {}{paused}: {} copied, {} files waiting",
+            "object store   {}{paused}: {} copied, {} waiting",
             one_line(&store.endpoint),
             HumanBytes(store.bytes),
-            store.uncopied_files
+            style::count(store.uncopied_files, "file", "files")
         );
     }
     if status.incomplete_replicas.is_empty() {
@@ -67,9 +68,14 @@ fn print(status: &FileStatus) {
     for replica in &status.incomplete_replicas {
         let state = match (replica.repairable_files, replica.unavailable_files) {
             (None, _) => "down or catching up".to_owned(),
-            (Some(repairable), None | Some(0)) => format!("fetching {repairable} files"),
+            (Some(repairable), None | Some(0)) => {
+                format!("fetching {}", style::count(repairable, "file", "files"))
+            }
             (Some(repairable), Some(unavailable)) => {
-                format!("fetching {repairable} files, {unavailable} unavailable")
+                format!(
+                    "fetching {}, {unavailable} unavailable",
+                    style::count(repairable, "file", "files")
+                )
             }
         };
         table.row([

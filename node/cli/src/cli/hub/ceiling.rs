@@ -9,6 +9,7 @@ use roost_model::HubName;
 use super::set::assignment;
 use crate::cli::ignored;
 use crate::service::{Received, ServiceClient, TargetArgs};
+use crate::style;
 
 const EXAMPLES: &str = "\
 Examples:
@@ -64,7 +65,7 @@ impl CeilingArgs {
         } else {
             let mut table = Table::new(["setting", "ceiling"]);
             for (setting, ceiling) in &ceilings.0 {
-                table.row([setting.clone(), ceiling.to_string()]);
+                table.row([setting.clone(), style::setting(ceiling)]);
             }
             tell!("{table}");
         }

@@ -9,6 +9,7 @@ use roost::output::{Paint, one_line, pretty_json, say};
 use roost_admin::{HubCertificate, NewHubCertificate};
 
 use crate::service::{Received, ServiceClient, TargetArgs};
+use crate::style;
 
 const PATH: [&str; 3] = ["admin", "hub", "certificate"];
 
@@ -112,5 +113,5 @@ async fn remove_certificate(target: &TargetArgs) -> anyhow::Result<()> {
 
 fn print(certificate: &HubCertificate) {
     say!("names        {}", one_line(&certificate.names.join(", ")));
-    say!("valid until  {}", one_line(&certificate.not_after));
+    say!("valid until  {}", style::time(&certificate.not_after));
 }

@@ -9,6 +9,7 @@ use serde_json::Value;
 
 use crate::cli::input;
 use crate::service::ServiceClient;
+use crate::style;
 
 const POLL_INTERVAL: Duration = Duration::from_millis(250);
 /// A node or a leader may be unavailable this long while a job is followed.
@@ -35,7 +36,10 @@ pub(in crate::cli) fn print_preview(preview: &Value, as_json: bool) -> anyhow::R
         ("connected", value_text(&preview["connectedCount"])),
         ("would fail", value_text(&preview["refusedCount"])),
         ("waves", list("waves")),
-        ("next window", value_text(&preview["nextWindowTime"])),
+        (
+            "next window",
+            style::time(value_text(&preview["nextWindowTime"])),
+        ),
         ("such as", list("sample")),
     ]);
     say!("this was a dry run; nothing has changed");
@@ -67,18 +71,18 @@ fn print_job(job: &Value, as_json: bool) -> anyhow::Result<()> {
         ("twin", value_text(&job["updateTwin"])),
         ("method", value_text(&job["cloudToDeviceMethod"])),
         ("rollout", value_text(&job["rollout"])),
-        ("start", value_text(&job["startTime"])),
+        ("start", style::time(value_text(&job["startTime"]))),
         (
             "next window",
-            value_text(&job["rolloutStatus"]["nextWindowTime"]),
+            style::time(value_text(&job["rolloutStatus"]["nextWindowTime"])),
         ),
-        ("end", value_text(&job["endTime"])),
+        ("end", style::time(value_text(&job["endTime"]))),
         ("devices", counts(job)),
     ]);
     Ok(())
 }
 
-fn print_fields<const N: usize>(fields: [(&str, String); N]) {
+pub(in crate::cli) fn print_fields<const N: usize>(fields: [(&str, String); N]) {
     for (name, value) in fields.iter().filter(|(_, value)| !value.is_empty()) {
         say!("{name:<11} {value}");
     }

@@ -7,6 +7,8 @@ use base64::engine::general_purpose::STANDARD;
 use roost::output::{Paint, one_line};
 use serde_json::Value;
 
+use crate::style;
+
 /// System properties that are already shown in the event's first line.
 const IN_HEADLINE: [&str; 2] = ["iothub-connection-device-id", "iothub-connection-module-id"];
 
@@ -57,7 +59,7 @@ impl Renderer {
             .and_then(Value::as_str)
             .unwrap_or_default();
         // 2026-11-21T12:00:01.1230000Z → 12:00:01.123
-        let time = time.get(11..23).unwrap_or(time);
+        let time = style::event_time(time, time.get(11..23).unwrap_or(time));
         let number = |member| {
             event
                 .get(member)

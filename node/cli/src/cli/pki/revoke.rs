@@ -8,6 +8,7 @@ use roost::files::{self, Access};
 use roost::output::say;
 
 use crate::pki::{Authority, Revoked};
+use crate::style;
 
 /// Revoke certificates of devices, and sign the list for `roost ca crl`
 #[derive(Debug, Args)]
@@ -44,8 +45,8 @@ impl RevokeArgs {
         let path = self.pki.join("crl.pem");
         files::write(&path, &list, Access::Everyone)?;
         say!(
-            "list {number} with {} entries  {}",
-            serials.len(),
+            "list {number} with {}  {}",
+            style::count(serials.len(), "entry", "entries"),
             path.display()
         );
         Ok(())

@@ -12,6 +12,7 @@ use roost_model::x509::certificates_from;
 use super::authority::KeyArgs;
 use super::{Where, print_files};
 use crate::pki::{Authority, KeyKind, ServerName};
+use crate::style;
 
 /// The certificate that devices and back ends see; one may serve all nodes
 #[derive(Debug, Args)]
@@ -59,11 +60,11 @@ impl ServerArgs {
         let names: Vec<String> = names.iter().map(ToString::to_string).collect();
         say!("names        {}", names.join(", "));
         if let Some(facts) = facts(&files.certificate) {
-            say!("valid until  {}", facts.not_after);
+            say!("valid until  {}", style::time(facts.not_after));
         }
         if let Some(before) = before {
             let subject = one_line(&before.subject);
-            let end = before.not_after;
+            let end = style::time(before.not_after);
             say!("replaced     the one of {subject}, valid until {end}; it has these names only");
         }
         if kind != KeyKind::P256 {

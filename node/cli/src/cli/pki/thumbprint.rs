@@ -8,6 +8,8 @@ use roost::output::{one_line, say};
 use roost_model::CertificateFacts;
 use roost_model::x509::{certificates_from, thumbprints};
 
+use crate::style;
+
 /// Print the thumbprints of certificates, as `roost device create --thumbprint` takes them
 #[derive(Debug, Args)]
 pub(super) struct ThumbprintArgs {
@@ -29,7 +31,7 @@ impl ThumbprintArgs {
                 say!();
             }
             say!("certificate  {}", one_line(&facts.subject));
-            say!("valid until  {}", facts.not_after);
+            say!("valid until  {}", style::time(facts.not_after));
             print(&thumbprints(own));
         }
         Ok(())

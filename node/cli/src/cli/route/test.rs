@@ -4,12 +4,13 @@ use clap::Args;
 use reqwest::Method;
 use roost::output::{Paint, Table, one_line, pretty_json, say, tell};
 use roost_admin::{Route, RouteTestResult};
-use roost_model::routing::RouteSource;
+use roost_model::routing::RouteInput;
 use serde_json::{Value, json};
 
 use super::check_condition;
 use crate::cli::{ignored, input};
 use crate::service::{Received, ServiceClient, TargetArgs, route_position};
+use crate::style;
 
 /// Test routes on a stored event or a sample message; nothing is sent
 #[derive(Debug, Args)]
@@ -41,7 +42,7 @@ pub(super) struct TestArgs {
         value_name = "SOURCE",
         default_value = "DeviceMessages"
     )]
-    source_type: RouteSource,
+    source_type: RouteInput,
     /// Print the hub's response as JSON
     #[arg(long)]
     json: bool,
@@ -60,7 +61,7 @@ impl TestArgs {
             (None, Some(condition)) => {
                 let mut route = Route::new("-");
                 route.condition = Some(condition.clone());
-                route.source = format!("{:?}", self.source_type);
+                route.source = self.source_type.to_string();
                 vec![route]
             }
             (None, None) => Vec::new(),
@@ -149,7 +150,7 @@ fn print(answer: &RouteTestResult, routes: &[Route]) {
                 .unwrap_or_default()
         };
         let device = system("connectionDeviceId");
-        let time = system("enqueuedTime");
+        let time = style::time(system("enqueuedTime"));
         say!(
             "event {} of {}, {}",
             paint.strong(event),

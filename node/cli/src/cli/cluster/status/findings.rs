@@ -2,6 +2,8 @@
 
 use roost_admin::ClusterStatus;
 
+use crate::style;
+
 /// A replica may lag by this many entries without being reported. A busy partition appends that many in a moment.
 const MAX_LAG_ENTRIES: u64 = 2000;
 
@@ -26,7 +28,10 @@ fn infer_problems(status: &ClusterStatus) -> Vec<String> {
     let known = status.partitions.iter().filter(|p| !p.voters.is_empty());
     let leaderless = known.filter(|p| p.leader.is_none()).count();
     if leaderless > 0 {
-        problems.push(format!("{leaderless} partitions have no leader"));
+        problems.push(format!(
+            "{} no leader",
+            style::count(leaderless, "partition has", "partitions have")
+        ));
     }
     for partition in &status.partitions {
         if let Some((node, lacks)) = partition.furthest_behind()

@@ -3,15 +3,14 @@
 use roost::output::Table;
 use roost_admin::monitor::{Connection, ConnectionRecord, ConnectionTrouble};
 
-/// The prefix of the timestamp that IoT Hub uses for "never".
-const NEVER: &str = "0001-";
+use crate::style;
 
 /// `Connected since … at node 2 over mqtt (sas of the device)`.
 pub(super) fn connection_line(connection: &Connection) -> String {
     let mut line = connection.connection_state.clone();
     let since = &connection.connection_state_updated_time;
-    if !since.starts_with(NEVER) {
-        line.push_str(&format!(" since {since}"));
+    if !since.starts_with(style::NEVER) {
+        line.push_str(&format!(" since {}", style::time(since)));
     }
     if let Some(session) = &connection.session {
         line.push_str(&format!(" at node {}", session.node));
@@ -39,7 +38,7 @@ pub(super) fn ending_line(connection: &Connection) -> String {
 /// `connection refused 3 times, last at …: the token's signature is wrong (401003)`.
 pub(super) fn trouble_line(trouble: &ConnectionTrouble) -> String {
     let count = times(trouble.count);
-    let last = &trouble.last_time;
+    let last = style::time(&trouble.last_time);
     let what = match trouble.kind.as_str() {
         "takenOver" if trouble.count_last_minute > 1 => {
             let count = times(trouble.count_last_minute);

@@ -1,0 +1,140 @@
+//! The options that set the credentials of devices and modules.
+
+use anyhow::ensure;
+use base64::Engine as _;
+use base64::engine::general_purpose::STANDARD;
+use clap::Args;
+use roost_model::tidy_thumbprint;
+use serde_json::{Value, json};
+
+use crate::cli::input;
+use crate::service::DeviceDraft;
+
+#[derive(Debug, Args)]
+pub(in crate::cli) struct CredentialArgs {
+    /// Their primary key, 16 to 64 bytes as base64, or a file with it; `-` is standard input. Other users of this
+    /// machine can read command lines
+    #[arg(long, value_name = "KEY", requires = "secondary_key")]
+    primary_key: Option<String>,
+
+    /// Their secondary key, or a file with it
+    #[arg(long, value_name = "KEY", requires = "primary_key")]
+    secondary_key: Option<String>,
+
+    /// Authenticate them by a certificate with this SHA-1 or SHA-256 thumbprint, in hexadecimal
+    #[arg(long, value_name = "HEX", conflicts_with = "primary_key", value_parser = tidy_thumbprint)]
+    thumbprint: Option<String>,
+
+    /// The thumbprint of a second accepted certificate
+    #[arg(long, value_name = "HEX", value_parser = tidy_thumbprint)]
+    secondary_thumbprint: Option<String>,
+
+    /// Authenticate them by a certificate from one of the hub's CAs (`roost ca`)
+    #[arg(long, conflicts_with_all = ["primary_key", "thumbprint"])]
+    x509_ca: bool,
+}
+
+#[derive(Debug, Args)]
+#[command(mut_arg("secondary_thumbprint", |arg| arg.conflicts_with_all(["primary_key", "secondary_key", "x509_ca"])))]
+#[command(mut_arg("secondary_key", |arg| arg.conflicts_with_all(["thumbprint", "x509_ca"])))]
+pub(in crate::cli) struct CredentialChangeArgs {
+    #[command(flatten)]
+    given: CredentialArgs,
+
+    /// Stop accepting the second certificate
+    #[arg(long, conflicts_with_all = ["primary_key", "secondary_key", "secondary_thumbprint", "x509_ca"])]
+    no_secondary_thumbprint: bool,
+
+    /// Authenticate them by two new random keys
+    #[arg(long, conflicts_with_all = ["primary_key", "secondary_key", "thumbprint", "secondary_thumbprint", "no_secondary_thumbprint", "x509_ca"])]
+    generate_keys: bool,
+}
+
+/// A change to the credentials of existing identities.
+pub(in crate::cli) enum CredentialChange {
+    Keep,
+    GenerateKeys,
+    /// The whole `authentication` field.
+    Replace(Value),
+    /// `None` keeps a thumbprint, and null removes it.
+    Thumbprints {
+        primary: Option<Value>,
+        secondary: Option<Value>,
+    },
+}
+
+impl CredentialArgs {
+    /// Returns the `authentication` field, or `None` to let the hub generate keys.
+    pub(in crate::cli) fn authentication(&self) -> anyhow::Result<Option<Value>> {
+        Ok(match (&self.primary_key, &self.secondary_key) {
+            (Some(primary), Some(secondary)) => {
+                let primary = input::key("--primary-key", primary)?;
+                let secondary = input::key("--secondary-key", secondary)?;
+                Some(DeviceDraft::keys(&primary, &secondary))
+            }
+            _ if self.x509_ca => Some(json!({ "type": "certificateAuthority" })),
+            _ => self.thumbprint.as_ref().map(|primary| {
+                json!({
+                    "type": "selfSigned",
+                    "x509Thumbprint": {
+                        "primaryThumbprint": primary,
+                        "secondaryThumbprint": self.secondary_thumbprint,
+                    },
+                })
+            }),
+        })
+    }
+}
+
+impl CredentialChangeArgs {
+    /// Returns the change, with the content of key files.
+    pub(in crate::cli) fn read(&self) -> anyhow::Result<CredentialChange> {
+        if self.generate_keys {
+            return Ok(CredentialChange::GenerateKeys);
+        }
+        let primary = self.given.thumbprint.as_deref().map(Value::from);
+        let secondary = self.given.secondary_thumbprint.as_deref().map(Value::from);
+        let secondary = secondary.or(self.no_secondary_thumbprint.then_some(Value::Null));
+        if primary.is_some() || secondary.is_some() {
+            return Ok(CredentialChange::Thumbprints { primary, secondary });
+        }
+        Ok(self
+            .given
+            .authentication()?
+            .map_or(CredentialChange::Keep, CredentialChange::Replace))
+    }
+}
+
+impl CredentialChange {
+    pub(in crate::cli) fn is_empty(&self) -> bool {
+        matches!(self, Self::Keep)
+    }
+
+    /// Changes the `authentication` field of an identity's document.
+    pub(in crate::cli) fn apply(&self, document: &mut Value) -> anyhow::Result<()> {
+        let before = document["authentication"].take();
+        document["authentication"] = match self {
+            // The hub then keeps the credentials, which the caller may not be able to read.
+            Self::Keep => Value::Null,
+            Self::Replace(authentication) => authentication.clone(),
+            Self::GenerateKeys => {
+                let key = || STANDARD.encode(rand::random::<[u8; 32]>());
+                json!({"type": "sas", "symmetricKey": {"primaryKey": key(), "secondaryKey": key()}})
+            }
+            Self::Thumbprints { primary, secondary } => {
+                let old = &before["x509Thumbprint"];
+                let primary = primary.as_ref().unwrap_or(&old["primaryThumbprint"]);
+                let secondary = secondary.as_ref().unwrap_or(&old["secondaryThumbprint"]);
+                ensure!(
+                    primary.is_string(),
+                    "it has no primary thumbprint: give --thumbprint too"
+                );
+                json!({
+                    "type": "selfSigned",
+                    "x509Thumbprint": {"primaryThumbprint": primary, "secondaryThumbprint": secondary},
+                })
+            }
+        };
+        Ok(())
+    }
+}

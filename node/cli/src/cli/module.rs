@@ -1,0 +1,224 @@
+//! `roost module …`
+
+use anyhow::{Context as _, ensure};
+use clap::{Args, Subcommand};
+use reqwest::Method;
+use roost::output::{self, Paint, Table, say, tell};
+use roost_model::{DeviceId, Identity, ModuleId};
+use serde_json::json;
+
+use super::device::credentials::{CredentialArgs, CredentialChangeArgs};
+use super::device::show::ShowOptions;
+use super::input::{device_id, module_id};
+use crate::service::{Device, KeyKind, ServiceClient, TargetArgs};
+use crate::style;
+
+const EXAMPLES: &str = "\
+Examples:
+  roost module create thermostat-1 camera        prints the module's connection string
+  roost module list thermostat-1
+  roost module show thermostat-1 camera --keys
+  roost module update thermostat-1 camera --x509-ca
+  roost twin show thermostat-1 --module camera
+  roost module delete thermostat-1 camera";
+
+/// Manage the modules of a device, each with its own credentials and twin
+#[derive(Debug, Args)]
+#[command(after_help = EXAMPLES)]
+pub(super) struct ModuleArgs {
+    #[command(subcommand)]
+    command: ModuleCommand,
+}
+
+#[derive(Debug, Subcommand)]
+enum ModuleCommand {
+    /// Create a module; the hub generates its keys unless they are given
+    #[command(mut_arg("secondary_thumbprint", |arg| arg.requires("thumbprint")))]
+    Create {
+        #[command(flatten)]
+        name: Name,
+        #[command(flatten)]
+        credentials: CredentialArgs,
+        #[command(flatten)]
+        common: Common,
+    },
+    /// Change a module's credentials
+    Update {
+        #[command(flatten)]
+        name: Name,
+        #[command(flatten)]
+        credentials: CredentialChangeArgs,
+        #[command(flatten)]
+        common: Common,
+    },
+    /// List a device's modules
+    List {
+        /// The device
+        #[arg(value_parser = device_id)]
+        device: DeviceId,
+        #[command(flatten)]
+        common: Common,
+    },
+    /// Show a module, with its recent errors and its last connections
+    Show {
+        #[command(flatten)]
+        name: Name,
+        #[command(flatten)]
+        options: ShowOptions,
+    },
+    /// Delete modules with their twins; live connections are closed
+    Delete {
+        /// The device
+        #[arg(value_parser = device_id)]
+        device: DeviceId,
+        /// Its modules
+        #[arg(value_name = "MODULE", required = true, value_parser = module_id)]
+        modules: Vec<ModuleId>,
+        #[command(flatten)]
+        target: TargetArgs,
+    },
+}
+
+#[derive(Debug, Args)]
+struct Name {
+    /// The device
+    #[arg(value_parser = device_id)]
+    device: DeviceId,
+    /// The module
+    #[arg(value_parser = module_id)]
+    module: ModuleId,
+}
+
+#[derive(Debug, Args)]
+struct Common {
+    /// Print each identity as one line of JSON
+    #[arg(long)]
+    json: bool,
+    #[command(flatten)]
+    target: TargetArgs,
+}
+
+impl ModuleArgs {
+    pub(super) async fn execute(self) -> anyhow::Result<()> {
+        match self.command {
+            ModuleCommand::Create {
+                name,
+                credentials,
+                common,
+            } => create(&name, &credentials, &common).await,
+            ModuleCommand::Update {
+                name,
+                credentials,
+                common,
+            } => update(&name.identity(), &credentials, &common).await,
+            ModuleCommand::List { device, common } => list(&device, &common).await,
+            ModuleCommand::Show { name, options } => options.show(name.identity()).await,
+            ModuleCommand::Delete {
+                device,
+                modules,
+                target,
+            } => delete(&device, modules, &target).await,
+        }
+    }
+}
+
+impl Name {
+    fn identity(&self) -> Identity {
+        Identity::module(self.device.clone(), self.module.clone())
+    }
+}
+
+async fn create(name: &Name, credentials: &CredentialArgs, common: &Common) -> anyhow::Result<()> {
+    let body = json!({"authentication": credentials.authentication()?});
+    let client = ServiceClient::new(&common.target.resolve()?)?;
+    let path = [
+        "devices",
+        name.device.as_str(),
+        "modules",
+        name.module.as_str(),
+    ];
+    let module: Device = client
+        .send_json(Method::PUT, &path, &body)
+        .await?
+        .json()
+        .await?;
+    if common.json {
+        say!("{}", output::json(&module.document)?);
+        return Ok(());
+    }
+    let identity = name.identity();
+    report("created", &identity);
+    if let Some(own) = module.connection_string(client.host(), &identity, KeyKind::Primary)? {
+        say!("  {own}");
+    }
+    Ok(())
+}
+
+async fn update(
+    identity: &Identity,
+    credentials: &CredentialChangeArgs,
+    common: &Common,
+) -> anyhow::Result<()> {
+    let change = credentials.read()?;
+    ensure!(
+        !change.is_empty(),
+        "nothing to change: `roost module update --help` lists the options"
+    );
+    let client = ServiceClient::new(&common.target.resolve()?)?;
+    let mut module = client.identity(identity).await?;
+    change
+        .apply(&mut module.document)
+        .with_context(|| format!("cannot update {identity}"))?;
+    let updated = client.update_identity(identity, &module).await?;
+    if common.json {
+        say!("{}", output::json(&updated.document)?);
+    } else {
+        report("updated", identity);
+    }
+    Ok(())
+}
+
+async fn list(device: &DeviceId, common: &Common) -> anyhow::Result<()> {
+    let client = ServiceClient::new(&common.target.resolve()?)?;
+    let path = ["devices", device.as_str(), "modules"];
+    let modules: Vec<Device> = client.get(&path, &[]).await?.json().await?;
+    if common.json {
+        for module in &modules {
+            say!("{}", output::json(&module.document)?);
+        }
+    } else if modules.is_empty() {
+        say!("{device} has no modules; `roost module create` makes one");
+    } else {
+        let mut table = Table::new(["module", "connection", "authentication", "last activity"]);
+        for module in &modules {
+            table.row([
+                module.text("moduleId").to_owned(),
+                module.text("connectionState").to_owned(),
+                module.authentication().to_owned(),
+                style::time(module.text("lastActivityTime")),
+            ]);
+        }
+        tell!("{table}");
+    }
+    Ok(())
+}
+
+async fn delete(
+    device: &DeviceId,
+    modules: Vec<ModuleId>,
+    target: &TargetArgs,
+) -> anyhow::Result<()> {
+    let client = ServiceClient::new(&target.resolve()?)?;
+    for module in modules {
+        client
+            .delete(&["devices", device.as_str(), "modules", module.as_str()])
+            .await?;
+        report("deleted", &Identity::module(device.clone(), module));
+    }
+    Ok(())
+}
+
+fn report(verb: &str, identity: &Identity) {
+    let paint = Paint::stdout();
+    say!("{} {}", paint.good(verb), paint.name(identity));
+}

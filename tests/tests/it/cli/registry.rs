@@ -1,0 +1,144 @@
+//! Updates of devices, modules and consumer groups, and what a terminal shows of them.
+
+use std::process::Stdio;
+
+use roost_chaos::harness::roost_binary;
+use serde_json::{Value, json};
+use tokio::process::Command;
+
+use super::{assert_refused, roost};
+use crate::fixture::file;
+
+async fn piped(line: &str) -> String {
+    roost(&Vec::from_iter(line.split(' '))).await
+}
+
+async fn document(line: &str) -> Value {
+    serde_json::from_str(&piped(&format!("{line} --json")).await).unwrap()
+}
+
+async fn refused(line: &str, cause: &str) {
+    assert_refused(&Vec::from_iter(line.split(' ')), cause).await;
+}
+
+/// Runs a command on a pseudoterminal, and returns its output with single spaces between the words.
+async fn on_terminal(line: &str) -> String {
+    let output = Command::new("python3")
+        .args([
+            "-c",
+            "import pty, sys; sys.exit(pty.spawn(sys.argv[1:]) != 0)",
+        ])
+        .arg(roost_binary().unwrap())
+        .args(line.split(' '))
+        .env("ROOST_DATA", file().ca.parent().unwrap())
+        .env("NO_COLOR", "1")
+        .env_remove("ROOST_CONNECTION_STRING")
+        .env_remove("ROOST_CA")
+        .stdin(Stdio::null())
+        .output()
+        .await
+        .unwrap();
+    assert!(output.status.success(), "{output:?}");
+    let text = String::from_utf8(output.stdout).unwrap();
+    Vec::from_iter(text.split_whitespace()).join(" ")
+}
+
+#[tokio::test]
+async fn an_update_keeps_the_fields_that_it_does_not_name() {
+    piped("device create cli-update-gateway --edge").await;
+    let created =
+        document("device create cli-update --parent cli-update-gateway --reason new").await;
+    let update =
+        async |options: &str| document(&format!("device update cli-update {options}")).await;
+    for options in ["--edge", "--status disabled", "--no-edge"] {
+        let updated = update(options).await;
+        for field in ["authentication", "parentScopes", "statusReason"] {
+            assert_eq!(updated[field], created[field], "{options}");
+        }
+        assert_eq!(updated["capabilities"]["iotEdge"], options != "--no-edge");
+    }
+    assert_eq!(update("--no-parent").await["parentScopes"], json!([]));
+    assert_eq!(
+        update("--parent cli-update-gateway").await["deviceScope"],
+        created["deviceScope"]
+    );
+
+    refused("device update cli-update", "nothing to change").await;
+    refused(
+        "device update cli-update --no-secondary-thumbprint",
+        "no primary thumbprint",
+    )
+    .await;
+    let first = "1".repeat(40);
+    let second = "2".repeat(40);
+    update(&format!("--thumbprint {first}")).await;
+    let updated = update(&format!("--secondary-thumbprint {second}")).await;
+    assert_eq!(
+        updated["authentication"]["x509Thumbprint"],
+        json!({"primaryThumbprint": first, "secondaryThumbprint": second})
+    );
+    let updated = update("--generate-keys").await;
+    assert_eq!(updated["authentication"]["type"], "sas");
+    assert_eq!(updated["status"], "disabled");
+    piped("device delete cli-update cli-update-gateway").await;
+}
+
+#[tokio::test]
+async fn a_terminal_shows_the_whole_identity_and_keys_only_on_request() {
+    piped("device create cli-shown --edge").await;
+    piped("device create cli-shown-child --parent cli-shown").await;
+    let shown = on_terminal("device show cli-shown").await;
+    for part in [
+        "last activity never",
+        "IoT Edge yes",
+        "children cli-shown-child",
+    ] {
+        assert!(shown.contains(part), "{part}: {shown}");
+    }
+    assert!(!shown.contains("SharedAccessKey"), "{shown}");
+    let shown = on_terminal("device show cli-shown-child --keys").await;
+    assert!(
+        shown.contains("parent cli-shown") && shown.contains("SharedAccessKey"),
+        "{shown}"
+    );
+    assert!(
+        on_terminal("c2d purge cli-shown")
+            .await
+            .contains("0 messages")
+    );
+    piped("c2d send cli-shown-child hello").await;
+    assert!(
+        on_terminal("c2d purge cli-shown-child")
+            .await
+            .contains("1 message for")
+    );
+    piped("device delete cli-shown-child cli-shown").await;
+}
+
+#[tokio::test]
+async fn modules_are_created_changed_and_deleted() {
+    piped("device create cli-host").await;
+    assert!(
+        piped("module create cli-host camera")
+            .await
+            .contains("ModuleId=camera")
+    );
+    refused("module create cli-host camera", "(409)").await;
+    piped("module update cli-host camera --x509-ca").await;
+    for line in ["module list cli-host", "module show cli-host camera"] {
+        assert!(piped(line).await.contains("certificateAuthority"), "{line}");
+    }
+    piped("module delete cli-host camera").await;
+    refused("module show cli-host camera", "(404)").await;
+    piped("device delete cli-host").await;
+}
+
+#[tokio::test]
+async fn consumer_groups_are_created_listed_and_deleted() {
+    let created = piped("consumer-group create cli-group CLI-GROUP").await;
+    assert_eq!(created, "created cli-group\nCLI-GROUP already exists\n");
+    assert!(piped("consumer-group list").await.contains("cli-group\n"));
+    piped("consumer-group delete cli-group").await;
+    refused("consumer-group delete cli-group", "404").await;
+    refused("consumer-group delete $Default", "cannot be deleted").await;
+}
