@@ -9,6 +9,7 @@ mod login;
 mod regenerate_key;
 pub(super) mod show;
 mod status;
+mod subscriptions;
 mod update;
 
 use clap::{Args, Subcommand};
@@ -20,6 +21,7 @@ Examples:
   roost device create lamp-1 --profile tasmota for plain MQTT; prints its password
   roost device set-profile lamp-1 device
   roost device password lamp-1 --key secondary
+  roost device subscriptions lamp-1
   roost device list
   roost device show thermostat-1 --json
   roost device connection-string thermostat-1
@@ -52,6 +54,7 @@ enum DeviceCommand {
     RegenerateKey(regenerate_key::RegenerateKeyArgs),
     SetProfile(login::SetProfileArgs),
     Password(login::PasswordArgs),
+    Subscriptions(subscriptions::SubscriptionsArgs),
 }
 
 impl DeviceArgs {
@@ -68,6 +71,7 @@ impl DeviceArgs {
             DeviceCommand::RegenerateKey(args) => args.execute().await,
             DeviceCommand::SetProfile(args) => args.execute().await,
             DeviceCommand::Password(args) => args.execute().await,
+            DeviceCommand::Subscriptions(args) => args.execute().await,
         }
     }
 }

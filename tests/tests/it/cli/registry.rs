@@ -80,6 +80,7 @@ async fn an_update_keeps_the_fields_that_it_does_not_name() {
     let updated = update("--generate-keys").await;
     assert_eq!(updated["authentication"]["type"], "sas");
     assert_eq!(updated["status"], "disabled");
+    assert_eq!(document("device subscriptions cli-update").await, json!([]));
     piped("device delete cli-update cli-update-gateway").await;
 }
 

@@ -32,7 +32,7 @@ pub(super) async fn start(manifest: &Manifest) -> Result<Fleet, DevError> {
         .map_err(|error| DevError::Demo(reasons(&error)))?;
     note!(
         "Demo: cold-room-01 to cold-room-{ROOMS} are sending. See the route {ROUTE} and the rollout {ROLLOUT}.\n\
-         The last room's battery is about to run out, which raises the alarm {ALARM_RULE}.\n\n"
+         The last room soon goes offline, which raises the alarm {ALARM_RULE}.\n\n"
     );
     Ok(fleet)
 }
