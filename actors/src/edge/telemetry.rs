@@ -4,6 +4,10 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use bytes::{Bytes, BytesMut};
+use roost_model::codec;
+use roost_model::document::MqttSettings;
+use roost_model::kv::{Entry, Key, Keyspace};
+use roost_model::plain::{self, Publish, Retained, RetainedLimits};
 use roost_model::throttle::OperationClass;
 use roost_model::{Event, Identity, MessageSource, Origin, SystemProperty, encode_record};
 use tokio::sync::oneshot;
@@ -15,6 +19,7 @@ use crate::node::link::{LinkHandle, LinkMessage, SendFailure, Submission};
 use crate::node::session::EdgeSession;
 use crate::node::throttle::Demand;
 use crate::wire::credential::Credential;
+use crate::wire::entries::ReadEntries;
 use crate::wire::error::HubError;
 use crate::wire::session::CloseReason;
 use crate::wire::telemetry::SendEvents;
@@ -47,6 +52,43 @@ impl DeviceClient {
             .close_reason()
             .map(SendFailure::Closed)
             .map_or(Ok(()), Err)
+    }
+
+    /// Returns whether a publish that grows by `extra_bytes` fits the device's limits on retained messages, after the
+    /// session's earlier events. It reserves nothing.
+    ///
+    /// # Errors
+    /// 503001 if the partition has no leader.
+    pub async fn can_retain(
+        &self,
+        session: &EdgeSession,
+        publish: Publish,
+        extra_bytes: usize,
+    ) -> Result<bool, HubError> {
+        tokio::time::timeout(SEND_DEADLINE, session.all_answered())
+            .await
+            .map_err(|_| HubError::unavailable("earlier messages are not stored yet"))?;
+        let device = &session.identity.device;
+        let request = ReadEntries(vec![
+            Key::new(Keyspace::RetainedUsage, device.as_str()),
+            Key::of_device(Keyspace::RetainedTopic, device, publish.topic.as_bytes()),
+            Key::new(Keyspace::Retained, publish.topic.as_str()),
+        ]);
+        let entries = ask::leader(&self.context, session.partition, request, SEND_DEADLINE).await?;
+        let mut entries = entries.into_iter();
+        let used = decode(entries.next().flatten()).unwrap_or(RetainedLimits {
+            topics: 0,
+            bytes: 0,
+        });
+        let is_own = entries.next().flatten().is_some();
+        let replaced = decode::<Retained>(entries.next().flatten().filter(|_| is_own))
+            .map(|row| row.record.raw().len() as u64);
+        let event = with_model_id(publish.into_event(), session.model_id.as_deref());
+        let size = record(session, &event, 0).len() + extra_bytes;
+        let settings: MqttSettings = self.context.section().unwrap_or_default();
+        Ok(settings
+            .retained_limits()
+            .admits(used, replaced, size as u64))
     }
 
     /// Like [`DeviceClient::send`], for an event that [`DeviceClient::admit_event`] has counted.
@@ -156,6 +198,12 @@ pub(crate) fn with_model_id(mut event: Event, model_id: Option<&str>) -> Event {
         event.system.push(schema);
     }
     event
+}
+
+/// Decodes an entry. One that is damaged is reported when the partition applies the event.
+fn decode<T: bincode::Decode<()>>(entry: Option<Entry>) -> Option<T> {
+    let (_, value) = codec::decode(plain::VERSION, &entry?.value).ok()?;
+    Some(value)
 }
 
 fn demand(session: &EdgeSession) -> Demand<'_> {

@@ -138,11 +138,13 @@ impl EdgeSession {
         OpenRecord(Arc::clone(self))
     }
 
-    /// Waits until no record is in flight. For one waiter at a time.
+    /// Waits until no record is in flight.
     pub(crate) async fn all_answered(&self) {
         while self.open_records.load(Ordering::Acquire) > 0 {
             self.records_answered.notified().await;
         }
+        // Wake the next waiter, if there is one.
+        self.records_answered.notify_one();
     }
 
     /// Why the session ended, if it did.

@@ -6,7 +6,9 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::task::{Context, Poll};
 
-use roost_actors::{CloseReason, Credential, Delivery, DeviceClient, EdgeSession, TroubleKind};
+use roost_actors::{
+    CloseReason, Credential, Delivery, DeviceClient, EdgeSession, SendFailure, TroubleKind,
+};
 use roost_model::feed::{Category, Operation, Severity};
 use roost_model::plain::Publish;
 use roost_model::{
@@ -148,6 +150,26 @@ impl Session {
     pub async fn admit(&self, event: &Event) -> Result<(), Refusal> {
         self.check_size(event)?;
         Ok(self.scope.devices.admit_event(&self.slot).await?)
+    }
+
+    /// Checks that the device has room to retain a publish that grows by `extra_bytes`. Must run on the hub's runtime.
+    ///
+    /// # Errors
+    /// 403002 if not, 503001 without a leader.
+    pub async fn check_retained(
+        &self,
+        publish: Publish,
+        extra_bytes: usize,
+    ) -> Result<(), Refusal> {
+        if self
+            .scope
+            .devices
+            .can_retain(&self.slot, publish, extra_bytes)
+            .await?
+        {
+            return Ok(());
+        }
+        Err(SendFailure::RetainedLimit.into())
     }
 
     /// Queues an event that has passed [`Session::admit`].

@@ -61,6 +61,16 @@ pub struct RetainedLimits {
     pub bytes: u64,
 }
 
+impl RetainedLimits {
+    /// Returns whether a device that has `used` may retain `size` bytes. `replaced` is the size of its own message on
+    /// the same topic.
+    pub fn admits(self, used: Self, replaced: Option<u64>, size: u64) -> bool {
+        let growth = size.saturating_sub(replaced.unwrap_or(0));
+        (replaced.is_some() || used.topics < self.topics)
+            && (growth == 0 || used.bytes.saturating_add(growth) <= self.bytes)
+    }
+}
+
 impl Login {
     pub fn passwords(&self) -> impl Iterator<Item = &PasswordHash> {
         self.primary.iter().chain(&self.secondary)

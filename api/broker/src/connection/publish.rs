@@ -6,7 +6,8 @@ use std::sync::Arc;
 use std::task::{Context, Poll, ready};
 
 use futures::FutureExt as _;
-use roost_edge::Refusal;
+use roost_actors::HubClient;
+use roost_edge::{Refusal, Session};
 use roost_model::ErrorCode;
 use roost_model::plain::Publish;
 use tokio::task::JoinHandle;
@@ -15,8 +16,11 @@ use super::Connection;
 use crate::command::{enqueue_commands, queueing_devices};
 use crate::filter::{check_topic, excerpt};
 use crate::hub::Settings;
-use crate::message::take_tags;
+use crate::message::{COMMAND_PROPERTY, take_tags};
 use crate::task;
+
+/// The most that a command's tag adds to a record, apart from the device id: its name, two numbers and their framing.
+const TAG_BYTES: usize = COMMAND_PROPERTY.len() + 48;
 
 /// Resolves when a publish is durable, and is in the twins that its topic maps to.
 #[derive(Debug)]
@@ -93,8 +97,8 @@ impl Connection {
             publish.qos > 0 && queueing_devices(settings, &publish.topic).next().is_some();
         if is_command {
             // A publish that is refused must not leave a command in a queue.
-            Box::pin(async { sender.admit(&publish.clone().into_event()).await }).await?;
             let edge = &self.hub.edge;
+            Box::pin(admit_command(edge.client(), sender, &publish, settings)).await?;
             let from = sender.identity().clone();
             let enqueued = Box::pin(enqueue_commands(
                 edge.clone(),
@@ -148,6 +152,25 @@ impl Connection {
             Ok(())
         }
     }
+}
+
+/// Applies the limits that would otherwise refuse a command's event after it was queued.
+async fn admit_command(
+    client: &HubClient,
+    sender: &Arc<Session>,
+    publish: &Publish,
+    settings: &Settings,
+) -> Result<(), Refusal> {
+    if publish.retain {
+        let tag_bytes: usize = queueing_devices(settings, &publish.topic)
+            .map(|(_, device)| TAG_BYTES + device.len())
+            .sum();
+        let sender = Arc::clone(sender);
+        let publish = publish.clone();
+        let check = Box::pin(async move { sender.check_retained(publish, tag_bytes).await });
+        task::run(client, check).await?;
+    }
+    sender.admit(&publish.clone().into_event()).await
 }
 
 pub(super) fn profile_changed() -> Refusal {

@@ -43,9 +43,7 @@ impl Context<'_> {
         let limits = self.entry(&entry::retained_limits_key())?;
         let limits: RetainedLimits =
             limits.unwrap_or_else(|| MqttSettings::default().retained_limits());
-        if own.is_none() && used.topics >= limits.topics
-            || size > freed && used.bytes.saturating_add(size - freed) > limits.bytes
-        {
+        if !limits.admits(used, own.map(size_of_row), size) {
             return Ok(false);
         }
         if own.is_none() {

@@ -31,4 +31,25 @@ def commands_and_wills_obey_rates_and_quotas(hub):
         hub.run("hub", "set", "throttle.messages_per_second=0", "throttle.daily_messages=0")
 
 
-IN_TURN = [commands_and_wills_obey_rates_and_quotas]
+def a_command_past_the_retained_limit_is_not_queued(hub):
+    hub.queue_device("retaining-lamp")
+    lamp = hub.client("retaining-lamp", client_id="retaining-lamp", clean=False, expiry=600)
+    lamp.subscribe("retaining-lamp/#")
+    lamp.close()
+    app = Wire(hub, hub.device("retaining-app", "backend"))
+    try:
+        hub.run("hub", "set", "mqtt.max_retained_topics=1")
+        first = app.send_publish("retaining-app/state", "on", retain=True)
+        app.send_publish("retaining-lamp/set", "refused", retain=True)
+        app.await_success(PUBACK, first)
+        equal(app.read(PUBACK)[1][2:3], b"\x97")
+
+        hub.run("hub", "set", "mqtt.max_retained_topics=2")
+        for payload in ("new", "replaced"):
+            app.publish("retaining-lamp/set", payload, retain=True)
+        equal(hub.rest("GET", "/devices/retaining-lamp")["cloudToDeviceMessageCount"], 2)
+    finally:
+        hub.run("hub", "set", "mqtt.max_retained_topics=10000")
+
+
+IN_TURN = [commands_and_wills_obey_rates_and_quotas, a_command_past_the_retained_limit_is_not_queued]
