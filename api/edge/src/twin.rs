@@ -3,7 +3,7 @@
 use bytes::Bytes;
 use roost_cluster::blocking;
 use roost_model::exact::check_integers;
-use roost_model::twin::{DeviceTwin, Object};
+use roost_model::twin::{DeviceTwin, Object, check_object_count};
 use roost_model::{ErrorCode, Limits, Patch};
 use tokio::task::unconstrained;
 
@@ -94,6 +94,8 @@ fn parse_patch(json: &[u8], limits: &Limits) -> Result<Patch, Refusal> {
     let invalid = |reason: String| Refusal::new(ErrorCode::ArgumentInvalid, reason);
     // Check integers before the JSON parser rounds them.
     check_integers(json).map_err(|error| invalid(error.to_string()))?;
+    check_object_count(&String::from_utf8_lossy(json), limits.max_reported_bytes)
+        .map_err(|error| Refusal::new(ErrorCode::MessageTooLarge, error.to_string()))?;
     let object: Object = serde_json::from_slice(json)
         .map_err(|error| invalid(format!("the reported properties cannot be read: {error}")))?;
     Patch::new(object, limits).map_err(|error| invalid(error.to_string()))

@@ -57,7 +57,6 @@ pub(crate) async fn patch(mut call: Call) -> Answer {
     let given = if_match(call.headers()).filter(|given| *given != Precondition::Any);
     let body = call.json_body().await?;
     let unknown_fields = call.unknown_fields;
-    let max_bytes = call.edge().limits().max_desired_bytes;
     for _ in 0..MAX_ATTEMPTS {
         let view = call.hub().twin(&device).await?;
         let read = Precondition::Matches(view.etag());
@@ -72,7 +71,7 @@ pub(crate) async fn patch(mut call: Call) -> Answer {
         let limits = call.edge().limits();
         // The parsed operations are far larger than their text, so they are not kept between attempts.
         let change = offload::run(size(&view) + body.len(), move || {
-            let text = crate::json::twin_text(&body, max_bytes)?;
+            let text = crate::json::twin_text(&body, limits.max_desired_bytes)?;
             let operations: Value = unknown_fields.read("the body", &text)?;
             change(&view, &operations, &limits)
         })
