@@ -56,8 +56,16 @@ impl LoginGuard {
         if !self.is_restricted {
             return service;
         }
-        service.with_protected_logins(|hub, device, login| {
-            check_profile(hub, device, login.profile.as_deref()).is_err()
+        service.with_protected_logins(|hub, profile, mut devices| {
+            // The devices of an unreadable profile are all protected.
+            if let Ok(named) = get_profile(hub, profile) {
+                devices.retain(|device| {
+                    named
+                        .as_ref()
+                        .is_some_and(|named| named.profile.reaches_other_devices(device))
+                });
+            }
+            devices
         })
     }
 

@@ -12,7 +12,6 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use roost_actors::HubClient;
 use roost_edge::Edge;
 use roost_model::document::Document;
-use roost_model::plain::Login;
 use roost_model::{Action, DeviceId, ETag, ErrorCode, Permissions, Precondition};
 
 use crate::enrollment::Detail;
@@ -28,8 +27,8 @@ pub struct Administration {
     protected_logins: Option<LoginFilter>,
 }
 
-/// Returns whether the caller is denied a device's plain MQTT login.
-type LoginFilter = fn(&HubClient, &DeviceId, &Login) -> bool;
+/// Of some devices with the named plain MQTT profile, returns those whose logins the caller is denied.
+type LoginFilter = fn(&HubClient, &str, Vec<DeviceId>) -> Vec<DeviceId>;
 
 /// A page of a list.
 #[derive(Debug, Clone)]
@@ -58,10 +57,10 @@ impl Administration {
         }
     }
 
-    /// Refuses enrollments that could give a new certificate to a device whose plain MQTT login `is_protected`.
-    pub fn with_protected_logins(self, is_protected: LoginFilter) -> Administration {
+    /// Refuses enrollments that could give a new certificate to a device whose plain MQTT login `filter` selects.
+    pub fn with_protected_logins(self, filter: LoginFilter) -> Administration {
         Administration {
-            protected_logins: Some(is_protected),
+            protected_logins: Some(filter),
             ..self
         }
     }

@@ -1,5 +1,7 @@
 //! Keeps an enrollment writer from giving its own certificate to a device with a privileged plain MQTT login.
 
+use std::collections::BTreeMap;
+
 use roost_actors::HubClient;
 use roost_model::plain::Login;
 use roost_model::{DeviceId, ErrorCode};
@@ -20,7 +22,7 @@ impl Administration {
         before: Option<&Enrollment>,
         after: &Enrollment,
     ) -> Result<(), Error> {
-        let Some(is_protected) = self.protected_logins else {
+        let Some(filter) = self.protected_logins else {
             return Ok(());
         };
         if !self.adds_certificate(before, after)? {
@@ -33,11 +35,11 @@ impl Administration {
             };
             match after.kind {
                 EnrollmentKind::Individual => {
-                    self.check_individual_login(hub.client(), is_protected, after)
+                    self.check_individual_login(hub.client(), filter, after)
                         .await?
                 }
                 EnrollmentKind::Group => {
-                    self.check_group_logins(hub.client(), is_protected, settings.overwrite)
+                    self.check_group_logins(hub.client(), filter, settings.overwrite)
                         .await?
                 }
             }
@@ -66,7 +68,7 @@ impl Administration {
     async fn check_individual_login(
         &self,
         hub: &HubClient,
-        is_protected: LoginFilter,
+        filter: LoginFilter,
         enrollment: &Enrollment,
     ) -> Result<(), Error> {
         let named = enrollment
@@ -81,10 +83,10 @@ impl Administration {
                 Err(error) if error.code() == ErrorCode::DeviceNotFound => None,
                 view => view?.login,
             };
-            if let Some(login) = login
-                && is_protected(hub, &device, &login)
+            if let Some(profile) = login.and_then(|login| login.profile)
+                && let Some(device) = filter(hub, &profile, vec![device]).pop()
             {
-                return Err(refusal(&device, &login));
+                return Err(refusal(&device));
             }
         }
         Ok(())
@@ -94,18 +96,17 @@ impl Administration {
     async fn check_group_logins(
         &self,
         hub: &HubClient,
-        is_protected: LoginFilter,
+        filter: LoginFilter,
         overwrite: bool,
     ) -> Result<(), Error> {
         for partition in Vec::from_iter(hub.partitions()) {
             let mut page = hub.list_logins(partition, None).await?;
             while let Some((last, _)) = page.last().cloned() {
-                for (device, login) in page {
-                    if is_protected(hub, &device, &login)
-                        && let Ok(id) = Id::parse("deviceId", device.as_str())
+                for device in protected_devices(hub, filter, page) {
+                    if let Ok(id) = Id::parse("deviceId", device.as_str())
                         && (overwrite || self.assigned_device(&id).await?.is_some())
                     {
-                        return Err(refusal(&device, &login));
+                        return Err(refusal(&device));
                     }
                 }
                 page = hub.list_logins(partition, Some(&last)).await?;
@@ -122,10 +123,27 @@ impl Administration {
     }
 }
 
-fn refusal(device: &DeviceId, login: &Login) -> Error {
-    let profile = login.profile.as_deref().unwrap_or_default();
+/// Calls `filter` once for each profile, because it parses the profile.
+fn protected_devices(
+    hub: &HubClient,
+    filter: LoginFilter,
+    logins: Vec<(DeviceId, Login)>,
+) -> Vec<DeviceId> {
+    let mut by_profile = BTreeMap::<String, Vec<DeviceId>>::new();
+    for (device, login) in logins {
+        if let Some(profile) = login.profile {
+            by_profile.entry(profile).or_default().push(device);
+        }
+    }
+    by_profile
+        .into_iter()
+        .flat_map(|(profile, devices)| filter(hub, &profile, devices))
+        .collect()
+}
+
+fn refusal(device: &DeviceId) -> Error {
     let cause = format!(
-        "the certificate could register as {device}, whose profile {profile:?} reaches other devices' topics, so under \
+        "the certificate could register as {device}, whose profile reaches other devices' topics, so under \
          least privilege it needs the role contributor or the right ServiceConnect, and a token for the whole hub"
     );
     Error::new(ErrorCode::IotHubUnauthorizedAccess, cause)
