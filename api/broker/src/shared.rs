@@ -25,7 +25,7 @@ use crate::filter::Filter;
 
 const RENEWAL_INTERVAL: Duration = Duration::from_secs(1);
 /// The first byte of a group's key.
-pub(crate) const GROUP_TAG: u8 = b'g';
+pub(crate) const GROUP_TAG: u8 = roost_model::quota::SHARED_GROUP_TAG;
 
 /// A connection's part in a shared subscription. Dropping it ends the membership.
 #[derive(Debug)]

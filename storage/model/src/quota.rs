@@ -9,6 +9,8 @@ use crate::throttle::OperationClass::{self, Connect, Job, Registry, Telemetry};
 
 /// The factor of [`Quota::ScaledByIdentities`].
 pub const ROWS_PER_IDENTITY: u64 = 4;
+/// The first byte of a group's key in [`Keyspace::SharedSubscription`].
+pub const SHARED_GROUP_TAG: u8 = b'g';
 /// The limit on rows of ids and counters.
 const SMALL: usize = 64 << 10;
 /// The limit on rows with a twin or a message, which may grow when they are encoded.
@@ -52,6 +54,13 @@ pub fn max_ended_jobs(max_identities: u64) -> usize {
         .clamp(100, 100_000) as usize
 }
 
+/// Returns how many file notifications may wait in a partition before the oldest is dropped.
+pub fn max_file_notifications(max_identities: u64) -> u64 {
+    max_identities
+        .saturating_mul(ROWS_PER_IDENTITY)
+        .clamp(10_000, 1_000_000)
+}
+
 impl RowBounds {
     pub const fn new(max_bytes: usize, rate: Option<OperationClass>, quota: Quota) -> Self {
         Self {
@@ -63,6 +72,15 @@ impl RowBounds {
 }
 
 impl Keyspace {
+    /// Returns the prefix of the keys that count toward [`Quota::ScaledByIdentities`].
+    pub fn counted_prefix(self) -> &'static [u8] {
+        match self {
+            // Its other rows are limited by `mqtt.max_stream_sessions` and `mqtt.max_profiles`.
+            Self::SharedSubscription => &[SHARED_GROUP_TAG],
+            _ => &[],
+        }
+    }
+
     /// Returns the bounds of this keyspace's entries.
     pub fn bounds(self) -> RowBounds {
         let identities = Quota::Setting("limits.max_identities");
@@ -85,9 +103,7 @@ impl Keyspace {
             }
             Self::KeptSession => (LOG_ENTRY, Some(Connect), identities),
             Self::SessionProgress => (LOG_ENTRY, None, Quota::IndexOf(Self::KeptSession)),
-            Self::SharedSubscription => {
-                (LOG_ENTRY, None, Quota::Setting("mqtt.max_stream_sessions"))
-            }
+            Self::SharedSubscription => (LOG_ENTRY, None, Quota::ScaledByIdentities),
             Self::LastMessage => (SMALL, Some(Telemetry), identities),
             Self::Alarm => (SMALL, None, Quota::Setting("alarms.max_rules")),
             Self::Audit => (LOG_ENTRY, None, Quota::Fixed),
@@ -125,5 +141,18 @@ impl DocumentKind {
             | Self::UserDirectory => (None, Quota::Reserved),
         };
         RowBounds::new(MAX_DOCUMENT_BYTES, rate, quota)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn file_notifications_scale_with_identities_within_fixed_bounds() {
+        assert_eq!(
+            [1, 5000, u64::MAX].map(max_file_notifications),
+            [10_000, 20_000, 1_000_000]
+        );
     }
 }

@@ -58,7 +58,7 @@ impl HubClient {
             }
             has_counted = true;
             let counts = join_all(self.all_partitions().map(|partition| {
-                let request = CountEntries(Key::new(keyspace, ""));
+                let request = CountEntries(Key::new(keyspace, keyspace.counted_prefix()));
                 ask::leader(&self.context, partition, request, COUNT_TIMEOUT)
             }))
             .await;
@@ -106,7 +106,10 @@ fn additions(transaction: &Transaction) -> Result<BTreeMap<Keyspace, u64>, HubEr
             );
             return Err(HubError::new(ErrorCode::MessageTooLarge, reason));
         }
-        if bounds.quota == Quota::ScaledByIdentities && !existing.contains(key) {
+        if bounds.quota == Quota::ScaledByIdentities
+            && key.bytes.starts_with(key.keyspace.counted_prefix())
+            && !existing.contains(key)
+        {
             *additions.entry(key.keyspace).or_default() += 1;
         }
     }
@@ -114,9 +117,30 @@ fn additions(transaction: &Transaction) -> Result<BTreeMap<Keyspace, u64>, HubEr
 }
 
 fn quota_exceeded(keyspace: Keyspace, limit: u64) -> HubError {
-    let name = format!("{keyspace:?}").to_lowercase();
+    let name = match keyspace {
+        Keyspace::SharedSubscription => "shared subscription".to_owned(),
+        _ => format!("{keyspace:?}").to_lowercase(),
+    };
     let reason = format!(
         "the hub may store {limit} {name}s, {ROWS_PER_IDENTITY} times limits.max_identities: delete some, or raise the limit"
     );
     HubError::new(ErrorCode::IotHubQuotaExceeded, reason)
+}
+
+#[cfg(test)]
+mod tests {
+    use roost_model::ETag;
+
+    use super::*;
+
+    #[test]
+    fn only_new_groups_count_as_shared_subscriptions() {
+        let keyspace = Keyspace::SharedSubscription;
+        let mut transaction =
+            Transaction::default().expect(Key::new(keyspace, "g-old"), Some(ETag(1)));
+        for name in ["g-old", "g-new", "profile/a"] {
+            transaction = transaction.put(Key::new(keyspace, name), vec![0_u8]);
+        }
+        assert_eq!(additions(&transaction).unwrap()[&keyspace], 1);
+    }
 }
