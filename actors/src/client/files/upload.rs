@@ -427,7 +427,7 @@ impl OpenUpload {
             max_file_bytes: settings.max_file_size.bytes(),
             max_total_bytes: limit,
             bytes_elsewhere: usage.local_bytes(Some(self.partition)),
-            notifications: notification_limits(&self.context, &settings),
+            notifications: notification_limits(&self.hub.context, &settings),
         };
         match self
             .hub
