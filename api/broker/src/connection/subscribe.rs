@@ -61,7 +61,7 @@ impl Grants {
 impl Connection {
     /// Adds or replaces subscriptions. Every message that is published after this returns reaches them. Returns the
     /// granted QoS of each, or its refusal: 401002 outside the rights, 403002 past a limit, 400003 for a shared
-    /// subscription that the profile does not allow. Only the first refusal has a reason.
+    /// subscription that the profile does not allow. Refusals after the first may lack a reason.
     ///
     /// # Errors
     /// The connection must end: 400004 for an invalid filter, 503001 without a leader.
@@ -72,8 +72,8 @@ impl Connection {
         let mut grants = Grants::default();
         let mut results = Vec::with_capacity(requests.len());
         let mut has_refused = false;
-        for (text, options) in requests {
-            results.push(match self.grant(&text, options, &mut grants) {
+        for (text, options) in &requests {
+            results.push(match self.grant(text, *options, &mut grants) {
                 Ok(qos) => Ok(qos),
                 Err(invalid) if invalid.code() == ErrorCode::ArgumentInvalid => {
                     return Err(invalid);
@@ -97,8 +97,19 @@ impl Connection {
         let ends = self.hub.tails.barrier().await?;
         self.add(&grants, &ends);
         for grant in grants.list {
-            if let Some(name) = grant.shared_name.clone() {
-                self.join(name, grant, &ends).await?;
+            let Some(name) = grant.shared_name.clone() else {
+                continue;
+            };
+            match self.join(Arc::clone(&name), grant, &ends).await {
+                Err(refusal) if refusal.code() == ErrorCode::IotHubQuotaExceeded => {
+                    self.note_refused_request(&refusal);
+                    for ((text, _), result) in requests.iter().zip(&mut results) {
+                        if **text == *name {
+                            *result = Err(Refusal::new(refusal.code(), refusal.to_string()));
+                        }
+                    }
+                }
+                joined => joined?,
             }
         }
         self.update_channels(&filters).await?;
