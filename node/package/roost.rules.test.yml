@@ -378,3 +378,17 @@ tests:
           - exp_labels: { severity: warning, instance: n1, store: files }
             exp_annotations:
               summary: "the disk of the files store of n1 is almost full"
+  - name: silent devices are counted once when their leader changes
+    interval: 1m
+    input_series:
+      - { series: 'roost_alarms_open{instance="n1",hub="h",rule="r",partition="0"}', values: 0 2 2 0 }
+      - { series: 'roost_alarms_open{instance="n2",hub="h",rule="r",partition="0"}', values: 0 0 0 2 }
+      - { series: 'roost_alarms_open{instance="n2",hub="h",rule="r",partition="1"}', values: 0 1 1 1 }
+    alert_rule_test:
+      - { alertname: RoostDevicesSilent, eval_time: 0m }
+      - alertname: RoostDevicesSilent
+        eval_time: 3m
+        exp_alerts:
+          - exp_labels: { severity: warning, hub: h, rule: r }
+            exp_annotations:
+              summary: "the rule r of h has 3 open alarms; `roost alarm list` names the devices"

@@ -204,3 +204,9 @@ groups:
         labels: { severity: warning }
         annotations:
           summary: "the disk of the {{ $labels.store }} store of {{ $labels.instance }} is almost full"
+      - alert: RoostDevicesSilent
+        # The range bridges the time in which a new leader counts its alarms.
+        expr: sum by (job, hub, rule) (max by (job, hub, rule, partition) (max_over_time(roost_alarms_open[2m]))) > 0
+        labels: { severity: warning }
+        annotations:
+          summary: "the rule {{ $labels.rule }} of {{ $labels.hub }} has {{ $value }} open alarms; `roost alarm list` names the devices"

@@ -11,6 +11,7 @@
 //! required, so that the server can name the one that is missing.
 
 mod address;
+pub mod alarm;
 mod certificate;
 mod cluster;
 mod file;

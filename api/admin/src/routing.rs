@@ -58,7 +58,7 @@ impl std::fmt::Debug for Endpoint {
 pub struct Route {
     pub name: String,
     /// `DeviceMessages` (the default), `TwinChangeEvents`, `DeviceLifecycleEvents`, `DeviceConnectionStateEvents`,
-    /// `DeviceJobLifecycleEvents` or `DigitalTwinChangeEvents`.
+    /// `DeviceJobLifecycleEvents`, `DigitalTwinChangeEvents` or `DeviceAlarmEvents`.
     #[serde(default = "device_messages")]
     pub source: String,
     /// Defaults to true. See docs/reference/conditions.md for the language.

@@ -4,6 +4,7 @@
 //! The handlers are one resource per file, with their part of the OpenAPI document.
 
 mod admin;
+mod alarm;
 mod authority;
 mod backup;
 mod blob;
@@ -63,6 +64,7 @@ pub(crate) fn all() -> impl Iterator<Item = &'static Route> {
         table::hub::ROUTES,
         gateway::ROUTES,
         admin::ROUTES,
+        alarm::ROUTES,
         monitor::ROUTES,
         oidc::ROUTES,
         plain::ROUTES,
@@ -73,13 +75,14 @@ pub(crate) fn all() -> impl Iterator<Item = &'static Route> {
 
 /// The OpenAPI operations of all tables, with the schemas that they name.
 #[cfg(test)]
-pub(crate) fn operations() -> [utoipa::openapi::OpenApi; 8] {
+pub(crate) fn operations() -> [utoipa::openapi::OpenApi; 9] {
     use utoipa::OpenApi as _;
     [
         table::service::Operations::openapi(),
         table::hub::Operations::openapi(),
         gateway::Operations::openapi(),
         admin::Operations::openapi(),
+        alarm::Operations::openapi(),
         monitor::Operations::openapi(),
         oidc::Operations::openapi(),
         plain::Operations::openapi(),

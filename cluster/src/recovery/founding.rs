@@ -80,6 +80,7 @@ impl Founding {
         let mut positions = vec![(META_GROUP, first)];
         for (unit, id, _) in hubs.placements() {
             let group = partition_group(unit, id);
+            roost_partition::save_last_messages(&self.state, group, id, Level::NEWEST)?;
             roost_partition::schedule_wills(&self.state, group, now, Level::NEWEST)?;
             let position = roost_partition::fork(&self.state, group, id, members.clone(), now)?;
             positions.push((group, position));

@@ -277,6 +277,7 @@ async fn fork(shared: &Shared, order: ForkReplica) -> Result<(), RecoveryError> 
             Ok(partition.apply(entries).map(drop)?)
         })?;
         drop(partition);
+        roost_partition::save_last_messages(&survivor.state, group, id, meta.level)?;
         roost_partition::schedule_wills(&survivor.state, group, now, meta.level)?;
         let fork = roost_partition::fork_in_term(
             &survivor.state,

@@ -191,6 +191,7 @@ fn fork_all(
             &(backed_up_at..now),
             shared.meta_state().level,
         )?;
+        roost_partition::save_last_messages(state, group, id, shared.meta_state().level)?;
         roost_partition::schedule_wills(state, group, now, shared.meta_state().level)?;
         let voters = nodes.iter().chain([&shared.me]).map(|node| node.get());
         forks.push(roost_partition::fork(

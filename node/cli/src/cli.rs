@@ -2,6 +2,7 @@
 
 mod addresses;
 mod agent;
+mod alarm;
 mod backup;
 mod c2d;
 mod ca;
@@ -113,6 +114,7 @@ enum Command {
     Query(query::QueryArgs),
     Job(job::JobArgs),
     Configuration(configuration::ConfigurationArgs),
+    Alarm(alarm::AlarmArgs),
     Tunnel(tunnel::TunnelArgs),
     Agent(agent::AgentArgs),
     Route(route::RouteArgs),
@@ -179,6 +181,7 @@ impl Cli {
             Command::Query(args) => block_on(args.execute()),
             Command::Job(args) => block_on(args.execute()),
             Command::Configuration(args) => block_on(args.execute()),
+            Command::Alarm(args) => block_on(args.execute()),
             Command::Tunnel(args) => block_on(args.execute()),
             Command::Agent(args) => block_on(args.execute()),
             Command::Route(args) => block_on(args.execute()),

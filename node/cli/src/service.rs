@@ -6,6 +6,7 @@
 //!                             Target ─► ServiceClient ─► REST, server-sent events
 //! ```
 
+mod alarms;
 mod client;
 mod credential;
 mod device;

@@ -18,6 +18,7 @@ use std::time::Duration;
 use bytes::Bytes;
 use roost_engine::{Batch, GroupId, StateStore};
 use roost_model::job::{Job, JobShare, ShareMode, TransferJob, TransferStatus};
+use roost_model::kv::{Key, Keyspace};
 use roost_model::plain::is_plain;
 use roost_model::{
     BatchHeader, DetachReason, ETag, Level, PartitionId, SequenceNumber, Timestamp, Twin,
@@ -25,6 +26,7 @@ use roost_model::{
 
 use crate::error::PartitionError;
 use crate::position::Position;
+use crate::sessions::Sessions;
 use crate::table::lane::{self, StoredLane};
 use crate::table::mark::{self, Mark};
 use crate::table::partition_row::{self, PartitionRow};
@@ -197,6 +199,48 @@ pub fn schedule_wills(
             batch.put(PARTITION, &rows.prefix.key(&entry::tail(&key)), &row);
         }
         store.write(batch)?;
+    }
+    Ok(())
+}
+
+/// Saves the time of the last telemetry in each of a closed group's sessions. Call it before [`fork`], which ends the
+/// sessions. Does nothing below [`Level::V0_4`].
+///
+/// # Errors
+/// Fails on a database error or corrupt rows.
+pub fn save_last_messages(
+    store: &StateStore,
+    group: GroupId,
+    id: PartitionId,
+    level: Level,
+) -> Result<(), PartitionError> {
+    if level < Level::V0_4 {
+        return Ok(());
+    }
+    let rows = Rows::current(store, group)?;
+    let row = PartitionRow::read(&rows, id)?;
+    let mut sessions = Sessions::default();
+    for session in rows.scan_from(SESSION, &[]) {
+        let (tail, state) = session?;
+        sessions.insert(&tail, table::session::decode(&state)?);
+    }
+    for batch in event::scan(&rows, row.sessions_written_at.max(row.begin), row.next) {
+        sessions.fold(&batch?)?;
+    }
+    for (key, state) in sessions.iter() {
+        let tail = entry::tail(&Key::new(
+            Keyspace::LastMessage,
+            table::identity::device_part(key),
+        ));
+        let saved = rows.get(PARTITION, &tail)?;
+        let saved = saved
+            .map(|row| entry::decode_own::<Timestamp>(&row))
+            .transpose()?;
+        if let Some(at) = state.last_message_at().filter(|at| saved < Some(*at)) {
+            let mut batch = Batch::default();
+            batch.put(PARTITION, &rows.prefix.key(&tail), &entry::encode_own(&at));
+            store.write(batch)?;
+        }
     }
     Ok(())
 }

@@ -76,7 +76,10 @@ pub use desired_change::DesiredChange;
 pub use error::{PartitionError, SnapshotError};
 pub use export::Export;
 pub use flusher::Flusher;
-pub use fork::{begin_stream_at, first_event_at, fork, fork_in_term, fork_twin, schedule_wills};
+pub use fork::{
+    begin_stream_at, first_event_at, fork, fork_in_term, fork_twin, save_last_messages,
+    schedule_wills,
+};
 pub use hub_events::HubEvents;
 pub use import::Import;
 pub use index::IndexPath;

@@ -1,5 +1,6 @@
 //! Routes: their document and commands, and delivery to real servers.
 
+mod alarms;
 mod archive;
 mod commands;
 mod dead_letters;

@@ -1,6 +1,7 @@
 //! A device in responses.
 
 use roost_actors::client::IdentityView;
+use roost_model::Timestamp;
 use serde::Serialize;
 
 use super::{AuthenticationDocument, Capabilities};
@@ -25,6 +26,9 @@ pub(crate) struct DeviceDocument {
     connection_state_updated_time: String,
     status_updated_time: String,
     last_activity_time: String,
+    /// When the device or one of its modules last sent telemetry. A Roost extension; absent if it is not known.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    last_message_time: Option<String>,
     cloud_to_device_message_count: u32,
     authentication: AuthenticationDocument,
     capabilities: Capabilities,
@@ -39,6 +43,11 @@ impl DeviceDocument {
         Self::new(view, true)
     }
 
+    pub(crate) fn with_last_message(mut self, at: Option<Timestamp>) -> Self {
+        self.last_message_time = at.map(Timestamp::to_iso);
+        self
+    }
+
     pub(crate) fn new(view: &IdentityView, with_keys: bool) -> Self {
         let record = &view.record;
         DeviceDocument {
@@ -51,6 +60,7 @@ impl DeviceDocument {
             connection_state_updated_time: record.connection_state_updated_at.to_iso(),
             status_updated_time: record.status_updated_at.to_iso(),
             last_activity_time: record.last_activity_at.to_iso(),
+            last_message_time: None,
             cloud_to_device_message_count: view.cloud_to_device_message_count,
             authentication: AuthenticationDocument::new(&record.authentication, with_keys),
             capabilities: Capabilities {

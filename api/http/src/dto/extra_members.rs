@@ -32,6 +32,7 @@ const READ_ONLY_IDENTITY_FIELDS: &[&str] = &[
     "generationId",
     "hub",
     "lastActivityTime",
+    "lastMessageTime",
     "modelId",
     "onboardingStatus",
     "registrationId",

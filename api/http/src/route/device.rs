@@ -3,7 +3,7 @@
 use actix_web::http::StatusCode;
 use actix_web::http::header::HeaderValue;
 use roost_actors::client::{IdentityDraft, IdentityView};
-use roost_model::{Action, Identity, Precondition};
+use roost_model::{Action, Identity, Level, Precondition, Timestamp};
 
 use crate::audit::Record;
 use crate::call::Call;
@@ -43,10 +43,15 @@ pub(crate) async fn list(call: Call) -> Answer {
     let last = views.last().filter(|_| views.len() == top);
     let last = last.map(|last| last.record.identity.device.clone());
     let with_keys = call.allows(Action::ReadKeys);
+    let ids = Vec::from_iter(views.iter().map(|view| view.record.identity.device.clone()));
+    let times = call.hub().last_message_times(ids).await?;
     let documents = move || {
         Ok(views
             .iter()
-            .map(|view| DeviceDocument::new(view, with_keys))
+            .map(|view| {
+                let sent = times.get(&view.record.identity.device).copied();
+                DeviceDocument::new(view, with_keys).with_last_message(sent)
+            })
             .collect::<Vec<_>>())
     };
     let mut response = respond::long_document(views_bytes, documents).await?;
@@ -72,7 +77,7 @@ pub(crate) async fn get(call: Call) -> Answer {
     if if_none_match(call.headers(), view.record.etag) {
         return respond::not_modified(&view.record.etag.to_string());
     }
-    device_response(&call, &view)
+    device_response(&call, &view, last_message_time(&call, &view).await)
 }
 
 /// Creates a device, or updates one when the request has `If-Match`.
@@ -110,7 +115,11 @@ pub(crate) async fn put(mut call: Call) -> Answer {
         &call.request,
         &format!("status={}", view.record.status.name()),
     );
-    device_response(&call, &view)
+    let sent = match precondition {
+        None => (call.hub().level() >= Level::V0_4).then_some(Timestamp::NEVER),
+        Some(_) => last_message_time(&call, &view).await,
+    };
+    device_response(&call, &view, sent)
 }
 
 /// Deletes a device, its modules and its keys; its connections end.
@@ -170,7 +179,14 @@ fn draft(
     draft
 }
 
-fn device_response(call: &Call, view: &IdentityView) -> Answer {
-    let document = DeviceDocument::new(view, call.allows(Action::ReadKeys));
+/// Returns `None` instead of failing, because the request may already have changed the device.
+async fn last_message_time(call: &Call, view: &IdentityView) -> Option<Timestamp> {
+    let device = view.record.identity.device.clone();
+    let times = call.hub().last_message_times(vec![device]).await.ok()?;
+    times.into_values().next()
+}
+
+fn device_response(call: &Call, view: &IdentityView, sent: Option<Timestamp>) -> Answer {
+    let document = DeviceDocument::new(view, call.allows(Action::ReadKeys)).with_last_message(sent);
     respond::tagged(StatusCode::OK, &document.etag, &document)
 }

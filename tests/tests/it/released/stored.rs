@@ -15,10 +15,11 @@ const SECOND_HUB: &str = "hub b.local";
 /// An entry that only the data of 0.3 and later has.
 const PROVISIONING: &str = "provisioning";
 /// Fields that describe live state rather than stored data.
-const PRESENT: [&str; 3] = [
+const PRESENT: [&str; 4] = [
     "connectionState",
     "connectionStateUpdatedTime",
     "lastActivityTime",
+    "lastMessageTime",
 ];
 
 #[tokio::test(flavor = "multi_thread")]

@@ -141,7 +141,7 @@ fn damaged_headers_are_refused() {
     assert_eq!(damaged(3, 0xff), Err(RecordError::Truncated));
     assert_eq!(damaged(4, 0), Err(RecordError::UnknownVersion(0)));
     assert_eq!(damaged(4, 2), Err(RecordError::UnknownVersion(2)));
-    assert_eq!(damaged(5, 7), Err(RecordError::UnknownCode));
+    assert_eq!(damaged(5, 8), Err(RecordError::UnknownCode));
     assert_eq!(damaged(6, 3), Err(RecordError::UnknownCode));
     assert_eq!(damaged(7, 2), Err(RecordError::UnknownCode));
     assert_eq!(damaged(32, 0), Err(RecordError::InvalidIdentity));

@@ -1,0 +1,17 @@
+//! The routes of alarms for silent devices.
+
+mod open;
+mod rule;
+
+use super::row::routes;
+
+routes! {
+    GET    "/alarms"              ReadTwins => open::list ["rule" "device" "max" "cursor"]
+        {own, bounds(Empty, Query, Nothing)},
+    GET    "/alarms/rules"        ReadTwins => rule::list {own, bounds(Empty, Query, Nothing)},
+    GET    "/alarms/rules/{name}" ReadTwins => rule::get {own, bounds(Empty, Query, Nothing)},
+    PUT    "/alarms/rules/{name}" WriteConfigurations => rule::put
+        {own, audit("put alarm rule"), bounds(Buffered, Query, Documents)},
+    DELETE "/alarms/rules/{name}" WriteConfigurations => rule::delete
+        {own, audit("delete alarm rule"), bounds(Empty, Query, Nothing)},
+}

@@ -1,0 +1,123 @@
+//! `/alarms/rules`: the rules that raise alarms.
+
+use std::collections::BTreeMap;
+
+use actix_web::http::header::IF_NONE_MATCH;
+use roost_admin::alarm::{AlarmRule, AlarmRuleRequest};
+use roost_model::alarm::AlarmCounts;
+use roost_model::{Timestamp, document, duration};
+use serde_json::{Map, Value};
+
+use crate::call::Call;
+#[cfg(test)]
+use crate::dto::ErrorBody;
+use crate::error::ApiError;
+use crate::respond::{self, Answer};
+
+/// The fields that only a response has. A request may repeat them, so that a rule can be read, edited and written.
+const READ_ONLY_FIELDS: [&str; 4] = ["name", "createdTime", "matchedDevices", "openAlarms"];
+
+/// Lists the alarm rules, ordered by name. Roost's own.
+#[cfg_attr(test, utoipa::path(get, path = "/alarms/rules", tag = "service", operation_id = "listAlarmRules",
+    responses(
+        (status = 200, body = Vec<AlarmRule>), (status = 401, body = ErrorBody), (status = 503, body = ErrorBody))))]
+pub(crate) async fn list(call: Call) -> Answer {
+    let rules = call.hub().alarm_rules()?;
+    let counts = call.hub().alarm_counts().await?;
+    let rules = rules
+        .iter()
+        .map(|(name, rule)| describe(name, rule, &counts));
+    respond::document(&Vec::from_iter(rules))
+}
+
+/// Reads an alarm rule and its counts. Roost's own.
+#[cfg_attr(test, utoipa::path(get, path = "/alarms/rules/{name}", tag = "service", operation_id = "getAlarmRule",
+    params(("name" = String, Path, description = "Name of the rule, case-sensitive")),
+    responses(
+        (status = 200, body = AlarmRule), (status = 401, body = ErrorBody), (status = 404, body = ErrorBody),
+        (status = 503, body = ErrorBody))))]
+pub(crate) async fn get(call: Call) -> Answer {
+    let name = call.params.get("name");
+    let rule = call.hub().alarm_rule(name)?;
+    let counts = call.hub().alarm_counts().await?;
+    respond::document(&describe(name, &rule, &counts))
+}
+
+/// Creates or replaces an alarm rule. Roost's own.
+#[cfg_attr(test, utoipa::path(put, path = "/alarms/rules/{name}", tag = "service", operation_id = "putAlarmRule",
+    params(
+        ("name" = String, Path, description = "1 to 64 letters, digits, `-`, `.` or `_`"),
+        ("If-None-Match" = Option<String>, Header, description = "`*`: do not replace a rule")),
+    request_body = AlarmRuleRequest,
+    responses(
+        (status = 200, body = AlarmRule), (status = 400, body = ErrorBody), (status = 401, body = ErrorBody),
+        (status = 403, description = "The hub has `alarms.max_rules` rules", body = ErrorBody),
+        (status = 409, body = ErrorBody), (status = 503, body = ErrorBody))))]
+pub(crate) async fn put(mut call: Call) -> Answer {
+    let request = parse_request(call.json().await?)?;
+    let silent_for = request
+        .silent_for
+        .ok_or_else(|| ApiError::invalid("silentFor is missing: write for example `15m`"))?;
+    let silent_for = duration::parse(&silent_for)
+        .map_err(|error| ApiError::invalid(format!("silentFor: {:.256}", error.to_string())))?;
+    let condition = request.target_condition.unwrap_or_default();
+    let may_replace = !call.headers().contains_key(IF_NONE_MATCH);
+    let name = call.params.get("name");
+    let rule = Box::pin(
+        call.hub()
+            .put_alarm_rule(name, silent_for, &condition, may_replace),
+    )
+    .await?;
+    // The rule is stored, so missing counts must not fail the request.
+    let counts = call.hub().alarm_counts().await.unwrap_or_default();
+    respond::document(&describe(name, &rule, &counts))
+}
+
+/// Deletes an alarm rule, and clears its alarms. Roost's own.
+#[cfg_attr(test, utoipa::path(delete, path = "/alarms/rules/{name}", tag = "service", operation_id = "deleteAlarmRule",
+    params(("name" = String, Path, description = "Name of the rule, case-sensitive")),
+    responses(
+        (status = 204), (status = 401, body = ErrorBody), (status = 404, body = ErrorBody),
+        (status = 503, body = ErrorBody))))]
+pub(crate) async fn delete(call: Call) -> Answer {
+    Box::pin(call.hub().delete_alarm_rule(call.params.get("name"))).await?;
+    respond::nothing()
+}
+
+/// Refuses unknown fields, because a mistyped `targetCondition` would select all devices.
+fn parse_request(fields: Map<String, Value>) -> Result<AlarmRuleRequest, ApiError> {
+    let mut request = AlarmRuleRequest::default();
+    for (name, value) in fields {
+        let field = match name.as_str() {
+            "silentFor" => &mut request.silent_for,
+            "targetCondition" => &mut request.target_condition,
+            other if READ_ONLY_FIELDS.contains(&other) => continue,
+            other => {
+                return Err(ApiError::invalid(format!(
+                    "an alarm rule has no field {other:.64}, only silentFor and targetCondition"
+                )));
+            }
+        };
+        *field = serde_json::from_value(value)
+            .map_err(|_| ApiError::invalid(format!("{name} must be a string")))?;
+    }
+    Ok(request)
+}
+
+fn describe(
+    name: &str,
+    rule: &document::AlarmRule,
+    counts: &BTreeMap<Timestamp, AlarmCounts>,
+) -> AlarmRule {
+    let counts = counts.get(&rule.created_at).copied().unwrap_or_default();
+    let mut described = AlarmRule::default();
+    name.clone_into(&mut described.name);
+    described.silent_for = duration::to_text(rule.silent_for);
+    described
+        .target_condition
+        .clone_from(&rule.target_condition);
+    described.created_time = rule.created_at.to_iso();
+    described.matched_devices = counts.matched;
+    described.open_alarms = counts.open;
+    described
+}

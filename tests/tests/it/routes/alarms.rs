@@ -1,0 +1,84 @@
+//! Alarms for silent devices, from the rule to the endpoint.
+
+use reqwest::Method;
+use roost_chaos::harness::{ServiceClient, until};
+use roost_model::Timestamp;
+use serde_json::{Value, json};
+
+use super::{PATIENCE, target};
+use crate::fixture::{OwnHub, TestDevice, leader_of};
+
+async fn post(device: &TestDevice, client: &ServiceClient) -> Result<(), String> {
+    let response = device.post(client).body("{}").send().await;
+    let response = response.and_then(reqwest::Response::error_for_status);
+    response.map(drop).map_err(|error| error.to_string())
+}
+
+fn time(value: &Value) -> Timestamp {
+    Timestamp::parse_iso(value.as_str().unwrap()).unwrap()
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_route_delivers_alarms_and_a_failover_raises_no_false_one() {
+    let mut hub = OwnHub::start("routes-alarms", 3, &[]).await;
+    let mut webhook = target(&hub, "http").await;
+    let mut routing = json!({});
+    webhook.add_to(&mut routing, "alarms", "$body.deviceId = 'silent'")["startAt"] =
+        json!("earliest");
+    routing["routes"][0]["source"] = json!("DeviceAlarmEvents");
+    hub.call(Method::PUT, "/admin/routing", Some(&routing))
+        .await;
+    let busy = hub.device("busy").await;
+    let silent = hub.device("silent").await;
+    post(&busy, &hub.owner()).await.unwrap();
+    let identity = hub.call(Method::GET, "/devices/busy", None).await;
+    assert_ne!(time(&identity["lastMessageTime"]), Timestamp::NEVER);
+    assert_eq!(identity["lastMessageTime"], identity["lastActivityTime"]);
+    let create = ["alarm", "rule", "create", "all", "--silent-for", "10s"];
+    hub.operator(1).run(&create).await.unwrap();
+    hub.operator(1).run(&create).await.unwrap_err();
+
+    let leader = leader_of(&hub.owner(), busy.partition).await;
+    hub.kill(leader);
+    let client = hub.owner_at(leader % 3 + 1);
+    let raised = until("an alarm", PATIENCE, async || {
+        post(&busy, &client).await?;
+        let page = client
+            .call(Method::GET, "/alarms?rule=all&device=silent", None)
+            .await;
+        let page = page.map_err(|error| error.to_string())?;
+        page["alarms"]
+            .get(0)
+            .cloned()
+            .ok_or_else(|| page.to_string())
+    });
+    assert_eq!(raised.await.unwrap()["lastMessageTime"], Value::Null);
+
+    let delivered = until("both events at the webhook", PATIENCE, async || {
+        post(&busy, &client).await?;
+        post(&silent, &client).await?;
+        let arrivals = webhook.read().await.unwrap();
+        let mut operations =
+            Vec::from_iter(arrivals.iter().map(|one| one.properties["opType"].clone()));
+        operations.dedup();
+        if operations.len() < 2 {
+            Err(format!("{operations:?}"))
+        } else {
+            Ok(operations)
+        }
+    });
+    assert_eq!(
+        delivered.await.unwrap()[..2],
+        ["alarmRaised", "alarmCleared"]
+    );
+
+    // The busy device may only have an alarm if the test itself was stalled for that long.
+    let events = client.events(busy.partition, 0).await.unwrap();
+    for event in events.iter().filter(|event| event.device() == "busy") {
+        let body: Value = serde_json::from_slice(&event.body().unwrap()).unwrap();
+        if body["rule"] == "all" && body["reason"].is_null() {
+            let silence = time(&body["since"]).since(time(&body["lastMessageTime"]));
+            assert!(silence.as_secs() >= 10, "{body}");
+        }
+    }
+}
