@@ -1,0 +1,182 @@
+//! A device's stored telemetry: pages of events, latest values and series.
+
+use std::ops::Range;
+use std::time::Duration;
+
+use roost_model::document::HistorySettings;
+use roost_model::telemetry::{EventQuery, LatestValues, ScanSummary, Series};
+use roost_model::{ByteSize, ErrorCode, Identity, Level, MessageSource, Timestamp};
+use tokio::time::Instant;
+
+use super::events::{StoredEvent, try_replicas};
+use super::{HubClient, REQUEST_TIMEOUT};
+use crate::ask;
+use crate::node::events::ReplicaError;
+use crate::wire::error::{HubError, Refused};
+use crate::wire::history::{Collector, ScanEvents, Scanned};
+use crate::wire::registry::ReadIdentity;
+
+/// The timeout for one replica, which may have to read the whole budget from disk.
+const SCAN_TIMEOUT: Duration = Duration::from_secs(20);
+
+impl HubClient {
+    /// Returns whether all nodes index events by device, and serve queries over them.
+    pub fn has_history_index(&self) -> bool {
+        self.context.meta.borrow().level >= Level::V0_4
+    }
+
+    /// Returns a query for all telemetry of an identity that was acknowledged before the call, newest first.
+    ///
+    /// # Errors
+    /// 404001 or 404010 if it is not registered.
+    pub async fn history_query(&self, identity: &Identity) -> Result<EventQuery, HubError> {
+        let partition = self.home(identity)?;
+        let read = ReadIdentity {
+            identity: identity.clone(),
+        };
+        let generation = self.ask(partition, read).await?.record.generation;
+        let end = self.partition_info(partition).await?.next_sequence;
+        let mut query = EventQuery::of_identity(partition, identity, generation, end);
+        query.sources = vec![MessageSource::Telemetry.name().to_owned()];
+        Ok(query)
+    }
+
+    /// Returns up to `limit` events. The page ends early at 1 MiB, or when the hub's budget is exhausted. `max_read`
+    /// lowers that budget.
+    ///
+    /// # Errors
+    /// 503001 if no replica responds.
+    pub async fn history_page(
+        &self,
+        query: &EventQuery,
+        limit: usize,
+        max_read: Option<ByteSize>,
+    ) -> Result<(Vec<StoredEvent>, ScanSummary), HubError> {
+        let mut budget: HistorySettings = self.context.section()?;
+        if let Some(max_read) = max_read {
+            budget.max_bytes_per_query = budget.max_bytes_per_query.min(max_read);
+        }
+        let scanned = self
+            .scan_history(
+                query,
+                budget,
+                Collector::Events {
+                    limit,
+                    events: Vec::new(),
+                },
+            )
+            .await?;
+        let Collector::Events { events, .. } = scanned.collector else {
+            return Err(wrong_response());
+        };
+        let events = events
+            .into_iter()
+            .map(|(sequence, enqueued_at, record)| StoredEvent {
+                sequence,
+                enqueued_at,
+                record,
+            });
+        Ok((events.collect(), scanned.summary))
+    }
+
+    /// Returns the newest value of each field.
+    ///
+    /// # Errors
+    /// As [`HubClient::history_query`] and [`HubClient::history_page`].
+    pub async fn history_latest(&self, identity: &Identity) -> Result<LatestValues, HubError> {
+        let query = self.history_query(identity).await?;
+        let budget = self.context.section()?;
+        let scanned = self
+            .scan_history(&query, budget, Collector::Latest(LatestValues::default()))
+            .await?;
+        let Collector::Latest(mut latest) = scanned.collector else {
+            return Err(wrong_response());
+        };
+        latest.is_truncated |= scanned.summary.within_budget.is_some();
+        Ok(latest)
+    }
+
+    /// Fills an empty series from all messages that were enqueued within `times`.
+    ///
+    /// # Errors
+    /// As [`HubClient::history_latest`], and 400004 if the series exceeds the hub's budget or has too many points.
+    pub async fn history_series(
+        &self,
+        identity: &Identity,
+        times: Range<Timestamp>,
+        series: Series,
+    ) -> Result<(Series, ScanSummary), HubError> {
+        let mut query = self.history_query(identity).await?;
+        query.times = times;
+        let budget = self.context.section()?;
+        let scanned = self
+            .scan_history(&query, budget, Collector::Series(series))
+            .await?;
+        let Collector::Series(series) = scanned.collector else {
+            return Err(wrong_response());
+        };
+        if let Some(fitting) = &scanned.summary.within_budget {
+            return Err(over_budget(&budget, fitting));
+        }
+        if series.has_too_many_points() {
+            let reason = format!(
+                "step gives more than {} points: use a longer step, a shorter range or fewer fields",
+                Series::MAX_POINTS
+            );
+            return Err(HubError::new(ErrorCode::ArgumentInvalid, reason));
+        }
+        Ok((series, scanned.summary))
+    }
+
+    async fn scan_history(
+        &self,
+        query: &EventQuery,
+        budget: HistorySettings,
+        collector: Collector,
+    ) -> Result<Scanned, HubError> {
+        let context = &self.context;
+        let deadline = Instant::now() + REQUEST_TIMEOUT;
+        let scanning = try_replicas(context, query.partition, deadline, |node, lenient| {
+            let request = ScanEvents {
+                query: Box::new(query.clone()),
+                budget,
+                collector: Box::new(collector.clone()),
+                lenient,
+            };
+            async move {
+                if Instant::now() >= deadline + SCAN_TIMEOUT {
+                    return Err(ReplicaError::Unfit);
+                }
+                let response = ask::node(context, node, request, SCAN_TIMEOUT).await;
+                response.map_err(|refused| match refused {
+                    Refused::Rejected { .. } => ReplicaError::Damaged(refused.into()),
+                    Refused::NotLeader(_) | Refused::Unknown => ReplicaError::Unfit,
+                })
+            }
+        });
+        Box::pin(scanning).await
+    }
+}
+
+fn over_budget(budget: &HistorySettings, fitting: &Range<Timestamp>) -> HubError {
+    let advice = if fitting.is_empty() {
+        "raise the limit, because the newest events alone exceed it".to_owned()
+    } else {
+        format!(
+            "a range that fits is from={}&to={}",
+            fitting.start, fitting.end
+        )
+    };
+    let reason = format!(
+        "from and to span more than {} events (history.max_events_per_query) or {} (history.max_bytes_per_query): {advice}",
+        budget.max_events_per_query, budget.max_bytes_per_query
+    );
+    HubError::new(ErrorCode::ArgumentInvalid, reason)
+}
+
+fn wrong_response() -> HubError {
+    HubError::new(
+        ErrorCode::ServerError,
+        "a replica responded to another kind of query",
+    )
+}

@@ -1,0 +1,88 @@
+//! Runs queries over the events of devices at this node's replica.
+
+use std::ops::ControlFlow;
+use std::sync::Arc;
+use std::time::Duration;
+
+use roost_cluster::Fitness;
+use roost_partition::{PartitionError, Reader};
+use tokio::time::{Instant, timeout};
+
+use super::events::{CATCH_UP_TIMEOUT, PAGE_BYTES, ReplicaError, off_thread};
+use super::{Context, ServeAtNode, metrics};
+use crate::wire::error::Refused;
+use crate::wire::history::{Collector, ScanEvents, Scanned};
+use crate::wire::reply::ReplyPort;
+
+/// The number of queries of one hub that a node runs at once.
+pub(super) const MAX_RUNNING_QUERIES: usize = 2;
+/// How long a query waits for its turn before another replica is tried.
+const QUEUE_TIMEOUT: Duration = Duration::from_secs(3);
+
+impl ServeAtNode for ScanEvents {
+    fn serve(self, context: &Arc<Context>, reply: ReplyPort<Self::Answer>) {
+        context
+            .runtime
+            .spawn(respond(Arc::clone(context), self, reply));
+    }
+}
+
+async fn respond(context: Arc<Context>, request: ScanEvents, reply: ReplyPort<Scanned>) {
+    let Ok(Ok(_permit)) = timeout(QUEUE_TIMEOUT, context.history_permits.acquire()).await else {
+        reply.refuse(Refused::NotLeader(None));
+        return;
+    };
+    let Some(reader) = current_reader(&context, &request).await else {
+        reply.refuse(Refused::NotLeader(None));
+        return;
+    };
+    let started = Instant::now();
+    match off_thread(reader, move |reader| scan(reader, request)).await {
+        Ok(scanned) => {
+            metrics::history_scanned(&context.hub, &scanned.summary);
+            reply.send(scanned);
+        }
+        Err(ReplicaError::Unfit) => reply.refuse(Refused::NotLeader(None)),
+        Err(ReplicaError::Damaged(error)) => reply.refuse(error.into()),
+    }
+    // The permit is still held, so that the next query waits while devices need the processor.
+    context.cluster.budget().spend(started.elapsed()).await;
+}
+
+/// Returns a reader of this node's replica, once it has applied all events that the query covers.
+async fn current_reader(context: &Context, request: &ScanEvents) -> Option<Reader> {
+    let fitness = if request.lenient {
+        Fitness::Whole
+    } else {
+        Fitness::InTouch
+    };
+    let replica = context
+        .hub
+        .reading_replica(request.query.partition, fitness)?;
+    let end = request.query.sequences.end;
+    let mut appended = replica.appended();
+    let waiting = appended.wait_for(|next| *next >= end);
+    let is_current = matches!(timeout(CATCH_UP_TIMEOUT, waiting).await, Ok(Ok(_)));
+    is_current.then(|| replica.reader().clone())
+}
+
+fn scan(reader: &Reader, request: ScanEvents) -> Result<Scanned, PartitionError> {
+    let mut collector = *request.collector;
+    let mut page_bytes = 0;
+    let summary =
+        reader.scan_events(&request.query, &request.budget, |sequence, time, record| {
+            match &mut collector {
+                Collector::Latest(latest) => latest.add(time, &record),
+                Collector::Series(series) => series.add(time, &record),
+                Collector::Events { limit, events } => {
+                    if events.len() >= *limit || page_bytes >= PAGE_BYTES {
+                        return ControlFlow::Break(());
+                    }
+                    page_bytes += record.raw().len();
+                    events.push((sequence, time, record));
+                    ControlFlow::Continue(())
+                }
+            }
+        })?;
+    Ok(Scanned { collector, summary })
+}

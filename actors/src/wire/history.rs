@@ -1,0 +1,35 @@
+//! Queries over the stored events of devices.
+
+use bincode::{Decode, Encode};
+use roost_model::document::HistorySettings;
+use roost_model::telemetry::{EventQuery, LatestValues, ScanSummary, Series};
+use roost_model::{Record, SequenceNumber, Timestamp};
+
+/// Runs a query at any replica, so that only its result crosses the network.
+#[derive(Debug, Clone, Encode, Decode)]
+pub(crate) struct ScanEvents {
+    pub(crate) query: Box<EventQuery>,
+    pub(crate) budget: HistorySettings,
+    /// Empty in the request; the response returns it filled.
+    pub(crate) collector: Box<Collector>,
+    /// Whether a replica that has no contact with a leader may serve the query.
+    pub(crate) lenient: bool,
+}
+
+/// Accumulates the result of a query.
+#[derive(Debug, Clone, Encode, Decode)]
+pub(crate) enum Collector {
+    Events {
+        limit: usize,
+        events: Vec<(SequenceNumber, Timestamp, Record)>,
+    },
+    Latest(LatestValues),
+    Series(Series),
+}
+
+/// The response to [`ScanEvents`].
+#[derive(Debug, Clone, Encode, Decode)]
+pub(crate) struct Scanned {
+    pub(crate) collector: Collector,
+    pub(crate) summary: ScanSummary,
+}

@@ -1,0 +1,191 @@
+//! The documents of the routes under `/devices/{id}/telemetry`.
+
+use std::collections::BTreeMap;
+
+use roost_model::Timestamp;
+use roost_model::telemetry::{LatestValues, Series, csv_cell};
+use serde::{Deserialize, Serialize};
+use serde_json::Value;
+use utoipa::ToSchema;
+
+/// The names of the aggregates of a series.
+pub const AGGREGATES: &[&str] = &["avg", "min", "max", "sum", "count", "last"];
+
+/// Events of one device or module.
+#[derive(Debug, Clone, Serialize, Deserialize)]
+#[serde(rename_all = "camelCase")]
+#[non_exhaustive]
+pub struct TelemetryPage<E> {
+    pub events: Vec<E>,
+    #[serde(flatten)]
+    pub position: TelemetryPosition,
+}
+
+/// Where a page of telemetry ends.
+#[derive(Debug, Clone, Serialize, Deserialize, ToSchema)]
+#[serde(rename_all = "camelCase")]
+#[non_exhaustive]
+pub struct TelemetryPosition {
+    /// Pass it as `cursor`, with the same query, for the next page. Null after the last page; an earlier page may be
+    /// short or empty.
+    pub cursor: Option<String>,
+    /// The time of the oldest event that the device's partition retains.
+    pub retained_from: Option<String>,
+}
+
+/// The newest value of each field among the last 100 messages.
+#[derive(Debug, Clone, Serialize, Deserialize, ToSchema)]
+#[non_exhaustive]
+pub struct LatestTelemetry {
+    pub fields: BTreeMap<String, LatestField>,
+    /// The number of messages without a readable JSON body.
+    pub ignored: u64,
+    /// Whether fields may be missing: there are more than 256, or the query's budget was exhausted.
+    pub truncated: bool,
+}
+
+/// The newest value of a field.
+#[derive(Debug, Clone, Serialize, Deserialize, ToSchema)]
+#[non_exhaustive]
+pub struct LatestField {
+    /// A number, boolean, string or null. A string is shortened to 1,024 bytes.
+    pub value: Value,
+    /// When its message was enqueued.
+    pub time: String,
+}
+
+/// Downsampled values of some fields.
+#[derive(Debug, Clone, Serialize, Deserialize, ToSchema)]
+#[serde(rename_all = "camelCase")]
+#[non_exhaustive]
+pub struct TelemetrySeries {
+    /// Oldest first. A step without values has no point.
+    pub points: Vec<SeriesPoint>,
+    /// The number of unreadable bodies, and of values that are neither numbers nor booleans.
+    pub ignored: u64,
+    /// The time of the oldest event that the device's partition retains.
+    pub retained_from: Option<String>,
+    pub unknown_fields: Vec<UnknownField>,
+}
+
+/// The requested aggregates of one field in one step.
+#[derive(Debug, Clone, Serialize, Deserialize, ToSchema)]
+#[non_exhaustive]
+pub struct SeriesPoint {
+    /// The start of the step.
+    pub time: String,
+    pub field: String,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub avg: Option<f64>,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub min: Option<f64>,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub max: Option<f64>,
+    /// Null if it overflows.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub sum: Option<f64>,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub count: Option<u64>,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub last: Option<f64>,
+}
+
+/// A requested field that no message in the range has.
+#[derive(Debug, Clone, Serialize, Deserialize, ToSchema)]
+#[non_exhaustive]
+pub struct UnknownField {
+    pub field: String,
+    /// The most similar field that a message has.
+    pub nearest: Option<String>,
+}
+
+impl<E> TelemetryPage<E> {
+    pub fn new(events: Vec<E>, cursor: Option<String>, retained_from: Option<Timestamp>) -> Self {
+        let retained_from = retained_from.map(Timestamp::to_iso);
+        Self {
+            events,
+            position: TelemetryPosition {
+                cursor,
+                retained_from,
+            },
+        }
+    }
+}
+
+impl From<&LatestValues> for LatestTelemetry {
+    fn from(latest: &LatestValues) -> Self {
+        let fields = latest.fields().map(|(name, time, value)| {
+            (
+                name.to_owned(),
+                LatestField {
+                    value,
+                    time: time.to_iso(),
+                },
+            )
+        });
+        Self {
+            fields: fields.collect(),
+            ignored: latest.ignored,
+            truncated: latest.is_truncated,
+        }
+    }
+}
+
+impl TelemetrySeries {
+    /// Returns the document with these of the [`AGGREGATES`].
+    pub fn new(series: &Series, aggregates: &[&str], retained_from: Option<Timestamp>) -> Self {
+        let points = series.points().map(|(time, field, point)| SeriesPoint {
+            time: time.to_iso(),
+            field: field.to_owned(),
+            avg: aggregates.contains(&"avg").then(|| point.average()),
+            min: aggregates.contains(&"min").then_some(point.min),
+            max: aggregates.contains(&"max").then_some(point.max),
+            sum: aggregates.contains(&"sum").then_some(point.sum),
+            count: aggregates.contains(&"count").then_some(point.count),
+            last: aggregates.contains(&"last").then_some(point.last),
+        });
+        let unknown = series
+            .unknown_fields()
+            .into_iter()
+            .map(|(field, nearest)| UnknownField {
+                field: field.to_owned(),
+                nearest: nearest.map(str::to_owned),
+            });
+        Self {
+            points: points.collect(),
+            ignored: series.ignored,
+            retained_from: retained_from.map(Timestamp::to_iso),
+            unknown_fields: unknown.collect(),
+        }
+    }
+
+    /// Returns the points as CSV, with a column for each of `aggregates`.
+    pub fn to_csv(&self, aggregates: &[&str]) -> String {
+        let mut csv = format!("time,field,{}\n", aggregates.join(","));
+        for point in &self.points {
+            let cells: Vec<_> = point
+                .cells(aggregates)
+                .iter()
+                .map(|cell| csv_cell(cell))
+                .collect();
+            csv.push_str(&cells.join(","));
+            csv.push('\n');
+        }
+        csv
+    }
+}
+
+impl SeriesPoint {
+    /// Returns the time, the field and `aggregates` as unescaped text.
+    pub fn cells(&self, aggregates: &[&str]) -> Vec<String> {
+        let json = serde_json::to_value(self).unwrap_or_default();
+        let mut cells = vec![self.time.clone(), self.field.clone()];
+        cells.extend(aggregates.iter().map(|name| {
+            json[*name]
+                .as_number()
+                .map(ToString::to_string)
+                .unwrap_or_default()
+        }));
+        cells
+    }
+}

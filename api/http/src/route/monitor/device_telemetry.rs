@@ -1,0 +1,189 @@
+//! `/devices/{id}/telemetry`: the stored telemetry of a device or module.
+
+mod parameters;
+
+use actix_web::HttpResponse;
+use actix_web::http::header;
+use roost_admin::telemetry::{LatestTelemetry, TelemetryPage, TelemetrySeries};
+use roost_model::Identity;
+
+use self::parameters::{PageParameters, SeriesParameters};
+use crate::call::Call;
+#[cfg(test)]
+use crate::dto::ErrorBody;
+use crate::dto::EventDocument;
+use crate::error::ApiError;
+use crate::respond::{self, Answer};
+use crate::{headers, offload};
+
+/// The approximate size of an event in JSON, without its record.
+const EVENT_OVERHEAD_BYTES: usize = 256;
+
+/// Events of one device or module.
+#[cfg(test)]
+#[derive(Debug, serde::Serialize, utoipa::ToSchema)]
+#[schema(as = TelemetryPage)]
+pub(crate) struct PageSchema {
+    events: Vec<EventDocument>,
+    #[serde(flatten)]
+    position: roost_admin::telemetry::TelemetryPosition,
+}
+
+/// Reads a device's stored events. Roost's own.
+#[cfg_attr(test, utoipa::path(get, path = "/devices/{id}/telemetry", tag = "service",
+    operation_id = "getDeviceTelemetry",
+    params(
+        ("id" = String, Path, description = "Device id, case-sensitive"),
+        ("from" = Option<String>, Query, description = "Inclusive; ISO 8601 with a zone, or Unix milliseconds"),
+        ("to" = Option<String>, Query, description = "Exclusive; written like `from`"),
+        ("order" = Option<String>, Query, description = "`desc` (the default) or `asc`"),
+        ("max" = Option<u64>, Query, description = "At most this many events, 1 to 1,000; 100 by default"),
+        ("source" = Option<Vec<String>>, Query, description = "`Telemetry` by default; may be repeated"),
+        ("cursor" = Option<String>, Query, description = "From the previous page of the same query")),
+    responses(
+        (status = 200, body = PageSchema),
+        (status = 400, body = ErrorBody), (status = 401, body = ErrorBody), (status = 404, body = ErrorBody),
+        (status = 429, body = ErrorBody), (status = 503, body = ErrorBody))))]
+pub(crate) async fn device_page(call: Call) -> Answer {
+    page(&call, &call.device()?).await
+}
+
+/// Reads a module's stored events. Roost's own.
+#[cfg_attr(test, utoipa::path(get, path = "/devices/{id}/modules/{mid}/telemetry", tag = "service",
+    operation_id = "getModuleTelemetry",
+    params(
+        ("id" = String, Path, description = "Device id, case-sensitive"),
+        ("mid" = String, Path, description = "Module id, case-sensitive"),
+        ("from" = Option<String>, Query, description = "Inclusive; ISO 8601 with a zone, or Unix milliseconds"),
+        ("to" = Option<String>, Query, description = "Exclusive; written like `from`"),
+        ("order" = Option<String>, Query, description = "`desc` (the default) or `asc`"),
+        ("max" = Option<u64>, Query, description = "At most this many events, 1 to 1,000; 100 by default"),
+        ("source" = Option<Vec<String>>, Query, description = "`Telemetry` by default; may be repeated"),
+        ("cursor" = Option<String>, Query, description = "From the previous page of the same query")),
+    responses(
+        (status = 200, body = PageSchema),
+        (status = 400, body = ErrorBody), (status = 401, body = ErrorBody), (status = 404, body = ErrorBody),
+        (status = 429, body = ErrorBody), (status = 503, body = ErrorBody))))]
+pub(crate) async fn module_page(call: Call) -> Answer {
+    page(&call, &call.module()?).await
+}
+
+/// Reads the newest value of each field in a device's last 100 messages. Roost's own.
+#[cfg_attr(test, utoipa::path(get, path = "/devices/{id}/telemetry/latest", tag = "service",
+    operation_id = "getDeviceLatestTelemetry",
+    params(
+        ("id" = String, Path, description = "Device id, case-sensitive")),
+    responses(
+        (status = 200, body = LatestTelemetry),
+        (status = 400, body = ErrorBody), (status = 401, body = ErrorBody), (status = 404, body = ErrorBody),
+        (status = 429, body = ErrorBody), (status = 503, body = ErrorBody))))]
+pub(crate) async fn device_latest(call: Call) -> Answer {
+    latest(&call, &call.device()?).await
+}
+
+/// Reads the newest value of each field in a module's last 100 messages. Roost's own.
+#[cfg_attr(test, utoipa::path(get, path = "/devices/{id}/modules/{mid}/telemetry/latest", tag = "service",
+    operation_id = "getModuleLatestTelemetry",
+    params(
+        ("id" = String, Path, description = "Device id, case-sensitive"),
+        ("mid" = String, Path, description = "Module id, case-sensitive")),
+    responses(
+        (status = 200, body = LatestTelemetry),
+        (status = 400, body = ErrorBody), (status = 401, body = ErrorBody), (status = 404, body = ErrorBody),
+        (status = 429, body = ErrorBody), (status = 503, body = ErrorBody))))]
+pub(crate) async fn module_latest(call: Call) -> Answer {
+    latest(&call, &call.module()?).await
+}
+
+/// Aggregates fields of a device's messages in steps of equal length. Roost's own.
+#[cfg_attr(test, utoipa::path(get, path = "/devices/{id}/telemetry/series", tag = "service",
+    operation_id = "getDeviceTelemetrySeries",
+    params(
+        ("id" = String, Path, description = "Device id, case-sensitive"),
+        ("field" = Vec<String>, Query, description = "A path such as `env.temp`; up to 16 times"),
+        ("from" = Option<String>, Query, description = "Inclusive; ISO 8601 with a zone, or Unix milliseconds"),
+        ("to" = Option<String>, Query, description = "Exclusive; written like `from`"),
+        ("step" = Option<String>, Query, description = "From `1s` to `366days`; `1m` by default"),
+        ("aggregate" = Option<String>, Query, description = "Some of `avg,min,max,sum,count,last`; `avg` by default")),
+    responses(
+        (status = 200, content((TelemetrySeries = "application/json"), (String = "text/csv"))),
+        (status = 400, body = ErrorBody), (status = 401, body = ErrorBody), (status = 404, body = ErrorBody),
+        (status = 429, body = ErrorBody), (status = 503, body = ErrorBody))))]
+pub(crate) async fn device_series(call: Call) -> Answer {
+    series(&call, &call.device()?).await
+}
+
+/// Aggregates fields of a module's messages in steps of equal length. Roost's own.
+#[cfg_attr(test, utoipa::path(get, path = "/devices/{id}/modules/{mid}/telemetry/series", tag = "service",
+    operation_id = "getModuleTelemetrySeries",
+    params(
+        ("id" = String, Path, description = "Device id, case-sensitive"),
+        ("mid" = String, Path, description = "Module id, case-sensitive"),
+        ("field" = Vec<String>, Query, description = "A path such as `env.temp`; up to 16 times"),
+        ("from" = Option<String>, Query, description = "Inclusive; ISO 8601 with a zone, or Unix milliseconds"),
+        ("to" = Option<String>, Query, description = "Exclusive; written like `from`"),
+        ("step" = Option<String>, Query, description = "From `1s` to `366days`; `1m` by default"),
+        ("aggregate" = Option<String>, Query, description = "Some of `avg,min,max,sum,count,last`; `avg` by default")),
+    responses(
+        (status = 200, content((TelemetrySeries = "application/json"), (String = "text/csv"))),
+        (status = 400, body = ErrorBody), (status = 401, body = ErrorBody), (status = 404, body = ErrorBody),
+        (status = 429, body = ErrorBody), (status = 503, body = ErrorBody))))]
+pub(crate) async fn module_series(call: Call) -> Answer {
+    series(&call, &call.module()?).await
+}
+
+async fn page(call: &Call, identity: &Identity) -> Answer {
+    let parameters = PageParameters::parse(&call.query)?;
+    let limit = parameters.limit;
+    let query = parameters.apply(call.hub().history_query(identity).await?)?;
+    let (events, scan) = call.hub().history_page(&query, limit, None).await?;
+    let bytes = events
+        .iter()
+        .map(|event| event.record.raw().len() + EVENT_OVERHEAD_BYTES)
+        .sum();
+    respond::long_document(bytes, move || {
+        let documents: Result<Vec<_>, _> = events
+            .iter()
+            .map(|event| EventDocument::new(query.partition, event))
+            .collect();
+        let documents = documents.map_err(ApiError::internal)?;
+        Ok(TelemetryPage::new(
+            documents,
+            query.cursor(&scan),
+            scan.retained_from,
+        ))
+    })
+    .await
+}
+
+async fn latest(call: &Call, identity: &Identity) -> Answer {
+    let values = call.hub().history_latest(identity).await?;
+    respond::document(&LatestTelemetry::from(&values))
+}
+
+async fn series(call: &Call, identity: &Identity) -> Answer {
+    let SeriesParameters {
+        times,
+        empty,
+        aggregates,
+    } = SeriesParameters::parse(&call.query, call.edge().now())?;
+    let (series, scan) = call.hub().history_series(identity, times, empty).await?;
+    let wants_csv = headers::accepts(call.headers(), "text/csv");
+    // Even without points, the search for similar names takes time.
+    let body = offload::always(move || {
+        let document = TelemetrySeries::new(&series, &aggregates, scan.retained_from);
+        if wants_csv {
+            Ok(document.to_csv(&aggregates).into_bytes())
+        } else {
+            serde_json::to_vec(&document).map_err(ApiError::internal)
+        }
+    })
+    .await?;
+    if wants_csv {
+        Ok(HttpResponse::Ok()
+            .insert_header((header::CONTENT_TYPE, "text/csv; charset=utf-8"))
+            .body(body))
+    } else {
+        Ok(respond::json(body))
+    }
+}

@@ -1,0 +1,314 @@
+//! `roost telemetry`
+
+use std::io::IsTerminal as _;
+use std::time::Duration;
+
+use anyhow::bail;
+use clap::Args;
+use clap::builder::PossibleValuesParser;
+use roost::output::{Paint, Table, json, lines, one_line, pretty_json, say, tell, value_text};
+use roost_admin::telemetry::{AGGREGATES, LatestTelemetry, TelemetryPage, TelemetrySeries};
+use roost_model::telemetry::csv_cell;
+use roost_model::{ErrorCode, Timestamp, duration};
+use serde::de::DeserializeOwned;
+use serde_json::Value;
+
+use super::identity::IdentityArgs;
+use super::monitor_events::render::Renderer;
+use super::time::time;
+use crate::service::{Received, ServiceClient, TargetArgs};
+
+const DEFAULT_LAST: usize = 20;
+const PAGE_EVENTS: usize = 1000;
+
+const EXAMPLES: &str = "\
+Examples:
+  roost telemetry thermostat-1                    its last 20 messages
+  roost telemetry thermostat-1 --since 1h --csv > last-hour.csv
+  roost telemetry thermostat-1 --from 2026-05-01T22:00:00Z --to 2026-05-02T06:00:00Z
+  roost telemetry thermostat-1 --latest
+  roost telemetry thermostat-1 --field temperature --step 5m --aggregate avg,min,max
+
+Messages are printed oldest first, with the time at which the hub stored them.";
+
+/// Print what a device has sent: its messages, latest values or a series
+#[derive(Debug, Args)]
+#[command(after_help = EXAMPLES)]
+pub(super) struct TelemetryArgs {
+    #[command(flatten)]
+    identity: IdentityArgs,
+
+    /// Begin at this time (2026-05-01T10:00:00Z), or this long ago (1h)
+    #[arg(long, visible_alias = "since", value_name = "TIME", value_parser = time, allow_negative_numbers = true)]
+    from: Option<Timestamp>,
+
+    /// End before this time, or this long ago
+    #[arg(long, visible_alias = "until", value_name = "TIME", value_parser = time, allow_negative_numbers = true)]
+    to: Option<Timestamp>,
+
+    /// Only this many of the newest messages; 20 unless the range has a start
+    #[arg(long, value_name = "NUMBER", value_parser = clap::value_parser!(u32).range(1..=100_000))]
+    last: Option<u32>,
+
+    /// Print the newest value of each field in the last 100 messages
+    #[arg(long, conflicts_with_all = ["from", "to", "last", "field", "step", "aggregate"])]
+    latest: bool,
+
+    /// Print a series of this field, such as env.temp; may be repeated
+    #[arg(long, value_name = "PATH", conflicts_with = "last")]
+    field: Vec<String>,
+
+    /// The length of each step of the series; 1m by default
+    #[arg(long, value_name = "DURATION", value_parser = duration::parse, requires = "field", conflicts_with = "last")]
+    step: Option<Duration>,
+
+    /// What to compute for each step, separated by commas; avg by default
+    #[arg(long, value_name = "NAMES", value_delimiter = ',', requires = "field", conflicts_with = "last",
+        value_parser = PossibleValuesParser::new(AGGREGATES.iter().copied()))]
+    aggregate: Vec<String>,
+
+    /// Print JSON; one line for each message
+    #[arg(long)]
+    json: bool,
+
+    /// Print CSV
+    #[arg(long, conflicts_with = "json")]
+    csv: bool,
+
+    #[command(flatten)]
+    target: TargetArgs,
+}
+
+impl TelemetryArgs {
+    pub(super) async fn execute(self) -> anyhow::Result<()> {
+        let client = ServiceClient::new(&self.target.resolve()?)?;
+        if self.latest {
+            self.print_latest(&client).await
+        } else if self.field.is_empty() {
+            self.print_messages(&client).await
+        } else {
+            self.print_series(&client).await
+        }
+    }
+
+    /// Reads a route under the identity's telemetry, for the requested range.
+    async fn get<T: DeserializeOwned>(
+        &self,
+        client: &ServiceClient,
+        below: &[&str],
+        query: &[(&str, &str)],
+    ) -> anyhow::Result<T> {
+        let mut path = vec!["devices", self.identity.device.as_str()];
+        if let Some(module) = &self.identity.module {
+            path.extend(["modules", module.as_str()]);
+        }
+        path.push("telemetry");
+        path.extend(below);
+        let from = self.from.map(time_parameter);
+        let to = self.to.map(time_parameter);
+        let mut query = query.to_vec();
+        query.extend(from.as_deref().map(|time| ("from", time)));
+        query.extend(to.as_deref().map(|time| ("to", time)));
+        match client.get(&path, &query).await {
+            Err(error)
+                if error.is_not_found()
+                    && !error.is(ErrorCode::DeviceNotFound)
+                    && !error.is(ErrorCode::ModuleNotFound) =>
+            {
+                bail!(
+                    "this node runs a release without history: upgrade it, or use `roost monitor-events`"
+                )
+            }
+            response => Ok(response?.json().await?),
+        }
+    }
+
+    async fn print_messages(&self, client: &ServiceClient) -> anyhow::Result<()> {
+        let default = self.from.is_none().then_some(DEFAULT_LAST);
+        let last = self.last.map(|count| count as usize).or(default);
+        let order = if last.is_some() { "desc" } else { "asc" };
+        let limit = last.unwrap_or(usize::MAX);
+        let mut newest = Vec::new();
+        let mut count = 0;
+        let mut cursor: Option<String> = None;
+        loop {
+            let max = PAGE_EVENTS.min(limit - count).to_string();
+            let mut query = vec![("order", order), ("max", max.as_str())];
+            query.extend(cursor.as_deref().map(|cursor| ("cursor", cursor)));
+            let page: TelemetryPage<Value> = self.get(client, &[], &query).await?;
+            if cursor.is_none() {
+                self.note_retention(page.position.retained_from.as_deref());
+                if self.csv {
+                    say!("time,sequenceNumber,properties,body,bodyBase64");
+                }
+            }
+            count += page.events.len();
+            if last.is_some() {
+                newest.extend(page.events);
+            } else {
+                page.events
+                    .iter()
+                    .try_for_each(|event| self.print_message(event))?;
+            }
+            cursor = page.position.cursor;
+            if cursor.is_none() || count >= limit {
+                break;
+            }
+        }
+        if count == 0 {
+            eprintln!("no stored message of {} matches", self.identity.identity());
+        }
+        newest
+            .iter()
+            .rev()
+            .try_for_each(|event| self.print_message(event))
+    }
+
+    fn print_message(&self, event: &Value) -> anyhow::Result<()> {
+        if self.json {
+            say!("{}", json(event)?);
+        } else if self.csv {
+            let text = event["bodyText"].as_str();
+            let base64 = event["body"].as_str().filter(|_| text.is_none());
+            print_csv_row(&[
+                event["enqueuedTimeUtc"].as_str().unwrap_or_default(),
+                &event["sequenceNumber"].to_string(),
+                &event["properties"].to_string(),
+                text.unwrap_or_default(),
+                base64.unwrap_or_default(),
+            ]);
+        } else {
+            tell!(
+                "{}",
+                Renderer::new(Paint::stdout(), false)
+                    .with_date(true)
+                    .render(event)
+            );
+        }
+        Ok(())
+    }
+
+    async fn print_latest(&self, client: &ServiceClient) -> anyhow::Result<()> {
+        let latest: Received<LatestTelemetry> = self.get(client, &["latest"], &[]).await?;
+        if self.json {
+            say!("{}", pretty_json(&latest)?);
+            return Ok(());
+        }
+        if self.csv {
+            say!("field,value,time");
+            for (name, field) in &latest.fields {
+                let value = field
+                    .value
+                    .as_str()
+                    .map_or_else(|| field.value.to_string(), str::to_owned);
+                print_csv_row(&[name.as_str(), value.as_str(), field.time.as_str()]);
+            }
+        } else {
+            let mut table = Table::new(["FIELD", "VALUE", "TIME"]);
+            for (name, field) in &latest.fields {
+                table.row([
+                    one_line(name).into_owned(),
+                    value_text(&field.value),
+                    field.time.clone(),
+                ]);
+            }
+            tell!("{table}");
+        }
+        if latest.ignored > 0 {
+            eprintln!("messages without readable JSON: {}", latest.ignored);
+        }
+        if latest.truncated {
+            eprintln!(
+                "fields may be missing: there are more than 256, or the query reached a limit of history.*"
+            );
+        }
+        Ok(())
+    }
+
+    async fn print_series(&self, client: &ServiceClient) -> anyhow::Result<()> {
+        let mut aggregates: Vec<&str> = self.aggregate.iter().map(String::as_str).collect();
+        if aggregates.is_empty() {
+            aggregates.push("avg");
+        }
+        let step = self.step.map(|step| format!("{}ms", step.as_millis()));
+        let mut query: Vec<_> = self
+            .field
+            .iter()
+            .map(|name| ("field", name.as_str()))
+            .collect();
+        query.extend(aggregates.iter().map(|name| ("aggregate", *name)));
+        query.extend(step.as_deref().map(|step| ("step", step)));
+        let series: Received<TelemetrySeries> = self.get(client, &["series"], &query).await?;
+        if self.json {
+            say!("{}", pretty_json(&series)?);
+            return Ok(());
+        }
+        if self.csv {
+            print_csv(&series.to_csv(&aggregates));
+        } else {
+            let header = ["time", "field"].iter().chain(&aggregates);
+            let mut table = Table::with_header(header.map(|name| name.to_uppercase()).collect());
+            for point in &series.points {
+                table.push(
+                    point
+                        .cells(&aggregates)
+                        .iter()
+                        .map(|cell| one_line(cell).into_owned())
+                        .collect(),
+                );
+            }
+            tell!("{table}");
+        }
+        self.note_retention(series.retained_from.as_deref());
+        if series.ignored > 0 {
+            eprintln!(
+                "unreadable messages and values that are not numbers: {}",
+                series.ignored
+            );
+        }
+        for unknown in &series.unknown_fields {
+            let hint = unknown
+                .nearest
+                .as_deref()
+                .map(|name| format!(", did you mean {}?", one_line(name)));
+            eprintln!(
+                "no message in the range has the field {}{}",
+                one_line(&unknown.field),
+                hint.unwrap_or_default()
+            );
+        }
+        Ok(())
+    }
+
+    /// Reports on standard error if the range begins before the stored events.
+    fn note_retention(&self, retained_from: Option<&str>) {
+        if let Some(oldest) = retained_from.and_then(|time| Timestamp::parse_iso(time).ok())
+            && self.from.is_some_and(|from| from < oldest)
+        {
+            eprintln!("the stored events begin at {oldest}");
+        }
+    }
+}
+
+/// Formats a time for the API. The ISO form of the epoch is that of "never", which the API refuses.
+fn time_parameter(time: Timestamp) -> String {
+    if time.is_never() {
+        "0".to_owned()
+    } else {
+        time.to_iso()
+    }
+}
+
+fn print_csv_row(cells: &[&str]) {
+    let cells: Vec<_> = cells.iter().copied().map(csv_cell).collect();
+    print_csv(&format!("{}\n", cells.join(",")));
+}
+
+/// Escapes control characters only for a terminal, so that a file gets the device's text.
+fn print_csv(csv: &str) {
+    if std::io::stdout().is_terminal() {
+        tell!("{}", lines(csv));
+    } else {
+        tell!("{csv}");
+    }
+}
