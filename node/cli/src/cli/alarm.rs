@@ -5,6 +5,7 @@ use roost::output::{Paint, Table, pretty_json, say, tell};
 use roost_admin::alarm::{AlarmPage, AlarmRule, AlarmRuleRequest};
 
 use crate::service::{Received, ServiceClient, TargetArgs};
+use crate::style;
 
 const EXAMPLES: &str = "\
 Examples:
@@ -148,7 +149,12 @@ impl ListArgs {
             let last = alarm
                 .last_message_time
                 .unwrap_or_else(|| "never".to_owned());
-            table.row([alarm.device_id, alarm.rule, alarm.since, last]);
+            table.row([
+                alarm.device_id,
+                alarm.rule,
+                style::time(alarm.since),
+                style::time(last),
+            ]);
         }
         tell!("{table}");
         Ok(())

@@ -21,7 +21,7 @@ fn time(value: &Value) -> Timestamp {
 #[tokio::test(flavor = "multi_thread")]
 async fn a_route_delivers_alarms_and_a_failover_raises_no_false_one() {
     let mut hub = OwnHub::start("routes-alarms", 3, &[]).await;
-    let mut webhook = target(&hub, "http").await;
+    let mut webhook = target(&hub, "webhook-batches").await;
     let mut routing = json!({});
     webhook.add_to(&mut routing, "alarms", "$body.deviceId = 'silent'")["startAt"] =
         json!("earliest");
@@ -54,10 +54,11 @@ async fn a_route_delivers_alarms_and_a_failover_raises_no_false_one() {
     });
     assert_eq!(raised.await.unwrap()["lastMessageTime"], Value::Null);
 
+    let webhook = tokio::sync::Mutex::new(webhook);
     let delivered = until("both events at the webhook", PATIENCE, async || {
         post(&busy, &client).await?;
         post(&silent, &client).await?;
-        let arrivals = webhook.read().await.unwrap();
+        let arrivals = webhook.lock().await.read().await.unwrap();
         let mut operations =
             Vec::from_iter(arrivals.iter().map(|one| one.properties["opType"].clone()));
         operations.dedup();
