@@ -18,6 +18,8 @@ const { chromium } = require("playwright-core");
 
 const binary = path.resolve(process.argv[2] ?? ".", "roost");
 const DEVICES = Number(process.argv[3] ?? 100_000);
+/** A simulated device, which has a history. */
+const SENDER = "sim-0001";
 const PAGES = [
   ..."overview devices devices?q=device-0500 devices?filter=connected devices/device-000001 devices/device-000001/twin".split(
     " ",
@@ -25,15 +27,17 @@ const PAGES = [
   ..."queries?q=SELECT%20*%20FROM%20devices jobs enrollments tunnels live routes load files operations cluster hubs access".split(
     " ",
   ),
+  ...["", "/telemetry", "/telemetry?since=24h", "/mqtt", "/modules"].map((tab) => `devices/${SENDER}${tab}`),
+  ..."alarms configurations retained settings".split(" "),
 ];
-const WATCHED_PAGES = ["overview", "devices", "devices?filter=connected", "devices/device-000001", "cluster"];
+const WATCHED_PAGES = [`devices/${SENDER}/telemetry`, "alarms", "overview", "devices", "devices?filter=connected", "devices/device-000001", "cluster"];
 const LOADS_PER_PAGE = 5;
 const WATCH_SECONDS = 20;
 const SENDERS = 100;
 const LIVE_PAGES = 10;
 // The page itself reports the end of the first frame with content. Polling for it would compete with the page's script.
 const REPORT_FIRST_CONTENT = `new MutationObserver((_, observer) => {
-  if (!document.querySelector("main tbody tr, main .empty:not(.loading)")) return;
+  if (!document.querySelector("main tbody tr, main form, main .empty:not(.loading)")) return;
   observer.disconnect();
   requestAnimationFrame(() => setTimeout(() => console.log("painted " + performance.now())));
 }).observe(document, { attributes: true, childList: true, subtree: true })`;
@@ -80,10 +84,11 @@ async function livePage(url, cookie, signal) {
     if (!response.ok) throw new Error(`${route}: ${response.status}`);
     await response.body?.pipeTo(new WritableStream());
   };
-  const poll = async () => {
-    for (;;) await read("/admin/overview", "*/*").then(() => delay(600));
+  /** @type {(route: string, pause: number) => Promise<void>} */
+  const poll = async (route, pause) => {
+    for (;;) await read(route, "*/*").then(() => delay(pause));
   };
-  await Promise.all([read("/messages/events/merged?rate=50", "text/event-stream"), poll()]).catch((error) => {
+  await Promise.all([read("/messages/events/merged?rate=50", "text/event-stream"), poll("/admin/overview", 600), poll("/admin/problems", 1000)]).catch((error) => {
     if (!signal.aborted) throw error;
   });
 }
@@ -108,6 +113,7 @@ async function acknowledgements(url, cookie) {
 
 /** @type {(page: Page, nodes: DevNode[]) => Promise<void>} */
 async function measure(page, [first, , third]) {
+  await roost("simulate", "--devices", "1", "--rate", "1000", "--duration", "10s");
   await page.goto(await roost("dashboard"));
   await page.getByText("Connected devices").waitFor();
   await page.addInitScript(REPORT_FIRST_CONTENT);

@@ -10,6 +10,7 @@ const path = require("node:path");
 const { after, before, test } = require("node:test");
 const mqtt = require("mqtt");
 const { audit, launch, openTab } = require("./browser");
+const deviceStories = require("./devices");
 const { Hub, KEY, token, until } = require("./hub");
 
 const [binary, folder] = process.argv.slice(2);
@@ -32,7 +33,13 @@ after(async () => {
 
 function story(name, run) {
   test(name, async () => {
-    await run();
+    await run().catch(async (error) => {
+      // An open dialog or a draft would make all later stories fail too.
+      const accept = (question) => question.accept();
+      await tab.on("dialog", accept).reload();
+      tab.off("dialog", accept);
+      throw error;
+    });
     assert.deepEqual(tab.faults.splice(0), []);
   });
 }
@@ -124,6 +131,7 @@ story("a device is found, its twin is changed, and it reports the change", async
   await tab.push("Save");
   await tab.sees("Someone else has changed this twin");
   assert.equal((await hub.call("GET", "/twins/lamp-7")).properties.desired.interval, 10);
+  await tab.push("Discard");
 });
 
 story("a device's page says why it is off line", async () => {
@@ -261,7 +269,7 @@ story("a plain MQTT device's profile and trouble, consumer lag and a rate limit 
   await tab.go("devices/plug-1");
   await tab.sees("tasmota");
   await tab.sees("Connection refused");
-  await tab.sees("tele/plug-1/SENSOR ENERGY.Power");
+  await tab.sees("tele/plug-1/SENSOR.ENERGY.Power");
   await hub.call("PATCH", "/admin/hub", { throttle: { telemetry_per_second: 1234 } });
   await hub.call("PUT", "/messages/events/consumerGroups/billing");
   await tab.go("load");
@@ -318,13 +326,17 @@ story("a policy is offered what it may do, until its key is replaced", () =>
   }),
 );
 
+deviceStories(story, () => ({ hub, tab }));
+
 story("every page is accessible, in the light on a desk and in the dark on a phone", async () => {
-  const tabs = ["", "/telemetry", "/twin", "/messages", "/methods", "/modules", "/operations"].map(
+  const tabs = ["", "/telemetry", "/twin", "/messages", "/methods", "/modules", "/mqtt", "/operations"].map(
     (name) => `devices/lamp-7${name}`,
   );
-  const pages =
-    "overview devices queries?q=SELECT%20*%20FROM%20devices jobs jobs/ring-1 enrollments tunnels live?last=100 routes load files operations?level=Warning cluster hubs access";
-  for (const place of [...pages.split(" "), ...tabs]) {
+  const menu = tab.getByRole("navigation", { name: "Pages" }).getByRole("link");
+  const queries = { queries: "?q=SELECT%20*%20FROM%20devices", live: "?last=100", operations: "?level=Warning" };
+  const pages = await menu.evaluateAll((links) => links.map(({ hash }) => hash.slice(2)));
+  assert.ok(pages.includes("access"));
+  for (const place of [...pages.map((name) => name + (queries[name] ?? "")), "jobs/ring-1", ...tabs]) {
     await tab.go(place);
     await tab.locator("main .card").first().waitFor();
     await tab.waitForFunction(() => !document.querySelector(".loading"));

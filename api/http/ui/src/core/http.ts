@@ -26,11 +26,13 @@ export const refusals = createStore(0);
 
 export const capitalize = (text: string): string => text.charAt(0).toUpperCase() + text.slice(1);
 
-/** The sentence in the body of a refusal. */
-export function reasonIn(body: string): string | undefined {
+/** The sentence in the body of a refusal. An id from `path` at its start keeps its case. */
+export function reasonIn(body: string, path = ""): string | undefined {
   try {
     const { Message }: ErrorBody = JSON.parse(body);
-    return capitalize(Message.replace(/^ErrorCode:\w+;/, ""));
+    const reason = Message.replace(/^ErrorCode:\w+;/, "");
+    const firstWord = encodeURIComponent(reason.split(/[ /]/)[0] ?? "");
+    return path.split(/[/?]/).includes(firstWord) ? reason : capitalize(reason);
   } catch {
     return undefined;
   }
@@ -49,7 +51,7 @@ export async function send(path: string, { body, method, headers, signal }: Opti
   if (response.ok) return response;
   const { status } = response;
   if (status === 401 && !path.startsWith("/session")) refusals.set(refusals.value + 1);
-  throw new Failure(reasonIn(await response.text()) ?? `The request failed with status ${status}`, status);
+  throw new Failure(reasonIn(await response.text(), path) ?? `The request failed with status ${status}`, status);
 }
 
 /** Calls a route of the hub, and gives its document. */

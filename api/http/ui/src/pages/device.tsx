@@ -1,40 +1,29 @@
 // The page of one device or module.
 import type { ComponentType, VNode } from "preact";
-import { api, ifMatch } from "../core/http";
+import { api } from "../core/http";
 import { useApi } from "../core/load";
 import { deviceLink, encode, type Place, withParams } from "../core/location";
 import { type Action, may } from "../core/session";
+import { roost } from "../core/shell";
+import { Affected } from "../parts/affected";
+import { confirmButton, editorButton } from "../parts/editor";
 import { operationColumns, useFeed } from "../parts/feed";
 import { ShowKeys } from "../parts/keys";
-import { type Content, Empty, ErrorNotice, Heading, Tabs } from "../parts/layout";
-import { flags, LiveList } from "../parts/live-list";
-import { action, dangerousAction, remove } from "../parts/overlay";
+import { Card, type Content, Empty, ErrorNotice, Heading, Tabs } from "../parts/layout";
+import { LiveList } from "../parts/live-list";
+import { remove } from "../parts/overlay";
 import { Table } from "../parts/table";
-import { Charts, eventColumns, useEvents } from "../parts/telemetry";
 import { ago, badge, device } from "../parts/values";
-import type { Device as Identity, Module, Twin as TwinDocument } from "../schemas";
+import type { Connection, Device as Identity, Module, Twin as TwinDocument } from "../schemas";
+import { History } from "./device/history";
+import { CREDENTIALS, deviceEditor, keysEditor, moduleEditor, newModuleEditor } from "./device/identity";
 import { Messages } from "./device/messages";
 import { Methods } from "./device/methods";
+import { Mqtt } from "./device/mqtt";
 import type { Subject } from "./device/subject";
-import { Summary } from "./device/summary";
+import { Summary, type SummaryProps } from "./device/summary";
 import { Twin } from "./device/twin";
-
-function Telemetry({ id }: Subject): VNode {
-  const stream = useEvents({ device: id, last: 100 });
-  const empty = <Empty title="No recent events">What this device sends appears here at once.</Empty>;
-  return (
-    <>
-      <Charts events={stream.data} />
-      <LiveList
-        label="Events"
-        stream={stream}
-        columns={eventColumns(false)}
-        empty={empty}
-        command={`roost monitor-events${flags({ device: id })}`}
-      />
-    </>
-  );
-}
+import { deleteButton, statusButton } from "./devices/selection";
 
 function Operations({ id }: Subject): VNode {
   const stream = useFeed({ device: id, last: 100 });
@@ -45,13 +34,13 @@ function Operations({ id }: Subject): VNode {
       stream={stream}
       columns={operationColumns(false)}
       empty={empty}
-      command={`roost events --follow${flags({ device: id })}`}
+      command={roost("events", [], { follow: true, device: id })}
     />
   );
 }
 
 const Modules = ({ id, path }: Subject): VNode => (
-  <div class="card">
+  <Card title="Modules" actions={may("write-devices") && editorButton("Add module", `Add a module to ${id}`, () => newModuleEditor({ id, path }), "primary")}>
     <Table
       label="Modules"
       rows={useApi<Module[]>(`/devices/${path}/modules`)}
@@ -60,55 +49,60 @@ const Modules = ({ id, path }: Subject): VNode => (
         ["Module", (row) => <a href={deviceLink(id, "", row.moduleId)}>{row.moduleId}</a>],
         ["State", (row) => badge(row.connectionState)],
         ["Last activity", (row) => ago(row.lastActivityTime)],
-        ["Managed by", (row) => row.managedBy, "minor"],
+        ["Credential", (row) => CREDENTIALS[row.authentication.type] ?? "None", "minor"],
+["Managed by", (row) => row.managedBy, "minor"],
       ]}
     />
-  </div>
+  </Card>
 );
 
-const TABS: [name: string, title: string, content: ComponentType<Subject>, needs: Action, isForModules?: boolean][] = [
+const TABS: [name: string, title: string, content: ComponentType<SummaryProps>, needs: Action, isForModules?: boolean][] = [
   ["", "Summary", Summary, "read-devices", true],
-  ["telemetry", "Telemetry", Telemetry, "read-events"],
+  ["telemetry", "Telemetry", History, "read-events", true],
   ["twin", "Twin", Twin, "read-twins", true],
   ["messages", "Messages", Messages, "read-messages"],
   ["methods", "Methods", Methods, "invoke-methods", true],
   ["modules", "Modules", Modules, "read-devices"],
+  ["mqtt", "MQTT", Mqtt, "read-devices"],
   ["operations", "Operations", Operations, "read-devices"],
 ];
 
-function Actions({ identity, id, module, path }: Subject & { identity: Identity }): Content {
-  const route = `/devices/${path}`;
-  const { etag, capabilities, deviceScope, parentScopes } = identity;
-  const update = (status: string) => ({
-    method: "PUT",
-    headers: ifMatch(etag),
-    body: { status, capabilities, deviceScope, parentScopes },
-  });
-  const leave = async (): Promise<void> => {
-    await remove(route);
-    location.hash = "/devices";
-  };
+function deviceActions(identity: Identity): VNode[] {
+  const { deviceId, status, statusReason } = identity;
+  return [
+    editorButton("Edit", `Edit ${deviceId}`, async () => deviceEditor(await api(`/devices/${encode(deviceId)}`))),
+    statusButton(status === "disabled" ? "Enable" : "Disable", [deviceId], statusReason ?? ""),
+    deleteButton([deviceId], () => location.assign("#/devices")),
+  ];
+}
+
+function moduleActions(subject: Subject): VNode[] {
+  const { id, module = "", path } = subject;
+  const consequence = ["The module's keys and twin are deleted for good.", <Affected key="affected" devices={1} />];
+  return [
+    editorButton("Edit", `Edit ${module}`, async () => moduleEditor(subject, await api(`/devices/${path}`))),
+    confirmButton("Delete", module, consequence, roost("module delete", [id, module]), async () => {
+      await remove(`/devices/${path}`);
+      location.assign(deviceLink(id, "modules"));
+    }),
+  ];
+}
+
+function Actions({ identity, ...subject }: Subject & { identity: Identity }): Content {
+  const { id, module, path } = subject;
+  const hasKeys = identity.authentication.type === "sas";
   return (
     <>
-      {identity.authentication.type === "sas" && (
+      {hasKeys && (
         <ShowKeys<Identity>
           owner={module ?? id}
-          path={route}
+          path={`/devices/${path}`}
           keys={(whole) => whole.authentication.symmetricKey}
           subject={`DeviceId=${id}${module ? `;ModuleId=${module}` : ""}`}
         />
       )}
-      {!module &&
-        (identity.status === "disabled"
-          ? action("Enable", `${id} may connect again`, route, update("enabled"))
-          : dangerousAction(
-              "Disable",
-              id,
-              "Its connection is cut at once, and it is refused until you enable it.",
-              () => api(route, update("disabled")),
-            ))}
-      {!module &&
-        dangerousAction("Delete", id, "Its keys, twin, modules and waiting messages are deleted for good.", leave)}
+      {hasKeys && editorButton("Replace keys", `Replace keys of ${module ?? id}`, () => keysEditor(subject))}
+      {module ? moduleActions(subject) : deviceActions(identity)}
     </>
   );
 }
@@ -119,6 +113,8 @@ export function Device({ segments: [, id = "", tab], params: { module } }: Place
     `/${may("read-devices") ? "devices" : "twins"}/${subject.path}`,
     1500,
   );
+  // Unlike the identity, this counts the clients that share a plain MQTT login.
+  const connection = useApi<Connection>(may("read-devices") && `/devices/${subject.path}/connection`, 1500);
   const tabs = TABS.filter(([, , , needs, isForModules]) => may(needs) && (isForModules || !module));
   const [current, , Tab] = tabs.find(([name]) => name === tab) ?? tabs[0] ?? [];
   const isMissing = error?.status === 404;
@@ -129,7 +125,7 @@ export function Device({ segments: [, id = "", tab], params: { module } }: Place
         <a href="#/devices">Devices</a> / {module && [device(id), " /"]}
       </div>
       <Heading title={module ?? id} actions={actions}>
-        {data && badge(data.status === "disabled" ? data.status : data.connectionState)}
+        {data && badge(data.status === "disabled" ? data.status : (connection.data ?? data).connectionState)}
       </Heading>
       {isMissing ? (
         <div class="card">
@@ -146,9 +142,10 @@ export function Device({ segments: [, id = "", tab], params: { module } }: Place
             current={current}
             link={(name) => deviceLink(id, name, module)}
           />
-          {data ? Tab && <Tab key={subject.path} {...subject} /> : <ErrorNotice error={error} />}
+          {data ? Tab && <Tab key={subject.path} {...subject} connection={connection} identity={"authentication" in data ? data : undefined} /> : <ErrorNotice error={error} />}
         </>
       )}
+{isMissing && may("read-devices") && <Operations {...subject} />}
     </>
   );
 }

@@ -1,18 +1,24 @@
 import type { VNode } from "preact";
+import { useState } from "preact/hooks";
 import { cell, count } from "../core/format";
-import { api, type Page, PAGE_SIZE, page, queryPage, quote } from "../core/http";
+import { type Page, PAGE_SIZE, page, queryPage, quote } from "../core/http";
 import { usePages } from "../core/load";
-import { deviceLink, encode, linkWith, type Place } from "../core/location";
+import { deviceLink, linkWith, type Place } from "../core/location";
 import { may } from "../core/session";
 import { createPreference } from "../core/store";
 import { vitals } from "../core/vitals";
 import { Button, Field, Search } from "../parts/controls";
 import { type Content, Empty, Heading, Tabs } from "../parts/layout";
+import { editorButton } from "../parts/editor";
 import { ask } from "../parts/overlay";
+import { ID_CHARACTERS, isCondition } from "../parts/search";
 import { type Column, Table } from "../parts/table";
 import { ago, badge, device, soft } from "../parts/values";
 import type { Device as Identity } from "../schemas";
 import { Device } from "./device";
+import { newDeviceEditor } from "./device/identity";
+import { importEditor } from "./devices/import";
+import { SelectionBar } from "./devices/selection";
 
 const FIELDS = [
   "deviceId",
@@ -20,6 +26,7 @@ const FIELDS = [
   "connectionState",
   "connectionStateUpdatedTime",
   "lastActivityTime",
+  "lastMessageTime",
   "cloudToDeviceMessageCount",
 ] as const;
 
@@ -33,16 +40,11 @@ const FILTERS: Record<string, string> = {
   waiting: "cloudToDeviceMessageCount > 0",
 };
 
-const ID_CHARACTERS = /^[\w\-.%*?!(),:=@$'+#]{0,128}$/;
-
 /** Twin paths, one a line. */
 const chosenColumns = createPreference("columns");
 
 const splitPaths = (text: string): string[] =>
   [...new Set(text.split(/[,\n]/).map((path) => path.trim()))].filter(Boolean);
-
-/** An id has no spaces, quotes of this kind or angle brackets, but may have `=` and `(`. */
-export const isCondition = (text: string): boolean => /[\s<>"]|^(tags|properties)\..*=|^is_\w+\(/i.test(text);
 
 function select(paths: string[], ...conditions: (string | undefined)[]): string {
   const columns = [...FIELDS, ...paths.map((path, index) => `${path} AS c${index}`)];
@@ -95,17 +97,6 @@ function chooseColumns(): void {
   });
 }
 
-function addDevice(): void {
-  const fields = [
-    <Field key="id" label="Device id" name="id" placeholder="thermostat-1" required />,
-    soft("The hub generates its two keys."),
-  ];
-  ask("Add a device", fields, "Add", async ({ id = "" }) => {
-    await api(`/devices/${encode(id.trim())}`, { method: "PUT", body: {} });
-    location.hash = deviceLink(id.trim());
-  });
-}
-
 function nothingFound({ q, filter, anywhere }: Place["params"]): Content {
   if (!q && !filter) {
     return (
@@ -118,6 +109,7 @@ function nothingFound({ q, filter, anywhere }: Place["params"]): Content {
   return (
     <Empty title="No device matches">
       {canWiden && <a href={linkWith({ anywhere: 1 })}>Look for “{q}” anywhere in the id</a>}
+{canWiden && [", or ", <a key="attempts" href={deviceLink(q)}>see its refused attempts</a>]}
     </Empty>
   );
 }
@@ -138,12 +130,19 @@ function List({ params }: Place): VNode {
         Columns
       </Button>
     ),
-    may("write-devices") && (
-      <Button key="add" look="primary" onClick={addDevice}>
-        Add device
-      </Button>
-    ),
+    may("write-devices") && [editorButton("Import", "Import devices", importEditor), editorButton("Add device", "Add a device", newDeviceEditor, "primary")],
   ];
+  const [selected, setSelected] = useState<string[]>([]);
+  const shown = rows.data?.map((row) => row.deviceId) ?? [];
+  const canSelect = (may("write-devices") || may("write-twins")) && shown.length + selected.length > 0;
+  const checkbox = ({ deviceId }: Row): VNode => (
+    <input
+      type="checkbox"
+      aria-label={`Select ${deviceId}`}
+      checked={selected.includes(deviceId)}
+      onChange={({ currentTarget }) => setSelected(currentTarget.checked ? [...selected, deviceId] : selected.filter((id) => id !== deviceId))}
+    />
+  );
   return (
     <>
       <Heading title="Devices" note={<Totals />} actions={actions} />
@@ -165,16 +164,19 @@ function List({ params }: Place): VNode {
             />
           </div>
         )}
+        {canSelect && <SelectionBar ids={selected} shown={shown} onChange={setSelected} />}
         <Table
           label="Devices"
           rows={rows}
           rowKey={(row) => row.deviceId}
           empty={nothingFound(params)}
           columns={[
-            ["Device", (row) => device(row.deviceId)],
+            canSelect && ["Selected", checkbox, "pick"],
+["Device", (row) => device(row.deviceId)],
             ["State", (row) => badge(row.status === "disabled" ? row.status : row.connectionState)],
             ["Since", (row) => ago(row.connectionStateUpdatedTime), "minor"],
             ["Last activity", (row) => ago(row.lastActivityTime), "minor"],
+            ["Last message", (row) => ago(row.lastMessageTime), "minor"],
             ...paths.map(
               (path, index): Column<Row> => [path.replace(/^properties\./, ""), (row) => cell(row[`c${index}`])],
             ),

@@ -1,5 +1,6 @@
 import type { VNode } from "preact";
 import { cell, isObject, plural, pretty, sum } from "../core/format";
+import { saveFile } from "../core/download";
 import { queryPage } from "../core/http";
 import { usePages } from "../core/load";
 import { linkWith, type Place, readPlace } from "../core/location";
@@ -33,9 +34,7 @@ async function download(query: string): Promise<void> {
     lines.push(...rows.map((row) => `${JSON.stringify(row)}\n`));
     cursor = next;
   } while (cursor && lines.length < EXPORT_ROWS);
-  const href = URL.createObjectURL(new Blob(lines));
-  Object.assign(document.createElement("a"), { href, download: "query.jsonl" }).click();
-  URL.revokeObjectURL(href);
+  saveFile("query.jsonl", lines);
   if (cursor) notify(`Exported the first ${plural(lines.length, "row")}. Use roost query for all`, "warn");
   else notify(`Exported ${plural(lines.length, "row")}`);
 }

@@ -2,8 +2,10 @@ import type { VNode } from "preact";
 import { milliseconds } from "../../core/format";
 import { type Failure, send } from "../../core/http";
 import { now } from "../../core/session";
+import { roost } from "../../core/shell";
 import { createStore } from "../../core/store";
-import { Field, type Fields, Form, parseJson } from "../../parts/controls";
+import type { Fields } from "../../parts/controls";
+import { Editor } from "../../parts/editor";
 import { Card, Empty } from "../../parts/layout";
 import { Table } from "../../parts/table";
 import { at, badge, code } from "../../parts/values";
@@ -25,10 +27,9 @@ const KEPT_CALLS = 50;
 /** The calls of this tab, the newest first. */
 const calls = createStore<Call[]>([]);
 
-export function Methods({ path }: Subject): VNode {
+export function Methods({ id, module, path }: Subject): VNode {
   const invoke = async ({ name = "", payload = "", timeout }: Fields): Promise<void> => {
     const given = payload.trim() || "null";
-    parseJson("The payload", given);
     // Payload and answer stay text, so that their numbers keep all digits.
     const body = `{"methodName":${JSON.stringify(name.trim())},"responseTimeoutInSeconds":${JSON.stringify(timeout)},"payload":${given}}`;
     const time = now();
@@ -48,11 +49,11 @@ export function Methods({ path }: Subject): VNode {
   return (
     <div class="split reverse">
       <Card title="Call a method">
-        <Form submit="Call" onSubmit={invoke}>
-          <Field label="Name" name="name" placeholder="reboot" required />
-          <Field label="Payload, as JSON" name="payload" rows={4} placeholder='{"delay": 5}' />
-          <Field label="Timeout in seconds" name="timeout" defaultValue="30" required />
-        </Form>
+        <Editor submit="Call" initial={{ timeout: "30" }} inputs={[
+{ name: "name", label: "Name", placeholder: "reboot", required: true, refusal: /methodName/i },
+{ name: "payload", label: "Payload", type: "json", placeholder: '{"delay": 5}' },
+{ name: "timeout", label: "Timeout in seconds", type: "number", required: true, refusal: /timeout/i },
+]} command={({ name, payload, timeout }) => roost("method invoke", [id, name?.trim()], { module, payload: payload?.trim(), "response-timeout": `${timeout}s` })} run={invoke} />
       </Card>
       <Card title="Answers" note="Since this tab was opened">
         <Table

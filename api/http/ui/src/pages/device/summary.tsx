@@ -1,22 +1,34 @@
 // Why a device is on or off line: its trouble, its connection, and the connections before.
 import type { VNode } from "preact";
 import { count, duration, ending, secondsSince, words } from "../../core/format";
-import { capitalize } from "../../core/http";
-import { part, useApi } from "../../core/load";
+import { capitalize, queryPage, quote } from "../../core/http";
+import { type Loaded, part, useApi, usePages } from "../../core/load";
 import { may } from "../../core/session";
 import { Card, type Content, Empty, Facts, Notice } from "../../parts/layout";
 import { Table } from "../../parts/table";
-import { Charts, useEvents } from "../../parts/telemetry";
-import { ago, at, badge, code, soft } from "../../parts/values";
+import { ago, at, badge, code, device, soft } from "../../parts/values";
 import type {
   Connection,
   ConnectionCredential,
   ConnectionRecord,
   ConnectionTrouble,
+  Device,
   MqttLogin,
   Twin,
 } from "../../schemas";
+import { CREDENTIALS, parentOf } from "./identity";
+import { Charts, useLatest } from "./readings";
 import type { Subject } from "./subject";
+
+export interface SummaryProps extends Subject {
+  connection: Loaded<Connection>;
+  /** For a module it lacks the fields that only devices have. */
+  identity?: Device;
+}
+
+/** The hub also says `lost` of a connection that it closed itself, so a cause replaces that word. */
+const explain = (reason: string, cause?: string | null): string =>
+  cause ? `${reason === "lost" ? "Closed" : ending(reason)}: ${cause}` : ending(reason);
 
 const credential = ({ type, name }: ConnectionCredential): string => `${capitalize(words(type))} ${name ?? ""}`;
 
@@ -27,20 +39,52 @@ const troubleNotice = ({ kind, reason, count: times, lastTime, errorCode, tracki
   </Notice>
 );
 
-function outcome({ reason, disconnectedTime, replacedBy }: ConnectionRecord): Content {
+function outcome({ reason, cause, disconnectedTime, replacedBy }: ConnectionRecord): Content {
   if (replacedBy) return `Replaced by ${replacedBy.peer ?? "a client"} at node ${replacedBy.node}`;
-  return disconnectedTime || reason ? ending(reason ?? "") : badge("still open", "good");
+  return disconnectedTime || reason ? explain(reason ?? "lost", cause) : badge("still open", "good");
 }
 
 const lasted = ({ connectedTime, disconnectedTime }: ConnectionRecord): string =>
   duration(secondsSince(connectedTime) - (disconnectedTime ? secondsSince(disconnectedTime) : 0));
 
-function Readings({ id }: { id: string }): VNode {
-  return <Charts events={useEvents({ device: id, last: 100 }).data} />;
+const Readings = (subject: Subject): VNode => <Charts {...subject} latest={useLatest(subject.path).data} />;
+
+function Children({ scope }: { scope: string }): VNode {
+  const query = `SELECT deviceId, connectionState, lastActivityTime FROM devices WHERE ARRAY_CONTAINS(parentScopes, ${quote(scope)})`;
+  return (
+    <Card title="Children">
+      <Table
+        label="Children"
+        rows={usePages(query, (cursor) => queryPage<Twin>(query, cursor))}
+        empty={<Empty title="No device has this gateway as its parent" />}
+        columns={[
+          ["Device", (row) => device(row.deviceId)],
+          ["State", (row) => badge(row.connectionState)],
+          ["Last activity", (row) => ago(row.lastActivityTime), "minor"],
+        ]}
+      />
+    </Card>
+  );
 }
 
-export function Summary({ id, module, path }: Subject): VNode {
-  const connection = useApi<Connection>(`/devices/${path}/connection`, 1500);
+function identityFacts(identity: Device, login?: MqttLogin): Record<string, Content> {
+  const { type, x509Thumbprint } = identity.authentication;
+  const parent = parentOf(identity);
+  const hasPassword = login?.primaryPassword || login?.secondaryPassword;
+  return {
+    Credential: (CREDENTIALS[type] ?? "None") + (hasPassword ? "; MQTT password" : ""),
+    "Primary thumbprint": x509Thumbprint?.primaryThumbprint && code(x509Thumbprint.primaryThumbprint),
+    "Secondary thumbprint": x509Thumbprint?.secondaryThumbprint && code(x509Thumbprint.secondaryThumbprint),
+    "MQTT profile": login?.profile,
+    Kind: identity.capabilities?.iotEdge && "IoT Edge device",
+    Parent: parent && device(parent),
+    "Status reason": identity.statusReason,
+  };
+}
+
+export function Summary({ connection, identity, ...subject }: SummaryProps): VNode {
+  const { module, path } = subject;
+  const scope = identity?.capabilities?.iotEdge && identity.deviceScope;
   const twin = useApi<Twin>(may("read-twins") && `/twins/${path}`).data;
   const login = useApi<MqttLogin>(!module && `/devices/${path}/mqtt`, 0).data;
   const { data } = connection;
@@ -53,22 +97,22 @@ export function Summary({ id, module, path }: Subject): VNode {
         <div class="card">
           <Facts
             facts={{
-              [data.connectionState]: ago(data.connectionStateUpdatedTime),
-              Reason: !session && lastDisconnect && ending(lastDisconnect.reason),
+              [data.connectionStateUpdatedTime.startsWith("0001") ? "Last connected" : data.connectionState]: ago(data.connectionStateUpdatedTime),
+              Reason: !session && lastDisconnect && explain(lastDisconnect.reason, lastDisconnect.cause),
               "Last activity": ago(data.lastActivityTime),
-              Through: session && `${session.protocol?.toUpperCase() ?? "A session"} at node ${session.node}`,
-              Credential: latest && credential(latest.authentication),
+              "Last message": identity?.lastMessageTime && ago(identity.lastMessageTime),
+Through: session && `${session.protocol?.toUpperCase() ?? "A session"} at node ${session.node}`,
+              "Authenticated with": latest && credential(latest.authentication),
               Expires: session?.expiresTime && ago(session.expiresTime),
-              "MQTT profile": login?.profile,
-              Password: login?.profile && (login.primaryPassword || login.secondaryPassword ? "Set" : "None"),
               "Waiting messages": twin && !module && count(twin.cloudToDeviceMessageCount),
               Model: twin?.modelId,
-              "Status reason": twin?.statusReason,
+              ...(identity && identityFacts(identity, login)),
             }}
           />
         </div>
       )}
-      {may("read-events") && !module && <Readings id={id} />}
+      {may("read-events") && <Readings {...subject} />}
+{scope && may("read-twins") && <Children scope={scope} />}
       <Card title="Connection history" note="The last 20">
         <Table
           label="Connection history"

@@ -1,0 +1,136 @@
+// The latest value of each of a device's fields, and charts of the numeric ones.
+import type { VNode } from "preact";
+import { cell, clock, NONE } from "../../core/format";
+import { api, apiExact } from "../../core/http";
+import { ExactNumber } from "../../core/json";
+import { type Loaded, part, useLoad } from "../../core/load";
+import { deviceLink, encode, linkWith, withParams } from "../../core/location";
+import { MINUTE, type Range, SECOND, timeStep } from "../../core/scale";
+import { now } from "../../core/session";
+import { Chart, type Point } from "../../parts/chart";
+import { Card, Empty, ErrorNotice } from "../../parts/layout";
+import { Table } from "../../parts/table";
+import { ago, code } from "../../parts/values";
+import type { LatestTelemetry, TelemetryPage, TelemetrySeries } from "../../schemas";
+import type { Subject } from "./subject";
+
+const MOST_CHARTS = 12;
+const MOST_POINTS = 360;
+/** A pause of this many usual intervals interrupts a line. */
+const GAP_FACTOR = 5;
+
+/** A fixed range, the milliseconds before now, or undefined for the time of the last 100 messages. */
+export type Period = Range | number | undefined;
+
+export interface Reading {
+  name: string;
+  value: unknown;
+  time: string;
+}
+
+export const iso = (time: number): string => new Date(time).toISOString();
+
+export const rangeOf = (period: Period): Range | undefined =>
+  typeof period === "number" ? { from: now() - period, to: now() + SECOND } : period;
+
+const isNumeric = ({ value }: Reading): boolean =>
+  typeof value === "number" || typeof value === "boolean" || value instanceof ExactNumber;
+
+const readingsIn = ({ fields }: LatestTelemetry): Reading[] =>
+  Object.entries(fields).map(([name, { value, time }]) => ({ name, value, time }));
+
+export const useLatest = (path: string): Loaded<Reading[]> =>
+  part(
+    useLoad(path, () => apiExact<LatestTelemetry>(`/devices/${path}/telemetry/latest`)),
+    readingsIn,
+  );
+
+function rangeAround({ events }: TelemetryPage): Range {
+  const times = events.map((event) => Date.parse(event.enqueuedTimeUtc));
+  const to = (times[0] ?? now()) + 1;
+  return { from: Math.min(...times, to - 10 * SECOND), to };
+}
+
+async function loadSeries(path: string, period: Period, names: string[]): Promise<TelemetrySeries & { range: Range }> {
+  const route = `/devices/${path}/telemetry`;
+  const range = rangeOf(period) ?? rangeAround(await api(route));
+  const query = withParams(`${route}/series`, {
+    from: iso(range.from),
+    to: iso(range.to),
+    step: `${timeStep(range, MOST_POINTS) / SECOND}s`,
+    aggregate: "avg,min,max,count",
+  });
+  return { ...(await api<TelemetrySeries>(query + names.map((name) => `&field=${encode(name)}`).join(""))), range };
+}
+
+function pointsOf({ points }: TelemetrySeries, name: string): Point[] {
+  return points.flatMap(({ field, time, avg, min, max, count }): Point[] => {
+    if (field !== name || avg == null || min == null || max == null || !count) return [];
+    return [{ time: Date.parse(time), ...(min === max ? { value: min } : { value: avg, spread: { count, min, max } }) }];
+  });
+}
+
+function medianInterval(points: Point[]): number {
+  const intervals = points.slice(1).map((point, index) => point.time - (points[index]?.time ?? 0));
+  return intervals.sort((a, b) => a - b)[intervals.length >> 1] ?? 0;
+}
+
+interface ChartsProps extends Subject {
+  latest?: Reading[];
+  period?: Period;
+  /** The only field to draw. It need not be among the latest. */
+  field?: string;
+}
+
+export function Charts({ id, module, path, latest = [], period, field }: ChartsProps): VNode {
+  const numeric = latest.filter(isNumeric).map((reading) => reading.name);
+  const names = field ? [field] : numeric.slice(0, MOST_CHARTS);
+  // A series costs in proportion to its range, so it is read again only when it can have another point.
+  const range = rangeOf(period);
+  const refresh = range && (range.to < now() ? 0 : Math.min(5 * MINUTE, timeStep(range, MOST_POINTS) + SECOND));
+  const key = names.length > 0 && JSON.stringify([path, period, names]);
+  const { data, error } = useLoad(key, () => loadSeries(path, period, names), refresh);
+  const zoom = ({ from, to }: Range): void =>
+    location.assign(withParams(deviceLink(id, "telemetry"), { module, field, from: iso(from), to: iso(to) }));
+  return (
+    <>
+      <ErrorNotice error={error} />
+      {key && !data && !error && <div class="card empty soft loading">Loading…</div>}
+      {data && (
+        <div class="charts wide">
+          {names.map((name) => {
+            const points = pointsOf(data, name);
+            const reading = latest.find((one) => one.name === name);
+            return (
+              <Chart
+                key={name}
+                title={name}
+                points={points}
+                range={data.range}
+                value={reading ? cell(reading.value) : NONE}
+                note={[reading && `Latest, at ${clock(reading.time)}`, !points.length && "No values in this range"].filter(Boolean).join(" · ")}
+                longestGap={GAP_FACTOR * medianInterval(points)}
+                onZoom={zoom}
+              />
+            );
+          })}
+        </div>
+      )}
+    </>
+  );
+}
+
+export const LatestValues = ({ latest }: { latest: Loaded<Reading[]> }): VNode => (
+  <Card title="Latest values" note="In the last 100 messages">
+    <Table
+      label="Latest values"
+      rows={latest}
+      empty={<Empty title="No values">The fields of JSON messages appear here.</Empty>}
+      columns={[
+        ["Field", (row) => (isNumeric(row) ? <a href={linkWith({ field: row.name })}>{row.name}</a> : row.name), "wrap"],
+        ["Value", (row) => code(cell(row.value)), "wrap"],
+        ["Sent", (row) => ago(row.time)],
+      ]}
+    />
+  </Card>
+);

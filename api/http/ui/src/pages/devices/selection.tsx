@@ -1,0 +1,125 @@
+// Actions on one device or on several.
+import type { VNode } from "preact";
+import { plural } from "../../core/format";
+import { api, Failure } from "../../core/http";
+import { parseExact } from "../../core/json";
+import { changes } from "../../core/load";
+import { encode } from "../../core/location";
+import { may } from "../../core/session";
+import { roost } from "../../core/shell";
+import { Affected } from "../../parts/affected";
+import { Button } from "../../parts/controls";
+import { confirmButton, type EditorProps, editorButton } from "../../parts/editor";
+import { remove } from "../../parts/overlay";
+import type { Device } from "../../schemas";
+import { REASON, updateDevice } from "../device/identity";
+
+/** A browser opens six connections to a host, and the page needs some itself. */
+const CONCURRENT_REQUESTS = 4;
+const NAMED_DEVICES = 10;
+
+const subject = (ids: string[]): string => (ids.length === 1 ? ids.join() : plural(ids.length, "device"));
+const listed = (ids: string[]): string => ids.slice(0, NAMED_DEVICES).join(", ") + (ids.length > NAMED_DEVICES ? ", …" : "");
+
+const consequence = (text: string, ids: string[]): VNode => (
+  <>
+    <p>{text}</p>
+    <Affected devices={ids.length} />
+    {ids.length > 1 && <p class="soft">{listed(ids)}</p>}
+  </>
+);
+
+/** Calls `run` with each encoded id. A failure does not stop the others, and is reported at the end. */
+async function forEachDevice(ids: string[], run: (path: string) => Promise<unknown>): Promise<void> {
+  const pending = ids.values();
+  const failures = new Map<string, Failure>();
+  const work = async (): Promise<void> => {
+    for (const id of pending) await run(encode(id)).catch((failure) => failures.set(id, failure));
+  };
+  await Promise.all(Array.from({ length: CONCURRENT_REQUESTS }, work));
+  const [first] = failures.values();
+  if (!first) return;
+  if (failures.size === ids.length) throw first;
+  changes.set(changes.value + 1);
+  throw new Failure(`Done for ${ids.length - failures.size} of ${subject(ids)}, but not for ${listed([...failures.keys()])}. ${first.message}`);
+}
+
+/** `reason` is the present one of a single device. Without it, an empty field keeps the reason of each. */
+export function statusButton(verb: "Enable" | "Disable", ids: string[], reason?: string): VNode {
+  const isDisabling = verb === "Disable";
+  const status = isDisabling ? "disabled" : "enabled";
+  const effect = isDisabling ? "A disabled device is disconnected at once, and refused until you enable it." : "An enabled device may connect again.";
+  const isChanged = (text: string): boolean => text !== (reason ?? "");
+  const editor: EditorProps = {
+    submit: verb,
+    look: isDisabling ? "destroy" : "primary",
+    done: `${verb}d ${subject(ids)}`,
+    intro: consequence(effect, ids),
+    initial: { statusReason: reason },
+    inputs: [{ ...REASON, placeholder: reason === undefined ? "Unchanged" : "" }],
+    command: ({ statusReason = "" }) => roost(`device ${verb.toLowerCase()}`, ids, { reason: isChanged(statusReason) && [statusReason] }),
+    run: ({ statusReason = "" }) =>
+      forEachDevice(ids, async (path) =>
+        updateDevice(await api<Device>(`/devices/${path}`), { status, ...(isChanged(statusReason) && { statusReason: statusReason || null }) }),
+      ),
+  };
+  return editorButton(verb, `${verb} ${subject(ids)}?`, () => editor, isDisabling ? "danger" : undefined);
+}
+
+export function deleteButton(ids: string[], onDeleted: () => void): VNode {
+  // A second attempt finds some of them gone.
+  const run = (path: string): Promise<unknown> =>
+    remove(`/devices/${path}`).catch((failure: Failure) => failure.status === 404 || Promise.reject(failure));
+  const warning = consequence("Keys, twins, modules and waiting messages are deleted for good.", ids);
+  return confirmButton("Delete", subject(ids), warning, roost("device delete", ids), () => forEachDevice(ids, run).then(onDeleted));
+}
+
+const twinsEditor = (ids: string[]): EditorProps => ({
+  submit: "Update",
+  done: `Updated ${subject(ids)}`,
+  intro: consequence("Objects are merged into each twin, and null removes a property.", ids),
+  inputs: ({ desired }) => [
+    { name: "tags", label: "Tags", type: "json", placeholder: '{"site": "north"}', required: !desired?.trim() },
+    { name: "desired", label: "Desired properties", type: "json", placeholder: '{"interval": 10}' },
+  ],
+  command: ({ tags, desired }) => ids.map((id) => roost("twin update", [id], { tags: tags?.trim(), desired: desired?.trim() })).join("\n"),
+  run: ({ tags, desired }) => {
+    const body = {
+      ...(tags?.trim() && { tags: parseExact(tags) }),
+      ...(desired?.trim() && { properties: { desired: parseExact(desired) } }),
+    };
+    return forEachDevice(ids, (path) => api(`/twins/${path}`, { method: "PATCH", body }));
+  },
+});
+
+interface Props {
+  /** The selected devices, on any page of the list. */
+  ids: string[];
+  /** The devices on this page. */
+  shown: string[];
+  onChange: (ids: string[]) => void;
+}
+
+export function SelectionBar({ ids, shown, onChange }: Props): VNode {
+  const others = ids.filter((id) => !shown.includes(id));
+  const hasAll = shown.length > 0 && ids.length - others.length === shown.length;
+  const clear = (): void => onChange([]);
+  return (
+    <div class="bar selection">
+      <label class="row">
+        <input type="checkbox" checked={hasAll} onChange={() => onChange(hasAll ? others : [...others, ...shown])} />
+        Select this page
+      </label>
+      <span class="soft grow" role="status">
+        {ids.length > 0 && `${plural(ids.length, "device")} selected${others.length ? `, ${others.length} not on this page` : ""}`}
+      </span>
+      {ids.length > 0 && (
+        <>
+          <Button onClick={clear}>Clear</Button>
+          {may("write-twins") && editorButton("Update twins", `Update ${subject(ids)}`, () => twinsEditor(ids))}
+          {may("write-devices") && [statusButton("Enable", ids), statusButton("Disable", ids), deleteButton(ids, clear)]}
+        </>
+      )}
+    </div>
+  );
+}
