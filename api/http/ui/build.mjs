@@ -5,7 +5,7 @@ import { buildSync } from "esbuild";
 import { declarations } from "./schemas.mjs";
 
 /** Bytes of script and styles together, not compressed. */
-const SIZE_LIMIT = 100_000;
+const SIZE_LIMIT = 250_000;
 
 /** @type {(path: string) => string} */
 const read = (path) => readFileSync(path, "utf8");

@@ -3,7 +3,9 @@ import type { ComponentType } from "preact";
 import type { Place } from "./core/location";
 import { isOperator, isOwner, may } from "./core/session";
 import { Access } from "./pages/access";
+import { Alarms } from "./pages/alarms";
 import { Cluster } from "./pages/cluster";
+import { Configurations } from "./pages/configurations";
 import { Devices } from "./pages/devices";
 import { Enrollments } from "./pages/enrollments";
 import { Files } from "./pages/files";
@@ -14,7 +16,9 @@ import { Load } from "./pages/load";
 import { Operations } from "./pages/operations";
 import { Overview } from "./pages/overview";
 import { Queries } from "./pages/queries";
+import { Retained } from "./pages/retained";
 import { Routes } from "./pages/routes";
+import { Settings } from "./pages/settings";
 import { Tunnels } from "./pages/tunnels";
 import type { IconName } from "./parts/icon";
 
@@ -32,16 +36,20 @@ const reads = (): boolean => may("read-devices");
 export const PAGES: Entry[] = [
   ["", "overview", "Overview", Overview, reads],
   ["Fleet", "devices", "Devices", Devices, () => reads() || may("read-twins")],
+  ["Fleet", "alarms", "Alarms", Alarms, () => may("read-twins")],
   ["Fleet", "queries", "Queries", Queries, () => may("read-twins")],
   ["Fleet", "jobs", "Jobs and rollouts", Jobs, () => may("read-jobs")],
+  ["Fleet", "configurations", "Configurations", Configurations, () => may("read-configurations")],
   ["Fleet", "enrollments", "Enrollments", Enrollments, reads],
   ["Fleet", "tunnels", "Tunnels", Tunnels, () => may("manage-tunnels")],
   ["Data", "live", "Live", Live, () => may("read-events")],
   ["Data", "routes", "Routes", Routes, isOwner],
+  ["Data", "retained", "Retained messages", Retained, () => may("read-events")],
   ["Data", "load", "Lag and limits", Load, () => reads() || may("read-events")],
   ["Data", "files", "Files", Files, () => may("read-files")],
   ["System", "operations", "Operations", Operations, reads],
   ["System", "cluster", "Cluster", Cluster, () => reads() || isOperator()],
   ["System", "hubs", "Hubs", Hubs, () => isOwner() || isOperator()],
   ["System", "access", "Access", Access, isOwner],
+  ["System", "settings", "Settings", Settings, isOwner],
 ];

@@ -26,7 +26,7 @@ function daysLeft({ expiry }: Certificate): VNode {
 }
 
 function Certificates(): VNode {
-  const own = useApi<HubCertificate>("/admin/hub/certificate", 0).data;
+  const own = useApi<HubCertificate>("/admin/hub/served-certificate", 0).data;
   const rows = part(useApi<CertificateAuthority[]>("/admin/certificates", REFRESH_MS), (authorities) => {
     const all = authorities.map(
       (ca): Certificate => ({

@@ -1,15 +1,18 @@
 import type { VNode } from "preact";
 import { count, pretty } from "../core/format";
-import { api, ifMatch, PAGE_SIZE, page } from "../core/http";
+import { api, apiExact, ifMatch, PAGE_SIZE, page } from "../core/http";
 import { useApi, usePages } from "../core/load";
 import { encode, type Place, withParams } from "../core/location";
 import { may, session } from "../core/session";
+import { roost } from "../core/shell";
+import { Affected } from "../parts/affected";
+import { confirmButton, editorButton } from "../parts/editor";
 import { ShowKeys } from "../parts/keys";
-import { type Content, Empty, Facts, Heading, Notice, Tabs } from "../parts/layout";
-import { action, dangerousAction } from "../parts/overlay";
+import { type Content, Empty, ErrorNotice, Facts, Heading, Notice, Tabs } from "../parts/layout";
 import { Table } from "../parts/table";
 import { ago, badge, code, device, soft } from "../parts/values";
 import type { Attestation, Enrollment, ProvisioningStatus, RegistrationPage, RegistrationState } from "../schemas";
+import { editEnrollment, newEnrollment } from "./enrollments/edit";
 
 const assignment = (state?: RegistrationState | null): Content =>
   state?.assignedHub && state.assignedHub !== session.value?.hub?.name
@@ -18,13 +21,30 @@ const assignment = (state?: RegistrationState | null): Content =>
 
 const idOf = (row: Enrollment): string => row.enrollmentGroupId ?? row.registrationId ?? "";
 
+/** The most registrations of a group that are read to count them. */
+const COUNTED_REGISTRATIONS = 1000;
+
+function Consequence({ row }: { row: Enrollment }): VNode {
+  const group = row.enrollmentGroupId;
+  const { data, error } = useApi<RegistrationPage>(Boolean(group) && withParams("/admin/provisioning/registrations", { group, max: COUNTED_REGISTRATIONS }), 0);
+  return (
+    <>
+      {!group && <Affected devices={1} />}
+      {data && <Affected devices={data.registrations.length} isLowerBound={Boolean(data.next)} />}
+      <ErrorNotice error={error} />
+      No device can register with it any more. Devices that have registered still connect.
+    </>
+  );
+}
+
 function buttons(collection: string, row: Enrollment): Content {
-  const [id, route] = [idOf(row), `/${collection}/${encode(idOf(row))}`];
-  const update = (provisioningStatus: string) => ({
-    method: "PUT",
-    headers: ifMatch(row.etag),
-    body: { ...row, provisioningStatus },
-  });
+  const id = idOf(row);
+  const route = `/${collection}/${encode(id)}`;
+  const command = (verb: string): string => roost(`enrollment ${verb}`, [id], { group: Boolean(row.enrollmentGroupId) });
+  const setStatus = async (provisioningStatus: string): Promise<unknown> => {
+    const stored = await apiExact<Enrollment>(route);
+    return api(route, { method: "PUT", headers: ifMatch(stored.etag), body: { ...stored, provisioningStatus } });
+  };
   return [
     row.attestation?.type === "symmetricKey" && (
       <ShowKeys<Attestation>
@@ -35,11 +55,11 @@ function buttons(collection: string, row: Enrollment): Content {
         keys={(attestation) => attestation.symmetricKey}
       />
     ),
-    row.provisioningStatus === "disabled"
-      ? action("Enable", `${id} is enabled`, route, update("enabled"))
-      : dangerousAction("Disable", id, "No device can register with it. Devices that have registered stay.", () =>
-          api(route, update("disabled")),
-        ),
+editorButton("Edit", `Edit ${id}`, () => editEnrollment(route)),
+row.provisioningStatus === "disabled"
+ ? editorButton("Enable", `Enable ${id}?`, () => ({ submit: "Enable", command: () => command("enable"), run: () => setStatus("enabled") }))
+ : confirmButton("Disable", id, <Consequence row={row} />, command("disable"), () => setStatus("disabled")),
+confirmButton("Delete", id, <Consequence row={row} />, command("delete"), () => api(route, { method: "DELETE", headers: ifMatch(row.etag) })),
   ];
 }
 
@@ -89,9 +109,10 @@ const Registrations = (): VNode => (
 
 export function Enrollments({ params: { tab } }: Place): VNode {
   const { data } = useApi<ProvisioningStatus>("/admin/provisioning", 30_000);
+const create = tab ? "New enrollment" : "New group";
   return (
     <>
-      <Heading title="Enrollments" note="Devices that register themselves." />
+      <Heading title="Enrollments" note="Devices that register themselves." actions={may("write-enrollments") && tab !== "registrations" && editorButton(create, create, () => newEnrollment(!tab), "primary")} />
       {data?.shadowedBy && (
         <Notice tone="bad" title={`The hub ${data.shadowedBy} has the same id scope, and gets all its devices`} />
       )}

@@ -2,16 +2,25 @@ import type { VNode } from "preact";
 import { bytes, count, plural } from "../core/format";
 import { api, PAGE_SIZE } from "../core/http";
 import { useApi, usePages } from "../core/load";
-import { encode, type Place, withParams } from "../core/location";
+import { type Place, withParams } from "../core/location";
 import { may } from "../core/session";
-import { Search } from "../parts/controls";
+import { roost } from "../core/shell";
+import { Button, Search } from "../parts/controls";
+import { confirmButton, editorButton } from "../parts/editor";
 import { Empty, Heading, Notice, Stat } from "../parts/layout";
-import { dangerousAction, remove } from "../parts/overlay";
+import { remove } from "../parts/overlay";
 import { Table } from "../parts/table";
 import { ago, device, meter } from "../parts/values";
 import type { File, FilePage, FileReport } from "../schemas";
+import { openRollout } from "./jobs/create";
+import { fileRoute, uploadFile } from "./jobs/upload";
 
-const route = (file: File): string => `/admin/files/${file.name.split("/").map(encode).join("/")}`;
+const buttons = ({ name, deviceId }: File): VNode => (
+<>
+{may("write-jobs") && !deviceId && <Button onClick={() => openRollout(name)}>Roll out</Button>}
+{confirmButton("Delete", name, "The hub deletes it from all nodes.", roost("files delete", [name]), () => remove(fileRoute(name)))}
+</>
+);
 
 const Totals = ({ objectStore, incompleteReplicas, lostFiles = [], ...status }: FileReport): VNode => (
   <>
@@ -48,7 +57,7 @@ export function Files({ params: { prefix = "" } }: Place): VNode {
   });
   return (
     <>
-      <Heading title="Files" note="Uploads of devices, and firmware for jobs." />
+      <Heading title="Files" note="Uploads of devices, and firmware for jobs." actions={may("write-files") && editorButton("Upload file", "Upload a file", uploadFile, "primary")} />
       {status && <Totals {...status} />}
       <div class="card">
         <div class="bar">
@@ -69,7 +78,7 @@ export function Files({ params: { prefix = "" } }: Place): VNode {
             [
               "Name",
               (file) => (
-                <a href={`/ui/api${route(file)}`} download>
+                <a href={`/ui/api${fileRoute(file.name)}`} download>
                   {file.name}
                 </a>
               ),
@@ -80,9 +89,7 @@ export function Files({ params: { prefix = "" } }: Place): VNode {
             ["Changed", (file) => ago(file.lastModified), "minor"],
             may("write-files") && [
               "Actions",
-              (file) =>
-                dangerousAction("Delete", file.name, "The hub deletes it from all nodes.", () => remove(route(file))),
-              "actions",
+              buttons,"actions",
             ],
           ]}
         />

@@ -4,11 +4,16 @@ import { api, page, queryPage, quote } from "../core/http";
 import { useApi, usePages } from "../core/load";
 import { encode, linkWith, type Place } from "../core/location";
 import { may } from "../core/session";
+import { roost } from "../core/shell";
+import { Affected } from "../parts/affected";
+import { confirmButton, editorButton } from "../parts/editor";
 import { Card, type Content, Empty, ErrorNotice, Facts, Heading, Notice, Tabs } from "../parts/layout";
-import { action, dangerousAction } from "../parts/overlay";
+import { action } from "../parts/overlay";
 import { Table } from "../parts/table";
 import { ago, badge, code, device, meter, soft, toneOf } from "../parts/values";
-import type { Configuration, Job as Document } from "../schemas";
+import type { Job as Document } from "../schemas";
+import { newJob } from "./jobs/create";
+import { uploadFirmware } from "./jobs/upload";
 
 /** A job with the fields that the OpenAPI document leaves open. */
 type Job = Document & {
@@ -16,8 +21,6 @@ type Job = Document & {
   rolloutStatus: { state: string; wave: number; reason: string | null; nextWindowTime?: string };
   rollout?: { waves?: (string | number)[]; ratePerMinute?: number };
 };
-
-type Counted = Configuration & Record<"metrics" | "systemMetrics", { results?: Record<string, number> }>;
 
 /** A row of `devices.jobs`. */
 interface Outcome {
@@ -52,10 +55,10 @@ const task = ({ cloudToDeviceMethod: method }: Job): string => (method ? `Call $
 const outcome = ({ status, error }: Outcome): VNode =>
   badge(status === "canceled" && error?.code === "Superseded" ? "superseded" : status);
 
-function Outcomes({ id, status }: { id: string; status?: string }): VNode {
-  const query = `SELECT * FROM devices.jobs WHERE jobId = ${quote(id)}${status ? ` AND status = ${quote(status)}` : ""}`;
+function Outcomes({ id, status }: { id: string; status: string }): VNode {
+  const query = `SELECT * FROM devices.jobs WHERE jobId = ${quote(id)}${status !== "all" ? ` AND status = ${quote(status)}` : ""}`;
   const choices = {
-    "": "All",
+    all: "All",
     failed: "Failed",
     running: "Running",
     completed: "Completed",
@@ -124,6 +127,10 @@ function Progress({ job }: { job: Job }): VNode {
   );
 }
 
+/** A halted rollout opens with the devices that halted it. */
+const defaultFilter = ({ rolloutStatus, deviceJobStatistics }: Job): string =>
+  deviceJobStatistics.failedCount && ["paused", "aborted"].includes(rolloutStatus.state) ? "failed" : "all";
+
 function Detail({ id, status }: { id: string; status?: string }): Content {
   const route = `/jobs/v2/${encode(id)}`;
   const { data, error } = useApi<Job>(route, REFRESH_MS);
@@ -136,7 +143,7 @@ function Detail({ id, status }: { id: string; status?: string }): Content {
       job.rolloutStatus.state === "paused"
         ? action("Resume", "The job goes on", `${route}/resume`)
         : action("Pause", "The job is paused", `${route}/pause`),
-      dangerousAction("Cancel", id, "No further device starts. What is done is not undone.", cancel),
+      confirmButton("Cancel job", id, <><Affected devices={job.deviceJobStatistics.pendingCount + job.deviceJobStatistics.runningCount} />No further device starts. What is done is not undone.</>, roost("job cancel", [id]), cancel),
     ];
   const reason = job?.rolloutStatus.reason ?? job?.failureReason;
   return (
@@ -152,50 +159,14 @@ function Detail({ id, status }: { id: string; status?: string }): Content {
       {job?.warnings?.map((warning) => (
         <Notice key={warning} tone="warn" title={warning} />
       ))}
-      {job && [<Progress key="progress" job={job} />, <Outcomes key="outcomes" id={id} status={status} />]}
+      {job && [<Progress key="progress" job={job} />, <Outcomes key="outcomes" id={id} status={status ?? defaultFilter(job)} />]}
     </>
   );
 }
-
-/** Each custom metric takes a query, so they are read for an opened row only. */
-function Reach({ id }: { id: string }): Content {
-  const { data, error } = useApi<Counted>(`/configurations/${encode(id)}`, 10 * REFRESH_MS);
-  if (!data) return <ErrorNotice error={error} />;
-  const results = Object.entries({ ...data.systemMetrics.results, ...data.metrics.results });
-  return (
-    <>
-      <Facts facts={Object.fromEntries(results.map(([name, value]) => [name, count(value)]))} />
-      <pre>{pretty(data.content)}</pre>
-    </>
-  );
-}
-
-const Configurations = (): VNode => (
-  <Card title="Configurations" note="Desired properties for every twin that matches, also in future">
-    <Table
-      label="Configurations"
-      rows={useApi<Counted[]>("/configurations", 10 * REFRESH_MS)}
-      rowKey={(row) => row.id}
-      detail={(row) => <Reach id={row.id} />}
-      empty={<Empty title="No configurations" command="roost configuration --help" />}
-      columns={[
-        ["Configuration", (row) => row.id],
-        ["Target", (row) => code(row.targetCondition), "clip"],
-        [
-          "Applied",
-          ({ systemMetrics: { results } }) => `${count(results?.appliedCount)} of ${count(results?.targetedCount)}`,
-          "number",
-        ],
-        ["Priority", (row) => row.priority, "number minor"],
-        ["Changed", (row) => ago(row.lastUpdatedTimeUtc), "minor"],
-      ]}
-    />
-  </Card>
-);
 
 const List = (): VNode => (
   <>
-    <Heading title="Jobs and rollouts" note="Twin updates and method calls for many devices." />
+    <Heading title="Jobs and rollouts" note="Twin updates and method calls for many devices." actions={may("write-jobs") && [editorButton("New job", "New job", newJob), may("write-files") && editorButton("Roll out firmware", "Roll out firmware", uploadFirmware, "primary")]} />
     <Card title="Jobs">
       <Table
         label="Jobs"
@@ -222,7 +193,6 @@ const List = (): VNode => (
         ]}
       />
     </Card>
-    <Configurations />
   </>
 );
 

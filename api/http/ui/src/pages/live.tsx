@@ -2,7 +2,8 @@ import type { VNode } from "preact";
 import type { Place } from "../core/location";
 import { Search, Select } from "../parts/controls";
 import { Empty, Heading } from "../parts/layout";
-import { flags, LiveList } from "../parts/live-list";
+import { flags } from "../core/shell";
+import { LiveList } from "../parts/live-list";
 import { eventColumns, useEvents } from "../parts/telemetry";
 
 const SOURCES = {

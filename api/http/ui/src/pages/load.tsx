@@ -1,14 +1,14 @@
 // Consumer lag and throttling.
 import type { VNode } from "preact";
 import { count, duration, plural, sum } from "../core/format";
+import { capitalize } from "../core/http";
 import { part, useApi } from "../core/load";
-import { LAG_WARNING_SECONDS, throttleName } from "../core/problems";
-import { may } from "../core/session";
-import { vitals } from "../core/vitals";
+import { LAG_WARNING_SECONDS } from "../core/problems";
+import { isOwner, may } from "../core/session";
 import { Card, Empty, Heading, Notice } from "../parts/layout";
 import { Table } from "../parts/table";
 import { ago, badge, meter, soft } from "../parts/values";
-import type { ConsumerGroupLag, ConsumerLag, ThrottleOverview } from "../schemas";
+import type { ConsumerGroupLag, ConsumerLag, HubLimit } from "../schemas";
 
 const BASES = { checkpoint: "Checkpoint", reader: "Slowest reader", departed: "Last reader" };
 
@@ -63,20 +63,20 @@ function Lag(): VNode {
   );
 }
 
-const isOver = (row: ThrottleOverview): boolean => row.demand > row.limit;
+const isOver = (row: HubLimit): boolean => (row.used ?? 0) > row.limit;
 
 const Limits = (): VNode => (
-  <Card title="Rate limits" note="Operations a second, over all nodes">
+  <Card title="Rate limits" note="Over all nodes, or for each device" actions={isOwner() && <a href="#/settings?q=throttle">Change</a>}>
     <Table
       label="Rate limits"
-      rows={part(vitals.use(), (overview) => overview.throttles)}
+      rows={useApi<HubLimit[]>("/admin/limits", 2000)}
       empty={
         <Empty title="This hub has no rate limits" command="roost hub set --help">
           A limit keeps one device or team from starving the rest.
         </Empty>
       }
       columns={[
-        ["Class", (row) => <b>{throttleName(row.class)}</b>],
+        ["Name", (row) => <b>{capitalize(row.name.replaceAll("_", " "))}</b>, "wrap"],
         [
           "State",
           (row) =>
@@ -86,10 +86,10 @@ const Limits = (): VNode => (
         ],
         [
           "Use",
-          (row) => meter(Math.max(row.limit, row.demand), [isOver(row) ? "warn" : "info", row.demand]),
+          (row) => row.used != null && meter(Math.max(row.limit, row.used), [isOver(row) ? "warn" : "info", row.used]),
           "wide minor",
         ],
-        ["Demand", (row) => count(row.demand), "number"],
+        ["Now", (row) => count(row.used), "number"],
         ["Limit", (row) => soft(count(row.limit)), "number"],
       ]}
     />

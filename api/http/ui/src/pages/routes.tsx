@@ -1,13 +1,22 @@
 import type { VNode } from "preact";
-import { count, sum, words } from "../core/format";
+import { cell, count, sum, words } from "../core/format";
 import { api } from "../core/http";
 import { part, useApi, usePages } from "../core/load";
 import { encode, withParams } from "../core/location";
-import { Card, type Content, Empty, Heading, Notice } from "../parts/layout";
+import { editorButton } from "../parts/editor";
+import { Card, type Content, Empty, Facts, Heading, Notice } from "../parts/layout";
 import { action } from "../parts/overlay";
 import { Table } from "../parts/table";
 import { ago, badge, code, soft } from "../parts/values";
 import type { EndpointDeadLetters, EndpointHealth, Route, Routing, RoutingHealth } from "../schemas";
+import { type Endpoint, findEndpoint, ROUTING } from "./routes/document";
+import { endpointButtons, newEndpoint } from "./routes/endpoint";
+import { Enrichments } from "./routes/enrichment";
+import { KINDS } from "./routes/kinds";
+import { editRoute, FALLBACK, NO_FALLBACK, routeButtons, testRoutes } from "./routes/route";
+
+/** The hub has masked the secrets in both fields. */
+const address = (endpoint?: Endpoint): string => cell(endpoint?.url ?? endpoint?.connectionString);
 
 const health = (endpoint: EndpointHealth): VNode => badge(endpoint.isPaused ? "paused" : endpoint.healthStatus);
 
@@ -49,65 +58,74 @@ function failure({ endpointId, healthStatus, lastKnownErrorReason, lastKnownErro
   );
 }
 
+const total = (row: EndpointHealth, name: "backlog" | "setAsideCount" | "lostCount"): string => count(sum(row.partitions, (partition) => partition[name]));
+
+const destination = ({ endpointNames: [name] }: Route): Content => name === "events" ? ["events ", soft("(built in)")] : name;
+
+const details = (row: EndpointHealth, routing?: Routing): VNode => (
+  <div class="endpoint">
+    <Facts facts={{
+      Kind: KINDS[row.kind]?.label ?? row.kind,
+      Address: address(findEndpoint(routing, row.endpointId)),
+      "Oldest waiting": ago(row.partitions.flatMap((partition) => partition.waitingSince ?? []).sort()[0]),
+      Lost: total(row, "lostCount"),
+    }} />
+    <DeadLetters name={row.endpointId} />
+  </div>
+);
+
 export function Routes(): VNode {
-  const routing = useApi<Routing>("/admin/routing", 10_000);
-  const endpoints = part(useApi<RoutingHealth>("/admin/routing/health", 2000), ({ value }) => value);
-  const total = (name: "backlog" | "setAsideCount" | "lostCount") => (row: EndpointHealth) =>
-    count(sum(row.partitions, (partition) => partition[name]));
-  const destination = ({ endpointNames: [name] }: Route): Content =>
-    name === "events" ? ["events ", soft("(built in)")] : name;
+  const routing = useApi<Routing>(ROUTING, 10_000);
+  const endpoints = part(useApi<RoutingHealth>(`${ROUTING}/health`, 2000), ({ value }) => value);
   return (
     <>
       <Heading title="Routes" note="Where events go, and whether they arrive." />
       {endpoints.data?.map(failure)}
-      <Card title="Endpoints" note="Open one for its dead letters">
+      <Card title="Endpoints" note="Open one for its dead letters" actions={editorButton("New endpoint", "New endpoint", newEndpoint, "primary")}>
         <Table
           label="Endpoints"
           rows={endpoints}
           rowKey={(row) => row.endpointId}
-          detail={(row) => <DeadLetters name={row.endpointId} />}
+          detail={(row) => details(row, routing.data)}
           empty={
-            <Empty title="No endpoints yet" command="roost endpoint create --help">
+            <Empty title="No endpoints yet">
               Send events on to Kafka, PostgreSQL, a webhook or an object store.
             </Empty>
           }
           columns={[
             ["Endpoint", (row) => <b>{row.endpointId}</b>],
-            ["Kind", (row) => soft(row.kind), "minor"],
+            ["Address", (row) => soft(address(findEndpoint(routing.data, row.endpointId))), "clip minor"],
             ["Health", health],
             ["Last delivery", (row) => ago(row.lastSuccessfulSendAttemptTime), "minor"],
-            [
-              "Oldest waiting",
-              (row) => ago(row.partitions.flatMap((partition) => partition.waitingSince ?? []).sort()[0]),
-              "minor",
-            ],
-            ["Backlog", total("backlog"), "number"],
-            ["Dead letters", total("setAsideCount"), "number"],
-            ["Lost", total("lostCount"), "number minor"],
+["Backlog", (row) => total(row, "backlog"), "number"],
+["Dead letters", (row) => total(row, "setAsideCount"), "number minor"],
+["Lost", (row) => total(row, "lostCount"), "number minor"],
+["Actions", (row) => endpointButtons(row, routing.data), "actions"],
           ]}
         />
       </Card>
-      <Card title="Routes">
+      <Card title="Routes" actions={[editorButton("Test all", "Test all routes", testRoutes), editorButton("New route", "New route", editRoute, "primary")]}>
         <Table
           label="Routes"
           rows={part(routing, ({ routes, fallbackRoute }) => [
             ...(routes ?? []),
-            ...(fallbackRoute ? [fallbackRoute] : []),
+            fallbackRoute ?? NO_FALLBACK,
           ])}
-          empty={<Empty title="No routes yet" command="roost route create --help" />}
           columns={[
             ["Route", (row) => <b>{row.name}</b>],
             ["Source", (row) => soft(words(row.source ?? "DeviceMessages")), "minor"],
             [
               "Condition",
-              (row) => (row.name === "$fallback" ? soft("what no other route takes") : code(row.condition ?? "true")),
-              "wide",
+              (row) => (row.name === FALLBACK ? soft("what no other route takes") : code(row.condition ?? "true")),
+"wide minor",
             ],
-            ["Endpoint", destination],
+            ["Endpoint", destination, "wrap"],
             ["State", (row) => (row.isEnabled === false ? badge("off") : badge("enabled"))],
+["Actions", routeButtons, "actions"],
           ]}
         />
       </Card>
+<Enrichments routing={routing} />
     </>
   );
 }

@@ -2,14 +2,16 @@ import type { VNode } from "preact";
 import { bytes } from "../core/format";
 import { useApi } from "../core/load";
 import { encode } from "../core/location";
+import { roost } from "../core/shell";
+import { confirmButton } from "../parts/editor";
 import { Empty, Heading } from "../parts/layout";
-import { dangerousAction, remove } from "../parts/overlay";
+import { remove } from "../parts/overlay";
 import { Table } from "../parts/table";
 import { ago, badge, code, device } from "../parts/values";
 import type { DeviceStream } from "../schemas";
 
 const close = ({ id, target }: DeviceStream): VNode =>
-  dangerousAction("Close", `the tunnel to ${target}`, "Everything that runs through it is cut.", () =>
+  confirmButton("Close", `the tunnel to ${target}`, "Everything that runs through it is cut.", roost("tunnel close", [id]), () =>
     remove(`/admin/streams/${encode(id)}`),
   );
 

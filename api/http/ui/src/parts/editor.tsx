@@ -33,7 +33,8 @@ export interface EditorProps {
   command: (values: Fields) => string;
   /** Must succeed with the present values before the form can be submitted. Returns what to show. */
   dryRun?: (values: Fields, files: Files) => Promise<Content>;
-  run: (values: Fields, files: Files) => Promise<unknown>;
+  /** Without it, the form only makes dry runs. */
+  run?: (values: Fields, files: Files) => Promise<unknown>;
   /** The toast after a success. */
   done?: string;
 }
@@ -76,8 +77,8 @@ function refusedField(error: Failure, inputs: Input[]): Input | undefined {
   );
 }
 
-function commandText({ command }: EditorProps, inputs: Input[], values: Fields): string {
-  const secrets = inputs.filter(({ name, type }) => type === "password" && values[name]);
+function commandText({ command, initial }: EditorProps, inputs: Input[], values: Fields): string {
+  const secrets = inputs.filter(({ name, type }) => type === "password" && values[name] && values[name] !== initial?.[name]);
   try {
     validate(inputs, values);
     return command({ ...values, ...Object.fromEntries(secrets.map(({ name }) => [name, "SECRET"])) });
@@ -110,9 +111,10 @@ export function Editor(props: EditorProps & { onClose?: () => void }): VNode {
   const form = useRef<HTMLFormElement>(null);
   const { inputs, values } = resolve(props, typed);
   const refused = error && refusedField(error, inputs);
-  const needsDryRun = dryRun && checked?.typed !== typed;
+  const isChecked = checked?.typed === typed;
+  const needsDryRun = dryRun && !(run && isChecked);
   const isDirty = Object.entries(typed).some(([name, text]) => text !== (saved[name] ?? initial?.[name] ?? ""));
-  useDraft(isDirty && !isBusy, onClose ? "dialog" : "page");
+  useDraft(Boolean(run) && isDirty && !isBusy, onClose ? "dialog" : "page");
   useLayoutEffect(() => {
     const target = form.current?.querySelector<HTMLElement>("[aria-invalid=true], .outcome:not(:empty)");
     target?.closest("details")?.setAttribute("open", "");
@@ -127,7 +129,7 @@ export function Editor(props: EditorProps & { onClose?: () => void }): VNode {
     try {
       validate(inputs, values);
       if (needsDryRun) return setProgress({ checked: { typed, report: await dryRun(values, files) } });
-      await run(values, files);
+      await run?.(values, files);
       setSaved(typed);
       setProgress({});
       if (done) notify(done);
@@ -163,14 +165,14 @@ export function Editor(props: EditorProps & { onClose?: () => void }): VNode {
       )}
       <div class="outcome stack" aria-live="polite">
         {!refused && <ErrorNotice error={error} />}
-        {!needsDryRun && checked?.report}
+        {isChecked && checked?.report}
       </div>
       <Command text={commandText(props, inputs, values)} />
       <div class="row end">
         {onClose && <Button onClick={dismissDialog}>Back</Button>}
         {/* The second click of a double click must not confirm a dry run that nobody has read. */}
         <button type="submit" class={`button ${look}`} aria-disabled={isBusy} onClick={(event) => dryRun && event.detail > 1 && event.preventDefault()}>
-          {needsDryRun ? "Dry run" : submit}
+          {needsDryRun && run ? "Dry run" : submit}
         </button>
       </div>
     </form>

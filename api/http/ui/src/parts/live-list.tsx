@@ -15,6 +15,8 @@ interface Props<T> {
   empty: Content;
   /** The command that shows the same in a terminal. */
   command: string;
+  /** Combines rows for display. Copied JSON has them all. */
+  fold?: (rows: Numbered<T>[]) => Numbered<T>[];
   /** The filters. */
   children?: Content;
 }
@@ -22,7 +24,7 @@ interface Props<T> {
 const withoutSerial = <T,>({ serial: _, ...record }: Numbered<T>): unknown => record;
 
 /** The newest records of a stream. It holds still while it is paused, which opening a record does too. */
-export function LiveList<T>({ label, stream, columns, empty, command, children }: Props<T>): VNode {
+export function LiveList<T>({ label, stream, columns, empty, command, fold, children }: Props<T>): VNode {
   const [frozen, setFrozen] = useState<Stream<T>>();
   useLayoutEffect(() => setFrozen(undefined), [stream]);
   const shown = frozen ?? stream;
@@ -45,7 +47,7 @@ export function LiveList<T>({ label, stream, columns, empty, command, children }
       </div>
       <Table<Numbered<T>>
         label={label}
-        rows={shown}
+        rows={fold && shown.data ? { ...shown, data: fold(shown.data) } : shown}
         rowKey={(row) => row.serial}
         columns={columns}
         empty={empty}

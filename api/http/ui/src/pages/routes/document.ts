@@ -1,0 +1,53 @@
+// The routing document, which is read and written as a whole.
+import { api, Failure, send } from "../../core/http";
+import type { Routing } from "../../schemas";
+
+export const ROUTING = "/admin/routing";
+
+export type Endpoint = { name: string; [field: string]: unknown };
+
+const ATTEMPTS = 3;
+
+/** Applies `change` to the newest document, in place, so that unknown fields and masked secrets are written back. */
+export async function changeRouting(change: (routing: Routing) => unknown): Promise<unknown> {
+  for (let attempt = 1; ; attempt++) {
+    const response = await send(`/api${ROUTING}`);
+    const body: Routing = await response.json();
+    change(body);
+    try {
+      return await api(ROUTING, { method: "PUT", body, headers: { "if-match": response.headers.get("etag") ?? "" } });
+    } catch (error) {
+      if ((error as Failure).status !== 412 || attempt === ATTEMPTS) throw error;
+    }
+  }
+}
+
+/** Returns an item that is being edited, or fails if somebody has deleted it. */
+export function existing<T>(item: T | undefined, name: string): T {
+  if (!item) throw new Failure(`Somebody has deleted ${name} in the meantime`);
+  return item;
+}
+
+export const isSameName = (a: string, b: string): boolean => a.toLowerCase() === b.toLowerCase();
+
+export const endpointsOf = (routing?: Routing): Endpoint[] => Object.values(routing?.endpoints ?? {}).flat();
+
+export const findEndpoint = (routing: Routing | undefined, name: string): Endpoint | undefined =>
+  endpointsOf(routing).find((endpoint) => endpoint.name === name);
+
+/** Sets fields of an endpoint. `undefined` removes a field. */
+export const updateEndpoint = (name: string, fields: Record<string, unknown>): Promise<unknown> =>
+  changeRouting((routing) => Object.assign(existing(findEndpoint(routing, name), name), fields));
+
+/** Removes an endpoint, and the routes and enrichments that have no other one. */
+export function removeEndpoint(routing: Routing, name: string): void {
+  const detach = <T extends { endpointNames: string[] }>(items: T[] = []): T[] =>
+    items
+      .map((item) => ({ ...item, endpointNames: item.endpointNames.filter((other) => !isSameName(other, name)) }))
+      .filter((item) => item.endpointNames.length > 0);
+  const { endpoints = {} } = routing;
+  for (const [kind, list] of Object.entries(endpoints)) endpoints[kind] = list.filter((other) => other.name !== name);
+  routing.routes = detach(routing.routes);
+  routing.enrichments = detach(routing.enrichments);
+  routing.fallbackRoute &&= detach([routing.fallbackRoute])[0];
+}

@@ -1,0 +1,123 @@
+// The forms and buttons of a route.
+import { changed, choicesOf, compact, toJson, UNCHANGED } from "../../core/fields";
+import { pretty, words } from "../../core/format";
+import { api, capitalize } from "../../core/http";
+import { roost } from "../../core/shell";
+import type { Fields } from "../../parts/controls";
+import { confirmButton, type EditorProps, editorButton, type Inputs } from "../../parts/editor";
+import { type Content, Notice } from "../../parts/layout";
+import type { Route, RouteTestResult, Routing } from "../../schemas";
+import { changeRouting, endpointsOf, existing, ROUTING } from "./document";
+
+export const FALLBACK = "$fallback";
+/** The fallback route of a hub that has stored none. */
+export const NO_FALLBACK: Route = { name: FALLBACK, endpointNames: ["events"], isEnabled: false };
+
+const SOURCES = Object.fromEntries(
+  ["DeviceMessages", "TwinChangeEvents", "DeviceLifecycleEvents", "DeviceConnectionStateEvents", "DeviceJobLifecycleEvents", "DigitalTwinChangeEvents", "DeviceAlarmEvents"].map((name) => [name, capitalize(words(name))]),
+);
+
+const routeInputs = (routing: Routing, stored?: Route): Inputs => [
+  !stored && { name: "name", label: "Name", required: true, refusal: /twice|two routes/i },
+  stored?.name !== FALLBACK && { name: "source", label: "Source", choices: SOURCES, half: true },
+  { name: "endpoint", label: "Endpoint", half: true, choices: { ...choicesOf(endpointsOf(routing).map(({ name }) => name)), events: "events (built in)" } },
+  stored?.name !== FALLBACK && { name: "condition", label: "Condition", type: "lines", placeholder: "$body.temperature > 80", hint: "Leave it empty for all events of the source." },
+  { name: "enabled", label: "Enabled", type: "checkbox", hint: "An endpoint without an enabled route drops its backlog. Pause the endpoint to keep it." },
+];
+
+/** Describes the form for `stored`, or for a new route. */
+export async function editRoute(stored?: Route): Promise<EditorProps> {
+  const isFallback = stored?.name === FALLBACK;
+  const initial = {
+    source: stored?.source ?? "DeviceMessages",
+    endpoint: stored?.endpointNames[0],
+    condition: stored?.condition ?? "",
+    enabled: stored?.isEnabled === false ? "" : "on",
+  };
+  const editsOf = (values: Fields): Partial<Route> => {
+    const { source, endpoint, condition, enabled } = isFallback ? values : changed(values, initial);
+    return {
+      ...(source && { source }),
+      ...(endpoint && { endpointNames: [endpoint] }),
+      ...(condition !== undefined && { condition: condition.trim() || "true" }),
+      ...(enabled !== undefined && { isEnabled: Boolean(enabled) }),
+    };
+  };
+  return {
+    submit: stored ? "Save" : "Create",
+    done: "The route is saved",
+    initial,
+    inputs: routeInputs(await api<Routing>(ROUTING), stored),
+    command(values) {
+      const edits = editsOf(values);
+      const options = { "endpoint-name": edits.endpointNames, "source-type": edits.source, condition: edits.condition, enabled: edits.isEnabled?.toString() };
+      if (!stored) return roost("route create", [values.name], options);
+      if (isFallback) return roost("route fallback", [], options);
+      return Object.keys(edits).length ? roost("route update", [stored.name], options) : UNCHANGED;
+    },
+    run: (values) =>
+      changeRouting((routing) => {
+        const edits = editsOf(values);
+        const { routes = [] } = routing;
+        if (isFallback) routing.fallbackRoute = { ...(routing.fallbackRoute ?? NO_FALLBACK), ...edits };
+        else if (stored) Object.assign(existing(routes.find(({ name }) => name === stored.name), stored.name), edits);
+        else routing.routes = [...routes, { name: values.name ?? "", source: initial.source, endpointNames: [], ...edits }];
+      }),
+  };
+}
+
+function verdict(name: string, result: string): Content {
+  const isMatch = result === "true";
+  return (
+    <Notice key={name} tone={isMatch ? "good" : "idle"} title={`${name} ${isMatch ? "matches" : "does not match"}`}>
+      {result === "undefined" && "The condition is undefined: a value is missing or has another type."}
+    </Notice>
+  );
+}
+
+/** Describes the form that tests `route`, or all enabled routes. */
+export const testRoutes = (route?: Route): EditorProps => ({
+  submit: "Test",
+  intro: "Evaluates conditions. Nothing is sent to an endpoint.",
+  initial: { event: "latest", body: "{}", source: route?.source },
+  inputs: ({ sample }) => [
+    { name: "sample", label: "Test with", half: true, choices: { "": "A stored event", on: "A sample message" } },
+    !sample && { name: "event", label: "Event", half: true, required: true, hint: "latest, or an id such as 2-1041." },
+    Boolean(sample) && { name: "source", label: "Source", choices: SOURCES, half: true },
+    Boolean(sample) && { name: "body", label: "Body", type: "lines", required: true },
+    Boolean(sample) && { name: "appProperties", label: "Properties", type: "json", half: true, placeholder: '{"lane": "fast"}' },
+    Boolean(sample) && { name: "twin", label: "Twin", type: "json", half: true, placeholder: '{"tags": {"site": "north"}}' },
+  ],
+  command: ({ event, source, body, appProperties, twin }) =>
+    roost("route test", route ? [route.name] : [], { event, "source-type": source, body, "app-properties": compact(appProperties), twin: compact(twin) }),
+  async dryRun({ event, source, body, appProperties, twin }) {
+    const systemProperties = { contentType: "application/json", contentEncoding: "utf-8" };
+    const message = event ? undefined : { body, appProperties: toJson(appProperties), systemProperties };
+    const found = await api<RouteTestResult>(`${ROUTING}/routes/${route ? "$testnew" : "$testall"}`, {
+      body: { route, event, message, routingSource: source, twin: toJson(twin) },
+    });
+    const results = Object.entries(route ? { [route.name]: found.result ?? "" } : (found.results ?? {}));
+    return (
+      <>
+        {results.map(([name, result]) => verdict(name, result))}
+        {!results.length && <Notice tone="idle" title="No enabled route has this source" />}
+        {found.note && <Notice tone="info" title={capitalize(found.note)} />}
+        {found.event && <pre>{pretty({ event: found.event, ...found.message })}</pre>}
+      </>
+    );
+  },
+});
+
+export const routeButtons = (route: Route): Content => [
+  editorButton("Edit", `Edit ${route.name}`, () => editRoute(route)),
+  route.name !== FALLBACK && [
+    editorButton("Test", `Test ${route.name}`, () => testRoutes(route)),
+    confirmButton(
+      "Delete",
+      route.name,
+      `If this is the last enabled route to ${route.endpointNames.join(", ")}, that endpoint drops its backlog. The event stream keeps all messages.`,
+      roost("route delete", [route.name]),
+      () => changeRouting((routing) => { routing.routes = routing.routes?.filter(({ name }) => name !== route.name); }),
+    ),
+  ],
+];

@@ -1,0 +1,108 @@
+// The hub's settings. Sections and fields come from the document, so a new setting needs no change here.
+import type { VNode } from "preact";
+import { changed, choicesOf, toList, UNCHANGED } from "../core/fields";
+import { isObject } from "../core/format";
+import { api, apiExact, capitalize } from "../core/http";
+import { ExactNumber } from "../core/json";
+import { useLoad } from "../core/load";
+import { type Place, withParams } from "../core/location";
+import { roost } from "../core/shell";
+import { vitals } from "../core/vitals";
+import { Affected } from "../parts/affected";
+import { Search } from "../parts/controls";
+import { type EditorProps, editorButton, FieldError } from "../parts/editor";
+import { Card, Empty, ErrorNotice, Heading } from "../parts/layout";
+import { code, soft } from "../parts/values";
+
+type Section = Record<string, unknown>;
+
+const ROUTE = "/admin/hub";
+const REFRESH_MS = 10_000;
+const TITLES: Record<string, string | undefined> = { "": "General", mqtt: "Plain MQTT", throttle: "Throttling" };
+const WARNINGS: Record<string, string | undefined> = {
+  "": "Removing an alias refuses new connections that use it.",
+  retention: "Lowering a value deletes older events for good.",
+  files: "Setting or lowering max_age deletes older files for good.",
+  access: "Clients that these settings exclude are refused.",
+  throttle: "Clients above a limit are slowed down or refused. 0 is no limit.",
+};
+
+const titleOf = (section: string): string => TITLES[section] ?? capitalize(section);
+const pathOf = (section: string, name: string): string => (section ? `${section}.${name}` : name);
+const toText = (value: unknown): string => (Array.isArray(value) ? value.join(", ") : `${value ?? ""}`);
+
+/** Parses `text` as the type of the setting's present value. `null` resets a setting. */
+function parse(name: string, text: string, present: unknown): unknown {
+  if (text === "default") return null;
+  if (Array.isArray(present)) return toList(text);
+  if (typeof present === "boolean") return text === "true";
+  if (typeof present !== "number" && !(present instanceof ExactNumber)) return text;
+  if (!/^\d+$/.test(text)) throw new FieldError(name, "Enter a whole number, or default");
+  return new ExactNumber(`${BigInt(text)}`);
+}
+
+function edit(section: string, stored: Section): EditorProps {
+  const initial = Object.fromEntries(Object.entries(stored).map(([name, value]) => [name, toText(value)]));
+  const devices = vitals.value.data?.devices;
+  return {
+    submit: "Save",
+    done: "The settings are saved",
+    intro: (
+      <>
+        {WARNINGS[section] && devices != null && <Affected devices={devices} />}
+        {WARNINGS[section]} Enter {code("default")} to reset a setting.
+      </>
+    ),
+    initial,
+    inputs: [
+      ...Object.entries(stored).map(([name, value]) => ({
+        name,
+        label: name,
+        half: Boolean(section) && !Array.isArray(value),
+        hint: Array.isArray(value) && "Separated by commas.",
+        choices: typeof value === "boolean" ? choicesOf(["true", "false", "default"]) : undefined,
+      })),
+      section === "access" && { name: "force", label: "Save even if it locks me out", type: "checkbox", advanced: true },
+    ],
+    command({ force, ...values }) {
+      const edits = Object.entries(changed(values, initial)).map(([name, text = ""]) => `${pathOf(section, name)}=${text.trim()}`);
+      return edits.length ? roost("hub set", edits, { force: Boolean(force) }) : UNCHANGED;
+    },
+    run({ force, ...values }) {
+      const edits = Object.fromEntries(Object.entries(changed(values, initial)).map(([name, text = ""]) => [name, parse(name, text.trim(), stored[name])]));
+      return api(withParams(ROUTE, { force: force && "true" }), { method: "PATCH", body: section ? { [section]: edits } : edits });
+    },
+  };
+}
+
+/** Returns the settings whose path contains `text`, by section. The top-level ones have the empty section. */
+function sections(hub: Section, text: string): [string, Section][] {
+  return Object.entries({ "": hub, ...hub }).flatMap(([section, fields]): [string, Section][] => {
+    const found = Object.entries(isObject(fields) ? fields : {}).filter(([name, value]) => !isObject(value) && pathOf(section, name).includes(text));
+    return found.length ? [[section, Object.fromEntries(found)]] : [];
+  });
+}
+
+export function Settings({ params: { q = "" } }: Place): VNode {
+  const { data, error } = useLoad(ROUTE, () => apiExact<Section>(ROUTE), REFRESH_MS);
+  const found = data && sections(data, q.toLowerCase().replaceAll(" ", "_"));
+  return (
+    <>
+      <Heading title="Settings" note="A change applies to all nodes at once." actions={<Search name="q" label="Find a setting" />} />
+      <ErrorNotice error={error} />
+      {found?.length === 0 && <Empty title="No setting matches" />}
+      {found?.map(([section, fields]) => (
+        <Card key={section} title={titleOf(section)} actions={editorButton("Edit", `${titleOf(section)} settings`, () => edit(section, fields))}>
+          <dl class="settings">
+            {Object.entries(fields).map(([name, value]) => (
+              <div key={name}>
+                <dt>{name}</dt>
+                <dd>{toText(value) || soft("none")}</dd>
+              </div>
+            ))}
+          </dl>
+        </Card>
+      ))}
+    </>
+  );
+}
