@@ -57,7 +57,9 @@ pub use crate::wire::registry::{
     BulkOperation, ConnectionView, IdentityDraft, IdentityView, RegistryStatistics, SessionView,
     TwinDraft,
 };
-pub use crate::wire::report::{NodeReport, ReaderPosition, ReplicaReport};
+pub use crate::wire::report::{
+    HubSample, NodeReport, ReaderPosition, ReplicaReport, SubscriptionList,
+};
 pub use crate::wire::routing::LaneReport;
 pub use crate::wire::trouble::{Trouble, TroubleKind};
 pub use crate::wire::twin::TwinChange;

@@ -215,6 +215,8 @@ request::requests! {
     }
     report {
         ReadNodeReport [14, 1] -> [0] report::NodeReport, AtNode, Always, 6;
+        ReadHubSamples [14, 2] -> [0] Vec<report::HubSample>, AtNode, Always, 7;
+        ReadSubscriptions [14, 3] -> [0] Vec<Option<report::SubscriptionList>>, AtNode, Always, 7;
     }
     throttle {
         ReportDemand [15] -> [0] (), AtNode, Always, 6;

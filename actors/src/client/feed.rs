@@ -3,8 +3,9 @@
 use std::time::Duration;
 
 use roost_model::feed::{FeedPage, FeedPosition, Operation};
-use roost_model::history::Connection;
-use roost_model::{Identity, NodeId};
+use roost_model::history::{CloseCauses, Connection};
+use roost_model::kv::{Key, Keyspace};
+use roost_model::{ErrorCode, Identity, Level, NodeId, codec, identity_key};
 
 use super::HubClient;
 use crate::ask;
@@ -41,6 +42,23 @@ impl HubClient {
             wait_ms: wait.as_millis() as u32,
         };
         Ok(ask::node(&self.context, node, request, wait + ask::NODE_DEADLINE).await?)
+    }
+
+    /// Reads why an identity's recent connections were closed. Empty until all nodes are upgraded.
+    ///
+    /// # Errors
+    /// 503001 without a leader.
+    pub async fn close_causes(&self, identity: &Identity) -> Result<CloseCauses, HubError> {
+        if self.level() < Level::V0_4 {
+            return Ok(CloseCauses::new());
+        }
+        let key = Key::new(Keyspace::CloseCauses, identity_key(identity));
+        let mut entries = self.read_entries(self.home(identity)?, vec![key]).await?;
+        let Some(entry) = entries.pop().flatten() else {
+            return Ok(CloseCauses::new());
+        };
+        let causes = codec::decode(1, &entry.value).map(|(_, causes)| causes);
+        causes.map_err(|error| HubError::new(ErrorCode::ServerError, error.to_string()))
     }
 
     /// Reads an identity's recent connections linearizably, newest first. Empty until all nodes are upgraded.

@@ -7,7 +7,8 @@ pub(super) mod sweep;
 
 use std::time::Duration;
 
-use roost_model::queue::Fate;
+use roost_model::feed::{Category, Operation, Severity};
+use roost_model::queue::{DeadLetterReason, Fate};
 use roost_model::{ConnectionEpoch, ErrorCode, Identity};
 use roost_partition::{Hold, LockMessages, ResubmitDeadLetter, SettleMessage};
 use tokio::sync::mpsc::error::TrySendError;
@@ -162,12 +163,27 @@ async fn settle_message(leadership: &Leadership, request: SettleReceived) -> Res
         admit_to_endpoint(leadership, &request.identity, credential).await?;
     }
     let command = SettleMessage {
-        identity: request.identity,
+        identity: request.identity.clone(),
         token: request.lock,
         how: request.how,
         limits: leadership.queue_limits(),
     };
-    leadership.propose(command).await
+    let fate = leadership.propose(command).await?;
+    if let Fate::DeadLettered(reason) = &fate {
+        let (name, what) = match reason {
+            DeadLetterReason::Rejected => ("messageRejected", "was rejected"),
+            DeadLetterReason::Expired => ("messageExpired", "expired"),
+            DeadLetterReason::DeliveryCountExceeded => {
+                ("messageAbandoned", "was abandoned too often")
+            }
+        };
+        let operation = Operation::new(Category::C2DCommands, name).of(&request.identity);
+        let reason = format!("a message for the device {what}, and is a dead letter");
+        leadership
+            .context
+            .record(operation.because(Severity::Warning, &reason));
+    }
+    Ok(fate)
 }
 
 /// Refuses a message because the pump's command queue is full.

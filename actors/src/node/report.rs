@@ -12,7 +12,9 @@ use roost_model::{NodeId, PartitionId, SequenceNumber, Timestamp};
 use super::{Context, ServeAtNode};
 use crate::wire::error::Refused;
 use crate::wire::reply::ReplyPort;
-use crate::wire::report::{NodeReport, ReadNodeReport, ReaderPosition, ReplicaReport};
+use crate::wire::report::{
+    NodeReport, ReadHubSamples, ReadNodeReport, ReadSubscriptions, ReaderPosition, ReplicaReport,
+};
 
 /// How long the position of a reader that has left is kept.
 const DEPARTED_RETENTION: Duration = Duration::from_secs(24 * 3600);
@@ -87,6 +89,23 @@ impl ServeAtNode for ReadNodeReport {
                 Err(_) => reply.refuse(Refused::Unknown),
             }
         });
+    }
+}
+
+impl ServeAtNode for ReadHubSamples {
+    fn serve(self, context: &Arc<Context>, reply: ReplyPort<Self::Answer>) {
+        let samples = context.samples.lock().clone();
+        reply.send(samples);
+    }
+}
+
+impl ServeAtNode for ReadSubscriptions {
+    fn serve(self, context: &Arc<Context>, reply: ReplyPort<Self::Answer>) {
+        let lists = self.0.iter().map(|identity| {
+            let partition = context.partition_of(identity)?;
+            context.sessions.subscriptions(partition, identity)
+        });
+        reply.send(lists.collect::<Vec<_>>());
     }
 }
 

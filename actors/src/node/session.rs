@@ -17,6 +17,7 @@ use super::Delivery;
 use super::throttle::bucket::DeviceRate;
 use super::twin::Reports;
 use super::twin::desired::DesiredFeed;
+use crate::wire::report::SubscriptionList;
 use crate::wire::session::{Attached, CloseReason};
 use inbox::Inbox;
 
@@ -49,6 +50,8 @@ pub struct EdgeSession {
     pub(crate) telemetry_rate: DeviceRate,
     pub(crate) twin_rate: DeviceRate,
     pub(crate) has_will: bool,
+    /// `None` unless it is a plain MQTT session.
+    subscriptions: parking_lot::Mutex<Option<Box<SubscriptionList>>>,
     /// The number of records in flight to the partition.
     open_records: AtomicU32,
     records_answered: Notify,
@@ -96,10 +99,16 @@ impl EdgeSession {
             telemetry_rate: DeviceRate::default(),
             twin_rate: DeviceRate::default(),
             has_will: false,
+            subscriptions: parking_lot::Mutex::new(None),
             open_records: AtomicU32::new(0),
             records_answered: Notify::new(),
             closed: watch::channel(None).0,
         }
+    }
+
+    /// Sets the topic filters that operators see for this session.
+    pub fn show_subscriptions(&self, subscriptions: SubscriptionList) {
+        *self.subscriptions.lock() = Some(Box::new(subscriptions));
     }
 
     /// Returns how the session authenticated.

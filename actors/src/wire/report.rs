@@ -1,7 +1,11 @@
 //! The request for one node's statistics of a hub.
 
 use bincode::{Decode, Encode};
-use roost_model::{NodeId, PartitionId, SequenceNumber, Timestamp};
+use roost_model::{Identity, NodeId, PartitionId, SequenceNumber, Timestamp};
+
+/// The most filters of a session that are listed, and their total size.
+const MAX_LISTED_FILTERS: usize = 1000;
+const MAX_LISTED_BYTES: usize = 32 << 10;
 
 /// Reads a node's statistics. Needs no leader or read barrier, so it works without a quorum.
 #[derive(Debug, Clone, Encode, Decode)]
@@ -56,4 +60,51 @@ pub struct ReaderPosition {
     pub next: SequenceNumber,
     /// When it left; none while it is attached.
     pub left_at: Option<Timestamp>,
+}
+
+/// Reads the samples that a node has kept.
+#[derive(Debug, Clone, Encode, Decode)]
+pub(crate) struct ReadHubSamples;
+
+/// The statistics of a whole hub at one time. Unknown numbers are `None`.
+#[derive(Debug, Clone, Default, PartialEq, Eq, Encode, Decode)]
+#[non_exhaustive]
+pub struct HubSample {
+    /// Milliseconds since the Unix epoch.
+    pub time_ms: u64,
+    pub connected_devices: Option<u64>,
+    /// The number of events ever stored.
+    pub events: Option<u64>,
+    /// The highest 99th percentile of the nodes' fsyncs.
+    pub sync_micros: Option<u32>,
+    /// The sum over all consumer groups.
+    pub unread_events: Option<u64>,
+}
+
+/// Reads the subscriptions of each identity that has a plain MQTT connection at a node.
+#[derive(Debug, Clone, Encode, Decode)]
+pub(crate) struct ReadSubscriptions(pub(crate) Vec<Identity>);
+
+/// The subscriptions of a plain MQTT session.
+#[derive(Debug, Clone, Default, PartialEq, Eq, Encode, Decode)]
+#[non_exhaustive]
+pub struct SubscriptionList {
+    pub total: u64,
+    /// The first filters, each with its QoS: at most 1,000, and 32 KiB.
+    pub filters: Vec<(String, u8)>,
+}
+
+impl<'a> FromIterator<(&'a str, u8)> for SubscriptionList {
+    fn from_iter<I: IntoIterator<Item = (&'a str, u8)>>(subscriptions: I) -> Self {
+        let mut list = Self::default();
+        let mut bytes = 0;
+        for (filter, qos) in subscriptions {
+            list.total += 1;
+            bytes += filter.len();
+            if list.filters.len() < MAX_LISTED_FILTERS && bytes <= MAX_LISTED_BYTES {
+                list.filters.push((filter.to_owned(), qos));
+            }
+        }
+        list
+    }
 }

@@ -5,6 +5,7 @@ mod feed;
 mod history;
 mod lag;
 mod overview;
+mod problems;
 
 pub use connection::{
     Connection, ConnectionEnding, ConnectionSession, ConnectionTrouble, SessionAuthentication,
@@ -15,3 +16,4 @@ pub use lag::{ConsumerGroupLag, ConsumerLag, LagBasis, PartitionLag};
 pub use overview::{
     NodeOverview, Overview, PartitionOverview, RefusalCount, ReplicaOverview, ThrottleOverview,
 };
+pub use problems::{HubProblems, NodeHealth, NodeState, Problem, ProblemKind, ProblemSeverity};

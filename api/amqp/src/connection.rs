@@ -236,11 +236,11 @@ impl Connection {
                         }
                     }
                 },
-                read = read(&mut reader, &mut input), if may_read => {
-                    if !matches!(read, Ok(count) if count > 0) {
-                        return;
-                    }
-                }
+                read = read(&mut reader, &mut input), if may_read => match read {
+                    Err(error) if error.kind() == io::ErrorKind::InvalidData => return self.set_close_cause(error),
+                    Ok(0) | Err(_) => return,
+                    Ok(_) => {}
+                },
                 // Once Tokio's cooperative budget is spent, ready futures would be polled without progress. The time
                 // slice yields instead.
                 Some(done) = unconstrained(self.work.next()), if !self.work.is_empty() => {
@@ -250,7 +250,10 @@ impl Connection {
                 }
                 () = tokio::time::sleep_until(deadline.into()) => self.on_deadline(),
                 // Send no close frame, as in a crash: some SDKs treat any error in it as final and do not reconnect.
-                () = &mut leaving => return flush_and_close(writer, &output, FINAL_WRITE_TIMEOUT).await,
+                () = &mut leaving => {
+                    self.set_close_cause("the node is stopping");
+                    return flush_and_close(writer, &output, FINAL_WRITE_TIMEOUT).await;
+                }
             }
         }
     }

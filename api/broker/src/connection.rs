@@ -178,6 +178,31 @@ impl Connection {
         note_refusal(&self.session, kind, refusal);
     }
 
+    /// Sets why the connection ends, also for its children. See [`Session::set_close_cause`].
+    pub fn set_close_cause(&self, cause: impl std::fmt::Display) {
+        self.session.set_close_cause(&cause);
+        for child in self
+            .children
+            .iter()
+            .flat_map(|children| children.attached.values())
+        {
+            child
+                .session
+                .set_close_cause(format_args!("its gateway's connection ended: {cause}"));
+        }
+    }
+
+    /// Updates the list of subscriptions that operators see.
+    fn show_subscriptions(&self) {
+        let own = self
+            .subscriptions
+            .iter()
+            .map(|one| (one.filter.as_str(), one.options.qos));
+        let members = self.shared.iter().flat_map(|shared| &shared.members);
+        let shared = members.map(|one| (&*one.name, one.options.qos));
+        self.session.show_subscriptions(shared.chain(own).collect());
+    }
+
     /// Makes [`Self::close`] publish the will at once, if this node would have to wait out its delay.
     pub fn cancel_will_delay(&mut self) {
         self.will_delay = Duration::ZERO;

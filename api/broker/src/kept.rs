@@ -1,5 +1,6 @@
 //! Sessions that outlive their connection, stored in the partition of their device.
 
+mod list;
 mod quota;
 mod rights;
 mod rows;
@@ -12,6 +13,7 @@ use roost_edge::{Edge, Refusal, Session};
 use roost_model::{ETag, ErrorCode, Identity, Timestamp};
 use tokio::time::{Instant, sleep};
 
+pub use self::list::{SessionSummary, list_sessions};
 pub(crate) use self::rights::KeptRights;
 pub(crate) use self::rows::ReceiptRow;
 use self::stored::{Extension, Fence};

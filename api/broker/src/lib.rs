@@ -51,6 +51,7 @@ pub use self::connection::{
     Acknowledgement, ConnectRequest, Connection, Handshake, Outgoing, Receipt, Transport, Will,
 };
 pub use self::filter::{Filter, InvalidTopic, check_topic};
+pub use self::kept::{SessionSummary, list_sessions};
 pub use self::login::{LoginChange, change_login, hash_password, read_logins};
 pub use self::metrics::describe;
 pub use self::profile::{

@@ -221,7 +221,7 @@ impl Edge {
         devices.note_claim(identity, refusal.code(), &refusal.to_string());
     }
 
-    /// Records that a message for a device was dropped, in its connection diagnostics and the feed.
+    /// Records that a message from or for a device was dropped, in its connection diagnostics and the feed.
     pub fn note_undelivered(&self, identity: &Identity, refusal: &Refusal) {
         let kind = TroubleKind::MessageRefused;
         let devices = &self.scope.devices;

@@ -2,8 +2,8 @@
 
 use std::fmt;
 use std::pin::Pin;
-use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
+use std::sync::{Arc, OnceLock};
 use std::task::{Context, Poll};
 
 use roost_actors::{
@@ -32,6 +32,7 @@ pub struct Session {
     plain_limit: Option<u32>,
     connected_at: Timestamp,
     detached: AtomicBool,
+    close_cause: OnceLock<Box<str>>,
     /// Held while subscriptions change.
     subscribing: Arc<Mutex<()>>,
     /// Held while twin JSON is parsed or serialized, so that reports stay in order and a device uses at most one
@@ -82,6 +83,7 @@ impl Session {
             protocol,
             alias,
             detached,
+            close_cause: OnceLock::new(),
             subscribing: Arc::default(),
             twin_turn: Mutex::new(()),
         }
@@ -211,10 +213,8 @@ impl Session {
     /// Records a refusal in the connection diagnostics and the feed. Plain MQTT clients are recorded under their
     /// device.
     pub fn note_refusal(&self, kind: TroubleKind, refusal: &Refusal) {
-        let mut identity = self.slot.identity.clone();
-        identity.module.take_if(|_| self.plain_limit.is_some());
         self.scope.devices.note_refusal(
-            &identity,
+            &self.registered_identity(),
             kind,
             refusal.code(),
             &refusal.to_string(),
@@ -322,6 +322,25 @@ impl Session {
         self.slot.closed().await
     }
 
+    /// Returns the session's identity, or the device of a plain MQTT client.
+    fn registered_identity(&self) -> Identity {
+        let mut identity = self.slot.identity.clone();
+        identity.module.take_if(|_| self.plain_limit.is_some());
+        identity
+    }
+
+    /// Sets the topic filters that operators see for this session.
+    pub fn show_subscriptions(&self, subscriptions: roost_actors::SubscriptionList) {
+        self.slot.show_subscriptions(subscriptions);
+    }
+
+    /// Sets why the connection ends, for the feed and the connection history. Only the first cause is kept.
+    ///
+    /// Protocols call it before [`Session::detach`], unless the client has disconnected or closed its socket.
+    pub fn set_close_cause(&self, cause: impl fmt::Display) {
+        self.close_cause.get_or_init(|| cause.to_string().into());
+    }
+
     /// Tells the hub that the connection has ended.
     pub async fn detach(&self, how: Departure) {
         if let Some(done) = self.start_detach(how) {
@@ -350,14 +369,36 @@ impl Session {
         let operation = Operation::new(Category::Connections, "deviceDisconnect");
         let mut operation = operation.of(self.identity()).via(self.protocol.name(), "");
         operation.duration_ms = Some(self.now().since(self.connected_at).as_millis() as u64);
-        self.scope.client.record(match self.slot.close_reason() {
-            Some(reason) => {
-                operation.code = Some(reason.code().number());
-                operation.because(Severity::Warning, &reason.to_string())
-            }
-            None if is_lost => operation.because(Severity::Warning, "the connection was lost"),
-            None => operation,
-        });
+        let store = |cause: &str| {
+            self.scope
+                .devices
+                .record_close_cause(&self.slot, self.registered_identity(), cause);
+        };
+        self.scope
+            .client
+            .record(match (self.slot.close_reason(), self.close_cause.get()) {
+                (Some(reason), _) => {
+                    // The history already names takeovers, expiry and lost nodes.
+                    if matches!(reason, CloseReason::Revoked(_)) {
+                        store(&reason.to_string());
+                    }
+                    operation.code = Some(reason.code().number());
+                    operation.because(Severity::Warning, &reason.to_string())
+                }
+                (None, Some(cause)) => {
+                    store(cause);
+                    let level = if is_lost {
+                        Severity::Warning
+                    } else {
+                        operation.level
+                    };
+                    operation.because(level, cause)
+                }
+                (None, None) if is_lost => {
+                    operation.because(Severity::Warning, "the connection was lost")
+                }
+                (None, None) => operation,
+            });
     }
 }
 

@@ -1,4 +1,4 @@
-//! The background work of a node: the gauges of consumer lag, and the expiry of audited changes.
+//! The background work of a node: the gauges of consumer lag, samples for charts, and the expiry of audited changes.
 
 use std::collections::BTreeSet;
 use std::time::Duration;
@@ -10,7 +10,7 @@ use tokio::time::{Instant, sleep};
 use crate::audit::{AuditLog, LogKind};
 use crate::lag::{EventTimes, consumer_lag};
 use crate::metrics::LagSeries;
-use crate::overview::LAG_TIMEOUT;
+use crate::overview::{self, LAG_TIMEOUT};
 use crate::survey::Survey;
 
 /// The interval between measurements of all hubs' consumer lag.
@@ -46,6 +46,7 @@ async fn publish_lag(edge: &Edge, published: &mut BTreeSet<LagSeries>) {
         return;
     }
     let survey = Survey::of(hub, LAG_TIMEOUT).await;
+    hub.record_sample(overview::sample(hub, &survey));
     let mut times = EventTimes::new();
     let deadline = Instant::now() + LAG_TIMEOUT;
     for group in consumer_lag(hub, &survey, |id| hub.leads(id), &mut times, deadline).await {

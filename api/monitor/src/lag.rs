@@ -57,6 +57,18 @@ pub(crate) async fn consumer_lag(
         .collect()
 }
 
+/// Returns the unread events of all groups whose position is known.
+pub(crate) fn unread_events(hub: &HubClient, survey: &Survey) -> u64 {
+    let mut events = 0;
+    for group in hub.consumer_groups() {
+        let lags = survey
+            .partitions()
+            .filter_map(|replica| partition_lag(survey, replica, &group));
+        events += lags.map(|lag| lag.events).sum::<u64>();
+    }
+    events
+}
+
 /// Returns a group's lag in one partition, or `None` if its position is unknown. The caller fills in the age.
 fn partition_lag(survey: &Survey, replica: &ReplicaReport, group: &str) -> Option<PartitionLag> {
     let readers = survey.readers().filter(|reader| {

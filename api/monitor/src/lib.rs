@@ -7,6 +7,7 @@
 //! | `merge` | the merging, sharing, pacing and resuming that both use |
 //! | `audit`, `request` | operators' changes and back ends' requests as records |
 //! | `lag`, `overview`, `refusals` | statistics from the reports of all nodes (`survey`) |
+//! | `problems` | the list of what needs attention |
 //! | `duties` | background work: gauges and expiry |
 
 mod audit;
@@ -18,6 +19,7 @@ mod merge;
 mod metrics;
 mod monitor;
 mod overview;
+mod problems;
 mod refusals;
 mod request;
 mod survey;

@@ -5,7 +5,7 @@ use std::num::NonZeroU32;
 use std::sync::Arc;
 
 use parking_lot::Mutex;
-use roost_admin::monitor::{ConsumerLag, Overview};
+use roost_admin::monitor::{ConsumerLag, HubProblems, Overview};
 use roost_edge::Edge;
 use roost_model::{Permissions, UnitId};
 
@@ -14,6 +14,7 @@ use crate::error::MonitorError;
 use crate::feed::{FeedFilter, FeedReader, FeedSource};
 use crate::merge::{Start, Tails};
 use crate::overview::{self, Overviews};
+use crate::problems::Problems;
 use crate::telemetry::{Partition, TelemetryFilter, TelemetryReader};
 use crate::viewers::Viewers;
 
@@ -31,6 +32,7 @@ struct HubMonitor {
     feeds: Arc<Tails<FeedSource>>,
     feed_viewers: Viewers,
     overviews: Overviews,
+    problems: Problems,
     audit: AuditWriter,
 }
 
@@ -73,7 +75,18 @@ impl Monitor {
     /// Returns the hub's statistics from all responding nodes. Cached for half a second.
     pub async fn overview(&self, edge: &Edge) -> Arc<Overview> {
         let hub = self.hub(edge);
-        hub.overviews.get(edge.client()).await
+        let mut overview = Arc::unwrap_or_clone(hub.overviews.get(edge.client()).await);
+        for group in &mut overview.consumer_groups {
+            group.partitions.clear();
+        }
+        Arc::new(overview)
+    }
+
+    /// Returns all of the hub's problems, whatever the caller may see. Needs no quorum.
+    pub async fn problems(&self, edge: &Edge) -> HubProblems {
+        let hub = self.hub(edge);
+        let overview = hub.overviews.get(edge.client()).await;
+        Box::pin(hub.problems.get(edge.client(), &overview)).await
     }
 
     /// The lag of all consumer groups.
@@ -105,6 +118,7 @@ impl Monitor {
                 feeds: Arc::new(Tails::new(edge.runtime().clone())),
                 feed_viewers: Viewers::new(edge.hub_label(), "feed"),
                 overviews: Overviews::default(),
+                problems: Problems::default(),
                 audit: AuditWriter::start(edge.client()),
             })
         });

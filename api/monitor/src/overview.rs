@@ -4,7 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use std::time::Duration;
 
-use roost_actors::{HubClient, NodeReport, ReplicaReport};
+use roost_actors::{HubClient, HubSample, NodeReport, ReplicaReport};
 use roost_admin::monitor::{
     ConsumerLag, NodeOverview, Overview, PartitionOverview, ReplicaOverview, ThrottleOverview,
 };
@@ -13,7 +13,7 @@ use roost_model::{Level, NodeId, PartitionId};
 use tokio::sync::Mutex;
 use tokio::time::Instant;
 
-use crate::lag::{EventTimes, consumer_lag};
+use crate::lag::{EventTimes, consumer_lag, unread_events};
 use crate::refusals::RecentRefusals;
 use crate::survey::Survey;
 
@@ -51,11 +51,8 @@ impl Overviews {
             state.refusals.count(hub, deadline)
         );
         let deadline = Instant::now() + AGES_TIMEOUT;
-        let mut consumer_groups =
+        let consumer_groups =
             consumer_lag(hub, &survey, |_| true, &mut state.times, deadline).await;
-        consumer_groups
-            .iter_mut()
-            .for_each(|group| group.partitions.clear());
         let overview = Arc::new(Overview {
             consumer_groups,
             refusals,
@@ -114,6 +111,21 @@ fn overview(hub: &HubClient, survey: &Survey) -> Overview {
     }
 }
 
+/// Returns the numbers that are kept for charts.
+pub(crate) fn sample(hub: &HubClient, survey: &Survey) -> HubSample {
+    let overview = overview(hub, survey);
+    let mut sample = HubSample::default();
+    sample.time_ms = survey.time.as_millis();
+    sample.connected_devices = overview.connected_devices;
+    sample.events = overview.events;
+    sample.sync_micros = survey
+        .reports()
+        .filter_map(|report| Some(report.sync_micros?.1))
+        .max();
+    sample.unread_events = overview.events.map(|_| unread_events(hub, survey));
+    sample
+}
+
 /// Each limit with the demand of all nodes.
 fn throttles(survey: &Survey) -> Vec<ThrottleOverview> {
     let mut all: Vec<ThrottleOverview> = Vec::new();
@@ -161,14 +173,18 @@ fn leaders(status: &ClusterStatus, survey: &Survey) -> BTreeMap<u16, u64> {
     };
     let silent = survey.silent_nodes();
     let leaders = status.partitions.iter().filter_map(|partition| {
-        let (node, replica) = survey.partition(PartitionId(partition.id))?;
-        let reached = replica.voters.iter().filter(|voter| is_up(voter.get()));
-        let has_majority = reached.count() * 2 > replica.voters.len();
-        // A node of an older release sends no report, but may still be the leader.
+        let report = survey.partition(PartitionId(partition.id));
+        let voters: Vec<u64> = match report {
+            Some((_, replica)) => replica.voters.iter().map(|voter| voter.get()).collect(),
+            None => partition.replicas.clone(),
+        };
+        let has_majority = voters.iter().filter(|voter| is_up(**voter)).count() * 2 > voters.len();
+        // A node that is slow or of an older release sends no report, but may still be the leader.
         let unreported = partition
             .leader
             .filter(|id| is_up(*id) && silent.contains(id));
-        let leader = replica.leads.then_some(node.get()).or(unreported)?;
+        let reported = report.and_then(|(node, replica)| replica.leads.then_some(node.get()));
+        let leader = reported.or(unreported)?;
         has_majority.then_some((partition.id, leader))
     });
     leaders.collect()

@@ -16,8 +16,8 @@ use ntex_mqtt::error::EncodeError;
 use ntex_mqtt::v3::MqttSink;
 use ntex_mqtt::v3::codec::{Codec, Encoded, Publish};
 use ntex_mqtt::{Control, Reason, v3};
-use roost_edge::{Departure, Session};
-use roost_model::Identity;
+use roost_edge::{Departure, Refusal, Session, TroubleKind};
+use roost_model::{ErrorCode, Identity};
 use tokio::sync::Mutex;
 
 use crate::error::{Ending, PacketError};
@@ -140,6 +140,14 @@ impl Connection {
         } else {
             Departure::Lost
         };
+        if !matches!(ending, Ending::Disconnected | Ending::PeerGone(_)) {
+            self.session.set_close_cause(&ending);
+        }
+        if matches!(ending, Ending::Packet(PacketError::ForeignTopic(_))) {
+            let refusal = Refusal::new(ErrorCode::ArgumentInvalid, ending.to_string());
+            self.session
+                .note_refusal(TroubleKind::MessageRefused, &refusal);
+        }
         self.worker.metrics.ended(ending.label());
         let peer = &self.peer;
         let id = self.identity();

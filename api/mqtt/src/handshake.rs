@@ -81,6 +81,7 @@ async fn attach(worker: &Worker, slot: &Slot, packet: &Connect) -> Result<Sessio
     let session = session.map_err(|()| ConnectRefusal::Timeout)??;
     if worker.is_stopping() {
         // Refuse explicitly, or the shutdown would close the socket without a CONNACK.
+        session.set_close_cause(ConnectRefusal::Stopping);
         session.detach(Departure::Clean).await;
         return Err(ConnectRefusal::Stopping);
     }

@@ -11,6 +11,9 @@ use crate::time::Timestamp;
 /// The number of connections that are kept for each identity.
 pub const KEPT_CONNECTIONS: usize = 20;
 
+/// Why connections were closed, where their [`DetachReason`] does not say it.
+pub type CloseCauses = std::collections::BTreeMap<ConnectionEpoch, String>;
+
 /// One connection.
 #[derive(Debug, Clone, PartialEq, Eq, Encode, Decode)]
 pub struct Connection {

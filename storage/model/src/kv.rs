@@ -55,6 +55,8 @@ pub enum Keyspace {
     PublishRules,
     /// The credentials to which an identity's download links are bound. Deleted with it. Written only from level 7.
     LinkCredentials,
+    /// Why the connections in an identity's history were closed. Deleted with it. Written only from level 7.
+    CloseCauses,
     /// The time of each device's last telemetry, apart from that of its current sessions. Written only from level 7.
     LastMessage,
     /// Open [alarms](crate::alarm::Alarm), by device and rule. Written only from level 7.

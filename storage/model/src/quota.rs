@@ -110,6 +110,7 @@ impl Keyspace {
             Self::Intermediates => (2 * MAX_CHAIN_BYTES, Some(Connect), identities),
             Self::PublishRules => (LARGE, None, Quota::Documents),
             Self::LinkCredentials => (SMALL, None, identities),
+            Self::CloseCauses => (SMALL, Some(Connect), Quota::IndexOf(Self::History)),
         };
         RowBounds::new(max_bytes, rate, quota)
     }

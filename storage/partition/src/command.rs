@@ -149,6 +149,9 @@ impl Command {
             Self::EntryCommand(op) if matches!(**op, EntryCommand::ChangeAlarms { .. }) => {
                 Level::V0_4
             }
+            Self::EntryCommand(op) if matches!(**op, EntryCommand::RecordCloseCause { .. }) => {
+                Level::V0_4
+            }
             Self::FileCommand(op) => op.level(),
             Self::SaveLaneDeadLetters(_)
             | Self::AnnounceStream(_)

@@ -3,14 +3,15 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use roost_model::PartitionId;
-use roost_partition::DetachReason;
+use roost_model::{Identity, Level, PartitionId};
+use roost_partition::{DetachReason, EntryCommand};
 
 use crate::ask;
 use crate::edge::DeviceClient;
 use crate::node::Context;
 use crate::node::session::EdgeSession;
 use crate::node::throttle::Demand;
+use crate::wire::entries::WriteEntries;
 use crate::wire::error::HubError;
 use crate::wire::session::{CloseReason, DetachSession};
 
@@ -20,7 +21,31 @@ const RETRY_BACKOFF: Duration = Duration::from_secs(1);
 /// How long a disconnected device's last events may take to be stored: longer than a failover.
 const FLUSH_DEADLINE: Duration = Duration::from_secs(5);
 
+/// The longest cause that is stored.
+const MAX_CAUSE_BYTES: usize = 512;
+
 impl DeviceClient {
+    /// Stores why a session was closed in the history of `owner`, in the background. It is lost without a leader.
+    pub fn record_close_cause(&self, session: &EdgeSession, owner: Identity, cause: &str) {
+        if self.context.meta.borrow().level < Level::V0_4 {
+            return;
+        }
+        let request = WriteEntries(EntryCommand::RecordCloseCause {
+            identity: owner,
+            epoch: session.epoch,
+            cause: cause[..cause.floor_char_boundary(MAX_CAUSE_BYTES)].to_owned(),
+        });
+        let partition = session.partition;
+        let context = Arc::clone(&self.context);
+        self.context.spawn(async move {
+            let _turn = context.cleanup_turn(partition).await;
+            let stored = Box::pin(ask::leader(&context, partition, request, DETACH_TIMEOUT));
+            if let Err(error) = stored.await {
+                tracing::debug!(%error, "cannot store why a connection was closed");
+            }
+        });
+    }
+
     /// Ends a session because its connection has ended; `lost` sends the will. The session's queued
     /// events are stored first.
     pub async fn detach(&self, session: &EdgeSession, lost: bool) {

@@ -10,6 +10,7 @@ use dashmap::DashMap;
 use roost_model::{AuthKind, ConnectionEpoch, Identity, PartitionId, Timestamp};
 
 use super::EdgeSession;
+use crate::wire::report::SubscriptionList;
 use crate::wire::session::CloseReason;
 
 /// The maximum number of a hub's sessions closed per second for expired credentials.
@@ -58,6 +59,19 @@ impl Sessions {
     pub(crate) fn contains(&self, partition: PartitionId, identity: &Identity) -> bool {
         let sessions = self.by_partition.get(&partition);
         sessions.is_some_and(|held| held.contains_key(identity))
+    }
+
+    /// Returns the subscriptions of an open plain MQTT session.
+    pub(crate) fn subscriptions(
+        &self,
+        partition: PartitionId,
+        identity: &Identity,
+    ) -> Option<SubscriptionList> {
+        let sessions = self.by_partition.get(&partition)?;
+        let slot = sessions
+            .get(identity)
+            .filter(|slot| slot.close_reason().is_none())?;
+        slot.subscriptions.lock().as_deref().cloned()
     }
 
     /// Returns, for each of `sessions`, whether it is open on this node.

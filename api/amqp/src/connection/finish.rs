@@ -14,6 +14,14 @@ impl Connection {
     pub(super) fn closed(&mut self, by: Side, error: Option<AmqpError>) {
         let peer = &self.peer;
         self.is_clean = by == Side::Client && error.is_none();
+        if let Some(error) = &error {
+            let who = if by == Side::Client { "client" } else { "hub" };
+            let why = error.description.as_deref().unwrap_or("no description");
+            let condition = error.condition.to_string();
+            self.set_close_cause(format_args!(
+                "the {who} closed the connection: {why:.200} ({condition:.100})"
+            ));
+        }
         match (by, error) {
             (Side::Server, Some(error)) => {
                 if self.open.is_none() {
@@ -28,6 +36,17 @@ impl Connection {
                 tracing::info!(hub = self.hub_label(), %peer, condition = %error.condition, "connection closed by the client: {why}");
             }
             (_, None) => tracing::debug!(%peer, "connection closed"),
+        }
+    }
+
+    /// Sets why the connection ends, for each of its devices.
+    pub(super) fn set_close_cause(&self, cause: impl std::fmt::Display) {
+        for session in self
+            .devices
+            .values()
+            .filter_map(|device| device.session.as_ref())
+        {
+            session.set_close_cause(&cause);
         }
     }
 

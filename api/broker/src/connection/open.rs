@@ -109,9 +109,11 @@ impl Connection {
         let claimed = connection.claim_session(request.clean_start, expiry, &name);
         if let Err(refusal) = Box::pin(claimed).await {
             note(&refusal);
+            connection.set_close_cause(&refusal);
             connection.session.detach(Departure::Clean).await;
             return Err(refusal);
         }
+        connection.show_subscriptions();
         Ok(connection)
     }
 

@@ -112,6 +112,7 @@ impl Connection {
                 joined => joined?,
             }
         }
+        self.show_subscriptions();
         self.update_channels(&filters).await?;
         self.save(true).await?;
         if self.merges_commands() && !self.commands.is_loaded {
@@ -142,6 +143,7 @@ impl Connection {
             self.replays
                 .retain(|replay| !removed.contains(&replay.filter));
             self.update_filters(&[]);
+            self.show_subscriptions();
             self.update_channels(&[]).await?;
             self.save(true).await?;
         }

@@ -27,6 +27,12 @@ impl Edge {
         Some(HubIdentity::parse(stored).ok()?.summary())
     }
 
+    /// Returns the hub's own certificate, or else this node's.
+    pub fn served_certificate(&self) -> Option<CertificateSummary> {
+        self.certificate()
+            .or_else(|| self.node.tls.as_ref()?.summary())
+    }
+
     /// Validates a certificate before it is installed for the hub.
     ///
     /// # Errors

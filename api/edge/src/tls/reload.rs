@@ -13,7 +13,7 @@ use rustls::server::{ClientHello, ResolvesServerCert};
 use rustls::sign::CertifiedKey;
 use tokio::sync::watch;
 
-use super::hubs::HubIdentities;
+use super::hubs::{CertificateSummary, HubIdentities};
 use super::identity::{Identity, TlsError};
 use super::{TlsSettings, server_config};
 use crate::metrics;
@@ -107,6 +107,19 @@ impl ServerTls {
             .identities
             .iter()
             .any(|own| own.is_valid_for(host))
+    }
+
+    /// Describes the node's own certificate that expires first.
+    pub(crate) fn summary(&self) -> Option<CertificateSummary> {
+        let presented = self.current.node.load();
+        let first = presented
+            .identities
+            .iter()
+            .min_by_key(|own| own.facts.not_after)?;
+        Some(CertificateSummary {
+            names: first.dns_names.clone(),
+            not_after: first.facts.not_after,
+        })
     }
 
     /// The subject and the end of validity of each of the node's own certificates.

@@ -31,6 +31,7 @@ struct Admitted {
     session: Session,
     treatment: Treatment,
     shows_keys: bool,
+    is_about_cluster: bool,
     /// The token for a route about the cluster.
     operator_token: Option<HeaderValue>,
     /// `None` for the cluster key, which no hub may crowd out.
@@ -52,7 +53,7 @@ pub(super) async fn forward(
         Ok(admitted) => admitted,
         Err(error) => return Ok(request.error_response(error)),
     };
-    if admitted.operator_token.is_none() {
+    if !admitted.is_about_cluster {
         let mut extensions = request.extensions_mut();
         extensions.insert(admitted.session.edge.clone());
         extensions.insert(admitted.session.principal.clone());
@@ -114,6 +115,11 @@ fn admit(dashboard: &Dashboard, request: &HttpRequest) -> Result<Admitted, ApiEr
     }
     let operator_token = match route.access {
         Access::Operator => Some(operator_token(&session)?),
+        // An operator's list includes the cluster's problems.
+        _ if route.template == "/admin/problems" => {
+            let cluster = Session::of(dashboard, request, Scope::Cluster).and_then(Result::ok);
+            operator_token(cluster.as_ref().unwrap_or(&session)).ok()
+        }
         _ => None,
     };
     let permit = match session.scope {
@@ -125,6 +131,7 @@ fn admit(dashboard: &Dashboard, request: &HttpRequest) -> Result<Admitted, ApiEr
         session,
         treatment,
         shows_keys,
+        is_about_cluster: route.access == Access::Operator,
         operator_token,
         permit,
     })

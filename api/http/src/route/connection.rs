@@ -1,18 +1,69 @@
 //! `/devices/{id}/connection`: connection diagnostics of devices and modules.
 
-use roost_actors::client::SessionView;
+use roost_actors::client::{ConnectionView, SessionView};
 use roost_actors::{Trouble, TroubleKind};
 use roost_admin::monitor::{
-    Connection, ConnectionEnding, ConnectionRecord, ConnectionSession, ConnectionTrouble,
-    SessionAuthentication,
+    ConnectionEnding, ConnectionRecord, ConnectionSession, ConnectionTrouble, SessionAuthentication,
 };
 use roost_edge::Protocol;
-use roost_model::{AuthKind, AuthScope, Identity};
+use roost_model::history::{self, ConnectionEnd};
+use roost_model::plain::is_plain;
+use roost_model::{AuthKind, AuthScope, Ending, Identity, Timestamp};
+use serde::Serialize;
 
 use crate::call::Call;
 #[cfg(test)]
 use crate::dto::ErrorBody;
+use crate::error::ApiError;
 use crate::respond::{self, Answer};
+
+/// The connection state of an identity. It is current as of the request, whichever node responds.
+// Extends `roost_admin::monitor::Connection`, which cannot gain fields.
+#[derive(Debug, Serialize)]
+#[cfg_attr(test, derive(utoipa::ToSchema))]
+#[serde(rename_all = "camelCase")]
+pub(crate) struct Connection {
+    device_id: String,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    module_id: Option<String>,
+    /// `Connected` or `Disconnected`. A plain MQTT device is connected while any of its clients is.
+    connection_state: String,
+    /// When the state last changed. A connection that replaces another does not change it.
+    connection_state_updated_time: String,
+    /// The last connect or message.
+    last_activity_time: String,
+    /// The current connection.
+    session: Option<ConnectionSession>,
+    last_disconnect: Option<LastDisconnect>,
+    /// The failures of the last day, the latest first. Each node reports what it has seen since it started.
+    trouble: Vec<ConnectionTrouble>,
+    /// The last 20 connections, the latest first. Connections from before an upgrade was finished are missing.
+    history: Vec<ConnectionHistoryEntry>,
+}
+
+/// How the last connection ended.
+#[derive(Debug, Serialize)]
+#[cfg_attr(test, derive(utoipa::ToSchema))]
+#[serde(rename_all = "camelCase")]
+pub(crate) struct LastDisconnect {
+    #[serde(flatten)]
+    ending: ConnectionEnding,
+    /// Why it was closed, if the hub knows more than `reason`.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    cause: Option<String>,
+}
+
+/// One of the last connections.
+#[derive(Debug, Serialize)]
+#[cfg_attr(test, derive(utoipa::ToSchema))]
+#[serde(rename_all = "camelCase")]
+pub(crate) struct ConnectionHistoryEntry {
+    #[serde(flatten)]
+    record: ConnectionRecord,
+    /// Why it was closed, if the hub knows more than `reason`.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    cause: Option<String>,
+}
 
 /// Shows whether a device is connected, since when, where, how its last 20 connections ended, and what went wrong.
 /// Roost's own.
@@ -45,9 +96,24 @@ pub(crate) async fn module(call: Call) -> Answer {
 }
 
 async fn connection_response(call: &Call, identity: &Identity) -> Answer {
-    let view = call.hub().connection(identity).await?;
+    let mut view = call.hub().connection(identity).await?;
     let troubles = call.hub().troubles(identity).await?;
     let history = call.hub().connection_history(identity).await?;
+    let causes = call.hub().close_causes(identity).await?;
+    let cause = |one: &history::Connection| causes.get(&one.epoch).cloned();
+    let last_ended = history
+        .iter()
+        .rev()
+        .filter_map(|one| Some((one, ending(one)?)))
+        .max_by_key(|(_, (at, _))| *at);
+    if view.session.is_none() && history.iter().any(|one| one.client.is_some()) {
+        if let Some((connection, (at, ending))) = last_ended {
+            view.changed_at = view.changed_at.max(at);
+            view.last_activity_at = view.last_activity_at.max(connection.from);
+            view.last_ending = Some(ending);
+        }
+        Box::pin(add_clients(call, identity, &mut view)).await?;
+    }
     let state = if view.session.is_some() {
         "Connected"
     } else {
@@ -60,13 +126,54 @@ async fn connection_response(call: &Call, identity: &Identity) -> Answer {
         connection_state_updated_time: view.changed_at.to_iso(),
         last_activity_time: view.last_activity_at.to_iso(),
         session: view.session.as_ref().map(session),
-        last_disconnect: view.last_ending.map(|ending| ConnectionEnding {
-            reason: ending.reason.name().to_owned(),
-            node: ending.node.get(),
+        last_disconnect: view.last_ending.map(|ending| LastDisconnect {
+            ending: ConnectionEnding {
+                reason: ending.reason.name().to_owned(),
+                node: ending.node.get(),
+            },
+            cause: last_ended.and_then(|(connection, _)| cause(connection)),
         }),
         trouble: troubles.into_iter().map(trouble).collect(),
-        history: history.iter().map(ConnectionRecord::from).collect(),
+        history: history
+            .iter()
+            .map(|one| ConnectionHistoryEntry {
+                record: one.into(),
+                cause: cause(one),
+            })
+            .collect(),
     })
+}
+
+/// Returns when and how a connection ended, unless it is open or was replaced.
+fn ending(connection: &history::Connection) -> Option<(Timestamp, Ending)> {
+    let Some((at, ConnectionEnd::Detached(reason))) = connection.end else {
+        return None;
+    };
+    let node = connection.node;
+    Some((at, Ending { reason, node }))
+}
+
+/// Shows the oldest connection of a plain MQTT device's clients, which are modules, as the device's own.
+async fn add_clients(
+    call: &Call,
+    identity: &Identity,
+    view: &mut ConnectionView,
+) -> Result<(), ApiError> {
+    let mut modules = call.hub().modules(&identity.device).await?;
+    modules.retain(|module| module.connected);
+    modules.sort_by_key(|module| module.record.connection_state_updated_at);
+    for module in modules {
+        view.last_activity_at = view.last_activity_at.max(module.record.last_activity_at);
+        // The module is gone if its client has just disconnected.
+        if view.session.is_none()
+            && let Ok(client) = call.hub().connection(&module.record.identity).await
+            && let Some(session) = client.session.filter(|one| is_plain(one.protocol))
+        {
+            view.session = Some(session);
+            view.changed_at = client.changed_at;
+        }
+    }
+    Ok(())
 }
 
 fn session(session: &SessionView) -> ConnectionSession {

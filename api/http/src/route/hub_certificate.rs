@@ -25,6 +25,18 @@ pub(crate) async fn get(call: Call) -> Answer {
     respond::document(&describe(summary))
 }
 
+/// Describes the hub's own server certificate, or else that of the responding node. Roost's own.
+#[cfg_attr(test, utoipa::path(get, path = "/admin/hub/served-certificate", tag = "admin",
+    operation_id = "getServedCertificate",
+    responses((status = 200, body = HubCertificate), (status = 400, body = ErrorBody),
+        (status = 401, body = ErrorBody), (status = 404, body = ErrorBody))))]
+pub(crate) async fn get_served(call: Call) -> Answer {
+    let summary = call.edge().served_certificate();
+    let summary =
+        summary.ok_or_else(|| ApiError::new(Code::NOT_FOUND, "this node has no certificate"))?;
+    respond::document(&describe(summary))
+}
+
 /// Sets the hub's own server certificate. Roost's own.
 ///
 /// New handshakes see it if their server name (SNI) is the hub's name, or an alias that the node's certificate does not

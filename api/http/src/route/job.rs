@@ -60,6 +60,11 @@ pub(crate) async fn put(mut call: Call) -> Answer {
     if is_dry_run {
         crate::audit::Record::set_details(&call.request, "dry run");
         let (preview, spec) = call.hub().preview_job_with_spec(draft).await?;
+        if call.hub().job(&id).await?.is_some() {
+            warnings.push(format!(
+                "a job with the id {id} exists already: choose another id"
+            ));
+        }
         let now = now(&call);
         warnings.extend(spec.warnings(now));
         let mut document = preview_document(&preview);

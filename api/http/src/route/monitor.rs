@@ -2,9 +2,12 @@
 
 mod feed;
 mod lag;
+mod limits;
 mod merged;
 mod overview;
 mod parameters;
+mod problems;
+mod samples;
 mod telemetry;
 
 use roost_monitor::MonitorError;
@@ -17,6 +20,12 @@ routes! {
         ["device" "category" "level" "text" "from" "last" "cursor" "rate" "max" "wait"]
         {own, bounds(Empty, Exempt, Nothing)},
     GET "/admin/overview"         ReadDevices    => overview::get
+        {own, bounds(Empty, Exempt, Nothing)},
+    GET "/admin/overview/history" ReadDevices    => samples::get
+        {own, bounds(Empty, Exempt, Nothing)},
+    GET "/admin/problems"         ReadDevices    => problems::get
+        {own, bounds(Empty, Exempt, Nothing)},
+    GET "/admin/limits"           ReadDevices    => limits::get
         {own, bounds(Empty, Exempt, Nothing)},
     GET "/messages/events/merged" ReadEvents     => telemetry::get
         ["device" "source" "partition" "text" "from" "last" "cursor" "rate" "max" "wait"]

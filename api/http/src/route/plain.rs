@@ -3,6 +3,7 @@
 mod login;
 mod profile;
 mod retained;
+mod subscriptions;
 
 use super::row::routes;
 
@@ -19,6 +20,8 @@ routes! {
         {own, bounds(Empty, Registry, Nothing)},
     PUT    "/devices/{id}/mqtt"                        WriteDevices   => login::put
         {own, bounds(Buffered, Registry, Identities), audit("set MQTT login")},
+    GET    "/devices/{id}/mqtt/subscriptions"          ReadDevices    => subscriptions::list
+        {own, bounds(Empty, Registry, Nothing)},
     GET    "/messages/retained"                        ReadEvents     => retained::list
         ["filter" "after" "max"] {own, bounds(Empty, Query, Nothing)},
     DELETE "/messages/retained"                        SendMessages   => retained::delete

@@ -1,8 +1,8 @@
 //! `/devices/{id}/messages/events`: telemetry over HTTPS.
 
 use actix_web::HttpMessage;
-use roost_edge::SendRequest;
-use roost_model::{Event, Identity};
+use roost_edge::{Refusal, SendRequest};
+use roost_model::{ErrorCode, Event, Identity};
 
 use crate::call::Call;
 #[cfg(test)]
@@ -57,7 +57,12 @@ pub(crate) async fn post_module(call: Call) -> Answer {
 
 async fn post(mut call: Call, identity: Identity) -> Answer {
     let (host, credential) = call.admit(&identity).await?;
-    let events = events(&mut call).await?;
+    let events = events(&mut call).await;
+    let events = events.inspect_err(|error| {
+        let code = ErrorCode::from_number(error.code().number);
+        let refusal = Refusal::new(code.unwrap_or(ErrorCode::ArgumentInvalid), error.text());
+        call.edge().note_undelivered(&identity, &refusal);
+    })?;
     let request = SendRequest {
         identity,
         host,

@@ -343,6 +343,14 @@ impl Link {
             self.connection
                 .note_refused_request(&Refusal::new(ErrorCode::ArgumentInvalid, reason.as_str()));
         }
+        if !matches!(
+            ending,
+            Ending::Disconnected {
+                publishes_will: false
+            } | Ending::PeerGone
+        ) {
+            self.connection.set_close_cause(&ending);
+        }
         self.worker.metrics.ended(ending.label());
         let hub = self.connection.hub_label();
         let peer = &self.peer;

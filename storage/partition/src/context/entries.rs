@@ -120,6 +120,7 @@ impl Context<'_> {
         let identity = &record.identity;
         let device = &record.identity.device;
         self.delete_entry(&entry::key_of_identity(Keyspace::History, identity));
+        self.delete_entry(&entry::key_of_identity(Keyspace::CloseCauses, identity));
         self.delete_entry(&entry::key_of_identity(Keyspace::RetainedRefusal, identity));
         self.delete_entry(&entry::key_of_identity(Keyspace::LinkCredentials, identity));
         if identity.is_module() {

@@ -1,9 +1,10 @@
 //! The commands that change key-value entries.
 
 use bincode::{Decode, Encode};
+use roost_model::history::{CloseCauses, Connection};
 use roost_model::kv::{Key, Keyspace, Transaction};
 use roost_model::plain::{Retained, RetainedLimits};
-use roost_model::{ETag, SequenceNumber};
+use roost_model::{ConnectionEpoch, ETag, Identity, SequenceNumber};
 
 use super::alarm::AlarmChange;
 use crate::context::{Context, Stop};
@@ -30,6 +31,12 @@ pub enum EntryCommand {
     IndexChildren,
     /// Publishes the next batch of wills whose delay has passed. Since level 7.
     PublishDueWills,
+    /// Stores why a connection was closed, if it is in the identity's history. Since level 7.
+    RecordCloseCause {
+        identity: Identity,
+        epoch: ConnectionEpoch,
+        cause: String,
+    },
     /// Raises and clears alarms. `hub` is the hub's short name, for their events. Since level 7.
     ChangeAlarms {
         hub: String,
@@ -41,6 +48,7 @@ impl EntryCommand {
     pub(crate) fn size_hint(&self) -> usize {
         match self {
             Self::Commit(transaction) => transaction.size(),
+            Self::RecordCloseCause { cause, .. } => cause.len(),
             Self::ChangeAlarms { changes, .. } => changes.len() * AlarmChange::MAX_BYTES,
             Self::RemoveRetained(topics) => topics.iter().map(|(topic, _)| topic.len()).sum(),
             Self::SetRetainedLimits(_) | Self::IndexChildren | Self::PublishDueWills => 0,
@@ -64,6 +72,11 @@ impl EntryCommand {
             }
             Self::IndexChildren => index_children(context)?,
             Self::PublishDueWills => context.publish_due_wills()?,
+            Self::RecordCloseCause {
+                identity,
+                epoch,
+                cause,
+            } => record_close_cause(&identity, epoch, cause, context)?,
             Self::ChangeAlarms { hub, changes } => {
                 for change in changes {
                     change.apply(&hub, context)?;
@@ -101,6 +114,25 @@ fn commit(transaction: Transaction, context: &mut Context<'_>) -> Result<ETag, S
         }
     }
     Ok(etag)
+}
+
+fn record_close_cause(
+    identity: &Identity,
+    epoch: ConnectionEpoch,
+    cause: String,
+    context: &mut Context<'_>,
+) -> Result<(), PartitionError> {
+    let history_key = entry::key_of_identity(Keyspace::History, identity);
+    let history: Vec<Connection> = context.entry(&history_key)?.unwrap_or_default();
+    let is_kept = |epoch: ConnectionEpoch| history.iter().any(|one| one.epoch == epoch);
+    if is_kept(epoch) {
+        let key = entry::key_of_identity(Keyspace::CloseCauses, identity);
+        let mut causes: CloseCauses = context.entry(&key)?.unwrap_or_default();
+        causes.retain(|epoch, _| is_kept(*epoch));
+        causes.insert(epoch, cause);
+        context.put_entry(&key, &causes);
+    }
+    Ok(())
 }
 
 fn index_children(context: &mut Context<'_>) -> Result<(), PartitionError> {

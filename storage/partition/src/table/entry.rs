@@ -11,6 +11,7 @@
 //! |---|---|---|
 //! | `Partition` | a name | [`RetainedLimits`], [`ChildIndex`], [wills](pending_will) |
 //! | `History` | identity key | connections, the oldest first |
+//! | `CloseCauses` | identity key | [`CloseCauses`] |
 //! | `Child` | scope, 0, device | nothing |
 //! | `Login` | device | [`Login`] |
 //! | `ProfileUse` | profile | a count |
@@ -23,7 +24,7 @@
 
 use bincode::{Decode, Encode};
 use roost_model::alarm::Alarm;
-use roost_model::history::Connection;
+use roost_model::history::{CloseCauses, Connection};
 use roost_model::kv::{Entry, Key, Keyspace};
 use roost_model::plain::{Login, PublishRules, Retained, RetainedLimits};
 use roost_model::{ConnectionEpoch, DeviceId, ETag, Identity, Timestamp, codec, identity_key};
@@ -138,6 +139,7 @@ pub(crate) fn check(tail: &[u8], row: &[u8]) -> Result<(), PartitionError> {
         Keyspace::History => decode_own::<Vec<Connection>>(row).map(drop),
         Keyspace::LastMessage => decode_own::<Timestamp>(row).map(drop),
         Keyspace::Alarm => decode_own::<Alarm>(row).map(drop),
+        Keyspace::CloseCauses => decode_own::<CloseCauses>(row).map(drop),
         Keyspace::Login => decode_own::<Login>(row).map(drop),
         Keyspace::PublishRules => decode_own::<PublishRules>(row).map(drop),
         Keyspace::ProfileUse => decode_own::<u64>(row).map(drop),

@@ -19,7 +19,10 @@ impl Connection {
         let settled = delivery.settled;
         let events = match self.events(delivery) {
             Ok(events) => events,
-            Err(refusal) => return self.outcome(link, id, Err(refusal)),
+            Err(refusal) => {
+                self.edge.note_undelivered(identity, &refusal);
+                return self.outcome(link, id, Err(refusal));
+            }
         };
         let device = self.devices.get_mut(identity);
         let Some((device, session)) = device.and_then(|device| {

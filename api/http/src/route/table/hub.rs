@@ -45,6 +45,8 @@ routes! {
         {own, audit("change settings"), bounds(Buffered, Exempt, Nothing)},
     GET    "/admin/hub/certificate"                    ManageHub      => hub_certificate::get
         {own, bounds(Empty, Exempt, Nothing)},
+    GET    "/admin/hub/served-certificate"             ManageHub      => hub_certificate::get_served
+        {own, bounds(Empty, Exempt, Nothing)},
     PUT    "/admin/hub/certificate"                    ManageHub      => hub_certificate::put
         {own, audit("put hub certificate"), bounds(Buffered, Exempt, Documents)},
     DELETE "/admin/hub/certificate"                    ManageHub      => hub_certificate::delete

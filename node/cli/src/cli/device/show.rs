@@ -61,6 +61,10 @@ impl ShowOptions {
             say!("{}", pretty_json(&device.document)?);
             return Ok(());
         }
+        let cause = connection["lastDisconnect"]["cause"]
+            .as_str()
+            .unwrap_or_default()
+            .to_owned();
         let connection: Connection = serde_json::from_value(connection)
             .context("the hub's response cannot be parsed; try --json")?;
         let connected = connection_line(&connection);
@@ -83,6 +87,7 @@ impl ShowOptions {
         lines.extend(troubles.iter().map(|line| ("trouble", line.as_str())));
         lines.extend([
             ("last ended", ended.as_str()),
+            ("cause", cause.as_str()),
             ("last activity", last_activity.as_str()),
         ]);
         lines.extend(details.iter().map(|(label, text)| (*label, text.as_str())));

@@ -1,0 +1,55 @@
+//! `/admin/limits`: the rate limits and quotas that apply to a hub.
+
+use serde::Serialize;
+
+use crate::call::Call;
+#[cfg(test)]
+use crate::dto::ErrorBody;
+use crate::respond::{self, Answer};
+
+/// A limit that the hub's owner or the cluster's operator has set.
+#[derive(Debug, Serialize)]
+#[cfg_attr(test, derive(utoipa::ToSchema))]
+#[serde(rename_all = "camelCase")]
+pub(crate) struct HubLimit {
+    /// Its setting in the section `throttle`.
+    name: String,
+    limit: u64,
+    /// False while the hub counts operations without throttling them.
+    enforced: bool,
+    /// The demand of the last second, or the open connections. Null for limits per device or per day.
+    used: Option<u64>,
+}
+
+/// Lists the limits of the section `throttle` that are set. Roost's own.
+#[cfg_attr(test, utoipa::path(get, path = "/admin/limits", tag = "registry", operation_id = "listLimits",
+    responses((status = 200, body = Vec<HubLimit>), (status = 400, body = ErrorBody),
+        (status = 401, body = ErrorBody))))]
+pub(crate) async fn get(call: Call) -> Answer {
+    let overview = Box::pin(call.monitor().overview(call.edge())).await;
+    let mut limits = Vec::new();
+    for (name, limit, enforced) in call.hub().throttle_limits() {
+        let used = if name == "max_connections" {
+            Some(
+                overview
+                    .nodes
+                    .iter()
+                    .filter_map(|node| node.connections)
+                    .sum::<u64>(),
+            )
+        } else {
+            overview
+                .throttles
+                .iter()
+                .find(|one| one.class == name)
+                .map(|one| one.demand)
+        };
+        limits.push(HubLimit {
+            name,
+            limit,
+            enforced,
+            used,
+        });
+    }
+    respond::document(&limits)
+}

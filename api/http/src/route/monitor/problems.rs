@@ -1,0 +1,59 @@
+//! `/admin/problems`: what needs attention in a hub.
+
+use std::time::Duration;
+
+use actix_web::http::header::AUTHORIZATION;
+use roost_admin::ClusterStatus;
+use roost_admin::monitor::{HubProblems, Problem, ProblemKind};
+use roost_model::{Action, Permissions};
+use tokio::time::timeout;
+
+use crate::call::Call;
+#[cfg(test)]
+use crate::dto::ErrorBody;
+use crate::respond::{self, Answer};
+
+const STATUS_TIMEOUT: Duration = Duration::from_secs(1);
+
+/// Lists the problems that the caller may see, and the state of each node. Needs no quorum. Roost's own.
+#[cfg_attr(test, utoipa::path(get, path = "/admin/problems", tag = "registry", operation_id = "listProblems",
+    responses((status = 200, body = HubProblems), (status = 400, body = ErrorBody),
+        (status = 401, body = ErrorBody))))]
+pub(crate) async fn get(call: Call) -> Answer {
+    let found = Box::pin(call.monitor().problems(call.edge())).await;
+    let mut problems = found.problems;
+    problems.retain(|problem| {
+        call.allows(match problem.kind {
+            ProblemKind::Endpoint => Action::ReadRoutingHealth,
+            ProblemKind::Job => Action::ReadJobs,
+            ProblemKind::Alarm => Action::ReadTwins,
+            ProblemKind::ConsumerGroup => Action::ReadEvents,
+            _ => Action::ReadDevices,
+        })
+    });
+    // The status would wait for missing nodes, and repeat their problems.
+    let is_degraded = problems
+        .iter()
+        .any(|one| matches!(one.kind, ProblemKind::Node | ProblemKind::Partition));
+    if !is_degraded && let Some(status) = cluster_status(&call).await {
+        let title = |text: String| format!("Cluster: {text}");
+        for text in status.problems.unwrap_or_default() {
+            problems.push(Problem::error(ProblemKind::Cluster, title(text)));
+        }
+        for text in status.notes {
+            problems.push(Problem::warning(ProblemKind::Cluster, title(text)));
+        }
+    }
+    respond::document(&HubProblems::new(found.nodes, problems))
+}
+
+/// Returns the cluster's status if the caller may read it.
+async fn cluster_status(call: &Call) -> Option<ClusterStatus> {
+    let token = call.headers().get(AUTHORIZATION)?.to_str().ok();
+    let node = &call.state().edge;
+    node.authorize_operator(token, &["admin", "cluster"], Permissions::ALL)
+        .ok()?;
+    let admin = call.admin().ok()?;
+    let status = timeout(STATUS_TIMEOUT, admin.status()).await.ok()?.ok()?;
+    serde_json::from_value(status).ok()
+}

@@ -1,0 +1,288 @@
+//! The list of what needs attention in a hub.
+
+use std::time::Duration;
+
+use roost_actors::{EndpointHealth, HubClient};
+use roost_admin::monitor::{
+    ConsumerGroupLag, HubProblems, LagBasis, NodeHealth, NodeState, Overview, PartitionOverview,
+    Problem, ProblemKind, RefusalCount, ThrottleOverview,
+};
+use roost_model::Timestamp;
+use roost_model::job::{Job, RolloutState};
+use roost_model::routing::Health;
+use tokio::sync::Mutex;
+use tokio::time::{Instant, timeout};
+
+/// How long the leaders' answers are cached, and how long they are awaited.
+const REFRESH_INTERVAL: Duration = Duration::from_secs(2);
+const LEADER_TIMEOUT: Duration = Duration::from_secs(1);
+/// A consumer group is behind when its oldest unread event has this age.
+const LAG_SECONDS: f64 = 300.0;
+/// The number of jobs that are checked, from the newest.
+const CHECKED_JOBS: u32 = 100;
+/// How long an aborted rollout is listed.
+const ABORTED_RETENTION: Duration = Duration::from_secs(24 * 3600);
+
+/// The problems that only leaders know. They stay listed while a leader does not answer.
+#[derive(Debug, Default)]
+pub(crate) struct Problems(Mutex<Cached>);
+
+#[derive(Debug, Default)]
+struct Cached {
+    read_at: Option<Instant>,
+    endpoints: Vec<Problem>,
+    jobs: Vec<Problem>,
+}
+
+impl Problems {
+    pub(crate) async fn get(&self, hub: &HubClient, overview: &Overview) -> HubProblems {
+        let nodes = node_health(hub, overview);
+        let mut problems = Vec::from_iter(partition_problem(&overview.partitions, &nodes));
+        let is_serving = problems.is_empty();
+        problems.extend(
+            nodes
+                .iter()
+                .filter_map(|node| node_problem(node, is_serving)),
+        );
+        problems.extend(refusal_problem(&overview.refusals));
+        problems.extend(overview.throttles.iter().filter_map(throttle_problem));
+        problems.extend(overview.consumer_groups.iter().filter_map(lag_problem));
+        let mut cached = self.0.lock().await;
+        if is_serving
+            && cached
+                .read_at
+                .is_none_or(|at| at.elapsed() >= REFRESH_INTERVAL)
+        {
+            cached.refresh(hub).await;
+        }
+        problems.extend_from_slice(&cached.endpoints);
+        problems.extend_from_slice(&cached.jobs);
+        HubProblems::new(nodes, problems)
+    }
+}
+
+impl Cached {
+    async fn refresh(&mut self, hub: &HubClient) {
+        let (endpoints, jobs) = tokio::join!(
+            timeout(LEADER_TIMEOUT, Box::pin(hub.routing_health())),
+            timeout(LEADER_TIMEOUT, Box::pin(hub.list_jobs(None, CHECKED_JOBS))),
+        );
+        if let Ok(Ok(endpoints)) = endpoints {
+            self.endpoints = endpoints.iter().filter_map(endpoint_problem).collect();
+        }
+        if let Ok(Ok(jobs)) = jobs {
+            let now = hub.unit().cluster().clock().now();
+            self.jobs = jobs
+                .iter()
+                .filter_map(|view| job_problem(&view.job, now))
+                .collect();
+        }
+        self.read_at = Some(Instant::now());
+    }
+}
+
+/// A node is down only if its link is, as in the cluster's status.
+fn node_health(hub: &HubClient, overview: &Overview) -> Vec<NodeHealth> {
+    let status = hub.unit().status();
+    let nodes = status.nodes.iter().map(|node| {
+        let mut reports = overview.nodes.iter();
+        let state = if !node.reachable {
+            NodeState::Down
+        } else if reports.any(|one| one.id == node.id && !one.answers && !one.is_older) {
+            NodeState::Slow
+        } else {
+            NodeState::Up
+        };
+        NodeHealth::new(node.id, state)
+    });
+    nodes.collect()
+}
+
+fn partition_problem(partitions: &[PartitionOverview], nodes: &[NodeHealth]) -> Option<Problem> {
+    let stalled: Vec<_> = partitions
+        .iter()
+        .filter(|one| one.leader.is_none())
+        .collect();
+    if stalled.is_empty() {
+        return None;
+    }
+    let is_up = |id: u64| {
+        nodes
+            .iter()
+            .any(|node| node.id == id && node.state != NodeState::Down)
+    };
+    let has_quorum = stalled.iter().all(|partition| {
+        let voters = partition.replicas.iter().filter(|replica| replica.votes);
+        2 * voters.clone().filter(|voter| is_up(voter.node)).count() > voters.count()
+    });
+    let (missing, remedy) = if has_quorum {
+        ("leader", "one is elected")
+    } else {
+        ("quorum", "a majority of their nodes is back")
+    };
+    let all = plural(partitions.len() as u64, "partition");
+    let title = format!("No {missing} for {} of {all}", stalled.len());
+    Some(
+        Problem::error(ProblemKind::Partition, title)
+            .with_detail(format!("Their devices wait until {remedy}.")),
+    )
+}
+
+fn node_problem(node: &NodeHealth, is_serving: bool) -> Option<Problem> {
+    let id = node.id;
+    let problem = match node.state {
+        NodeState::Down => {
+            let detail = "The other nodes lead all partitions, and the hub serves.";
+            Problem::error(ProblemKind::Node, format!("Node {id} does not answer"))
+                .with_detail(is_serving.then(|| detail.to_owned()))
+        }
+        NodeState::Slow => Problem::warning(ProblemKind::Node, format!("Node {id} is slow")),
+        _ => return None,
+    };
+    Some(problem.with_subject(id))
+}
+
+fn refusal_problem(refusals: &[RefusalCount]) -> Option<Problem> {
+    if refusals.is_empty() {
+        return None;
+    }
+    let count = plural(refusals.iter().map(|one| one.count).sum(), "refusal");
+    let causes: Vec<_> = refusals
+        .iter()
+        .map(|one| format!("{} ({})", one.name, plural(one.devices, "device")))
+        .collect();
+    let title = format!("{count} in the last 5 minutes");
+    Some(Problem::warning(ProblemKind::Refusals, title).with_detail(causes.join(", ")))
+}
+
+fn throttle_problem(throttle: &ThrottleOverview) -> Option<Problem> {
+    let ThrottleOverview {
+        class,
+        limit,
+        enforced,
+        demand,
+    } = throttle;
+    let effect = if *enforced {
+        "throttled"
+    } else {
+        "only counted"
+    };
+    (demand > limit).then(|| {
+        Problem::warning(
+            ProblemKind::Throttle,
+            format!("Over the limit {class}: {effect}"),
+        )
+        .with_subject(class)
+        .with_detail(format!("The demand is {demand}, and the limit {limit}."))
+    })
+}
+
+/// Like the packaged alert, ignores departed readers of `$Default`, which tools use briefly.
+fn lag_problem(group: &ConsumerGroupLag) -> Option<Problem> {
+    let name = &group.name;
+    let is_default = name.eq_ignore_ascii_case("$Default");
+    let lags = group
+        .partitions
+        .iter()
+        .filter(|lag| !is_default || lag.basis != LagBasis::Departed);
+    let age = lags
+        .clone()
+        .filter_map(|lag| lag.age_seconds)
+        .reduce(f64::max)?;
+    (age >= LAG_SECONDS).then(|| {
+        let title = format!("Consumer group {name} is {:.0} minutes behind", age / 60.0);
+        Problem::warning(ProblemKind::ConsumerGroup, title)
+            .with_subject(name)
+            .with_detail(plural(lags.map(|lag| lag.events).sum(), "unread event"))
+    })
+}
+
+fn endpoint_problem(endpoint: &EndpointHealth) -> Option<Problem> {
+    let title = |state: &str| format!("Endpoint {} is {state}", endpoint.name);
+    let problem = match endpoint.health {
+        Health::Unknown | Health::Healthy => return None,
+        Health::Degraded => Problem::warning(ProblemKind::Endpoint, title("degraded")),
+        Health::Unhealthy => Problem::error(ProblemKind::Endpoint, title("unhealthy")),
+        Health::Dead => Problem::error(ProblemKind::Endpoint, title("dead")),
+    };
+    let failures = endpoint
+        .lanes
+        .iter()
+        .filter_map(|lane| lane.record.last_failure.as_ref());
+    let reason = failures
+        .max_by_key(|(at, _)| *at)
+        .map(|(_, failure)| failure.reason.clone());
+    Some(problem.with_subject(&endpoint.name).with_detail(reason))
+}
+
+fn job_problem(job: &Job, now: Timestamp) -> Option<Problem> {
+    let is_recent = job
+        .ended_at
+        .is_none_or(|at| now.since(at) < ABORTED_RETENTION);
+    let what = match job.rollout_state() {
+        RolloutState::Aborted if is_recent => "was aborted",
+        RolloutState::Paused if job.reason.as_deref() != Some(Job::PAUSED_ON_REQUEST) => {
+            "has halted"
+        }
+        _ => return None,
+    };
+    let problem = Problem::error(ProblemKind::Job, format!("Rollout {} {what}", job.id));
+    Some(
+        problem
+            .with_subject(&job.id)
+            .with_detail(job.reason.clone()),
+    )
+}
+
+fn plural(count: u64, noun: &str) -> String {
+    format!("{count} {noun}{}", if count == 1 { "" } else { "s" })
+}
+
+#[cfg(test)]
+mod tests {
+    use roost_admin::monitor::PartitionLag;
+    use roost_model::job::{JobId, JobKind};
+
+    use super::*;
+
+    #[test]
+    fn a_departed_reader_of_the_default_group_is_no_problem() {
+        for (name, basis, is_problem) in [
+            ("$Default", LagBasis::Departed, false),
+            ("$Default", LagBasis::Checkpoint, true),
+            ("billing", LagBasis::Departed, true),
+        ] {
+            let lag = PartitionLag {
+                partition: 0,
+                basis,
+                next_sequence_number: 0,
+                events: 1,
+                age_seconds: Some(LAG_SECONDS),
+                expired_events: 0,
+                readers: 0,
+                updated_time: None,
+            };
+            let group = ConsumerGroupLag {
+                name: name.to_owned(),
+                events: Some(1),
+                age_seconds: lag.age_seconds,
+                partitions: vec![lag],
+            };
+            assert_eq!(
+                lag_problem(&group).is_some(),
+                is_problem,
+                "{name} {basis:?}"
+            );
+        }
+    }
+
+    #[test]
+    fn a_paused_rollout_is_a_problem_unless_an_operator_paused_it() {
+        for (reason, is_problem) in [("3 devices failed", true), (Job::PAUSED_ON_REQUEST, false)] {
+            let id = JobId::parse("firmware").unwrap();
+            let mut job = Job::new(id, 1, JobKind::UpdateTwin, Timestamp(1), Some(1));
+            job.pause(reason).unwrap();
+            assert_eq!(job_problem(&job, Timestamp(2)).is_some(), is_problem);
+        }
+    }
+}
