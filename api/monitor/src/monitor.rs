@@ -1,12 +1,13 @@
 //! The state that the readers and writers at one listener share.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::num::NonZeroU32;
 use std::sync::Arc;
 
 use parking_lot::Mutex;
 use roost_admin::monitor::{ConsumerLag, HubProblems, Overview};
 use roost_edge::Edge;
+use roost_model::event::EventKind;
 use roost_model::{Permissions, UnitId};
 
 use crate::audit::{AuditWriter, Change};
@@ -50,9 +51,25 @@ impl Monitor {
         start: &Start,
         rate: Option<NonZeroU32>,
     ) -> Result<TelemetryReader, MonitorError> {
+        self.telemetry_of_kinds(edge, filter, BTreeSet::new(), start, rate)
+            .await
+    }
+
+    /// Like [`Monitor::telemetry`], with `kinds` added to the filter's sources.
+    ///
+    /// # Errors
+    /// As [`Monitor::telemetry`].
+    pub async fn telemetry_of_kinds(
+        &self,
+        edge: &Edge,
+        filter: TelemetryFilter,
+        kinds: BTreeSet<EventKind>,
+        start: &Start,
+        rate: Option<NonZeroU32>,
+    ) -> Result<TelemetryReader, MonitorError> {
         let hub = self.hub(edge);
         let shared = (Arc::clone(&hub.partitions), hub.telemetry_viewers.admit()?);
-        TelemetryReader::open(edge.client(), shared, filter, start, rate).await
+        TelemetryReader::open(edge.client(), shared, filter, kinds, start, rate).await
     }
 
     /// Opens a reader of the feed, with the categories that `permissions` allow. `rate` is as for telemetry.

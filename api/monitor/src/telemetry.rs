@@ -8,6 +8,7 @@ use std::time::Duration;
 use futures::future::try_join_all;
 use roost_actors::{HubClient, ReadFrom, StoredEvent};
 use roost_admin::monitor::StreamPosition;
+use roost_model::event::EventKind;
 use roost_model::{
     DeviceId, MessageSource, PartitionId, RecordError, SequenceNumber, partition_of,
 };
@@ -70,9 +71,11 @@ impl TelemetryReader {
         hub: &HubClient,
         (tails, viewer): (Arc<Tails<Partition>>, Viewer),
         mut filter: TelemetryFilter,
+        mut kinds: BTreeSet<EventKind>,
         start: &Start,
         rate: Option<NonZeroU32>,
     ) -> Result<Self, MonitorError> {
+        kinds.extend(filter.sources.iter().copied().map(EventKind::from));
         let count = hub.partition_count();
         let partitions = filter.partitions_to_read(count)?;
         let openings = partitions.into_iter().map(|id| {
@@ -81,7 +84,7 @@ impl TelemetryReader {
         });
         let openings = try_join_all(openings).await?;
         filter.text = filter.text.map(|text| text.to_lowercase());
-        let filter = Box::new(move |entry: &Entry<Event>| filter.matches(&entry.item));
+        let filter = Box::new(move |entry: &Entry<Event>| filter.matches(&kinds, &entry.item));
         let mut merge = Merge::new(tails, TAILS_BYTES / usize::from(count.max(1)), filter, rate);
         merge.open(openings, start).await;
         Ok(TelemetryReader { merge, viewer })
@@ -158,12 +161,12 @@ impl TelemetryFilter {
         })
     }
 
-    fn matches(&self, event: &Event) -> bool {
+    fn matches(&self, kinds: &BTreeSet<EventKind>, event: &Event) -> bool {
         let record = &event.stored.record;
         // The key is the device's id, and for a module a zero byte and the module's id.
         let device = record.identity_key().split(|byte| *byte == 0).next();
         let is_device = |wanted: &DeviceId| Some(wanted.as_str().as_bytes()) == device;
-        admits(&self.sources, &record.source())
+        admits(kinds, &record.kind())
             && (self.devices.is_empty() || self.devices.iter().any(is_device))
             && self
                 .text

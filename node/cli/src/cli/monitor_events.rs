@@ -10,7 +10,8 @@ mod render;
 use anyhow::bail;
 use clap::{Args, ValueEnum};
 use roost::output::{Paint, json, tell};
-use roost_model::{DeviceId, MessageSource};
+use roost_model::DeviceId;
+use roost_model::event::EventKind;
 use serde::Deserialize;
 use serde_json::Value;
 use tokio::sync::mpsc;
@@ -55,7 +56,7 @@ pub(super) struct MonitorEventsArgs {
 
     /// Only events of this source, such as Telemetry or twinChangeEvents; may be repeated
     #[arg(long, value_name = "NAME", value_parser = source)]
-    source: Vec<MessageSource>,
+    source: Vec<EventKind>,
 
     /// Only events whose body, or an application property as name=value, contains this text, ignoring case
     #[arg(long)]
@@ -224,15 +225,12 @@ impl MonitorEventsArgs {
     }
 }
 
-fn source(text: &str) -> Result<MessageSource, String> {
-    let mut sources = MessageSource::ALL.iter().copied();
+fn source(text: &str) -> Result<EventKind, String> {
+    let mut sources = EventKind::ALL.iter().copied();
     sources
         .find(|source| source.name().eq_ignore_ascii_case(text))
         .ok_or_else(|| {
-            let names: Vec<_> = MessageSource::ALL
-                .iter()
-                .map(|source| source.name())
-                .collect();
+            let names: Vec<_> = EventKind::ALL.iter().map(|source| source.name()).collect();
             format!("must be one of {}", names.join(", "))
         })
 }

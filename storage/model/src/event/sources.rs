@@ -2,7 +2,7 @@
 
 use std::fmt;
 
-use super::{EventKind, MessageSource};
+use super::MessageSource;
 
 /// A set of [`MessageSource`]s. In configurations a list of their names.
 #[derive(Clone, Copy, PartialEq, Eq, Hash, bincode::Encode, bincode::Decode)]
@@ -17,15 +17,6 @@ impl EventSources {
 
     pub const fn contains(self, source: MessageSource) -> bool {
         self.0 & 1 << source.code() != 0
-    }
-
-    /// Like [`EventSources::with`], for a filter. Iteration and JSON omit a kind that is not a [`MessageSource`].
-    pub const fn with_kind(self, kind: EventKind) -> Self {
-        Self(self.0 | 1 << kind.code())
-    }
-
-    pub const fn contains_kind(self, kind: EventKind) -> bool {
-        self.0 & 1 << kind.code() != 0
     }
 
     pub const fn is_empty(self) -> bool {
@@ -49,12 +40,6 @@ impl Default for EventSources {
 impl FromIterator<MessageSource> for EventSources {
     fn from_iter<I: IntoIterator<Item = MessageSource>>(sources: I) -> Self {
         sources.into_iter().fold(Self::NONE, Self::with)
-    }
-}
-
-impl FromIterator<EventKind> for EventSources {
-    fn from_iter<I: IntoIterator<Item = EventKind>>(kinds: I) -> Self {
-        kinds.into_iter().fold(Self::NONE, Self::with_kind)
     }
 }
 

@@ -4,7 +4,8 @@ use std::time::Duration;
 
 use roost_actors::client::StoredEvent;
 use roost_admin::monitor::StreamPosition;
-use roost_model::{MessageSource, PartitionId, RecordError};
+use roost_model::event::EventKind;
+use roost_model::{PartitionId, RecordError};
 use roost_monitor::{Batch, TelemetryFilter, TelemetryReader};
 
 use super::merged::{self, Records};
@@ -57,18 +58,15 @@ pub(crate) struct MergedEventPage {
         (status = 429, body = ErrorBody), (status = 503, body = ErrorBody))))]
 pub(crate) async fn get(call: Call) -> Answer {
     let parameters = Parameters::of(&call)?;
-    let source = |given| {
-        named("source", given, MessageSource::ALL, |one| {
-            one.name().to_owned()
-        })
-    };
+    let source = |given| named("source", given, EventKind::ALL, |one| one.name().to_owned());
+    let kinds = call
+        .query
+        .all("source")
+        .map(source)
+        .collect::<Result<_, _>>()?;
     let filter = TelemetryFilter {
         devices: parameters.devices.clone(),
-        sources: call
-            .query
-            .all("source")
-            .map(source)
-            .collect::<Result<_, _>>()?,
+        sources: Default::default(),
         partitions: call
             .query
             .all("partition")
@@ -76,9 +74,13 @@ pub(crate) async fn get(call: Call) -> Answer {
             .collect::<Result<_, _>>()?,
         text: parameters.text.clone(),
     };
-    let opening = call
-        .monitor()
-        .telemetry(call.edge(), filter, &parameters.start, parameters.rate);
+    let opening = call.monitor().telemetry_of_kinds(
+        call.edge(),
+        filter,
+        kinds,
+        &parameters.start,
+        parameters.rate,
+    );
     let reader = Box::pin(opening).await?;
     Box::pin(merged::answer(&call, reader, &parameters)).await
 }
