@@ -14,6 +14,7 @@ mod feed;
 mod files;
 mod gateway;
 mod groups;
+mod history;
 mod import;
 mod jobs;
 mod method;

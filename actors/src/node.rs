@@ -12,6 +12,7 @@ pub(crate) mod events;
 pub(crate) mod export;
 pub(crate) mod feed;
 pub(crate) mod files;
+mod history;
 pub(crate) mod identity_quota;
 pub(crate) mod jobs;
 pub(crate) mod link;
@@ -96,6 +97,8 @@ pub(crate) struct Context {
     /// Round-robin counter that selects the first partition to poll for feedback, so that none is starved.
     pub(crate) feedback_turn: AtomicU16,
 
+    /// One permit for each query over devices' events that may run at once.
+    history_permits: tokio::sync::Semaphore,
     pub(crate) index_reports: IndexUseReports,
     pub(crate) identity_counts: IdentityCounts,
     pub(crate) entry_credits: entry_quota::EntryCredits,
@@ -216,6 +219,7 @@ impl Context {
             streams: DeviceStreams::default(),
             readers: ReaderTable::new(first_number),
             feedback_turn: AtomicU16::new(0),
+            history_permits: tokio::sync::Semaphore::new(history::MAX_RUNNING_QUERIES),
             index_reports: IndexUseReports::default(),
             identity_counts: IdentityCounts::default(),
             troubles: Troubles::default(),

@@ -22,6 +22,7 @@ pub(crate) mod export;
 pub(crate) mod feed;
 pub(crate) mod files;
 pub(crate) mod gateway;
+pub(crate) mod history;
 pub(crate) mod jobs;
 pub(crate) mod method;
 pub(crate) mod oidc;
@@ -124,6 +125,9 @@ request::requests! {
         WriteCheckpoint [13] -> [7, 1] events::Checkpoint, AtLeader, Always, 1;
         RemoveCheckpoint [14] -> [0] (), AtLeader, Always, 1;
         ReadEvents [5] -> [17] events::EncodedPage, AtNode, Always, 1;
+    }
+    history {
+        ScanEvents [21] -> [0] history::Scanned, AtNode, Always, 7;
     }
     readers {
         AcquireLease [23, 0] -> [18, 0] readers::LeaseStamp, AtLeader, Always, 1;

@@ -17,6 +17,7 @@ use crate::wire::events::{
 };
 pub use follower::EventFollower;
 use replicas::read_any_replica;
+pub(super) use replicas::try_replicas;
 
 /// Events read from one partition, in order.
 #[derive(Debug, Clone, Default)]

@@ -4,8 +4,8 @@ use std::marker::PhantomData;
 
 use futures::future::BoxFuture;
 use roost_model::document::{
-    AccessSettings, AlarmSettings, FileStoreSettings, JobSettings, MqttLimits, MqttSettings,
-    SettingsSection, ThrottleSettings, TunnelSettings,
+    AccessSettings, AlarmSettings, FileStoreSettings, HistorySettings, JobSettings, MqttLimits,
+    MqttSettings, SettingsSection, ThrottleSettings, TunnelSettings,
 };
 use roost_model::{ETag, ErrorCode, InvalidConfiguration, Precondition};
 use serde::Serialize;
@@ -19,6 +19,7 @@ use crate::wire::error::HubError;
 const SECTIONS: &[&dyn Section] = &[
     &SectionOf::<TunnelSettings>(PhantomData),
     &SectionOf::<JobSettings>(PhantomData),
+    &SectionOf::<HistorySettings>(PhantomData),
     &SectionOf::<FileStoreSettings>(PhantomData),
     &SectionOf::<MqttSettings>(PhantomData),
     &SectionOf::<MqttLimits>(PhantomData),

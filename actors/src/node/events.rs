@@ -17,9 +17,9 @@ use crate::wire::events::{EncodedPage, EventRange, PartitionInfo, ReadEvents, Re
 use crate::wire::reply::ReplyPort;
 
 /// A page of events carries at most this many bytes.
-const PAGE_BYTES: usize = 1 << 20;
+pub(super) const PAGE_BYTES: usize = 1 << 20;
 /// How long to wait for a replica to reach the reader's position before trying another.
-const CATCH_UP_TIMEOUT: Duration = Duration::from_secs(1);
+pub(super) const CATCH_UP_TIMEOUT: Duration = Duration::from_secs(1);
 /// How often a waiting read checks that the replica may still serve reads.
 const RECHECK_INTERVAL: Duration = Duration::from_secs(2);
 
@@ -140,7 +140,7 @@ async fn start(reader: &Reader, from: ReadFrom) -> Result<SequenceNumber, Replic
 }
 
 /// Reads on a blocking thread: the tables are on disk, and the caller's thread may serve sockets.
-async fn off_thread<T: Send + 'static>(
+pub(super) async fn off_thread<T: Send + 'static>(
     reader: Reader,
     work: impl FnOnce(&Reader) -> Result<T, PartitionError> + Send + 'static,
 ) -> Result<T, ReplicaError> {

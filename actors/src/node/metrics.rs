@@ -87,6 +87,16 @@ pub(super) fn describe_metrics() {
 
 fn describe_requests() {
     describe_counter!(
+        "roost_history_queries_total",
+        Unit::Count,
+        "queries over the events of devices that replicas on this node served, by result"
+    );
+    describe_counter!(
+        "roost_history_read_bytes_total",
+        Unit::Bytes,
+        "stored batches that queries over the events of devices read"
+    );
+    describe_counter!(
         "roost_event_pages_read_total",
         Unit::Count,
         "pages of events that replicas on this node answered, by role and by where the reader is"
@@ -149,6 +159,17 @@ pub(crate) fn page_read(hub: &Hub, leads: bool, asker: ReaderLocation) {
         ReaderLocation::Elsewhere => "elsewhere",
     };
     counter!("roost_event_pages_read_total", "hub" => hub.label(), "role" => role, "reader" => reader).increment(1);
+}
+
+/// A replica on this node served a query over the events of devices.
+pub(crate) fn history_scanned(hub: &Hub, scan: &roost_model::telemetry::ScanSummary) {
+    let result = if scan.within_budget.is_some() {
+        "over_budget"
+    } else {
+        "ok"
+    };
+    counter!("roost_history_queries_total", "hub" => hub.label(), "result" => result).increment(1);
+    counter!("roost_history_read_bytes_total", "hub" => hub.label()).increment(scan.bytes);
 }
 
 /// `reason` is `owned` or `crowded`.

@@ -29,6 +29,7 @@ mod routing;
 mod routing_health;
 mod status;
 mod stream;
+pub mod telemetry;
 mod whoami;
 
 pub use address::{AddressMove, AddressStatus};

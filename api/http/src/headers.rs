@@ -62,12 +62,17 @@ pub(crate) fn last_event_id(headers: &HeaderMap) -> Result<Option<SequenceNumber
 
 /// Returns whether the client asks for server-sent events.
 pub(crate) fn wants_event_stream(headers: &HeaderMap) -> bool {
+    accepts(headers, "text/event-stream")
+}
+
+/// Returns whether `Accept` names this media type.
+pub(crate) fn accepts(headers: &HeaderMap, media_type: &str) -> bool {
     headers
         .get_all(header::ACCEPT)
         .filter_map(|value| value.to_str().ok())
         .flat_map(|value| value.split(','))
         .filter_map(|range| range.split(';').next())
-        .any(|range| range.trim().eq_ignore_ascii_case("text/event-stream"))
+        .any(|range| range.trim().eq_ignore_ascii_case(media_type))
 }
 
 /// Returns the host that the client asked for, as it wrote it.

@@ -9,7 +9,7 @@ use crate::error::ApiError;
 const DRY_RUN_NAMES: [&str; 4] = ["dry", "whatIf", "validateOnly", "preview"];
 
 /// The decoded query of a request. Names are compared case-insensitively, as the service does; a plus sign stays a plus
-/// sign, because time zones need it, except in `text`.
+/// sign, because time zones need it, except in free text.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub(crate) struct Query(Vec<(String, String)>);
 
@@ -21,7 +21,7 @@ impl Query {
             .map(|pair| {
                 let (name, value) = pair.split_once('=').unwrap_or((pair, ""));
                 // Forms and most libraries write a plus sign for a space. In ids, it stands for itself.
-                let is_free_text = ["text", "group", "subject"]
+                let is_free_text = ["text", "field", "group", "subject"]
                     .iter()
                     .any(|free| name.eq_ignore_ascii_case(free));
                 let value = if is_free_text {

@@ -29,7 +29,7 @@ pub use cursor::Cursor;
 pub(crate) use input::Filter;
 use input::Input;
 use rate::Rate;
-pub(crate) use source::{CHUNK_ENTRIES, Chunk, Entry, Source};
+pub(crate) use source::{CHUNK_ENTRIES, Chunk, Entry, Search, Source};
 pub(crate) use tail::Tails;
 
 /// A reader stops filling its buffers above this total size.
@@ -150,9 +150,13 @@ impl<S: Source> Merge<S> {
     pub(crate) fn add(&mut self, opening: Opening<S>) {
         let tail = self
             .tails
-            .open(opening.source, opening.end.clone(), self.tail_bytes);
-        self.inputs
-            .push(Input::new(tail, opening.position, opening.end));
+            .open(opening.source.clone(), opening.end.clone(), self.tail_bytes);
+        self.inputs.push(Input::new(
+            opening.source,
+            tail,
+            opening.position,
+            opening.end,
+        ));
     }
 
     /// Filters out entries at or before `time`, and records that time in the cursor.

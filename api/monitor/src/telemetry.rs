@@ -2,6 +2,7 @@
 
 use std::collections::BTreeSet;
 use std::num::NonZeroU32;
+use std::ops::Range;
 use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 
@@ -9,20 +10,23 @@ use futures::future::try_join_all;
 use roost_actors::{HubClient, ReadFrom, StoredEvent};
 use roost_admin::monitor::StreamPosition;
 use roost_model::event::EventKind;
+use roost_model::telemetry::EventQuery;
 use roost_model::{
-    DeviceId, MessageSource, PartitionId, RecordError, SequenceNumber, partition_of,
+    ByteSize, DeviceId, MessageSource, PartitionId, RecordError, SequenceNumber, partition_of,
 };
 
 use crate::error::MonitorError;
 use crate::merge::{
-    Batch, CHUNK_ENTRIES, Chunk, Cursor, Entry, Merge, Opening, Source, Start, Tails,
+    Batch, CHUNK_ENTRIES, Chunk, Cursor, Entry, Merge, Opening, Search, Source, Start, Tails,
 };
 use crate::viewers::Viewer;
 
 /// The memory limit for the tail buffers of all partitions of a hub.
 const TAILS_BYTES: usize = 16 << 20;
-/// Events of each partition that [`Start::Last`] looks through.
+/// Events of each partition that [`Start::Last`] looks through without an index.
 const LOOK_BACK_EVENTS: u64 = 5000;
+/// The stored batches that one search reads, so that it ends well within its timeout.
+const SEARCH_BYTES: ByteSize = ByteSize::mebibytes(16);
 /// The estimated memory use of an event, excluding its record.
 const EVENT_OVERHEAD_BYTES: usize = 256;
 
@@ -53,6 +57,8 @@ pub struct SharedEvent(Arc<Entry<Event>>);
 pub(crate) struct Partition {
     hub: HubClient,
     id: PartitionId,
+    /// The reader's devices in this partition. Empty if the index is not used.
+    devices: Vec<DeviceId>,
 }
 
 /// A stored event, with lazily computed forms that all readers share.
@@ -80,7 +86,14 @@ impl TelemetryReader {
         let partitions = filter.partitions_to_read(count)?;
         let openings = partitions.into_iter().map(|id| {
             let hub = hub.clone();
-            Partition { hub, id }.opening(start)
+            let is_indexed = hub.has_history_index();
+            let devices = filter
+                .devices
+                .iter()
+                .filter(|device| is_indexed && partition_of(device, count) == id)
+                .cloned()
+                .collect();
+            Partition { hub, id, devices }.opening(start)
         });
         let openings = try_join_all(openings).await?;
         filter.text = filter.text.map(|text| text.to_lowercase());
@@ -257,6 +270,20 @@ impl Partition {
     }
 }
 
+fn entry(partition: PartitionId, stored: StoredEvent) -> Arc<Entry<Event>> {
+    Arc::new(Entry {
+        position: stored.sequence.get(),
+        time: stored.enqueued_at,
+        bytes: stored.record.raw().len() + EVENT_OVERHEAD_BYTES,
+        item: Event {
+            partition,
+            stored,
+            searchable: OnceLock::new(),
+            rendered: OnceLock::new(),
+        },
+    })
+}
+
 impl Source for Partition {
     type Item = Event;
 
@@ -268,24 +295,41 @@ impl Source for Partition {
         format!("partition {}", self.id)
     }
 
+    fn search(&self, range: Range<u64>, newest_first: bool, limit: usize) -> Option<Search<Event>> {
+        if self.devices.is_empty() {
+            return None;
+        }
+        let hub = self.hub.clone();
+        let mut query =
+            EventQuery::of_devices(self.id, self.devices.clone(), SequenceNumber(range.end));
+        query.sequences.start = SequenceNumber(range.start);
+        query.newest_first = newest_first;
+        Some(Box::pin(async move {
+            let (events, scan) = hub.history_page(&query, limit, Some(SEARCH_BYTES)).await?;
+            let next = match (newest_first, scan.remaining.is_empty()) {
+                (true, true) => range.start,
+                (true, false) => scan.remaining.end.get(),
+                (false, true) => range.end,
+                (false, false) => scan.remaining.start.get(),
+            };
+            Ok(Chunk {
+                entries: events
+                    .into_iter()
+                    .map(|stored| entry(query.partition, stored))
+                    .collect(),
+                next,
+                end: range.end,
+                missed: scan.begin.get().min(range.end).saturating_sub(range.start),
+            })
+        }))
+    }
+
     async fn read(&self, from: u64, wait: Duration) -> Result<Chunk<Event>, MonitorError> {
         let position = ReadFrom::Sequence(SequenceNumber(from));
         let mut follower = self.hub.follower(self.id, position, CHUNK_ENTRIES);
         let page = follower.next_page(wait).await?;
         let first = page.start();
-        let entries = page.events.into_iter().map(|stored| {
-            Arc::new(Entry {
-                position: stored.sequence.get(),
-                time: stored.enqueued_at,
-                bytes: stored.record.raw().len() + EVENT_OVERHEAD_BYTES,
-                item: Event {
-                    partition: self.id,
-                    stored,
-                    searchable: OnceLock::new(),
-                    rendered: OnceLock::new(),
-                },
-            })
-        });
+        let entries = page.events.into_iter().map(|stored| entry(self.id, stored));
         Ok(Chunk {
             entries: entries.collect(),
             next: page.next.get(),

@@ -47,6 +47,8 @@ mod role;
 mod route;
 mod sas;
 mod simulate;
+mod telemetry;
+mod time;
 mod tunnel;
 mod twin;
 mod user;
@@ -105,6 +107,7 @@ enum Command {
     Enrollment(enrollment::EnrollmentArgs),
     Registration(registration::RegistrationArgs),
     MonitorEvents(monitor_events::MonitorEventsArgs),
+    Telemetry(telemetry::TelemetryArgs),
     Events(events::EventsArgs),
     ConsumerGroup(consumer_group::ConsumerGroupArgs),
     Lag(lag::LagArgs),
@@ -172,6 +175,7 @@ impl Cli {
             Command::Enrollment(args) => block_on(args.execute()),
             Command::Registration(args) => block_on(args.execute()),
             Command::MonitorEvents(args) => block_on(args.execute()),
+            Command::Telemetry(args) => block_on(args.execute()),
             Command::Events(args) => block_on(args.execute()),
             Command::ConsumerGroup(args) => block_on(args.execute()),
             Command::Lag(args) => block_on(args.execute()),

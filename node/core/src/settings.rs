@@ -3,8 +3,8 @@
 use std::collections::BTreeMap;
 
 use roost_model::document::{
-    AccessSettings, AlarmSettings, FileStoreSettings, JobSettings, MqttLimits, MqttSettings,
-    SettingsSection, ThrottleSettings, TunnelSettings,
+    AccessSettings, AlarmSettings, FileStoreSettings, HistorySettings, JobSettings, MqttLimits,
+    MqttSettings, SettingsSection, ThrottleSettings, TunnelSettings,
 };
 use roost_model::{HubConfiguration, HubName};
 use serde_json::{Value, json};
@@ -36,6 +36,7 @@ pub fn section_defaults() -> Settings {
     let mut defaults = each(&json!({
         TunnelSettings::NAME: TunnelSettings::default(),
         JobSettings::NAME: JobSettings::default(),
+        HistorySettings::NAME: HistorySettings::default(),
         FileStoreSettings::NAME: FileStoreSettings::default(),
         ThrottleSettings::NAME: ThrottleSettings::default(),
         MqttSettings::NAME: MqttSettings::default(),

@@ -40,15 +40,40 @@ pub(crate) async fn read_any_replica(
     request: EventRange,
     give_up: Instant,
 ) -> Result<ReplicaPage, HubError> {
+    try_replicas(context, partition, give_up, |node, lenient| async move {
+        let request = EventRange { lenient, ..request };
+        if node == context.cluster.me() {
+            read_replica(context, partition, request, ReaderLocation::Here).await
+        } else {
+            read_remote(context, node, partition, request).await
+        }
+    })
+    .await
+}
+
+/// Calls `read` for this node and then for each other replica, until one succeeds. Its second argument is whether a
+/// replica without contact to a leader may respond.
+///
+/// # Errors
+/// As [`read_any_replica`].
+pub(crate) async fn try_replicas<T, F: Future<Output = Result<T, ReplicaError>>>(
+    context: &Context,
+    partition: PartitionId,
+    give_up: Instant,
+    read: impl Fn(NodeId, bool) -> F,
+) -> Result<T, HubError> {
     loop {
         context.check_not_deleted()?;
         let mut damaged = None;
         for lenient in [false, true] {
-            let request = EventRange { lenient, ..request };
-            match try_each_replica(context, partition, request).await {
-                Ok(page) => return Ok(page),
-                Err(ReplicaError::Damaged(error)) => damaged = Some(error),
-                Err(ReplicaError::Unfit) => {}
+            let mut nodes = vec![context.cluster.me()];
+            nodes.extend(context.hub.other_replicas(partition));
+            for node in nodes {
+                match read(node, lenient).await {
+                    Ok(response) => return Ok(response),
+                    Err(ReplicaError::Damaged(error)) => damaged = Some(error),
+                    Err(ReplicaError::Unfit) => {}
+                }
             }
         }
         if Instant::now() >= give_up {
@@ -57,26 +82,6 @@ pub(crate) async fn read_any_replica(
         }
         tokio::time::sleep(RETRY_BACKOFF).await;
     }
-}
-
-/// Asks every replica once.
-async fn try_each_replica(
-    context: &Arc<Context>,
-    partition: PartitionId,
-    request: EventRange,
-) -> Result<ReplicaPage, ReplicaError> {
-    let mut passed = match read_replica(context, partition, request, ReaderLocation::Here).await {
-        Ok(page) => return Ok(page),
-        Err(passed) => passed,
-    };
-    for node in context.hub.other_replicas(partition) {
-        match read_remote(context, node, partition, request).await {
-            Ok(page) => return Ok(page),
-            Err(ReplicaError::Unfit) => {}
-            Err(damaged) => passed = damaged,
-        }
-    }
-    Err(passed)
 }
 
 async fn read_remote(

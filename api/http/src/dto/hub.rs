@@ -2,8 +2,8 @@
 
 use roost_model::Limits;
 use roost_model::document::{
-    AccessSettings, AlarmSettings, FileStoreSettings, JobSettings, MqttLimits, MqttSettings,
-    ThrottleSettings, TunnelSettings,
+    AccessSettings, AlarmSettings, FileStoreSettings, HistorySettings, JobSettings, MqttLimits,
+    MqttSettings, ThrottleSettings, TunnelSettings,
 };
 use serde::Serialize;
 use serde_json::Value;
@@ -33,6 +33,8 @@ pub(crate) struct HubSchema {
     tunnels: (),
     #[schema(schema_with = section::<JobSettings>, required = false)]
     jobs: (),
+    #[schema(schema_with = section::<HistorySettings>, required = false)]
+    history: (),
     #[schema(schema_with = section::<FileStoreSettings>, required = false)]
     files: (),
     #[schema(schema_with = section::<ThrottleSettings>, required = false)]

@@ -1,5 +1,6 @@
 //! The routes of monitoring: the feed of operations, the merged event stream, consumer lag and the overview.
 
+mod device_telemetry;
 mod feed;
 mod lag;
 mod limits;
@@ -16,6 +17,18 @@ use super::row::routes;
 use crate::error::{ApiError, Code};
 
 routes! {
+    GET "/devices/{id}/telemetry" ReadEvents => device_telemetry::device_page
+        ["from" "to" "order" "max" "source" "cursor"] {own, bounds(Empty, Query, Nothing)},
+    GET "/devices/{id}/telemetry/latest" ReadEvents => device_telemetry::device_latest
+        {own, bounds(Empty, Query, Nothing)},
+    GET "/devices/{id}/telemetry/series" ReadEvents => device_telemetry::device_series
+        ["field" "from" "to" "step" "aggregate"] {own, bounds(Empty, Query, Nothing)},
+    GET "/devices/{id}/modules/{mid}/telemetry" ReadEvents => device_telemetry::module_page
+        ["from" "to" "order" "max" "source" "cursor"] {own, bounds(Empty, Query, Nothing)},
+    GET "/devices/{id}/modules/{mid}/telemetry/latest" ReadEvents => device_telemetry::module_latest
+        {own, bounds(Empty, Query, Nothing)},
+    GET "/devices/{id}/modules/{mid}/telemetry/series" ReadEvents => device_telemetry::module_series
+        ["field" "from" "to" "step" "aggregate"] {own, bounds(Empty, Query, Nothing)},
     GET "/admin/events"           ReadDevices    => feed::get
         ["device" "category" "level" "text" "from" "last" "cursor" "rate" "max" "wait"]
         {own, bounds(Empty, Exempt, Nothing)},

@@ -7,12 +7,14 @@ use std::time::Duration;
 use tokio::sync::Semaphore;
 use tokio::time::{Instant, timeout};
 
-use super::source::{CHUNK_ENTRIES, Chunk, Entry, Source};
+use super::source::{CHUNK_ENTRIES, Chunk, Entry, Search, Source};
 use super::tail::Tail;
 use crate::error::MonitorError;
 
 /// Timeout for a catch-up read, which fetches entries older than the tail.
 const CATCH_UP_TIMEOUT: Duration = Duration::from_secs(5);
+/// How long a search for the newest entries goes on. Only unindexed entries take this long.
+const SEARCH_TIMEOUT: Duration = Duration::from_secs(5);
 /// Backoff after a failed catch-up read.
 const RETRY_INTERVAL: Duration = Duration::from_secs(1);
 /// A rate-limited reader skips to the tail when it is more than this many entries behind.
@@ -25,6 +27,8 @@ pub(crate) type Filter<T> = dyn Fn(&Entry<T>) -> bool + Send + Sync;
 #[derive(Debug)]
 pub(super) struct Input<S: Source> {
     pub(super) key: String,
+    /// This reader's handle, which knows what it searches for. That of the tail is shared by all readers.
+    source: S,
     pub(super) tail: Arc<Tail<S>>,
     pub(super) buffer: VecDeque<Arc<Entry<S::Item>>>,
     pub(super) buffered_bytes: usize,
@@ -38,13 +42,19 @@ pub(super) struct Input<S: Source> {
 }
 
 impl<S: Source> Input<S> {
-    pub(super) fn new(tail: Arc<Tail<S>>, position: u64, end: Result<u64, MonitorError>) -> Self {
+    pub(super) fn new(
+        source: S,
+        tail: Arc<Tail<S>>,
+        position: u64,
+        end: Result<u64, MonitorError>,
+    ) -> Self {
         let (end, error, pause) = match end {
             Ok(end) => (end, None, Duration::ZERO),
             Err(error) => (0, Some(error), RETRY_INTERVAL),
         };
         Input {
-            key: tail.source.key(),
+            key: source.key(),
+            source,
             tail,
             buffer: VecDeque::new(),
             buffered_bytes: 0,
@@ -105,7 +115,7 @@ impl<S: Source> Input<S> {
     }
 
     /// Fills the empty buffer with the last `count` matches before the current position. Scans backwards until it
-    /// reaches `floor` or has read about `max_bytes`.
+    /// reaches `floor` or has read about `max_bytes`. `floor` does not apply to a source with an index.
     pub(super) async fn look_back(
         &mut self,
         count: usize,
@@ -114,6 +124,27 @@ impl<S: Source> Input<S> {
         catch_up: &Semaphore,
     ) {
         let mut before = self.scanned;
+        let deadline = Instant::now() + SEARCH_TIMEOUT;
+        let mut limit = count;
+        while let Some(search) = self.source.search(0..before, true, limit) {
+            let Some(chunk) = self.run_read(search, catch_up).await else {
+                return;
+            };
+            before = chunk.next;
+            max_bytes = max_bytes.saturating_sub(chunk.bytes());
+            self.prepend(
+                chunk.entries.into_iter().filter(|entry| filter(entry)),
+                count,
+            );
+            if before == 0
+                || self.buffer.len() >= count
+                || max_bytes == 0
+                || Instant::now() >= deadline
+            {
+                return;
+            }
+            limit = CHUNK_ENTRIES;
+        }
         while before > floor && self.buffer.len() < count && max_bytes > 0 {
             let start = before.saturating_sub(CHUNK_ENTRIES as u64).max(floor);
             let mut from = start;
@@ -127,11 +158,16 @@ impl<S: Source> Input<S> {
                 let entries = chunk.entries.into_iter();
                 found.extend(entries.filter(|entry| entry.position < before && filter(entry)));
             }
-            for entry in found.into_iter().rev().take(count - self.buffer.len()) {
-                self.buffered_bytes += entry.bytes;
-                self.buffer.push_front(entry);
-            }
+            self.prepend(found.into_iter().rev(), count);
             before = start;
+        }
+    }
+
+    /// Buffers older entries, given newest first, until there are `count`.
+    fn prepend(&mut self, entries: impl Iterator<Item = Arc<Entry<S::Item>>>, count: usize) {
+        for entry in entries.take(count - self.buffer.len()) {
+            self.buffered_bytes += entry.bytes;
+            self.buffer.push_front(entry);
         }
     }
 
@@ -141,12 +177,21 @@ impl<S: Source> Input<S> {
     }
 
     async fn read_source(&mut self, from: u64, catch_up: &Semaphore) -> Option<Chunk<S::Item>> {
+        let source = self.source.clone();
+        let read: Search<S::Item> = match source.search(from..self.end, false, CHUNK_ENTRIES) {
+            Some(search) => search,
+            None => Box::pin(async move { source.read(from, Duration::ZERO).await }),
+        };
+        self.run_read(read, catch_up).await
+    }
+
+    async fn run_read(
+        &mut self,
+        read: Search<S::Item>,
+        catch_up: &Semaphore,
+    ) -> Option<Chunk<S::Item>> {
         let _permit = catch_up.acquire().await.ok()?;
-        let read = timeout(
-            CATCH_UP_TIMEOUT,
-            self.tail.source.read(from, Duration::ZERO),
-        )
-        .await;
+        let read = timeout(CATCH_UP_TIMEOUT, read).await;
         let read = read.unwrap_or_else(|_| Err(MonitorError::unavailable("the read timed out")));
         self.error = read.as_ref().err().cloned();
         if self.error.is_some() {

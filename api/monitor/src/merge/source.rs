@@ -1,15 +1,20 @@
 //! One ordered log that can be merged with others: a partition, a node's feed, the audit log.
 
 use std::fmt::Debug;
+use std::ops::Range;
 use std::sync::Arc;
 use std::time::Duration;
 
+use futures::future::BoxFuture;
 use roost_model::Timestamp;
 
 use crate::error::MonitorError;
 
 /// The maximum number of entries per read.
 pub(crate) const CHUNK_ENTRIES: usize = 1000;
+
+/// A read through an index.
+pub(crate) type Search<T> = BoxFuture<'static, Result<Chunk<T>, MonitorError>>;
 
 /// A log whose entries have growing positions.
 pub(crate) trait Source: Debug + Clone + Send + Sync + 'static {
@@ -27,6 +32,17 @@ pub(crate) trait Source: Debug + Clone + Send + Sync + 'static {
         from: u64,
         wait: Duration,
     ) -> impl Future<Output = Result<Chunk<Self::Item>, MonitorError>> + Send;
+
+    /// Returns a search of a range for a limited number of entries that this reader may want, or `None` if the source
+    /// has no index for it. When the newest come first, [`Chunk::next`] is the end of the range that remains.
+    fn search(
+        &self,
+        _range: Range<u64>,
+        _newest_first: bool,
+        _limit: usize,
+    ) -> Option<Search<Self::Item>> {
+        None
+    }
 
     /// The number of entries between two positions.
     fn distance(&self, from: u64, to: u64) -> u64 {

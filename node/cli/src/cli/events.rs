@@ -1,17 +1,16 @@
 //! `roost events`
 
 use std::fmt::Write as _;
-use std::time::Duration;
 
 use anyhow::Context as _;
 use clap::{Args, ValueEnum};
-use roost::clock;
 use roost::output::{Paint, json, one_line, say};
 use roost_admin::monitor::{Operation, StreamPosition};
-use roost_model::{DeviceId, Timestamp, duration};
+use roost_model::{DeviceId, Timestamp};
 use serde::Deserialize;
 
 use crate::cli::input::device_id;
+use crate::cli::time;
 use crate::service::{Follower, Received, ServiceClient, ServiceError, TargetArgs};
 use crate::style;
 
@@ -165,14 +164,9 @@ impl EventsArgs {
     }
 }
 
+/// Like [`time::time`], but a time without a zone is UTC, and `0` is a duration.
 fn since(text: &str) -> Result<Timestamp, String> {
-    let ago = |duration| clock::after(Duration::ZERO).saturating_sub(duration);
-    let time = Timestamp::parse_iso(text)
-        .ok()
-        .or_else(|| duration::parse(text).ok().map(ago));
-    time.ok_or_else(|| {
-        "must be a time such as 2026-05-01T10:00:00Z, or a duration such as 10m".to_owned()
-    })
+    Timestamp::parse_iso(text).or_else(|_| time::time(if text == "0" { "0s" } else { text }))
 }
 
 fn explained(error: ServiceError) -> anyhow::Error {

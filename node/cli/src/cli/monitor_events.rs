@@ -5,20 +5,23 @@
 
 mod merged;
 mod partition;
-mod render;
+mod range;
+pub(super) mod render;
 
 use anyhow::bail;
-use clap::{Args, ValueEnum};
+use clap::Args;
 use roost::output::{Paint, json, tell};
-use roost_model::DeviceId;
 use roost_model::event::EventKind;
+use roost_model::{DeviceId, Timestamp};
 use serde::Deserialize;
 use serde_json::Value;
 use tokio::sync::mpsc;
 
 use self::partition::{PartitionReader, Start};
+use self::range::End;
 use self::render::Renderer;
 use crate::cli::input::device_id;
+use crate::cli::time::time;
 use crate::service::{Follower, ServiceClient, TargetArgs};
 
 /// Events that may wait for the printer.
@@ -33,18 +36,38 @@ Examples:
   roost monitor-events --from earliest           everything that is still kept, then what comes
   roost monitor-events --device thermostat-1 --device thermostat-2
   roost monitor-events --source Telemetry --text overheated
+  roost monitor-events --since 2h --until 1h     a range; exits at its end
+  roost monitor-events --last 10 --follow
   roost monitor-events --json | jq .bodyText
   roost monitor-events --from earliest --count 100 --json > first-hundred.jsonl
 
 Events of one device come in order; events of different partitions come as they arrive.";
 
-/// Print the events that devices send, live
+/// Print the events that devices send, live or in a range of time
 #[derive(Debug, Args)]
 #[command(after_help = EXAMPLES)]
 pub(super) struct MonitorEventsArgs {
-    /// Where to begin
-    #[arg(long, value_enum, default_value_t = From::Latest)]
-    from: From,
+    /// Where to begin: earliest, latest, a time (2026-05-01T10:00:00Z) or a duration before now (10m). By default latest,
+    /// or earliest with --until
+    #[arg(long, value_parser = start, allow_negative_numbers = true)]
+    from: Option<From>,
+
+    /// Print the events since this time or within this duration, and exit
+    #[arg(long, value_name = "TIME", value_parser = time, allow_negative_numbers = true, conflicts_with = "from")]
+    since: Option<Timestamp>,
+
+    /// Exit after the last event before this time
+    #[arg(long, visible_alias = "to", value_name = "TIME", value_parser = time, allow_negative_numbers = true)]
+    until: Option<Timestamp>,
+
+    /// Print this many of the newest events, and exit. Without --device, only the last 5,000 of each partition are searched
+    #[arg(long, value_name = "NUMBER", value_parser = clap::value_parser!(u16).range(1..=1000),
+        conflicts_with_all = ["from", "since", "until"])]
+    last: Option<u16>,
+
+    /// With --since or --last, keep printing new events until Ctrl-C
+    #[arg(long, short, conflicts_with = "until")]
+    follow: bool,
 
     /// Only events of this device; may be repeated
     #[arg(long, value_name = "ID", value_parser = device_id)]
@@ -78,10 +101,11 @@ pub(super) struct MonitorEventsArgs {
     target: TargetArgs,
 }
 
-#[derive(Debug, Clone, Copy, PartialEq, Eq, ValueEnum)]
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
 enum From {
     Earliest,
     Latest,
+    Time(Timestamp),
 }
 
 /// The fields of `GET /messages/events` that this command uses.
@@ -114,6 +138,9 @@ impl MonitorEventsArgs {
                 known.len()
             );
         }
+        if self.is_range() {
+            return Box::pin(self.print_range(&client)).await;
+        }
         let starts = self.starts(&stream);
         if !self.json {
             eprintln!("{}", Paint::stderr().faint(self.notice(starts.len())));
@@ -126,15 +153,56 @@ impl MonitorEventsArgs {
         }
     }
 
+    fn beginning(&self) -> From {
+        let default = if self.until.is_some() {
+            From::Earliest
+        } else {
+            From::Latest
+        };
+        self.since.map(From::Time).or(self.from).unwrap_or(default)
+    }
+
+    fn is_range(&self) -> bool {
+        matches!(self.beginning(), From::Time(_)) || self.until.is_some() || self.last.is_some()
+    }
+
+    async fn print_range(&self, client: &ServiceClient) -> anyhow::Result<()> {
+        let start = match (self.last, self.beginning()) {
+            (Some(count), _) => ("last", count.to_string()),
+            (None, From::Earliest) => ("from", "earliest".to_owned()),
+            (None, From::Latest) => ("from", "latest".to_owned()),
+            (None, From::Time(time)) if self.until.is_some_and(|until| until < time) => {
+                bail!("--until must not be before the start of the range, {time}")
+            }
+            (None, From::Time(time)) => ("from", range::from_parameter(time)),
+        };
+        let end = match self.until {
+            Some(time) => End::Before(time),
+            None if self.follow || self.from.is_some() => End::Never,
+            None => End::Stored,
+        };
+        let query = self.query(start);
+        let (sender, receiver) = mpsc::channel(QUEUE);
+        // The printer ends once the sender is dropped and the queue is empty.
+        let reading = async move { range::read(client, &query, end, &sender).await };
+        tokio::select! {
+            printed = self.print(receiver) => printed,
+            Err(error) = reading => Err(error),
+            _ = tokio::signal::ctrl_c() => Ok(()),
+        }
+    }
+
     /// The partitions to read. "Latest" is fixed now: what arrives while a stream is being opened is not missed.
     fn starts(&self, stream: &EventStream) -> Vec<(u16, Start)> {
         let is_read =
             |one: &&Partition| self.partition.is_empty() || self.partition.contains(&one.partition);
-        let start =
-            |one: &Partition| match (self.from, u64::try_from(one.last_enqueued_sequence_number)) {
-                (From::Latest, Ok(last)) => (one.partition, Start::After(last)),
-                (From::Earliest, _) | (From::Latest, Err(_)) => (one.partition, Start::Earliest),
-            };
+        let start = |one: &Partition| match (
+            self.beginning(),
+            u64::try_from(one.last_enqueued_sequence_number),
+        ) {
+            (From::Latest, Ok(last)) => (one.partition, Start::After(last)),
+            _ => (one.partition, Start::Earliest),
+        };
         stream
             .partitions
             .iter()
@@ -150,8 +218,13 @@ impl MonitorEventsArgs {
         mut starts: Vec<(u16, Start)>,
         events: &mpsc::Sender<Value>,
     ) -> anyhow::Result<()> {
-        let cursor = (self.from == From::Latest).then(|| merged::cursor(&starts));
-        let follower = Follower::new(client.clone(), merged::PATH, self.query(), cursor);
+        let cursor = (self.beginning() == From::Latest).then(|| merged::cursor(&starts));
+        let follower = Follower::new(
+            client.clone(),
+            merged::PATH,
+            self.query(("from", "earliest".to_owned())),
+            cursor,
+        );
         merged::follow(follower, &mut starts, events).await?;
         let mut readers = tokio::task::JoinSet::new();
         for (partition, start) in starts {
@@ -163,8 +236,8 @@ impl MonitorEventsArgs {
     }
 
     /// Returns the filters for the node. [`Self::wants`] applies them again, for the events that it has not filtered.
-    fn query(&self) -> Vec<(&'static str, String)> {
-        let mut query = vec![("from", "earliest".to_owned())];
+    fn query(&self, start: (&'static str, String)) -> Vec<(&'static str, String)> {
+        let mut query = vec![start];
         query.extend(
             self.partition
                 .iter()
@@ -187,15 +260,18 @@ impl MonitorEventsArgs {
     }
 
     fn notice(&self, partitions: usize) -> String {
-        let from = match self.from {
-            From::Earliest => "the oldest event on",
-            From::Latest => "now on",
+        let from = if self.beginning() == From::Latest {
+            "now on"
+        } else {
+            "the oldest event on"
         };
         format!("reading {partitions} partitions from {from}; Ctrl-C ends")
     }
 
     async fn print(&self, mut events: mpsc::Receiver<Value>) -> anyhow::Result<()> {
-        let renderer = Renderer::new(Paint::stdout(), self.verbose);
+        let renderer = Renderer::new(Paint::stdout(), self.verbose).with_date(self.is_range());
+        let last = self.last.filter(|_| !self.follow).map(u64::from);
+        let limit = self.count.into_iter().chain(last).min();
         let mut printed = 0;
         while let Some(event) = events.recv().await {
             if !self.wants(&event) {
@@ -208,7 +284,7 @@ impl MonitorEventsArgs {
             };
             tell!("{text}");
             printed += 1;
-            if self.count.is_some_and(|count| printed >= count) {
+            if limit.is_some_and(|count| printed >= count) {
                 return Ok(());
             }
         }
@@ -233,6 +309,16 @@ fn source(text: &str) -> Result<EventKind, String> {
             let names: Vec<_> = EventKind::ALL.iter().map(|source| source.name()).collect();
             format!("must be one of {}", names.join(", "))
         })
+}
+
+fn start(text: &str) -> Result<From, String> {
+    match text {
+        "earliest" => Ok(From::Earliest),
+        "latest" => Ok(From::Latest),
+        _ => time(text)
+            .map(From::Time)
+            .map_err(|error| format!("{error}; earliest and latest are also accepted")),
+    }
 }
 
 /// Resolves when a reader gives up; readers don't end otherwise.

@@ -7,8 +7,8 @@ use bincode::{Decode, Encode};
 use serde_json::{Map, Value};
 
 use super::{
-    AlarmSettings, Document, DocumentKind, FileStoreSettings, InvalidDocument, JobSettings,
-    MqttSettings, SettingsSection, ThrottleSettings, TunnelSettings,
+    AlarmSettings, Document, DocumentKind, FileStoreSettings, HistorySettings, InvalidDocument,
+    JobSettings, MqttSettings, SettingsSection, ThrottleSettings, TunnelSettings,
 };
 use crate::byte_size::ByteSize;
 use crate::configuration::{HubConfiguration, InvalidConfiguration};
@@ -18,10 +18,12 @@ use crate::level::Level;
 
 const AGE: &str = "retention.age";
 const SIZE: &str = "retention.partition_size";
-const SIZES: [&str; 4] = [
+const HISTORY_BYTES: &str = "history.max_bytes_per_query";
+const SIZES: [&str; 5] = [
     SIZE,
     "files.max_total_size",
     "files.max_file_size",
+    HISTORY_BYTES,
     "mqtt.max_retained_bytes",
 ];
 /// Other settings that can have a ceiling, in addition to `SIZES` and all `throttle` limits.
@@ -36,9 +38,10 @@ const COUNTS: [&str; 8] = [
     "tunnels.max_per_device",
 ];
 /// Those that can have one from level 7.
-const COUNTS_SINCE_V0_4: [&str; 6] = [
+const COUNTS_SINCE_V0_4: [&str; 7] = [
     "alarms.max_rules",
     "files.max_uploads_per_device",
+    "history.max_events_per_query",
     "jobs.job_history_seconds",
     "jobs.max_active_jobs",
     "jobs.max_downloads",
@@ -119,6 +122,7 @@ impl Ceilings {
         }
         sample.changed(&changed.lowering(&sample))?;
         changed.lower(FileStoreSettings::default())?;
+        changed.lower(HistorySettings::default())?;
         changed.lower(JobSettings::default())?;
         changed.lower(AlarmSettings::default())?;
         changed.lower(MqttSettings::default())?;
@@ -129,7 +133,7 @@ impl Ceilings {
 
     /// Returns a setting whose ceiling the nodes of a cluster at `level` may not know.
     pub fn unknown_at(&self, level: Level) -> Option<&'static str> {
-        let mut settings = COUNTS_SINCE_V0_4.into_iter();
+        let mut settings = COUNTS_SINCE_V0_4.into_iter().chain([HISTORY_BYTES]);
         settings.find(|setting| level < Level::V0_4 && self.0.contains_key(*setting))
     }
 

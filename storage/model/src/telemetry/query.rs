@@ -8,7 +8,7 @@ use bincode::{Decode, Encode};
 use ring::digest::{SHA256, digest};
 
 use crate::codec;
-use crate::event::{EventSources, Record, SystemProperty, identity_key};
+use crate::event::{Record, SystemProperty, identity_key};
 use crate::id::{DeviceId, Generation, Identity, PartitionId};
 use crate::sequence::SequenceNumber;
 use crate::time::Timestamp;
@@ -21,8 +21,8 @@ pub struct EventQuery {
     devices: Vec<DeviceId>,
     /// The key and generation of the only identity that matches.
     identity: Option<(Vec<u8>, Generation)>,
-    /// An empty set matches all sources.
-    pub sources: EventSources,
+    /// Names of sources, such as `Telemetry`. An empty list matches all.
+    pub sources: Vec<String>,
     /// Enqueued times.
     pub times: Range<Timestamp>,
     /// A replica responds only once it has applied all of these.
@@ -53,7 +53,7 @@ impl EventQuery {
             partition,
             devices,
             identity: None,
-            sources: EventSources::NONE,
+            sources: Vec::new(),
             times: Timestamp::NEVER..Timestamp::MAX,
             sequences: SequenceNumber::FIRST..end,
             newest_first: true,
@@ -81,7 +81,8 @@ impl EventQuery {
 
     /// Returns whether a record of one of [`EventQuery::devices`] has a selected identity and source.
     pub fn matches(&self, record: &Record) -> bool {
-        if !self.sources.is_empty() && !self.sources.contains(record.source()) {
+        let source = record.kind().name();
+        if !self.sources.is_empty() && !self.sources.iter().any(|name| name == source) {
             return false;
         }
         let Some((key, generation)) = &self.identity else {

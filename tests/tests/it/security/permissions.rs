@@ -212,6 +212,12 @@ POST   /admin/blocked-users                                            O
 DELETE /admin/blocked-users                                            O
 GET    /admin/sign-in                                                  *
 GET    /admin/overview                                                 O R W
+GET    /devices/{id}/telemetry                                         O S
+GET    /devices/{id}/telemetry/latest                                  O S
+GET    /devices/{id}/telemetry/series                                  O S
+GET    /devices/{id}/modules/{mid}/telemetry                           O S
+GET    /devices/{id}/modules/{mid}/telemetry/latest                    O S
+GET    /devices/{id}/modules/{mid}/telemetry/series                    O S
 GET    /messages/events/merged                                         O S
 GET    /messages/events/lag                                            O S
 GET    /$iothub/websocket                                              *

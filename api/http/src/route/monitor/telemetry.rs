@@ -42,8 +42,8 @@ pub(crate) struct MergedEventPage {
         ("from" = Option<String>, Query,
             description = "Where to begin: `latest` (the default), `earliest`, or after a time in ISO 8601"),
         ("last" = Option<u64>, Query, minimum = 1, maximum = 1000,
-            description = "Begin with this many of the newest events that match, among the last 5,000 of each \
-                partition"),
+            description = "Begin with this many of the newest events that match; without `device`, among the \
+                last 5,000 of each partition"),
         ("cursor" = Option<String>, Query, description = "Resume from an earlier page or event, at any node"),
         ("rate" = Option<u64>, Query, minimum = 1, maximum = 10000,
             description = "At most this many events per second (the newest); the others are counted in `skipped`"),

@@ -14,9 +14,10 @@ const IN_HEADLINE: [&str; 2] = ["iothub-connection-device-id", "iothub-connectio
 
 /// Writes events as text, coloured or not.
 #[derive(Debug)]
-pub(super) struct Renderer {
+pub(crate) struct Renderer {
     paint: Paint,
     verbose: bool,
+    shows_date: bool,
 }
 
 /// Returns the device that an event comes from.
@@ -47,19 +48,29 @@ fn system_property<'a>(event: &'a Value, name: &str) -> &'a str {
 }
 
 impl Renderer {
-    pub(super) fn new(paint: Paint, verbose: bool) -> Self {
-        Self { paint, verbose }
+    pub(crate) fn new(paint: Paint, verbose: bool) -> Self {
+        Self {
+            paint,
+            verbose,
+            shows_date: false,
+        }
+    }
+
+    /// Sets whether times always include their date.
+    pub(crate) fn with_date(self, shows_date: bool) -> Self {
+        Self { shows_date, ..self }
     }
 
     /// `12:00:01.123  p3 #17  thermostat-1  {"t":21}`, and properties on lines below.
-    pub(super) fn render(&self, event: &Value) -> String {
+    pub(crate) fn render(&self, event: &Value) -> String {
         let paint = self.paint;
         let time = event
             .get("enqueuedTimeUtc")
             .and_then(Value::as_str)
             .unwrap_or_default();
         // 2026-11-21T12:00:01.1230000Z → 12:00:01.123
-        let time = style::event_time(time, time.get(11..23).unwrap_or(time));
+        let time_of_day = time.get(11..23).filter(|_| !self.shows_date);
+        let time = style::event_time(time, time_of_day.unwrap_or(time));
         let number = |member| {
             event
                 .get(member)
