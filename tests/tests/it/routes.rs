@@ -7,6 +7,7 @@ mod dead_letters;
 mod document;
 mod endpoints;
 mod further_hub;
+mod history;
 mod refusals;
 mod retention;
 mod sizes;
