@@ -39,10 +39,7 @@ impl HubClient {
 
     /// Returns each limit that is set: its setting, its value, and whether it is enforced.
     pub fn throttle_limits(&self) -> Vec<(String, u64, bool)> {
-        let limits = self.context.throttle_limits().into_iter();
-        limits
-            .map(|(name, limit)| (name, limit.value, limit.is_enforced))
-            .collect()
+        self.context.throttle_limits()
     }
 
     /// Waits until the hub's limit admits one operation of accepted work. Back ends' requests have priority.

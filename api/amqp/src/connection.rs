@@ -332,6 +332,7 @@ impl Connection {
             }
             Event::Detached { link, error, .. } => {
                 if let Some(error) = error {
+                    self.note_link_error(link, &error);
                     let peer = &self.peer;
                     tracing::info!(hub = self.hub_label(), %peer, condition = %error.condition, "link detached by the client");
                 }

@@ -1,6 +1,7 @@
 //! Credentials of updated identities, and of new hubs.
 
 use actix_web::http::header::USER_AGENT;
+use roost_actors::{BulkOperation, HubClient, PutMode};
 use roost_model::limits::GENERATED_KEY_BYTES;
 use roost_model::{
     Authentication, ConnectionString, HubName, Identity, SharedAccessPolicy, SymmetricKey,
@@ -56,6 +57,29 @@ pub(crate) async fn for_update(
         primary: new_key()?,
         secondary: new_key()?,
     })))
+}
+
+/// Generates keys for an update whose caller chose `sas` without giving keys, unless the identity has some.
+pub(crate) async fn switch_to_keys(
+    hub: &HubClient,
+    operation: &mut BulkOperation,
+) -> Result<(), ApiError> {
+    if let BulkOperation::Put {
+        draft,
+        mode: PutMode::Update,
+        ..
+    } = operation
+        && draft.authentication.is_none()
+    {
+        let current = Box::pin(hub.identity(&draft.identity)).await?;
+        if !matches!(current.record.authentication, Authentication::Sas(_)) {
+            draft.authentication = Some(Authentication::Sas(SymmetricKeys {
+                primary: new_key()?,
+                secondary: new_key()?,
+            }));
+        }
+    }
+    Ok(())
 }
 
 pub(crate) fn new_key() -> Result<SymmetricKey, ApiError> {

@@ -31,7 +31,7 @@ pub(crate) use logins::PendingLogins;
 pub(crate) use reader::{Content, Item, Reader};
 use report::Reports;
 use work::Order;
-pub(crate) use work::operation;
+pub(crate) use work::{operation, resolve_line};
 
 /// Request body chunks buffered ahead of the import task.
 const BUFFERED_CHUNKS: usize = 16;

@@ -3,6 +3,7 @@
 //! Each test has its own hub, because other tests would evict its records from a shared feed.
 
 mod collector;
+mod diagnostics;
 mod events;
 mod feed;
 mod history;

@@ -80,6 +80,24 @@ impl Context {
         is_on
     }
 
+    /// Returns each limit that is set: its setting, its value, and whether it is enforced.
+    pub(crate) fn throttle_limits(&self) -> Vec<(String, u64, bool)> {
+        let state = self.throttle.state.lock();
+        let buckets = OperationClass::ALL.into_iter().zip(&state.buckets);
+        let rates =
+            buckets.map(|(class, bucket)| (class.setting(), bucket.as_ref().map(|one| one.limit)));
+        let all = rates.chain([
+            (DEVICE_TELEMETRY, state.device_telemetry),
+            (DEVICE_TWINS, state.device_twins),
+            (CONNECTIONS, state.connections),
+            (DAILY_MESSAGES, state.daily_messages),
+        ]);
+        all.filter_map(|(name, limit)| {
+            limit.map(|limit| (name.to_owned(), limit.value, limit.is_enforced))
+        })
+        .collect()
+    }
+
     /// Recomputes this node's shares, and returns its report for the other nodes.
     pub(crate) fn end_throttle_round(&self) -> ReportDemand {
         let me = self.cluster.me();

@@ -206,8 +206,24 @@ impl Connection {
 
     /// Detaches a link from this side.
     pub(super) fn detach(&mut self, id: LinkId, why: AmqpError) {
+        self.note_link_error(id, &why);
         let _ = self.engine.detach(id, Some(why));
         self.detached(id);
+    }
+
+    /// Makes the error of a device's last link the cause of its session's end.
+    pub(super) fn note_link_error(&self, id: LinkId, error: &AmqpError) {
+        if let Some(Kind::Device(identity, ..)) = self.links.get(&id).map(|link| &link.kind)
+            && let Some(device) = self.devices.get(identity)
+            && device.links.len() == 1
+            && device.waiting.is_empty()
+            && let Some(session) = &device.session
+        {
+            let why = error.description.as_deref().unwrap_or("no description");
+            session.set_close_cause(format_args!(
+                "its last link was detached with an error: {why:.200}"
+            ));
+        }
     }
 
     /// Cleans up after a link that either side has detached.

@@ -40,8 +40,10 @@ impl SessionSummary {
 /// 404001 when there is no such device, 503001 without a leader.
 pub async fn list_sessions(edge: &Edge, device: &DeviceId) -> Result<Vec<SessionSummary>, Refusal> {
     let client = edge.client();
-    let mut identities = vec![Identity::device(device.clone())];
-    for module in client.modules(device).await? {
+    let owner = Identity::device(device.clone());
+    let modules = client.modules(&owner).await?;
+    let mut identities = vec![owner];
+    for module in modules {
         if module.connected && identities.len() <= MAX_SESSIONS {
             identities.push(module.record.identity);
         }

@@ -34,6 +34,7 @@ pub(crate) struct ImportRequest {
     status: Option<String>,
     status_reason: Option<String>,
     /// If no keys are given, an existing identity keeps its credentials and a new one gets generated keys.
+    /// In the modes `update` and `updateIfMatchETag`, `{"type":"sas"}` generates keys for an identity without any.
     authentication: Option<AuthenticationRequest>,
     capabilities: Option<Capabilities>,
     device_scope: Option<String>,
@@ -61,6 +62,13 @@ impl ImportRequest {
             module: self.module_id.clone().filter(|module| !module.is_empty()),
             mode: mode.unwrap_or_else(|| ImportMode::default().name().to_owned()),
         }
+    }
+
+    /// Returns whether the caller chose the type of the credentials, as opposed to an SDK's default.
+    pub(crate) fn has_chosen_type(&self) -> bool {
+        self.authentication
+            .as_ref()
+            .is_some_and(AuthenticationRequest::has_chosen_type)
     }
 
     /// Removes and parses the MQTT login, which is stored separately from the operation.

@@ -135,14 +135,31 @@ async fn store_logins(
 }
 
 /// The operation of a line, and the MQTT login that follows it.
-type Parsed = (BulkOperation, Option<LoginChange>);
+#[derive(Debug)]
+pub(crate) struct ParsedLine {
+    operation: BulkOperation,
+    login: Option<LoginChange>,
+    has_chosen_type: bool,
+}
+
+/// Completes a line's credentials from the registry.
+pub(crate) async fn resolve_line(
+    hub: &HubClient,
+    line: Result<ParsedLine, ApiError>,
+) -> Result<(BulkOperation, Option<LoginChange>), ApiError> {
+    let mut line = line?;
+    if line.has_chosen_type {
+        crate::credentials::switch_to_keys(hub, &mut line.operation).await?;
+    }
+    Ok((line.operation, line.login))
+}
 
 /// Parses a line into its operation and the ids that it names.
 pub(crate) fn operation(
     text: &str,
     limits: &Limits,
     has_twins: bool,
-) -> (LineName, Result<Parsed, ApiError>) {
+) -> (LineName, Result<ParsedLine, ApiError>) {
     let mut request: ImportRequest = match json::read("the line", text) {
         Ok(request) => request,
         Err(error) => {
@@ -152,10 +169,15 @@ pub(crate) fn operation(
     };
     let name = request.name();
     let login = request.take_login();
+    let has_chosen_type = request.has_chosen_type();
     let operation = request.operation(limits).and_then(|operation| {
         check_twin(&operation, has_twins)?;
         let is_put = matches!(operation, BulkOperation::Put { .. });
-        Ok((operation, login?.filter(|_| is_put)))
+        Ok(ParsedLine {
+            operation,
+            login: login?.filter(|_| is_put),
+            has_chosen_type,
+        })
     });
     (name, operation)
 }
@@ -182,6 +204,7 @@ impl ImportTask {
         let has_twins = self.has_twins;
         let read = offload::run(size, move || Ok(operation(&text, &limits, has_twins))).await;
         let (name, operation) = read.unwrap_or_else(|error| (LineName::default(), Err(error)));
+        let operation = resolve_line(&self.hub, operation).await;
         let operation = self.guard.check_line(&self.hub, operation).await;
         match operation.and_then(|parsed| self.reports.logins.register(&self.hub, line, parsed)) {
             Ok(operation) => {

@@ -46,6 +46,7 @@ pub(crate) async fn post(mut call: Call) -> Answer {
         names,
         operations,
         mut errors,
+        ..
     } = offload::run(size, read).await?.check_logins(&call).await;
     throttle::check_bulk(&call, &operations).await?;
     let count = operations.len() + errors.len();
@@ -68,17 +69,26 @@ pub(crate) async fn post(mut call: Call) -> Answer {
 struct Operations {
     names: Vec<LineName>,
     operations: Vec<BulkOperation>,
+    /// The operations whose caller chose the type of the credentials.
+    with_chosen_type: Vec<LineName>,
     /// The errors of the operations that failed validation.
     errors: Vec<BulkError>,
 }
 
 impl Operations {
-    /// Turns the operations that would hand out a forbidden MQTT login into errors.
+    /// Completes credentials, and turns the operations that would hand out a forbidden MQTT login into errors.
     async fn check_logins(mut self, call: &Call) -> Self {
         let guard = LoginGuard::of_call(call);
         let names = std::mem::take(&mut self.names);
         let operations = std::mem::take(&mut self.operations);
-        for (name, operation) in names.into_iter().zip(operations) {
+        for (name, mut operation) in names.into_iter().zip(operations) {
+            if self.with_chosen_type.contains(&name)
+                && let Err(error) =
+                    crate::credentials::switch_to_keys(call.hub(), &mut operation).await
+            {
+                self.errors.push(BulkError::new(&name, &error));
+                continue;
+            }
             let checked = guard.check_operation(call.hub(), &operation).await;
             if let Err(error) = checked {
                 self.errors.push(BulkError::new(&name, &error));
@@ -102,6 +112,8 @@ impl Operations {
         let mut names = Vec::new();
         let mut operations = Vec::new();
         let mut errors = Vec::new();
+        let chosen = requests.iter().filter(|request| request.has_chosen_type());
+        let with_chosen_type = chosen.map(ImportRequest::name).collect();
         for request in requests {
             let name = request.name();
             let operation = request.operation(limits);
@@ -119,6 +131,7 @@ impl Operations {
         }
         once_each(&operations)?;
         Ok(Operations {
+            with_chosen_type,
             names,
             operations,
             errors,

@@ -159,7 +159,7 @@ async fn add_clients(
     identity: &Identity,
     view: &mut ConnectionView,
 ) -> Result<(), ApiError> {
-    let mut modules = call.hub().modules(&identity.device).await?;
+    let mut modules = call.hub().modules(identity).await?;
     modules.retain(|module| module.connected);
     modules.sort_by_key(|module| module.record.connection_state_updated_at);
     for module in modules {

@@ -61,9 +61,8 @@ pub(crate) async fn put(mut call: Call) -> Answer {
         crate::audit::Record::set_details(&call.request, "dry run");
         let (preview, spec) = call.hub().preview_job_with_spec(draft).await?;
         if call.hub().job(&id).await?.is_some() {
-            warnings.push(format!(
-                "a job with the id {id} exists already: choose another id"
-            ));
+            let text = format!("a job with the id {id} exists already");
+            return Err(ApiError::new(ErrorCode::JobAlreadyExists, text));
         }
         let now = now(&call);
         warnings.extend(spec.warnings(now));

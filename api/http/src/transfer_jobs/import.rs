@@ -171,6 +171,7 @@ impl Import<'_> {
         let guard = LoginGuard::of_job(self.hub, self.job.origin().unwrap_or_default());
         let items = PendingItems::default();
         for (line, size, (name, operation)) in lines.await.map_err(internal)? {
+            let operation = crate::import::resolve_line(self.hub, operation).await;
             let operation = guard.check_line(self.hub, operation).await;
             match operation.and_then(|parsed| logins.register(self.hub, line, parsed)) {
                 Ok(operation) => {

@@ -71,6 +71,9 @@ pub enum RolloutState {
 }
 
 impl Job {
+    /// The reason of a job that a caller has paused. It is stored, so it must not change.
+    pub const PAUSED_ON_REQUEST: &str = "paused on request";
+
     /// Creates a queued job. `partitions` is `Some` only for a rollout.
     pub fn new(
         id: JobId,

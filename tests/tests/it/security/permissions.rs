@@ -218,6 +218,11 @@ GET    /devices/{id}/telemetry/series                                  O S
 GET    /devices/{id}/modules/{mid}/telemetry                           O S
 GET    /devices/{id}/modules/{mid}/telemetry/latest                    O S
 GET    /devices/{id}/modules/{mid}/telemetry/series                    O S
+GET    /admin/overview/history                                          O R W
+GET    /admin/problems                                                  O R W
+GET    /admin/limits                                                    O R W
+GET    /devices/{id}/mqtt/subscriptions                                 O R W
+GET    /admin/hub/served-certificate                                    O
 GET    /messages/events/merged                                         O S
 GET    /messages/events/lag                                            O S
 GET    /$iothub/websocket                                              *

@@ -26,6 +26,8 @@ const ROLES: &str = "
 /admin/restore                                      -       -
 /admin/events                                       rtgCo   -
 /admin/overview                                     rtgCo   -
+/admin/problems                                     rtgCo   -
+/admin/limits                                       rtgCo   -
 /admin/routing/health                               rtgCo   -
 /admin/files-status                                 rtgCo   -
 /admin/files                                        cCo     Co

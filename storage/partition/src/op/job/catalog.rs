@@ -152,7 +152,7 @@ fn control(
         ));
     };
     let changed = match request {
-        JobRequest::Pause => job.pause("paused on request"),
+        JobRequest::Pause => job.pause(Job::PAUSED_ON_REQUEST),
         JobRequest::Resume(counts) => job.resume(counts),
         JobRequest::Cancel => {
             job.cancel(context.at);

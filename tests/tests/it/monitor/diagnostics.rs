@@ -1,0 +1,112 @@
+//! What the hub tells an operator about closed connections, subscriptions, limits and problems.
+
+use reqwest::Method;
+use serde_json::json;
+
+use super::{attach, column, get, get_when, roost};
+use crate::fixture::{ACCEPTED, Connect, OwnHub, Publish};
+
+#[tokio::test]
+async fn any_node_explains_the_state_of_devices_and_of_the_hub() {
+    let mut hub = OwnHub::start("monitor-diagnostics", 3, &[]).await;
+    a_close_names_its_cause(&hub).await;
+    a_backend_shows_its_connection_and_subscriptions(&hub).await;
+    a_rejected_message_reaches_the_feed(&hub).await;
+    let owner = hub.owner();
+
+    println!("a limit per device is listed");
+    let limit = json!({"throttle": {"device_telemetry_per_second": 10}});
+    hub.call(Method::PATCH, "/admin/hub", Some(&limit)).await;
+    get_when(&owner, "/admin/limits", |all| {
+        column(all, "name") == ["device_telemetry_per_second"]
+    })
+    .await;
+
+    println!("samples are taken without a viewer");
+    get_when(&owner, "/admin/overview/history", |now| {
+        now["samples"][0]["time"].is_string()
+    })
+    .await;
+
+    println!("a dead node is a problem");
+    hub.kill(3);
+    let now = get_when(&owner, "/admin/problems", |now| {
+        now["nodes"][2]["state"] == "down"
+    })
+    .await;
+    assert!(
+        column(&now["problems"], "title").contains(&"Node 3 does not answer".to_owned()),
+        "{now}"
+    );
+}
+
+async fn a_close_names_its_cause(hub: &OwnHub) {
+    let lamp = hub.device("lamp").await;
+    let mut connection = attach(hub, 2, &lamp);
+    connection.send(&Publish::new("sensors/t", "1").bytes());
+    connection.expect_close().unwrap();
+    let owner = hub.owner();
+    let shown = get_when(&owner, "/devices/lamp/connection", |now| {
+        now["lastDisconnect"]["cause"].is_string()
+    })
+    .await;
+    assert_eq!(
+        shown["history"][0]["cause"],
+        shown["lastDisconnect"]["cause"]
+    );
+    let cause = shown["lastDisconnect"]["cause"].as_str().unwrap();
+    assert!(cause.contains("sensors/t"), "{cause}");
+    assert!(roost(hub, "device show lamp").await.contains("sensors/t"));
+    for category in ["Connections", "DeviceTelemetry"] {
+        let path = format!("/admin/events?last=50&category={category}");
+        get_when(&owner, &path, |page| page.to_string().contains("sensors/t")).await;
+    }
+}
+
+async fn a_backend_shows_its_connection_and_subscriptions(hub: &OwnHub) {
+    let app = hub.device("app").await;
+    let password = "a-long-enough-password";
+    let login = json!({"profile": "backend", "primaryPassword": password});
+    hub.call(Method::PUT, "/devices/app/mqtt", Some(&login))
+        .await;
+    let connect = Connect {
+        client_id: "flow 1".into(),
+        username: Some("app".into()),
+        password: Some(password.into()),
+        ..app.connect_packet()
+    };
+    let (mut client, code) = hub.connack_to(2, &connect);
+    assert_eq!(code, Some(ACCEPTED));
+    assert_eq!(client.subscribed(&[("tele/#", 1)]), [1]);
+    let owner = hub.owner();
+    let session = json!({"clientId": "flow 1", "connected": true, "total": 1,
+        "subscriptions": [{"filter": "tele/#", "qos": 1}]});
+    get_when(&owner, "/devices/app/mqtt/subscriptions", |all| {
+        all[0] == session
+    })
+    .await;
+    let path = "/devices/app/connection";
+    assert_eq!(get(&owner, path).await["connectionState"], "Connected");
+    client.disconnect();
+    get_when(&owner, path, |now| {
+        now["lastDisconnect"]["reason"] == "clean"
+    })
+    .await;
+}
+
+async fn a_rejected_message_reaches_the_feed(hub: &OwnHub) {
+    hub.device("valve").await;
+    let path = "/devices/valve/messages/devicebound";
+    hub.call(Method::POST, path, Some(&json!("open"))).await;
+    let received = hub.request(Method::GET, path).send().await.unwrap();
+    let lock = received.headers()["etag"]
+        .to_str()
+        .unwrap()
+        .trim_matches('"');
+    let rejected = hub.request(Method::DELETE, &format!("{path}/{lock}?reject"));
+    assert_eq!(rejected.send().await.unwrap().status(), 204);
+    get_when(&hub.owner(), "/admin/events?last=50&device=valve", |page| {
+        page.to_string().contains("messageRejected")
+    })
+    .await;
+}
