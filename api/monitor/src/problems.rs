@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use roost_actors::{EndpointHealth, HubClient};
+use roost_actors::{EndpointHealth, HubClient, HubError};
 use roost_admin::monitor::{
     ConsumerGroupLag, HubProblems, LagBasis, NodeHealth, NodeState, Overview, PartitionOverview,
     Problem, ProblemKind, RefusalCount, ThrottleOverview,
@@ -32,6 +32,7 @@ struct Cached {
     read_at: Option<Instant>,
     endpoints: Vec<Problem>,
     jobs: Vec<Problem>,
+    alarms: Vec<Problem>,
 }
 
 impl Problems {
@@ -57,13 +58,15 @@ impl Problems {
         }
         problems.extend_from_slice(&cached.endpoints);
         problems.extend_from_slice(&cached.jobs);
+        problems.extend_from_slice(&cached.alarms);
         HubProblems::new(nodes, problems)
     }
 }
 
 impl Cached {
     async fn refresh(&mut self, hub: &HubClient) {
-        let (endpoints, jobs) = tokio::join!(
+        let (alarms, endpoints, jobs) = tokio::join!(
+            timeout(LEADER_TIMEOUT, Box::pin(alarm_problems(hub))),
             timeout(LEADER_TIMEOUT, Box::pin(hub.routing_health())),
             timeout(LEADER_TIMEOUT, Box::pin(hub.list_jobs(None, CHECKED_JOBS))),
         );
@@ -76,6 +79,9 @@ impl Cached {
                 .iter()
                 .filter_map(|view| job_problem(&view.job, now))
                 .collect();
+        }
+        if let Ok(Ok(alarms)) = alarms {
+            self.alarms = alarms;
         }
         self.read_at = Some(Instant::now());
     }
@@ -232,6 +238,16 @@ fn job_problem(job: &Job, now: Timestamp) -> Option<Problem> {
             .with_subject(&job.id)
             .with_detail(job.reason.clone()),
     )
+}
+
+async fn alarm_problems(hub: &HubClient) -> Result<Vec<Problem>, HubError> {
+    let counts = hub.alarm_counts().await?;
+    let problems = hub.alarm_rules()?.into_iter().filter_map(|(name, rule)| {
+        let open = counts.get(&rule.created_at)?.open;
+        let title = format!("Alarm {name}: {}", plural(open, "silent device"));
+        (open > 0).then(|| Problem::warning(ProblemKind::Alarm, title).with_subject(name))
+    });
+    Ok(problems.collect())
 }
 
 fn plural(count: u64, noun: &str) -> String {

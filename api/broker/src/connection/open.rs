@@ -97,7 +97,6 @@ impl Connection {
             make_gateway(edge.client(), &device).await?;
         }
         let session = edge.connect_plain(authenticated, options).await?;
-
         let revoked = if is_plaintext {
             active.plaintext_revoked.child_token()
         } else {

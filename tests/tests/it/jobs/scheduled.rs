@@ -32,7 +32,9 @@ async fn a_twin_job_changes_each_target_once_and_has_a_record_for_it() {
     let job = twin_job(&condition, json!({"interval": 60}));
     let preview = call(Method::PUT, &format!("{path}?dryRun=true"), job.clone()).await;
     assert_eq!(preview["deviceCount"], 12);
-    call(Method::PUT, path, job).await;
+    call(Method::PUT, path, job.clone()).await;
+    let taken = owner(0).authorized(Method::PUT, &format!("{path}?dryRun=true"));
+    assert_eq!(taken.json(&job).send().await.unwrap().status(), 409);
     let done = wait_for(path, "/status", "completed").await;
     assert_eq!(done["deviceJobStatistics"]["succeededCount"], 12);
     for device in &devices {

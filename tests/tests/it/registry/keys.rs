@@ -163,3 +163,28 @@ async fn modules_have_keys_of_their_own() {
     assert_ne!(keys["primaryKey"], before["primaryKey"]);
     assert_eq!(keys["secondaryKey"], before["secondaryKey"]);
 }
+
+#[tokio::test]
+async fn a_bulk_update_switches_a_module_from_certificates_to_keys_once() {
+    TestDevice::create("keys-switch").await;
+    let id = "keys-switch/modules/pump";
+    let module = json!({"authentication": {"type": "certificateAuthority"}});
+    assert_eq!(
+        answer(ask(0, Method::PUT, &format!("/devices/{id}"), &module))
+            .await
+            .0,
+        201
+    );
+    let update = json!([{"id": "keys-switch", "moduleId": "pump", "importMode": "update",
+        "authentication": {"type": "sas"}}]);
+    assert_eq!(
+        answer(ask(0, Method::POST, "/devices", &update)).await.0,
+        200
+    );
+    let generated = keys(id).await;
+    assert_eq!(
+        answer(ask(0, Method::POST, "/devices", &update)).await.0,
+        200
+    );
+    assert_eq!(keys(id).await, generated);
+}
