@@ -19,7 +19,8 @@ let hub, tab;
 
 const dialog = () => tab.getByRole("dialog");
 const field = (label) => dialog().getByLabel(label, { exact: true });
-const row = (table, name) => tab.getByRole("region", { name: table, exact: true }).getByRole("row").filter({ hasText: name });
+const row = (table, name) =>
+  tab.getByRole("region", { name: table, exact: true }).getByRole("row").filter({ hasText: name });
 const routing = () => hub.call("GET", "/admin/routing");
 
 /** Fills in fields by label. An object selects an option. */
@@ -50,7 +51,10 @@ const shownCommand = () => dialog().locator(".command pre").textContent();
 function shell(command) {
   assert.match(command, /roost /);
   const script = `roost() { "$BINARY" "$@"; }\n${command}`;
-  return promisify(execFile)("sh", ["-c", script], { cwd: hub.folder, env: { ...hub.environment, BINARY: hub.binary } });
+  return promisify(execFile)("sh", ["-c", script], {
+    cwd: hub.folder,
+    env: { ...hub.environment, BINARY: hub.binary },
+  });
 }
 
 /** Asserts that the shown command and the form have the same effect on what `read` returns. */
@@ -106,7 +110,7 @@ async function routeToWebhook(hook) {
   await tab.push("New route");
   await fill({ Name: "form-route", Endpoint: { value: "form-hook" } });
   await refuse("Create", "Condition", "level = = 1");
-  await fill({ Condition: "$connectionDeviceId = 'form-sender'" });
+  await fill({ Condition: "STARTS_WITH($connectionDeviceId, 'form-sender')" });
   await submitRouting("Create");
   await tab.push("New enrichment");
   await fill({ Property: "note", Value: AWKWARD, Endpoints: "form-hook" });
@@ -132,6 +136,12 @@ async function routeToWebhook(hook) {
   await tab.sees("form-route matches");
   await shell(await shownCommand());
   await submit("Back");
+  await tab.push("Test all");
+  await fill({ "Test with": { value: "on" } });
+  await tab.push("Test", dialog());
+  await tab.sees("form-route does not match");
+  await shell(await shownCommand());
+  await submit("Back");
   for (const label of ["Pause", "Resume"]) {
     await tab.push(label, endpoint);
     await submitRouting(label);
@@ -144,7 +154,11 @@ async function routeToWebhook(hook) {
   await audit(tab, "routes with a webhook");
 
   hook.status = 500;
-  await sender.send("the second");
+  // Each partition reports the failure.
+  for (const id of ["form-sender-a", "form-sender-b", "form-sender-c", "form-sender-d"]) {
+    await hub.register(id);
+    await hub.call("POST", `/devices/${id}/messages/events`, "refused", { authorization: hub.deviceToken(id) });
+  }
   await tab.go("operations?category=Routes&text=form-hook");
   await tab.sees(/and \d+ more/);
   await tab.go("routes");
@@ -154,7 +168,10 @@ async function routeToWebhook(hook) {
 }
 
 async function createEveryKind({ address }) {
-  const bus = { "Connection string": `Endpoint=sb://${address}/;SharedAccessKeyName=a;SharedAccessKey=YQ==`, "Entity path": "q" };
+  const bus = {
+    "Connection string": `Endpoint=sb://${address}/;SharedAccessKeyName=a;SharedAccessKey=YQ==`,
+    "Entity path": "q",
+  };
   const kinds = {
     kafka: { URL: `kafka://${address}`, Topic: "t" },
     postgresql: { URL: `postgresql://${address}/iot`, Table: "t", "User name": "u" },
@@ -163,7 +180,10 @@ async function createEveryKind({ address }) {
     amqp: { URL: `amqp://${address}`, Address: "/queues/a" },
     nats: { URL: `nats://${address}`, Subject: "iot.{deviceId}" },
     influxdb: { URL: `http://${address}/write?db=iot` },
-    storageContainers: { "Connection string": `BlobEndpoint=https://${address}/a;AccountName=a;AccountKey=YQ==`, Container: "events" },
+    storageContainers: {
+      "Connection string": `BlobEndpoint=https://${address}/a;AccountName=a;AccountKey=YQ==`,
+      Container: "events",
+    },
     eventHubs: bus,
     serviceBusQueues: bus,
     serviceBusTopics: bus,
@@ -224,6 +244,23 @@ async function rollOutFirmware() {
   for (const name of ["queryCondition", "updateTwin", "rollout"]) assert.deepEqual(copy[name], job[name]);
 }
 
+async function scheduleMethod() {
+  await tab.go("jobs");
+  await tab.push("New job");
+  await dialog().getByText("More options").click();
+  const tomorrow = new Date(Date.now() + 86_400_000).toISOString().slice(0, 16);
+  await fill({ "Job id": "form-call", Task: { value: "method" }, Devices: "*", Method: "reboot", Payload: "-1" });
+  await fill({ "Start (local time)": tomorrow, "Time limit in seconds": "600", "Devices per minute": "5" });
+  await shell((await shownCommand()).replace("form-call", "form-copy"));
+  await tab.push("Dry run");
+  await submit("Start");
+  const job = await hub.call("POST", "/jobs/v2/form-call/cancel");
+  const copy = await hub.call("POST", "/jobs/v2/form-copy/cancel");
+  for (const name of ["cloudToDeviceMethod", "startTime", "maxExecutionTimeInSeconds", "rollout"]) {
+    assert.deepEqual(copy[name], job[name]);
+  }
+}
+
 async function manageEnrollments() {
   const route = "/enrollmentGroups/form-line";
   const keys = () => hub.call("POST", `${route}/attestationmechanism`);
@@ -232,7 +269,11 @@ async function manageEnrollments() {
   await fill({ "Group id": "form-line", "Initial twin": '{"tags": {"gain": 1.0}}' });
   await refuse("Create", "Primary key", "n*t");
   await fill({ "Primary key": "" });
-  await submitBothWays("Create", () => stable(route), () => hub.call("DELETE", route));
+  await submitBothWays(
+    "Create",
+    () => stable(route),
+    () => hub.call("DELETE", route),
+  );
   const before = await keys();
   await tab.push("Edit", tab.row("form-line"));
   await field("IoT Edge gateway").check();
@@ -246,9 +287,17 @@ async function manageEnrollments() {
 
   await tab.push("New group");
   await refuse("Create", "Group id", "form-line");
-  await fill({ "Group id": "form-ca", Credentials: { value: "certificate" }, "Root or intermediate certificate": `${hub.ca}` });
+  await fill({
+    "Group id": "form-ca",
+    Credentials: { value: "certificate" },
+    "Root or intermediate certificate": `${hub.ca}`,
+  });
   const other = "/enrollmentGroups/form-ca";
-  await submitBothWays("Create", () => stable(other), () => hub.call("DELETE", other));
+  await submitBothWays(
+    "Create",
+    () => stable(other),
+    () => hub.call("DELETE", other),
+  );
   await tab.push("Delete", tab.row("form-ca"));
   await tab.sees("This affects 0 devices");
   await submit("Delete");
@@ -267,7 +316,11 @@ async function manageConfigurations() {
     await Promise.all([tab.waitForEvent("dialog").then((question) => question.dismiss()), leave()]);
   }
   await tab.push("Dry run");
-  await submitBothWays("Create", () => stable(route), () => hub.call("DELETE", route));
+  await submitBothWays(
+    "Create",
+    () => stable(route),
+    () => hub.call("DELETE", route),
+  );
   assert.match(tab.url(), /configurations$/);
   await tab.push("Edit", tab.row("form-base"));
   await fill({ Priority: "7" });
@@ -292,7 +345,7 @@ async function changeSettings() {
   await tab.push("Edit");
   await refuse("Save", "mode", "sometimes");
   await fill({ mode: "enforce", device_telemetry_per_second: "1234" });
-  await audit(tab, "refused settings");
+  await audit(tab, "settings form");
   await submitBothWays("Save", () => stable("/admin/hub"), reset);
   await tab.go("load");
   await tab.row("Device telemetry per second").getByText("1,234").waitFor();
@@ -304,7 +357,7 @@ async function changeSettings() {
 async function deleteRetained() {
   const topic = "tele/form-plug/it's & more";
   await hub.roost("device", "create", "form-plug");
-  await hub.call("PUT", "/devices/form-plug/mqtt", { profile: "tasmota", password: "a long password" });
+  await hub.call("PUT", "/devices/form-plug/mqtt", { profile: "tasmota", primaryPassword: "a long password" });
   const login = { clientId: "form-plug", username: "form-plug", password: "a long password" };
   const plug = await mqtt.connectAsync(`mqtts://${hub.host}:8883`, { ...login, ca: hub.ca, reconnectPeriod: 0 });
   hub.clients.push(plug);
@@ -348,8 +401,9 @@ const STORIES = {
   "events are routed to a webhook, whose secrets survive an edit": () => withWebhook(routeToWebhook),
   "the form and its command create the same endpoint of every kind": () => withWebhook(createEveryKind),
   "bad firmware is rolled out after a dry run, and the rollout halts": rollOutFirmware,
+  "a method call is scheduled for tomorrow": scheduleMethod,
   "an enrollment keeps its keys and numbers when it is edited": manageEnrollments,
-  "the draft of a configuration survives a refusal and a slip of the hand": manageConfigurations,
+  "the draft of a configuration survives a refusal and an attempt to leave": manageConfigurations,
   "a limit for each device is set and shown": changeSettings,
   "a retained message is found and deleted": deleteRetained,
   "a silent device has an open alarm until its rule is deleted": seeAlarm,

@@ -12,7 +12,10 @@ export const toJson = <T = Record<string, unknown>>(text?: string): T | undefine
 export const toTime = (text?: string): string | undefined => (text ? new Date(text).toISOString() : undefined);
 
 export const toList = (text = "", separator = ","): string[] =>
-  text.split(separator).map((item) => item.trim()).filter(Boolean);
+  text
+    .split(separator)
+    .map((item) => item.trim())
+    .filter(Boolean);
 
 /** Returns JSON on one line, for a command. */
 export const compact = (text?: string): string | undefined => stringify(toJson(text));
@@ -22,7 +25,8 @@ export const changed = (values: Values, initial: Values): Values =>
   Object.fromEntries(Object.entries(values).filter(([name, text]) => text !== (initial[name] ?? "")));
 
 /** Returns choices that are their own labels. */
-export const choicesOf = (names: string[]): Record<string, string> => Object.fromEntries(names.map((name) => [name, name]));
+export const choicesOf = (names: string[]): Record<string, string> =>
+  Object.fromEntries(names.map((name) => [name, name]));
 
 /** The command of a form in which nothing has changed. */
 export const UNCHANGED = "# Nothing has changed yet.";

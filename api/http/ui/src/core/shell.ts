@@ -4,8 +4,12 @@
 export type Flags = Record<string, string | string[] | boolean | null | undefined>;
 
 /** Quotes one word, if it needs that. */
-export const shellWord = (text: string): string =>
-  /^[\w.:/@%,+-][\w.:/@%,+=-]*$/.test(text) ? text : `'${text.replaceAll("'", "'\\''")}'`;
+export function shellWord(text: string): string {
+  if (/^[\w.:/@%,+-][\w.:/@%,+=-]*$/.test(text)) return text;
+  // Conditions contain apostrophes, which are easier to read in double quotes.
+  if (text.includes("'") && !/["$`\\!]/.test(text)) return `"${text}"`;
+  return `'${text.replaceAll("'", "'\\''")}'`;
+}
 
 function flag(name: string, value: Flags[string]): string {
   if (!value) return "";

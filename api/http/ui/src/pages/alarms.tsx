@@ -24,11 +24,21 @@ const edit = (stored?: AlarmRule): EditorProps => ({
   inputs: [
     { name: "name", label: "Name", required: true, half: true, disabled: Boolean(stored), refusal: /exists/ },
     { name: "silentFor", label: "Silent for", required: true, half: true, hint: "Such as 90s, 15m or 2h." },
-    { name: "targetCondition", label: "Devices", placeholder: "tags.kind = 'meter'", hint: "A query condition. Leave it empty for all devices." },
+    {
+      name: "targetCondition",
+      label: "Devices",
+      placeholder: "tags.kind = 'meter'",
+      hint: "A query condition. Leave it empty for all devices.",
+    },
   ],
-  command: ({ name, silentFor, targetCondition }) => roost("alarm rule create", [name], { "silent-for": silentFor, where: targetCondition, replace: Boolean(stored) }),
+  command: ({ name, silentFor, targetCondition }) =>
+    roost("alarm rule create", [name], { "silent-for": silentFor, where: targetCondition, replace: Boolean(stored) }),
   run: ({ name, silentFor, targetCondition }) =>
-    api(route(name), { method: "PUT", headers: stored ? {} : { "if-none-match": "*" }, body: { silentFor, targetCondition: targetCondition || undefined } }),
+    api(route(name), {
+      method: "PUT",
+      headers: stored ? {} : { "if-none-match": "*" },
+      body: { silentFor, targetCondition: targetCondition || undefined },
+    }),
 });
 
 const buttons = (rule: AlarmRule): Content => [
@@ -36,7 +46,10 @@ const buttons = (rule: AlarmRule): Content => [
   confirmButton(
     "Delete",
     rule.name,
-    <><Affected devices={rule.matchedDevices} />The rule stops watching them, which ends {plural(rule.openAlarms, "open alarm")}.</>,
+    <>
+      <Affected devices={rule.matchedDevices} />
+      The rule stops watching them, which ends {plural(rule.openAlarms, "open alarm")}.
+    </>,
     roost("alarm rule delete", [rule.name]),
     () => remove(route(rule.name)),
   ),
@@ -52,17 +65,29 @@ export function Alarms({ params }: Place): VNode {
   const mayWrite = may("write-configurations");
   return (
     <>
-      <Heading title="Alarms" note="Devices that have gone silent." actions={mayWrite && editorButton("New rule", "New alarm rule", edit, "primary")} />
+      <Heading
+        title="Alarms"
+        note="Devices that have gone silent."
+        actions={mayWrite && editorButton("New rule", "New alarm rule", edit, "primary")}
+      />
       <Card title="Rules">
         <Table
           label="Alarm rules"
           rows={rules}
           rowKey={(rule) => rule.name}
-          empty={<Empty title="No alarm rules yet">A rule raises an alarm for each device that sends nothing for a set time.</Empty>}
+          empty={
+            <Empty title="No alarm rules yet">
+              A rule raises an alarm for each device that sends nothing for a set time.
+            </Empty>
+          }
           columns={[
             ["Rule", (rule) => <a href={linkWith({ rule: rule.name })}>{rule.name}</a>],
             ["Silent for", (rule) => rule.silentFor],
-            ["Condition", (rule) => (rule.targetCondition ? code(rule.targetCondition) : soft("all devices")), "clip minor"],
+            [
+              "Condition",
+              (rule) => (rule.targetCondition ? code(rule.targetCondition) : soft("all devices")),
+              "clip minor",
+            ],
             ["Devices", (rule) => count(rule.matchedDevices), "number minor"],
             ["Open", (rule) => <b class={rule.openAlarms ? "bad" : ""}>{count(rule.openAlarms)}</b>, "number"],
             mayWrite && ["Actions", buttons, "actions"],
@@ -72,7 +97,11 @@ export function Alarms({ params }: Place): VNode {
       <Card title="Open alarms" note="An alarm ends with the device's next message">
         <div class="bar">
           <Search name="device" label="Device id" />
-          <Select name="rule" label="Rule" choices={{ "": "All rules", ...choicesOf(rules.data?.map((rule) => rule.name) ?? []) }} />
+          <Select
+            name="rule"
+            label="Rule"
+            choices={{ "": "All rules", ...choicesOf(rules.data?.map((rule) => rule.name) ?? []) }}
+          />
         </div>
         <Table
           label="Open alarms"

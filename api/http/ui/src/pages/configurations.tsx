@@ -23,16 +23,40 @@ const REFRESH_MS = 10_000;
 const CONTENT_KINDS = ["deviceContent", "moduleContent", "modulesContent"];
 
 const SETTINGS: Inputs = [
-  { name: "targetCondition", label: "Devices", required: true, placeholder: "tags.site = 'north'", hint: "A query condition, * for all, or FROM devices.modules WHERE … for modules." },
-  { name: "priority", label: "Priority", type: "number", required: true, half: true, hint: "The highest wins each path." },
+  {
+    name: "targetCondition",
+    label: "Devices",
+    required: true,
+    placeholder: "tags.site = 'north'",
+    hint: "A query condition, * for all, or FROM devices.modules WHERE … for modules.",
+  },
+  {
+    name: "priority",
+    label: "Priority",
+    type: "number",
+    required: true,
+    half: true,
+    hint: "The highest wins each path.",
+  },
   { name: "labels", label: "Labels", type: "json", advanced: true, placeholder: '{"team": "pumps"}' },
-  { name: "metrics", label: "Metrics", type: "json", advanced: true, placeholder: '{"done": "SELECT deviceId FROM devices WHERE …"}' },
+  {
+    name: "metrics",
+    label: "Metrics",
+    type: "json",
+    advanced: true,
+    placeholder: '{"done": "SELECT deviceId FROM devices WHERE …"}',
+  },
 ];
 
 const route = (id = ""): string => `/configurations/${encode(id)}`;
 const pairs = (json?: string): string[] => Object.entries(toJson(json) ?? {}).map((pair) => pair.join("="));
 
-const toFlags = ({ targetCondition, priority, labels, metrics }: Fields): Flags => ({ where: targetCondition, priority, label: pairs(labels), metric: pairs(metrics) });
+const toFlags = ({ targetCondition, priority, labels, metrics }: Fields): Flags => ({
+  where: targetCondition,
+  priority,
+  label: pairs(labels),
+  metric: pairs(metrics),
+});
 
 const toSettings = ({ targetCondition, priority, labels, metrics }: Fields): object => ({
   targetCondition,
@@ -62,28 +86,53 @@ const create = (): EditorProps => ({
   initial: { priority: "0" },
   inputs: [
     { name: "id", label: "Configuration id", required: true, hint: "In lower case.", refusal: /exists/ },
-    { name: "content", label: "Content", type: "json", required: true, placeholder: '{"interval": 300}', hint: "Desired properties, or an IoT Edge deployment manifest. It cannot be changed later.", refusal: /\wContent/ },
+    {
+      name: "content",
+      label: "Content",
+      type: "json",
+      required: true,
+      placeholder: '{"interval": 300}',
+      hint: "Desired properties, or an IoT Edge deployment manifest. It cannot be changed later.",
+      refusal: /\wContent/,
+    },
     ...SETTINGS,
   ],
-  command: (values) => roost("configuration create", [values.id], { content: stringify(toContent(values)), ...toFlags(values) }),
+  command: (values) =>
+    roost("configuration create", [values.id], { content: stringify(toContent(values)), ...toFlags(values) }),
   dryRun: (values) => preview(route(values.id), request(values)),
   run: (values) => api(route(values.id), { method: "PUT", body: request(values) }),
 });
 
-const affected = (row: Counted): VNode => <Affected devices={async () => (await api<Counted>(route(row.id))).systemMetrics.results?.targetedCount ?? 0} />;
+const affected = (row: Counted): VNode => (
+  <Affected devices={async () => (await api<Counted>(route(row.id))).systemMetrics.results?.targetedCount ?? 0} />
+);
 
 const edit = (row: Counted): EditorProps => ({
   submit: "Save",
   done: "The configuration is saved",
   intro: [affected(row), "Devices that no longer match lose its values, and new matches get them at once."],
-  initial: { targetCondition: row.targetCondition, priority: `${row.priority}`, labels: pretty(row.labels), metrics: pretty(row.metrics.queries ?? {}) },
+  initial: {
+    targetCondition: row.targetCondition,
+    priority: `${row.priority}`,
+    labels: pretty(row.labels),
+    metrics: pretty(row.metrics.queries ?? {}),
+  },
   inputs: SETTINGS,
   command(values) {
-    const drops = (stored: object, json?: string): boolean => Object.keys(stored).some((name) => !(name in (toJson(json) ?? {})));
+    const drops = (stored: object, json?: string): boolean =>
+      Object.keys(stored).some((name) => !(name in (toJson(json) ?? {})));
     const isPartial = drops(row.labels, values.labels) || drops(row.metrics.queries ?? {}, values.metrics);
-    return roost("configuration update", [row.id], toFlags(values)) + (isPartial ? "\n# The command does not remove labels or metrics." : "");
+    return (
+      roost("configuration update", [row.id], toFlags(values)) +
+      (isPartial ? "\n# The command does not remove labels or metrics." : "")
+    );
   },
-  run: (values) => api(route(row.id), { method: "PUT", headers: ifMatch(row.etag), body: { ...row, content: null, ...toSettings(values) } }),
+  run: (values) =>
+    api(route(row.id), {
+      method: "PUT",
+      headers: ifMatch(row.etag),
+      body: { ...row, content: null, ...toSettings(values) },
+    }),
 });
 
 const destroy = (row: Counted): EditorProps => ({
@@ -110,7 +159,11 @@ function Reach({ id }: { id: string }): Content {
 
 export const Configurations = (): VNode => (
   <>
-    <Heading title="Configurations" note="Desired properties or IoT Edge modules for every device that matches, now or later." actions={may("write-configurations") && editorButton("New configuration", "New configuration", create, "primary")} />
+    <Heading
+      title="Configurations"
+      note="Desired properties or IoT Edge modules for every device that matches, now or later."
+      actions={may("write-configurations") && editorButton("New configuration", "New configuration", create, "primary")}
+    />
     <div class="card">
       <Table
         label="Configurations"
@@ -121,10 +174,21 @@ export const Configurations = (): VNode => (
         columns={[
           ["Configuration", (row) => <b>{row.id}</b>],
           ["Target", (row) => code(row.targetCondition), "clip minor"],
-          ["Applied", ({ systemMetrics: { results } }) => `${count(results?.appliedCount)} of ${count(results?.targetedCount)}`, "number"],
+          [
+            "Applied",
+            ({ systemMetrics: { results } }) => `${count(results?.appliedCount)} of ${count(results?.targetedCount)}`,
+            "number",
+          ],
           ["Priority", (row) => row.priority, "number minor"],
           ["Changed", (row) => ago(row.lastUpdatedTimeUtc), "minor"],
-          may("write-configurations") && ["Actions", (row) => [editorButton("Edit", `Edit ${row.id}`, () => edit(row)), editorButton("Delete", `Delete ${row.id}?`, () => destroy(row), "danger")], "actions"],
+          may("write-configurations") && [
+            "Actions",
+            (row) => [
+              editorButton("Edit", `Edit ${row.id}`, () => edit(row)),
+              editorButton("Delete", `Delete ${row.id}?`, () => destroy(row), "danger"),
+            ],
+            "actions",
+          ],
         ]}
       />
     </div>

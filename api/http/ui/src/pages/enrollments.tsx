@@ -26,7 +26,10 @@ const COUNTED_REGISTRATIONS = 1000;
 
 function Consequence({ row }: { row: Enrollment }): VNode {
   const group = row.enrollmentGroupId;
-  const { data, error } = useApi<RegistrationPage>(Boolean(group) && withParams("/admin/provisioning/registrations", { group, max: COUNTED_REGISTRATIONS }), 0);
+  const { data, error } = useApi<RegistrationPage>(
+    Boolean(group) && withParams("/admin/provisioning/registrations", { group, max: COUNTED_REGISTRATIONS }),
+    0,
+  );
   return (
     <>
       {!group && <Affected devices={1} />}
@@ -40,7 +43,8 @@ function Consequence({ row }: { row: Enrollment }): VNode {
 function buttons(collection: string, row: Enrollment): Content {
   const id = idOf(row);
   const route = `/${collection}/${encode(id)}`;
-  const command = (verb: string): string => roost(`enrollment ${verb}`, [id], { group: Boolean(row.enrollmentGroupId) });
+  const command = (verb: string): string =>
+    roost(`enrollment ${verb}`, [id], { group: Boolean(row.enrollmentGroupId) });
   const setStatus = async (provisioningStatus: string): Promise<unknown> => {
     const stored = await apiExact<Enrollment>(route);
     return api(route, { method: "PUT", headers: ifMatch(stored.etag), body: { ...stored, provisioningStatus } });
@@ -55,11 +59,17 @@ function buttons(collection: string, row: Enrollment): Content {
         keys={(attestation) => attestation.symmetricKey}
       />
     ),
-editorButton("Edit", `Edit ${id}`, () => editEnrollment(route)),
-row.provisioningStatus === "disabled"
- ? editorButton("Enable", `Enable ${id}?`, () => ({ submit: "Enable", command: () => command("enable"), run: () => setStatus("enabled") }))
- : confirmButton("Disable", id, <Consequence row={row} />, command("disable"), () => setStatus("disabled")),
-confirmButton("Delete", id, <Consequence row={row} />, command("delete"), () => api(route, { method: "DELETE", headers: ifMatch(row.etag) })),
+    editorButton("Edit", `Edit ${id}`, () => editEnrollment(route)),
+    row.provisioningStatus === "disabled"
+      ? editorButton("Enable", `Enable ${id}?`, () => ({
+          submit: "Enable",
+          command: () => command("enable"),
+          run: () => setStatus("enabled"),
+        }))
+      : confirmButton("Disable", id, <Consequence row={row} />, command("disable"), () => setStatus("disabled")),
+    confirmButton("Delete", id, <Consequence row={row} />, command("delete"), () =>
+      api(route, { method: "DELETE", headers: ifMatch(row.etag) }),
+    ),
   ];
 }
 
@@ -109,10 +119,18 @@ const Registrations = (): VNode => (
 
 export function Enrollments({ params: { tab } }: Place): VNode {
   const { data } = useApi<ProvisioningStatus>("/admin/provisioning", 30_000);
-const create = tab ? "New enrollment" : "New group";
+  const create = tab ? "New enrollment" : "New group";
   return (
     <>
-      <Heading title="Enrollments" note="Devices that register themselves." actions={may("write-enrollments") && tab !== "registrations" && editorButton(create, create, () => newEnrollment(!tab), "primary")} />
+      <Heading
+        title="Enrollments"
+        note="Devices that register themselves."
+        actions={
+          may("write-enrollments") &&
+          tab !== "registrations" &&
+          editorButton(create, create, () => newEnrollment(!tab), "primary")
+        }
+      />
       {data?.shadowedBy && (
         <Notice tone="bad" title={`The hub ${data.shadowedBy} has the same id scope, and gets all its devices`} />
       )}

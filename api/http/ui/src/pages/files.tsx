@@ -16,10 +16,12 @@ import { openRollout } from "./jobs/create";
 import { fileRoute, uploadFile } from "./jobs/upload";
 
 const buttons = ({ name, deviceId }: File): VNode => (
-<>
-{may("write-jobs") && !deviceId && <Button onClick={() => openRollout(name)}>Roll out</Button>}
-{confirmButton("Delete", name, "The hub deletes it from all nodes.", roost("files delete", [name]), () => remove(fileRoute(name)))}
-</>
+  <>
+    {may("write-jobs") && !deviceId && <Button onClick={() => openRollout(name)}>Roll out</Button>}
+    {confirmButton("Delete", name, "The hub deletes it from all nodes.", roost("files delete", [name]), () =>
+      remove(fileRoute(name)),
+    )}
+  </>
 );
 
 const Totals = ({ objectStore, incompleteReplicas, lostFiles = [], ...status }: FileReport): VNode => (
@@ -57,7 +59,11 @@ export function Files({ params: { prefix = "" } }: Place): VNode {
   });
   return (
     <>
-      <Heading title="Files" note="Uploads of devices, and firmware for jobs." actions={may("write-files") && editorButton("Upload file", "Upload a file", uploadFile, "primary")} />
+      <Heading
+        title="Files"
+        note="Uploads of devices, and firmware for jobs."
+        actions={may("write-files") && editorButton("Upload file", "Upload a file", uploadFile, "primary")}
+      />
       {status && <Totals {...status} />}
       <div class="card">
         <div class="bar">
@@ -87,10 +93,7 @@ export function Files({ params: { prefix = "" } }: Place): VNode {
             ["Size", (file) => bytes(file.sizeInBytes), "number"],
             ["Device", (file) => device(file.deviceId), "minor"],
             ["Changed", (file) => ago(file.lastModified), "minor"],
-            may("write-files") && [
-              "Actions",
-              buttons,"actions",
-            ],
+            may("write-files") && ["Actions", buttons, "actions"],
           ]}
         />
       </div>

@@ -143,7 +143,16 @@ function Detail({ id, status }: { id: string; status?: string }): Content {
       job.rolloutStatus.state === "paused"
         ? action("Resume", "The job goes on", `${route}/resume`)
         : action("Pause", "The job is paused", `${route}/pause`),
-      confirmButton("Cancel job", id, <><Affected devices={job.deviceJobStatistics.pendingCount + job.deviceJobStatistics.runningCount} />No further device starts. What is done is not undone.</>, roost("job cancel", [id]), cancel),
+      confirmButton(
+        "Cancel job",
+        id,
+        <>
+          <Affected devices={job.deviceJobStatistics.pendingCount + job.deviceJobStatistics.runningCount} />
+          No further device starts. What is done is not undone.
+        </>,
+        roost("job cancel", [id]),
+        cancel,
+      ),
     ];
   const reason = job?.rolloutStatus.reason ?? job?.failureReason;
   return (
@@ -159,14 +168,26 @@ function Detail({ id, status }: { id: string; status?: string }): Content {
       {job?.warnings?.map((warning) => (
         <Notice key={warning} tone="warn" title={warning} />
       ))}
-      {job && [<Progress key="progress" job={job} />, <Outcomes key="outcomes" id={id} status={status ?? defaultFilter(job)} />]}
+      {job && [
+        <Progress key="progress" job={job} />,
+        <Outcomes key="outcomes" id={id} status={status ?? defaultFilter(job)} />,
+      ]}
     </>
   );
 }
 
 const List = (): VNode => (
   <>
-    <Heading title="Jobs and rollouts" note="Twin updates and method calls for many devices." actions={may("write-jobs") && [editorButton("New job", "New job", newJob), may("write-files") && editorButton("Roll out firmware", "Roll out firmware", uploadFirmware, "primary")]} />
+    <Heading
+      title="Jobs and rollouts"
+      note="Twin updates and method calls for many devices."
+      actions={
+        may("write-jobs") && [
+          editorButton("New job", "New job", newJob),
+          may("write-files") && editorButton("Roll out firmware", "Roll out firmware", uploadFirmware, "primary"),
+        ]
+      }
+    />
     <Card title="Jobs">
       <Table
         label="Jobs"

@@ -66,7 +66,11 @@ function Lag(): VNode {
 const isOver = (row: HubLimit): boolean => (row.used ?? 0) > row.limit;
 
 const Limits = (): VNode => (
-  <Card title="Rate limits" note="Over all nodes, or for each device" actions={isOwner() && <a href="#/settings?q=throttle">Change</a>}>
+  <Card
+    title="Rate limits"
+    note="Over all nodes, or for each device"
+    actions={isOwner() && <a href="#/settings?q=throttle">Change</a>}
+  >
     <Table
       label="Rate limits"
       rows={useApi<HubLimit[]>("/admin/limits", 2000)}

@@ -18,7 +18,9 @@ function foldFailures(rows: Numbered<Operation>[]): Numbered<Operation>[] {
   const folded = new Map<string | number, Numbered<Operation>>();
   for (const row of rows) {
     const isFailure = row.category === "Routes" && row.level !== "Information";
-    const key = isFailure ? JSON.stringify([row.operation, row.properties.endpoint, row.deviceId, row.reason]) : row.serial;
+    const key = isFailure
+      ? JSON.stringify([row.operation, row.properties.endpoint, row.deviceId, row.reason])
+      : row.serial;
     const newest = folded.get(key);
     folded.set(key, newest ? { ...newest, suppressed: newest.suppressed + row.suppressed + 1 } : row);
   }

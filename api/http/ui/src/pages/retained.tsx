@@ -18,13 +18,23 @@ const REFRESH_MS = 10_000;
 const PREVIEW_LENGTH = 200;
 
 const deleteButton = ({ topic }: RetainedMessage): VNode =>
-  confirmButton("Delete", topic, "New subscribers no longer get it. Present ones are not notified.", roost("retained delete", [topic]), () => remove(withParams(ROUTE, { topic })));
+  confirmButton(
+    "Delete",
+    topic,
+    "New subscribers no longer get it. Present ones are not notified.",
+    roost("retained delete", [topic]),
+    () => remove(withParams(ROUTE, { topic })),
+  );
 
 export function Retained({ params: { filter } }: Place): VNode {
-  const rows = usePages(withParams(ROUTE, { filter }), async (after) => {
-    const { value, next } = await api<RetainedPage>(withParams(ROUTE, { filter, after, max: PAGE_SIZE }));
-    return { rows: value, next };
-  }, REFRESH_MS);
+  const rows = usePages(
+    withParams(ROUTE, { filter }),
+    async (after) => {
+      const { value, next } = await api<RetainedPage>(withParams(ROUTE, { filter, after, max: PAGE_SIZE }));
+      return { rows: value, next };
+    },
+    REFRESH_MS,
+  );
   return (
     <>
       <Heading title="Retained messages" note="What a plain MQTT client gets when it subscribes." />
@@ -40,7 +50,11 @@ export function Retained({ params: { filter } }: Place): VNode {
           empty={<Empty title={filter ? "No retained message matches" : "No retained messages"} />}
           columns={[
             ["Topic", (row) => <b>{row.topic}</b>, "capped"],
-            ["Payload", ({ payload }) => (payload == null ? soft("binary") : code(payload.slice(0, PREVIEW_LENGTH))), "clip"],
+            [
+              "Payload",
+              ({ payload }) => (payload == null ? soft("binary") : code(payload.slice(0, PREVIEW_LENGTH))),
+              "clip",
+            ],
             ["Device", (row) => device(row.deviceId), "minor"],
             ["Size", (row) => bytes(row.size), "number minor"],
             ["Published", (row) => ago(row.enqueuedTimeUtc), "minor"],

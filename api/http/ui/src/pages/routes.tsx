@@ -58,18 +58,29 @@ function failure({ endpointId, healthStatus, lastKnownErrorReason, lastKnownErro
   );
 }
 
-const total = (row: EndpointHealth, name: "backlog" | "setAsideCount" | "lostCount"): string => count(sum(row.partitions, (partition) => partition[name]));
+const total = (row: EndpointHealth, name: "backlog" | "setAsideCount" | "lostCount"): string =>
+  count(sum(row.partitions, (partition) => partition[name]));
 
-const destination = ({ endpointNames: [name] }: Route): Content => name === "events" ? ["events ", soft("(built in)")] : name;
+const destination = ({ endpointNames: [name] }: Route): Content =>
+  name === "events" ? (
+    <>
+      events <span class="soft minor">(built in)</span>
+    </>
+  ) : (
+    name
+  );
 
 const details = (row: EndpointHealth, routing?: Routing): VNode => (
   <div class="endpoint">
-    <Facts facts={{
-      Kind: KINDS[row.kind]?.label ?? row.kind,
-      Address: address(findEndpoint(routing, row.endpointId)),
-      "Oldest waiting": ago(row.partitions.flatMap((partition) => partition.waitingSince ?? []).sort()[0]),
-      Lost: total(row, "lostCount"),
-    }} />
+    <Facts
+      facts={{
+        Kind: KINDS[row.kind]?.label ?? row.kind,
+        Address: address(findEndpoint(routing, row.endpointId)),
+        "Oldest waiting": ago(row.partitions.flatMap((partition) => partition.waitingSince ?? []).sort()[0]),
+        Backlog: total(row, "backlog"),
+        Lost: total(row, "lostCount"),
+      }}
+    />
     <DeadLetters name={row.endpointId} />
   </div>
 );
@@ -81,51 +92,56 @@ export function Routes(): VNode {
     <>
       <Heading title="Routes" note="Where events go, and whether they arrive." />
       {endpoints.data?.map(failure)}
-      <Card title="Endpoints" note="Open one for its dead letters" actions={editorButton("New endpoint", "New endpoint", newEndpoint, "primary")}>
+      <Card
+        title="Endpoints"
+        note="Open one for its dead letters"
+        actions={editorButton("New endpoint", "New endpoint", newEndpoint, "primary")}
+      >
         <Table
           label="Endpoints"
           rows={endpoints}
           rowKey={(row) => row.endpointId}
           detail={(row) => details(row, routing.data)}
           empty={
-            <Empty title="No endpoints yet">
-              Send events on to Kafka, PostgreSQL, a webhook or an object store.
-            </Empty>
+            <Empty title="No endpoints yet">Send events on to Kafka, PostgreSQL, a webhook or an object store.</Empty>
           }
           columns={[
             ["Endpoint", (row) => <b>{row.endpointId}</b>],
             ["Address", (row) => soft(address(findEndpoint(routing.data, row.endpointId))), "clip minor"],
             ["Health", health],
             ["Last delivery", (row) => ago(row.lastSuccessfulSendAttemptTime), "minor"],
-["Backlog", (row) => total(row, "backlog"), "number"],
-["Dead letters", (row) => total(row, "setAsideCount"), "number minor"],
-["Lost", (row) => total(row, "lostCount"), "number minor"],
-["Actions", (row) => endpointButtons(row, routing.data), "actions"],
+            ["Backlog", (row) => total(row, "backlog"), "number minor"],
+            ["Dead letters", (row) => total(row, "setAsideCount"), "number minor"],
+            ["Lost", (row) => total(row, "lostCount"), "number minor"],
+            ["Actions", (row) => endpointButtons(row, routing.data), "actions"],
           ]}
         />
       </Card>
-      <Card title="Routes" actions={[editorButton("Test all", "Test all routes", testRoutes), editorButton("New route", "New route", editRoute, "primary")]}>
+      <Card
+        title="Routes"
+        actions={[
+          editorButton("Test all", "Test all routes", testRoutes),
+          editorButton("New route", "New route", editRoute, "primary"),
+        ]}
+      >
         <Table
           label="Routes"
-          rows={part(routing, ({ routes, fallbackRoute }) => [
-            ...(routes ?? []),
-            fallbackRoute ?? NO_FALLBACK,
-          ])}
+          rows={part(routing, ({ routes, fallbackRoute }) => [...(routes ?? []), fallbackRoute ?? NO_FALLBACK])}
           columns={[
             ["Route", (row) => <b>{row.name}</b>],
             ["Source", (row) => soft(words(row.source ?? "DeviceMessages")), "minor"],
             [
               "Condition",
               (row) => (row.name === FALLBACK ? soft("what no other route takes") : code(row.condition ?? "true")),
-"wide minor",
+              "wide minor",
             ],
-            ["Endpoint", destination, "wrap"],
+            ["Endpoint", destination],
             ["State", (row) => (row.isEnabled === false ? badge("off") : badge("enabled"))],
-["Actions", routeButtons, "actions"],
+            ["Actions", routeButtons, "actions"],
           ]}
         />
       </Card>
-<Enrichments routing={routing} />
+      <Enrichments routing={routing} />
     </>
   );
 }

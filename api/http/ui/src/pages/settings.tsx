@@ -62,15 +62,30 @@ function edit(section: string, stored: Section): EditorProps {
         hint: Array.isArray(value) && "Separated by commas.",
         choices: typeof value === "boolean" ? choicesOf(["true", "false", "default"]) : undefined,
       })),
-      section === "access" && { name: "force", label: "Save even if it locks me out", type: "checkbox", advanced: true },
+      section === "access" && {
+        name: "force",
+        label: "Save even if it locks me out",
+        type: "checkbox",
+        advanced: true,
+      },
     ],
     command({ force, ...values }) {
-      const edits = Object.entries(changed(values, initial)).map(([name, text = ""]) => `${pathOf(section, name)}=${text.trim()}`);
+      const edits = Object.entries(changed(values, initial)).map(
+        ([name, text = ""]) => `${pathOf(section, name)}=${text.trim()}`,
+      );
       return edits.length ? roost("hub set", edits, { force: Boolean(force) }) : UNCHANGED;
     },
     run({ force, ...values }) {
-      const edits = Object.fromEntries(Object.entries(changed(values, initial)).map(([name, text = ""]) => [name, parse(name, text.trim(), stored[name])]));
-      return api(withParams(ROUTE, { force: force && "true" }), { method: "PATCH", body: section ? { [section]: edits } : edits });
+      const edits = Object.fromEntries(
+        Object.entries(changed(values, initial)).map(([name, text = ""]) => [
+          name,
+          parse(name, text.trim(), stored[name]),
+        ]),
+      );
+      return api(withParams(ROUTE, { force: force && "true" }), {
+        method: "PATCH",
+        body: section ? { [section]: edits } : edits,
+      });
     },
   };
 }
@@ -78,7 +93,9 @@ function edit(section: string, stored: Section): EditorProps {
 /** Returns the settings whose path contains `text`, by section. The top-level ones have the empty section. */
 function sections(hub: Section, text: string): [string, Section][] {
   return Object.entries({ "": hub, ...hub }).flatMap(([section, fields]): [string, Section][] => {
-    const found = Object.entries(isObject(fields) ? fields : {}).filter(([name, value]) => !isObject(value) && pathOf(section, name).includes(text));
+    const found = Object.entries(isObject(fields) ? fields : {}).filter(
+      ([name, value]) => !isObject(value) && pathOf(section, name).includes(text),
+    );
     return found.length ? [[section, Object.fromEntries(found)]] : [];
   });
 }
@@ -88,11 +105,19 @@ export function Settings({ params: { q = "" } }: Place): VNode {
   const found = data && sections(data, q.toLowerCase().replaceAll(" ", "_"));
   return (
     <>
-      <Heading title="Settings" note="A change applies to all nodes at once." actions={<Search name="q" label="Find a setting" />} />
+      <Heading
+        title="Settings"
+        note="A change applies to all nodes at once."
+        actions={<Search name="q" label="Find a setting" />}
+      />
       <ErrorNotice error={error} />
       {found?.length === 0 && <Empty title="No setting matches" />}
       {found?.map(([section, fields]) => (
-        <Card key={section} title={titleOf(section)} actions={editorButton("Edit", `${titleOf(section)} settings`, () => edit(section, fields))}>
+        <Card
+          key={section}
+          title={titleOf(section)}
+          actions={editorButton("Edit", `${titleOf(section)} settings`, () => edit(section, fields))}
+        >
           <dl class="settings">
             {Object.entries(fields).map(([name, value]) => (
               <div key={name}>

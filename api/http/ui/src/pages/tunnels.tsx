@@ -11,8 +11,12 @@ import { ago, badge, code, device } from "../parts/values";
 import type { DeviceStream } from "../schemas";
 
 const close = ({ id, target }: DeviceStream): VNode =>
-  confirmButton("Close", `the tunnel to ${target}`, "Everything that runs through it is cut.", roost("tunnel close", [id]), () =>
-    remove(`/admin/streams/${encode(id)}`),
+  confirmButton(
+    "Close",
+    `the tunnel to ${target}`,
+    "Everything that runs through it is cut.",
+    roost("tunnel close", [id]),
+    () => remove(`/admin/streams/${encode(id)}`),
   );
 
 export const Tunnels = (): VNode => (

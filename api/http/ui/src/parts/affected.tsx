@@ -14,7 +14,9 @@ export function Affected({ devices, isLowerBound }: Props): VNode {
   const pending = error ? `The affected devices could not be counted. ${error.message}.` : "Counting the devices…";
   return (
     <p role="status">
-      <b>{data === undefined ? pending : `This affects ${isLowerBound ? "at least " : ""}${plural(data, "device")}.`}</b>
+      <b>
+        {data === undefined ? pending : `This affects ${isLowerBound ? "at least " : ""}${plural(data, "device")}.`}
+      </b>
     </p>
   );
 }

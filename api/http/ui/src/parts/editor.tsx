@@ -70,7 +70,9 @@ function refusedField(error: Failure, inputs: Input[]): Input | undefined {
   const normalize = (text: string): string => ` ${text.toLowerCase().replace(/\W+/g, " ").trim()} `;
   const message = normalize(error.message);
   const position = ({ name, label }: Input): number =>
-    Math.min(...[name.replace(/.*\./, ""), label].map((text) => message.indexOf(normalize(text))).filter((at) => at >= 0));
+    Math.min(
+      ...[name.replace(/.*\./, ""), label].map((text) => message.indexOf(normalize(text))).filter((at) => at >= 0),
+    );
   return (
     editable.find((input) => input.refusal?.test(error.message)) ??
     editable.filter((input) => position(input) < Infinity).sort((a, b) => position(a) - position(b))[0]
@@ -78,7 +80,9 @@ function refusedField(error: Failure, inputs: Input[]): Input | undefined {
 }
 
 function commandText({ command, initial }: EditorProps, inputs: Input[], values: Fields): string {
-  const secrets = inputs.filter(({ name, type }) => type === "password" && values[name] && values[name] !== initial?.[name]);
+  const secrets = inputs.filter(
+    ({ name, type }) => type === "password" && values[name] && values[name] !== initial?.[name],
+  );
   try {
     validate(inputs, values);
     return command({ ...values, ...Object.fromEntries(secrets.map(({ name }) => [name, "SECRET"])) });
@@ -148,6 +152,7 @@ export function Editor(props: EditorProps & { onClose?: () => void }): VNode {
       error={input === refused ? error?.message : undefined}
       onChange={(value, file) => {
         files[input.name] = file;
+        if (input === refused) setProgress({});
         setTyped((last) => ({ ...last, [input.name]: value }));
       }}
     />
@@ -171,7 +176,12 @@ export function Editor(props: EditorProps & { onClose?: () => void }): VNode {
       <div class="row end">
         {onClose && <Button onClick={dismissDialog}>Back</Button>}
         {/* The second click of a double click must not confirm a dry run that nobody has read. */}
-        <button type="submit" class={`button ${look}`} aria-disabled={isBusy} onClick={(event) => dryRun && event.detail > 1 && event.preventDefault()}>
+        <button
+          type="submit"
+          class={`button ${look}`}
+          aria-disabled={isBusy}
+          onClick={(event) => dryRun && event.detail > 1 && event.preventDefault()}
+        >
           {needsDryRun && run ? "Dry run" : submit}
         </button>
       </div>

@@ -58,10 +58,16 @@ function control(id: string, { input, value, error, onChange }: Props): VNode {
   }
   switch (type) {
     case "checkbox":
-      return <input {...common} type="checkbox" checked={Boolean(value)} onChange={() => onChange(value ? "" : "on")} />;
+      return (
+        <input {...common} type="checkbox" checked={Boolean(value)} onChange={() => onChange(value ? "" : "on")} />
+      );
     case "file":
       return (
-        <input {...common} type="file" onChange={({ currentTarget: { files } }) => onChange(files?.[0]?.name ?? "", files?.[0])} />
+        <input
+          {...common}
+          type="file"
+          onChange={({ currentTarget: { files } }) => onChange(files?.[0]?.name ?? "", files?.[0])}
+        />
       );
     case "json":
     case "lines":

@@ -79,21 +79,6 @@ export function action(label: string, done: string, path: string, options: Optio
   return <Button onClick={run}>{label}</Button>;
 }
 
-/** A button for a change that the user must confirm. */
-export function dangerousAction(
-  label: string,
-  subject: string,
-  consequence: string,
-  run: () => Promise<unknown>,
-): VNode {
-  const confirm = (): void => ask(`${label} ${subject}?`, <p>{consequence}</p>, label, run, "destroy");
-  return (
-    <Button look="danger" onClick={confirm}>
-      {label}
-    </Button>
-  );
-}
-
 export const remove = (path: string): Promise<unknown> => api(path, { method: "DELETE" });
 
 export const copyButton = (label: string, text: () => string): VNode => (

@@ -18,7 +18,10 @@ export async function preview(path: string, body: unknown): Promise<Content> {
   const found = await api<Preview>(`${path}?dryRun=true`, { method: "PUT", body });
   return (
     <>
-      <Notice tone={found.deviceCount && !found.refusedCount ? "info" : "warn"} title={`This affects ${plural(found.deviceCount, "device")}. Nothing has changed yet.`}>
+      <Notice
+        tone={found.deviceCount && !found.refusedCount ? "info" : "warn"}
+        title={`This affects ${plural(found.deviceCount, "device")}. Nothing has changed yet.`}
+      >
         <Facts
           facts={{
             Connected: count(found.connectedCount),
@@ -29,7 +32,9 @@ export async function preview(path: string, body: unknown): Promise<Content> {
           }}
         />
       </Notice>
-      {found.warnings?.map((warning) => <Notice key={warning} tone="warn" title={capitalize(warning)} />)}
+      {found.warnings?.map((warning) => (
+        <Notice key={warning} tone="warn" title={capitalize(warning)} />
+      ))}
     </>
   );
 }

@@ -10,20 +10,48 @@ import { type EditorProps, FieldError, type Inputs } from "../../parts/editor";
 import type { Attestation, BulkEnrollmentResult, Enrollment } from "../../schemas";
 
 function inputs({ credential }: Fields, isGroup: boolean, isNew: boolean): Inputs {
-  const choices = { ...(!isNew && { "": "Keep the present ones" }), keys: "Symmetric keys", certificate: "X.509 certificate", ...(isGroup && { ca: "A CA of this hub" }) };
+  const choices = {
+    ...(!isNew && { "": "Keep the present ones" }),
+    keys: "Symmetric keys",
+    certificate: "X.509 certificate",
+    ...(isGroup && { ca: "A CA of this hub" }),
+  };
   const key = { type: "password", half: true, placeholder: isNew ? "Generated" : "Kept, or generated" } as const;
   return [
-    isNew && { name: "id", label: isGroup ? "Group id" : "Registration id", required: true, refusal: /exists|registrationId|enrollmentGroupId/i },
+    isNew && {
+      name: "id",
+      label: isGroup ? "Group id" : "Registration id",
+      required: true,
+      refusal: /exists|registrationId|enrollmentGroupId/i,
+    },
     { name: "credential", label: "Credentials", choices },
     credential === "keys" && { name: "primaryKey", label: "Primary key", ...key },
     credential === "keys" && { name: "secondaryKey", label: "Secondary key", ...key },
-    credential === "certificate" && { name: "certificate", label: isGroup ? "Root or intermediate certificate" : "Certificate", type: "lines", required: true, placeholder: "-----BEGIN CERTIFICATE-----", refusal: /x509/ },
+    credential === "certificate" && {
+      name: "certificate",
+      label: isGroup ? "Root or intermediate certificate" : "Certificate",
+      type: "lines",
+      required: true,
+      placeholder: "-----BEGIN CERTIFICATE-----",
+      refusal: /x509/,
+    },
     credential === "ca" && { name: "ca", label: "Name of the CA", required: true, refusal: /x509/ },
-    may("write-twins") && { name: "initialTwin", label: "Initial twin", type: "json", placeholder: '{"tags": {"line": 1}, "properties": {"desired": {}}}' },
+    may("write-twins") && {
+      name: "initialTwin",
+      label: "Initial twin",
+      type: "json",
+      placeholder: '{"tags": {"line": 1}, "properties": {"desired": {}}}',
+    },
     { name: "edge", label: "IoT Edge gateway", type: "checkbox" },
     !isGroup && { name: "deviceId", label: "Device id", advanced: true, placeholder: "The registration id" },
     { name: "iotHubs", label: "Hubs", advanced: true, half: true, placeholder: "This hub and all linked ones" },
-    { name: "reprovision", label: "When its hub changes", advanced: true, half: true, choices: { migrate: "Move it with its twin", reset: "Move it and reset its twin", never: "Keep it where it is" } },
+    {
+      name: "reprovision",
+      label: "When its hub changes",
+      advanced: true,
+      half: true,
+      choices: { migrate: "Move it with its twin", reset: "Move it and reset its twin", never: "Keep it where it is" },
+    },
     isOwner() && { name: "webhookUrl", label: "Allocation webhook", advanced: true },
   ];
 }
@@ -55,10 +83,14 @@ function apply(stored: Enrollment, edits: Partial<Fields>): Enrollment {
     ...(edge !== undefined && { capabilities: { ...stored.capabilities, iotEdge: Boolean(edge) } }),
     ...(deviceId !== undefined && { deviceId }),
     ...(iotHubs !== undefined && { iotHubs: toList(iotHubs) }),
-    ...(reprovision && { reprovisionPolicy: { updateHubAssignment: reprovision !== "never", migrateDeviceData: reprovision === "migrate" } }),
+    ...(reprovision && {
+      reprovisionPolicy: { updateHubAssignment: reprovision !== "never", migrateDeviceData: reprovision === "migrate" },
+    }),
     ...(webhookUrl !== undefined && {
       allocationPolicy: undefined,
-      customAllocationDefinition: webhookUrl ? { apiVersion: "2021-10-01", ...stored.customAllocationDefinition, webhookUrl } : undefined,
+      customAllocationDefinition: webhookUrl
+        ? { apiVersion: "2021-10-01", ...stored.customAllocationDefinition, webhookUrl }
+        : undefined,
     }),
   };
 }
@@ -86,9 +118,14 @@ export const newEnrollment = (isGroup: boolean): EditorProps => ({
   },
   async run(values) {
     const collection = isGroup ? "enrollmentGroups" : "enrollments";
-    const enrollment = apply(isGroup ? { enrollmentGroupId: values.id } : { registrationId: values.id }, changed(values, {}));
+    const enrollment = apply(
+      isGroup ? { enrollmentGroupId: values.id } : { registrationId: values.id },
+      changed(values, {}),
+    );
     // Unlike a PUT, this never replaces an enrollment.
-    const { errors } = await api<BulkEnrollmentResult>(`/${collection}`, { body: { mode: "create", [collection]: [enrollment] } });
+    const { errors } = await api<BulkEnrollmentResult>(`/${collection}`, {
+      body: { mode: "create", [collection]: [enrollment] },
+    });
     if (errors[0]) throw new Failure(capitalize(errors[0].errorStatus), 400);
   },
 });

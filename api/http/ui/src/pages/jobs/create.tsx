@@ -16,12 +16,31 @@ function inputs({ task }: Fields, isRollout: boolean): Inputs {
   return [
     { name: "jobId", label: "Job id", required: true, half: true, refusal: /exists/ },
     { name: "task", label: "Task", half: true, choices: { twin: "Update twins", method: "Call a method" } },
-    { name: "queryCondition", label: "Devices", required: true, placeholder: "tags.site = 'north'", hint: "A query condition, or * for all." },
-    !isMethod && { name: "desired", label: "Desired properties", type: "json", placeholder: '{"interval": 60}', refusal: /\bfile\b/ },
+    {
+      name: "queryCondition",
+      label: "Devices",
+      required: true,
+      placeholder: "tags.site = 'north'",
+      hint: "A query condition, or * for all.",
+    },
+    !isMethod && {
+      name: "desired",
+      label: "Desired properties",
+      type: "json",
+      placeholder: '{"interval": 60}',
+      refusal: /\bfile\b/,
+    },
     !isMethod && { name: "tags", label: "Tags", type: "json", advanced: isRollout },
     isMethod && { name: "methodName", label: "Method", required: true },
     isMethod && { name: "payload", label: "Payload", type: "json" },
-    { name: "waves", label: "Waves", half: true, advanced, hint: "Running totals, such as 10, 10%, 100%.", refusal: /\bwaves?\b/ },
+    {
+      name: "waves",
+      label: "Waves",
+      half: true,
+      advanced,
+      hint: "Running totals, such as 10, 10%, 100%.",
+      refusal: /\bwaves?\b/,
+    },
     { name: "failedPercent", label: "Halt above (% failed)", type: "number", half: true, advanced },
     { name: "succeedWhen", label: "A device succeeds when", advanced },
     { name: "failWhen", label: "A device fails when", advanced },
@@ -29,7 +48,14 @@ function inputs({ task }: Fields, isRollout: boolean): Inputs {
     { name: "ratePerMinute", label: "Devices per minute", type: "number", half: true, advanced: true },
     { name: "startTime", label: "Start (local time)", type: "datetime-local", half: true, advanced: true },
     { name: "maxExecutionTimeInSeconds", label: "Time limit in seconds", type: "number", half: true, advanced: true },
-    { name: "otherFields", label: "Other rollout fields", type: "json", advanced: true, placeholder: '{"retries": 2, "window": {"from": "22:00", "to": "04:00"}}', refusal: /unknown field|window|retries/ },
+    {
+      name: "otherFields",
+      label: "Other rollout fields",
+      type: "json",
+      advanced: true,
+      placeholder: '{"retries": 2, "window": {"from": "22:00", "to": "04:00"}}',
+      refusal: /unknown field|window|retries/,
+    },
   ];
 }
 
@@ -49,8 +75,14 @@ function rollout(values: Fields): object | undefined {
 
 const request = (values: Fields): object => ({
   ...(values.methodName
-    ? { type: "scheduleDeviceMethod", cloudToDeviceMethod: { methodName: values.methodName, payload: toJson(values.payload) } }
-    : { type: "scheduleUpdateTwin", updateTwin: { tags: toJson(values.tags), properties: { desired: toJson(values.desired) } } }),
+    ? {
+        type: "scheduleDeviceMethod",
+        cloudToDeviceMethod: { methodName: values.methodName, payload: toJson(values.payload) },
+      }
+    : {
+        type: "scheduleUpdateTwin",
+        updateTwin: { tags: toJson(values.tags), properties: { desired: toJson(values.desired) } },
+      }),
   queryCondition: values.queryCondition,
   startTime: toTime(values.startTime),
   maxExecutionTimeInSeconds: toNumber(values.maxExecutionTimeInSeconds),

@@ -31,7 +31,12 @@ export const uploadFile = (): EditorProps => ({
 
 export const uploadFirmware = (): EditorProps => ({
   submit: "Upload and continue",
-  intro: <p>Upload the image first, or choose a stored one under <a href="#/files">Files</a>. The next step selects the devices.</p>,
+  intro: (
+    <p>
+      Upload the image first, or choose a stored one under <a href="#/files">Files</a>. The next step selects the
+      devices.
+    </p>
+  ),
   inputs: [
     { name: "file", label: "Image", type: "file", required: true },
     { name: "name", label: "Version", required: true, placeholder: "2.1", refusal: /exists|name/ },

@@ -7,7 +7,16 @@ import { type Flags, roost } from "../../core/shell";
 import { confirmButton, type EditorProps, editorButton, FieldError, type Files, type Inputs } from "../../parts/editor";
 import type { Content } from "../../parts/layout";
 import type { EndpointHealth, Routing } from "../../schemas";
-import { changeRouting, type Endpoint, existing, findEndpoint, isSameName, ROUTING, removeEndpoint, updateEndpoint } from "./document";
+import {
+  changeRouting,
+  type Endpoint,
+  existing,
+  findEndpoint,
+  isSameName,
+  ROUTING,
+  removeEndpoint,
+  updateEndpoint,
+} from "./document";
 import { KINDS, type Setting, settingsOf } from "./kinds";
 
 type Values = Record<string, string | undefined>;
@@ -16,7 +25,8 @@ type Values = Record<string, string | undefined>;
 const MASK = "****";
 
 async function documentValue({ name, type, unit = 1 }: Setting, text: string, files: Files): Promise<unknown> {
-  if (type === "password" && text.includes(MASK)) throw new FieldError(name, "Clear the field, then enter the whole secret");
+  if (type === "password" && text.includes(MASK))
+    throw new FieldError(name, "Clear the field, then enter the whole secret");
   if (type === "file") return files[name]?.text();
   if (type === "number") return Number(text) * unit;
   return type === "json" ? toJson(text) : text;
@@ -33,9 +43,14 @@ async function toDocument(settings: Setting[], values: Values, files: Files): Pr
 }
 
 function toFlags(settings: Setting[], values: Values): Flags {
-  const headers = Object.entries(toJson(values.headers) ?? {}).map(([name, value]) => `${name}:${value === MASK ? MASK : "SECRET"}`);
+  const headers = Object.entries(toJson(values.headers) ?? {}).map(
+    ([name, value]) => `${name}:${value === MASK ? MASK : "SECRET"}`,
+  );
   return Object.fromEntries(
-    settings.map(({ name, option }) => [option ?? words(name).replaceAll(" ", "-"), name === "headers" ? headers : values[name]]),
+    settings.map(({ name, option }) => [
+      option ?? words(name).replaceAll(" ", "-"),
+      name === "headers" ? headers : values[name],
+    ]),
   );
 }
 
@@ -45,10 +60,16 @@ export const newEndpoint = (): EditorProps => ({
   initial: { kind: "http" },
   inputs: ({ kind }) => [
     { name: "name", label: "Name", required: true, half: true, refusal: /twice|two endpoints/i },
-    { name: "kind", label: "Kind", half: true, choices: Object.fromEntries(Object.entries(KINDS).map(([name, { label }]) => [name, label])) },
+    {
+      name: "kind",
+      label: "Kind",
+      half: true,
+      choices: Object.fromEntries(Object.entries(KINDS).map(([name, { label }]) => [name, label])),
+    },
     ...settingsOf(kind),
   ],
-  command: ({ kind = "", name, ...values }) => roost("endpoint create", [KINDS[kind]?.operand ?? kind, name], toFlags(settingsOf(kind), values)),
+  command: ({ kind = "", name, ...values }) =>
+    roost("endpoint create", [KINDS[kind]?.operand ?? kind, name], toFlags(settingsOf(kind), values)),
   async run({ kind = "", name = "", ...values }, files) {
     const endpoint = { name, ...(await toDocument(settingsOf(kind), values, files)) };
     await changeRouting((routing) => {
@@ -76,7 +97,9 @@ async function editEndpoint({ endpointId: name, kind }: EndpointHealth): Promise
     if (field in stored && type !== "file") initial[field] = cell(unit ? Number(stored[field]) / unit : stored[field]);
   }
   const removed = (edits: Values): string[] =>
-    settings.map((setting) => setting.name).filter((field) => edits[field] === "" || (edits[`remove-${field}`] && !edits[field]));
+    settings
+      .map((setting) => setting.name)
+      .filter((field) => edits[field] === "" || (edits[`remove-${field}`] && !edits[field]));
   return {
     submit: "Save",
     done: "The endpoint is saved",
@@ -100,7 +123,8 @@ const replay = (name: string): EditorProps => ({
   submit: "Replay",
   look: "destroy",
   done: "The replay has started",
-  intro: "Delivery restarts at this point, for all devices. Later events are sent again, earlier ones that still wait are skipped, and the dead letters are cleared.",
+  intro:
+    "Delivery restarts at this point, for all devices. Later events are sent again, earlier ones that still wait are skipped, and the dead letters are cleared.",
   inputs: ({ from }) => [
     { name: "from", label: "From", half: true, choices: { "": "A time", earliest: "The oldest stored event" } },
     !from && { name: "startAt", label: "Local time", type: "datetime-local", half: true, required: true },
@@ -125,7 +149,9 @@ function pauseButton({ endpointId: name, isPaused }: EndpointHealth): VNode {
 
 export function endpointButtons(health: EndpointHealth, routing?: Routing): Content {
   const name = health.endpointId;
-  const routes = [...(routing?.routes ?? []), routing?.fallbackRoute].filter((route) => route?.endpointNames.some((other) => isSameName(other, name)));
+  const routes = [...(routing?.routes ?? []), routing?.fallbackRoute].filter((route) =>
+    route?.endpointNames.some((other) => isSameName(other, name)),
+  );
   const backlog = sum(health.partitions, (partition) => partition.backlog);
   return [
     editorButton("Edit", `Edit ${name}`, () => editEndpoint(health)),

@@ -10,7 +10,8 @@ import type { Enrichment, Routing } from "../../schemas";
 import { changeRouting, endpointsOf, existing } from "./document";
 
 /** Enrichments for different endpoints may share a key. */
-const isSame = (a: Enrichment, b: Enrichment): boolean => a.key === b.key && `${a.endpointNames}` === `${b.endpointNames}`;
+const isSame = (a: Enrichment, b: Enrichment): boolean =>
+  a.key === b.key && `${a.endpointNames}` === `${b.endpointNames}`;
 
 const edit = (routing?: Routing, stored?: Enrichment): EditorProps => ({
   submit: stored ? "Save" : "Create",
@@ -18,23 +19,50 @@ const edit = (routing?: Routing, stored?: Enrichment): EditorProps => ({
   initial: { key: stored?.key, value: stored?.value, endpointNames: stored?.endpointNames.join(", ") },
   inputs: [
     { name: "key", label: "Property", required: true, disabled: Boolean(stored), placeholder: "site" },
-    { name: "value", label: "Value", required: true, hint: "$iothubname, a path such as $twin.tags.site, or any text." },
-    { name: "endpointNames", label: "Endpoints", required: true, hint: "Separated by commas.", suggestions: endpointsOf(routing).map(({ name }) => name), refusal: /endpoint/i },
+    {
+      name: "value",
+      label: "Value",
+      required: true,
+      hint: "$iothubname, a path such as $twin.tags.site, or any text.",
+    },
+    {
+      name: "endpointNames",
+      label: "Endpoints",
+      required: true,
+      hint: "Separated by commas.",
+      suggestions: endpointsOf(routing).map(({ name }) => name),
+      refusal: /endpoint/i,
+    },
   ],
-  command: ({ key, value, endpointNames }) => roost(`enrichment ${stored ? "update" : "create"}`, [key, value], { endpoints: toList(endpointNames).join() }),
+  command: ({ key, value, endpointNames }) =>
+    roost(`enrichment ${stored ? "update" : "create"}`, [key, value], { endpoints: toList(endpointNames).join() }),
   run: ({ key = "", value = "", endpointNames }) =>
     changeRouting((newest) => {
       const { enrichments = [] } = newest;
       const fields = { key, value, endpointNames: toList(endpointNames) };
-      if (stored) Object.assign(existing(enrichments.find((other) => isSame(other, stored)), key), fields);
+      if (stored)
+        Object.assign(
+          existing(
+            enrichments.find((other) => isSame(other, stored)),
+            key,
+          ),
+          fields,
+        );
       else newest.enrichments = [...enrichments, fields];
     }),
 });
 
 const buttons = (row: Enrichment, routing?: Routing): Content => [
   editorButton("Edit", `Edit ${row.key}`, () => edit(routing, row)),
-  confirmButton("Delete", row.key, "Events that are delivered from now on lack this property.", roost("enrichment delete", [row.key]), () =>
-    changeRouting((newest) => { newest.enrichments = newest.enrichments?.filter((other) => !isSame(other, row)); }),
+  confirmButton(
+    "Delete",
+    row.key,
+    "Events that are delivered from now on lack this property.",
+    roost("enrichment delete", [row.key]),
+    () =>
+      changeRouting((newest) => {
+        newest.enrichments = newest.enrichments?.filter((other) => !isSame(other, row));
+      }),
   ),
 ];
 
@@ -43,7 +71,9 @@ export const Enrichments = ({ routing }: { routing: Loaded<Routing> }): VNode =>
     <Table
       label="Enrichments"
       rows={part(routing, ({ enrichments = [] }) => enrichments)}
-      empty={<Empty title="No enrichments">Add a property, such as a tag of the sender's twin, to routed events.</Empty>}
+      empty={
+        <Empty title="No enrichments">Add a property, such as a tag of the sender's twin, to routed events.</Empty>
+      }
       columns={[
         ["Property", (row) => <b>{row.key}</b>],
         ["Value", (row) => code(row.value), "wide"],

@@ -17,9 +17,20 @@ interface Kind {
   settings: Setting[];
 }
 
-const required = (name: string, label: string, placeholder: string): Setting => ({ name, label, placeholder, required: true });
-const optional = (name: string, label: string, rest?: Partial<Setting>): Setting => ({ name, label, half: true, ...rest });
-const advanced = (name: string, label: string, rest?: Partial<Setting>): Setting => optional(name, label, { advanced: true, ...rest });
+const required = (name: string, label: string, placeholder: string): Setting => ({
+  name,
+  label,
+  placeholder,
+  required: true,
+});
+const optional = (name: string, label: string, rest?: Partial<Setting>): Setting => ({
+  name,
+  label,
+  half: true,
+  ...rest,
+});
+const advanced = (name: string, label: string, rest?: Partial<Setting>): Setting =>
+  optional(name, label, { advanced: true, ...rest });
 const url = (example: string): Setting => required("url", "URL", example);
 
 const LOGIN = [optional("username", "User name"), optional("password", "Password", { type: "password" })];
@@ -29,11 +40,23 @@ const CONNECTION_STRING: Setting = {
   type: "password",
   option: "endpoint-connection-string",
 };
-const AZURE_MESSAGING = [CONNECTION_STRING, optional("entityPath", "Entity path", { hint: "If the connection string has none." })];
+const AZURE_MESSAGING = [
+  CONNECTION_STRING,
+  optional("entityPath", "Entity path", { hint: "If the connection string has none." }),
+];
 const FILES = [
   optional("encoding", "Encoding", { choices: { "": "Avro (default)", ...choicesOf(["AvroDeflate", "JSON"]) } }),
-  optional("batchFrequencyInSeconds", "Seconds per file", { type: "number", option: "batch-frequency", placeholder: "300" }),
-  advanced("maxChunkSizeInBytes", "File size in MiB", { type: "number", option: "chunk-size", unit: 2 ** 20, placeholder: "300" }),
+  optional("batchFrequencyInSeconds", "Seconds per file", {
+    type: "number",
+    option: "batch-frequency",
+    placeholder: "300",
+  }),
+  advanced("maxChunkSizeInBytes", "File size in MiB", {
+    type: "number",
+    option: "chunk-size",
+    unit: 2 ** 20,
+    placeholder: "300",
+  }),
   advanced("fileNameFormat", "File name format", { placeholder: "{iothub}/{partition}/{YYYY}/{MM}/{DD}/{HH}/{mm}" }),
 ];
 const COMMON = [
@@ -51,7 +74,12 @@ export const KINDS: Record<string, Kind> = {
       TOKEN,
       optional("signingKey", "Signing key", { type: "password" }),
       ...LOGIN.map((setting) => ({ ...setting, advanced: true })),
-      advanced("headers", "Headers", { type: "json", option: "header", half: false, placeholder: '{"x-api-key": "…"}' }),
+      advanced("headers", "Headers", {
+        type: "json",
+        option: "header",
+        half: false,
+        placeholder: '{"x-api-key": "…"}',
+      }),
       advanced("maxBatchSize", "Events per request", { type: "number", placeholder: "1" }),
     ],
   },
@@ -61,10 +89,15 @@ export const KINDS: Record<string, Kind> = {
       url("kafkas://broker.example.com:9093"),
       required("topic", "Topic", "telemetry"),
       ...LOGIN,
-      advanced("mechanism", "SASL mechanism", { choices: { "": "PLAIN (default)", ...choicesOf(["SCRAM-SHA-256", "SCRAM-SHA-512"]) } }),
+      advanced("mechanism", "SASL mechanism", {
+        choices: { "": "PLAIN (default)", ...choicesOf(["SCRAM-SHA-256", "SCRAM-SHA-512"]) },
+      }),
     ],
   },
-  postgresql: { label: "PostgreSQL", settings: [url("postgresql://db.example.com/iot"), required("table", "Table", "events"), ...LOGIN] },
+  postgresql: {
+    label: "PostgreSQL",
+    settings: [url("postgresql://db.example.com/iot"), required("table", "Table", "events"), ...LOGIN],
+  },
   objects: {
     label: "Object store or folder",
     settings: [
@@ -86,7 +119,10 @@ export const KINDS: Record<string, Kind> = {
       advanced("encoding", "Encoding", { choices: { "": "The body only", JSON: "JSON with properties" } }),
     ],
   },
-  amqp: { label: "AMQP broker", settings: [url("amqps://rabbit.example.com"), required("address", "Address", "/queues/alarms"), ...LOGIN] },
+  amqp: {
+    label: "AMQP broker",
+    settings: [url("amqps://rabbit.example.com"), required("address", "Address", "/queues/alarms"), ...LOGIN],
+  },
   nats: {
     label: "NATS JetStream",
     settings: [

@@ -14,15 +14,39 @@ export const FALLBACK = "$fallback";
 export const NO_FALLBACK: Route = { name: FALLBACK, endpointNames: ["events"], isEnabled: false };
 
 const SOURCES = Object.fromEntries(
-  ["DeviceMessages", "TwinChangeEvents", "DeviceLifecycleEvents", "DeviceConnectionStateEvents", "DeviceJobLifecycleEvents", "DigitalTwinChangeEvents", "DeviceAlarmEvents"].map((name) => [name, capitalize(words(name))]),
+  [
+    "DeviceMessages",
+    "TwinChangeEvents",
+    "DeviceLifecycleEvents",
+    "DeviceConnectionStateEvents",
+    "DeviceJobLifecycleEvents",
+    "DigitalTwinChangeEvents",
+    "DeviceAlarmEvents",
+  ].map((name) => [name, capitalize(words(name))]),
 );
 
 const routeInputs = (routing: Routing, stored?: Route): Inputs => [
   !stored && { name: "name", label: "Name", required: true, refusal: /twice|two routes/i },
   stored?.name !== FALLBACK && { name: "source", label: "Source", choices: SOURCES, half: true },
-  { name: "endpoint", label: "Endpoint", half: true, choices: { ...choicesOf(endpointsOf(routing).map(({ name }) => name)), events: "events (built in)" } },
-  stored?.name !== FALLBACK && { name: "condition", label: "Condition", type: "lines", placeholder: "$body.temperature > 80", hint: "Leave it empty for all events of the source." },
-  { name: "enabled", label: "Enabled", type: "checkbox", hint: "An endpoint without an enabled route drops its backlog. Pause the endpoint to keep it." },
+  {
+    name: "endpoint",
+    label: "Endpoint",
+    half: true,
+    choices: { ...choicesOf(endpointsOf(routing).map(({ name }) => name)), events: "events (built in)" },
+  },
+  stored?.name !== FALLBACK && {
+    name: "condition",
+    label: "Condition",
+    type: "lines",
+    placeholder: "$body.temperature > 80",
+    hint: "Leave it empty for all events of the source.",
+  },
+  {
+    name: "enabled",
+    label: "Enabled",
+    type: "checkbox",
+    hint: "An endpoint without an enabled route drops its backlog. Pause the endpoint to keep it.",
+  },
 ];
 
 /** Describes the form for `stored`, or for a new route. */
@@ -50,7 +74,12 @@ export async function editRoute(stored?: Route): Promise<EditorProps> {
     inputs: routeInputs(await api<Routing>(ROUTING), stored),
     command(values) {
       const edits = editsOf(values);
-      const options = { "endpoint-name": edits.endpointNames, "source-type": edits.source, condition: edits.condition, enabled: edits.isEnabled?.toString() };
+      const options = {
+        "endpoint-name": edits.endpointNames,
+        "source-type": edits.source,
+        condition: edits.condition,
+        enabled: edits.isEnabled?.toString(),
+      };
       if (!stored) return roost("route create", [values.name], options);
       if (isFallback) return roost("route fallback", [], options);
       return Object.keys(edits).length ? roost("route update", [stored.name], options) : UNCHANGED;
@@ -60,8 +89,19 @@ export async function editRoute(stored?: Route): Promise<EditorProps> {
         const edits = editsOf(values);
         const { routes = [] } = routing;
         if (isFallback) routing.fallbackRoute = { ...(routing.fallbackRoute ?? NO_FALLBACK), ...edits };
-        else if (stored) Object.assign(existing(routes.find(({ name }) => name === stored.name), stored.name), edits);
-        else routing.routes = [...routes, { name: values.name ?? "", source: initial.source, endpointNames: [], ...edits }];
+        else if (stored)
+          Object.assign(
+            existing(
+              routes.find(({ name }) => name === stored.name),
+              stored.name,
+            ),
+            edits,
+          );
+        else
+          routing.routes = [
+            ...routes,
+            { name: values.name ?? "", source: initial.source, endpointNames: [], ...edits },
+          ];
       }),
   };
 }
@@ -85,11 +125,29 @@ export const testRoutes = (route?: Route): EditorProps => ({
     !sample && { name: "event", label: "Event", half: true, required: true, hint: "latest, or an id such as 2-1041." },
     Boolean(sample) && { name: "source", label: "Source", choices: SOURCES, half: true },
     Boolean(sample) && { name: "body", label: "Body", type: "lines", required: true },
-    Boolean(sample) && { name: "appProperties", label: "Properties", type: "json", half: true, placeholder: '{"lane": "fast"}' },
-    Boolean(sample) && { name: "twin", label: "Twin", type: "json", half: true, placeholder: '{"tags": {"site": "north"}}' },
+    Boolean(sample) && {
+      name: "appProperties",
+      label: "Properties",
+      type: "json",
+      half: true,
+      placeholder: '{"lane": "fast"}',
+    },
+    Boolean(sample) && {
+      name: "twin",
+      label: "Twin",
+      type: "json",
+      half: true,
+      placeholder: '{"tags": {"site": "north"}}',
+    },
   ],
   command: ({ event, source, body, appProperties, twin }) =>
-    roost("route test", route ? [route.name] : [], { event, "source-type": source, body, "app-properties": compact(appProperties), twin: compact(twin) }),
+    roost("route test", route ? [route.name] : [], {
+      event,
+      "source-type": source,
+      body,
+      "app-properties": compact(appProperties),
+      twin: compact(twin),
+    }),
   async dryRun({ event, source, body, appProperties, twin }) {
     const systemProperties = { contentType: "application/json", contentEncoding: "utf-8" };
     const message = event ? undefined : { body, appProperties: toJson(appProperties), systemProperties };
@@ -117,7 +175,10 @@ export const routeButtons = (route: Route): Content => [
       route.name,
       `If this is the last enabled route to ${route.endpointNames.join(", ")}, that endpoint drops its backlog. The event stream keeps all messages.`,
       roost("route delete", [route.name]),
-      () => changeRouting((routing) => { routing.routes = routing.routes?.filter(({ name }) => name !== route.name); }),
+      () =>
+        changeRouting((routing) => {
+          routing.routes = routing.routes?.filter(({ name }) => name !== route.name);
+        }),
     ),
   ],
 ];
