@@ -20,6 +20,9 @@ use crate::service::{Received, ServiceClient, TargetArgs};
 
 const DEFAULT_LAST: usize = 20;
 const PAGE_EVENTS: usize = 1000;
+/// A long export can exceed the hub's rate of queries.
+const MAX_THROTTLED_RETRIES: usize = 10;
+const RETRY_INTERVAL: Duration = Duration::from_secs(1);
 
 const EXAMPLES: &str = "\
 Examples:
@@ -109,7 +112,15 @@ impl TelemetryArgs {
         let mut query = query.to_vec();
         query.extend(from.as_deref().map(|time| ("from", time)));
         query.extend(to.as_deref().map(|time| ("to", time)));
-        match client.get(&path, &query).await {
+        let mut response = client.get(&path, &query).await;
+        for _ in 0..MAX_THROTTLED_RETRIES {
+            if !matches!(&response, Err(error) if error.is(ErrorCode::ThrottlingException)) {
+                break;
+            }
+            tokio::time::sleep(RETRY_INTERVAL).await;
+            response = client.get(&path, &query).await;
+        }
+        match response {
             Err(error)
                 if error.is_not_found()
                     && !error.is(ErrorCode::DeviceNotFound)

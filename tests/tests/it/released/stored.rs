@@ -31,7 +31,7 @@ async fn data_stored_by_a_release_is_read_unchanged() {
         let cluster = cluster.await.unwrap().unwrap();
         let hub = ServiceClient::owner(cluster.file(), &cluster.file().nodes[0]).unwrap();
         let mut now = everything(&hub).await.unwrap();
-        assert_history_has_the_newest_message(&hub).await;
+        assert_history_has_the_oldest_message(&hub).await;
         let then: Map<String, Value> =
             serde_json::from_slice(&fs::read(copy.0.join("stored.json")).unwrap()).unwrap();
         if then.contains_key(SECOND_HUB) {
@@ -54,12 +54,12 @@ async fn data_stored_by_a_release_is_read_unchanged() {
 }
 
 /// Checks that a device's history includes events that were stored without an index.
-async fn assert_history_has_the_newest_message(hub: &ServiceClient) {
+async fn assert_history_has_the_oldest_message(hub: &ServiceClient) {
     let path = "/messages/events/merged?last=1000&source=Telemetry";
     let stream: Value = hub.call(Method::GET, path, None).await.unwrap();
     let mut events = stream["events"].as_array().unwrap().iter();
     let event = events
-        .rfind(|event| event["systemProperties"]["iothub-connection-module-id"].is_null())
+        .find(|event| event["systemProperties"]["iothub-connection-module-id"].is_null())
         .unwrap();
     let device = event["systemProperties"]["iothub-connection-device-id"]
         .as_str()
