@@ -286,10 +286,13 @@ impl ServiceClient {
             url.push('/');
             url.extend(utf8_percent_encode(segment, SEGMENT));
         }
-        self.http
-            .request(method, url)
-            .query(&[("api-version", API_VERSION)])
-            .query(query)
+        url.extend(["?api-version=", API_VERSION]);
+        // `RequestBuilder::query` would encode a space as a plus sign, which the hub reads literally.
+        for &(name, value) in query {
+            url.extend(["&", name, "="]);
+            url.extend(utf8_percent_encode(value, SEGMENT));
+        }
+        self.http.request(method, url)
     }
 
     pub(super) async fn send(&self, request: RequestBuilder) -> Result<Answer, ServiceError> {
