@@ -30,7 +30,15 @@ const PAGES = [
   ...["", "/telemetry", "/telemetry?since=24h", "/mqtt", "/modules"].map((tab) => `devices/${SENDER}${tab}`),
   ..."alarms configurations retained settings".split(" "),
 ];
-const WATCHED_PAGES = [`devices/${SENDER}/telemetry`, "alarms", "overview", "devices", "devices?filter=connected", "devices/device-000001", "cluster"];
+const WATCHED_PAGES = [
+  `devices/${SENDER}/telemetry`,
+  "alarms",
+  "overview",
+  "devices",
+  "devices?filter=connected",
+  "devices/device-000001",
+  "cluster",
+];
 const LOADS_PER_PAGE = 5;
 const WATCH_SECONDS = 20;
 const SENDERS = 100;
@@ -88,7 +96,11 @@ async function livePage(url, cookie, signal) {
   const poll = async (route, pause) => {
     for (;;) await read(route, "*/*").then(() => delay(pause));
   };
-  await Promise.all([read("/messages/events/merged?rate=50", "text/event-stream"), poll("/admin/overview", 600), poll("/admin/problems", 1000)]).catch((error) => {
+  await Promise.all([
+    read("/messages/events/merged?rate=50", "text/event-stream"),
+    poll("/admin/overview", 600),
+    poll("/admin/problems", 1000),
+  ]).catch((error) => {
     if (!signal.aborted) throw error;
   });
 }

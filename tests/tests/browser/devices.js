@@ -67,7 +67,10 @@ const STORIES = {
     assert.equal(await tab.locator("img").count(), 0);
 
     const [download] = await Promise.all([tab.waitForEvent("download"), tab.push("Export CSV")]);
-    const [header, ...rows] = fs.readFileSync(await download.path(), "utf8").trim().split("\r\n");
+    const [header, ...rows] = fs
+      .readFileSync(await download.path(), "utf8")
+      .trim()
+      .split("\r\n");
     assert.equal(header, `"enqueuedTimeUtc","'@name","leak","level","note","properties","body"`);
     assert.equal(rows.length, 56);
     assert.ok(rows[0].includes(`,"${MARKUP}",0.004,,"'=1+1",`), rows[0]);
@@ -86,7 +89,10 @@ const STORIES = {
     await hub.register("pump-2");
     (await hub.connect("pump-2")).publish("sensors/t", "21");
     await tab.go("devices/pump-2");
-    await tab.getByRole("region", { name: "Connection history" }).getByText(/topic|sensors\/t/).waitFor();
+    await tab
+      .getByRole("region", { name: "Connection history" })
+      .getByText(/topic|sensors\/t/)
+      .waitFor();
     await hub.call("POST", "/devices/pump-2/messages/events", {}, { authorization: hub.deviceToken("pump-2") });
     await tab.sees(/^Last message(just now|.* ago)$/);
     await assert.rejects(hub.connect("unregistered"));
@@ -97,15 +103,25 @@ const STORIES = {
 
   async "devices with certificates are created and edited, and a refused form keeps its input"({ hub, tab }) {
     await openNewDevice(tab);
-    await submitRefused(tab, "Add", { "Device id": "pump-1", Credential: "certificateAuthority", "IoT Edge device": true }, "Device id");
+    await submitRefused(
+      tab,
+      "Add",
+      { "Device id": "pump-1", Credential: "certificateAuthority", "IoT Edge device": true },
+      "Device id",
+    );
     await submit(tab, "Add", { "Device id": "site-1" });
     await tab.sees("X.509 certificate from a CA");
     await openNewDevice(tab);
-    await submitRefused(tab, "Add", { "Device id": "valve's", Credential: "selfSigned", "Primary thumbprint": "xyz" }, "Primary thumbprint");
+    await submitRefused(
+      tab,
+      "Add",
+      { "Device id": "valve's", Credential: "selfSigned", "Primary thumbprint": "xyz" },
+      "Primary thumbprint",
+    );
     await audit(tab, "refused device");
     await submitRefused(tab, "Add", { "Primary thumbprint": THUMBPRINT, Parent: "pump-1" }, "Parent");
     await fill(tab, { Parent: "site-1" });
-    assert.equal(await command(tab), `roost device create 'valve'\\''s' --thumbprint ${THUMBPRINT} --parent site-1`);
+    assert.equal(await command(tab), `roost device create "valve's" --thumbprint ${THUMBPRINT} --parent site-1`);
     await submit(tab, "Add");
     await tab.push("Edit");
     await submit(tab, "Save", { "Status reason": "on loan" });
@@ -113,7 +129,10 @@ const STORIES = {
     await tab.push("Disable");
     await submit(tab, "Disable");
     const { status, statusReason, authentication } = await hub.call("GET", "/devices/valve's");
-    assert.deepEqual([status, statusReason, authentication.x509Thumbprint.primaryThumbprint], ["disabled", "on loan", THUMBPRINT]);
+    assert.deepEqual(
+      [status, statusReason, authentication.x509Thumbprint.primaryThumbprint],
+      ["disabled", "on loan", THUMBPRINT],
+    );
     await tab.getByRole("link", { name: "site-1" }).click();
     await tab.getByRole("region", { name: "Children" }).getByRole("link", { name: "valve's" }).click();
     await tab.sees(THUMBPRINT);
@@ -145,7 +164,13 @@ const STORIES = {
     const password = "a long enough password";
     await openNewDevice(tab);
     await submit(tab, "Add", { "Device id": "plug-2", Credential: "password", Profile: "tasmota", Password: password });
-    const plug = await mqtt.connectAsync(`mqtts://${hub.host}:8883`, { ca: hub.ca, username: "plug-2", password, protocolVersion: 5, reconnectPeriod: 0 });
+    const plug = await mqtt.connectAsync(`mqtts://${hub.host}:8883`, {
+      ca: hub.ca,
+      username: "plug-2",
+      password,
+      protocolVersion: 5,
+      reconnectPeriod: 0,
+    });
     hub.clients.push(plug);
     let received;
     plug.on("message", (topic, body, { properties }) => {
@@ -168,7 +193,13 @@ const STORIES = {
     await tab.getByRole("heading", { name: "pump-1" }).waitFor();
     await tab.push("Send message");
     await tab.getByText("More options").click();
-    await submit(tab, "Send", { Body: "{}", "Message id": "m-1", "Expires in minutes": "600", Feedback: "full", "Content type": "text/plain" });
+    await submit(tab, "Send", {
+      Body: "{}",
+      "Message id": "m-1",
+      "Expires in minutes": "600",
+      Feedback: "full",
+      "Content type": "text/plain",
+    });
     const [{ ack, expiryTimeUtc, systemProperties }] = await hub.call("GET", "/devices/pump-1/messages/queue");
     assert.equal(ack, "full");
     assert.ok(Date.parse(expiryTimeUtc) > Date.now() + 5 * 3_600_000);
@@ -177,8 +208,13 @@ const STORIES = {
 
   async "a twin keeps its numbers as typed, and its draft when the user declines to leave"({ hub, tab }) {
     await tab.go("devices/pump-1/twin");
-    await tab.getByRole("textbox", { name: "Tags and desired properties" }).fill('{"tags":{},"desired":{"cal":[1.0,2.5]}}');
-    await Promise.all([tab.waitForEvent("dialog").then((question) => question.dismiss()), tab.go("devices/pump-1/methods")]);
+    await tab
+      .getByRole("textbox", { name: "Tags and desired properties" })
+      .fill('{"tags":{},"desired":{"cal":[1.0,2.5]}}');
+    await Promise.all([
+      tab.waitForEvent("dialog").then((question) => question.dismiss()),
+      tab.go("devices/pump-1/methods"),
+    ]);
     assert.equal(await command(tab), `roost twin update pump-1 --desired '{"cal":[1.0,2.5]}'`);
     await tab.push("Save");
     await tab.row("[1.0,2.5]").getByText("In sync").waitFor();
@@ -189,11 +225,14 @@ const STORIES = {
     const lines = ["tank-1", "tank-2", "tank-3", MARKUP].map((id) => JSON.stringify({ id, statusReason: "new" }));
     await tab.go("devices");
     await tab.push("Import");
-    await tab.getByLabel("File", { exact: true }).setInputFiles({ name: "devices.txt", mimeType: "text/plain", buffer: Buffer.from(lines.join("\r\n")) });
+    await tab
+      .getByLabel("File", { exact: true })
+      .setInputFiles({ name: "devices.txt", mimeType: "text/plain", buffer: Buffer.from(lines.join("\r\n")) });
     await tab.push("Dry run");
     await tab.sees("This affects 4 devices");
     await tab.push("Import", tab.getByRole("dialog"));
     await tab.sees("3 lines imported, 1 failed");
+    await tab.getByRole("region", { name: "Failed lines" }).getByText(MARKUP).first().waitFor();
     await audit(tab, "import");
     await tab.push("Close");
 

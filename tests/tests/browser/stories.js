@@ -11,6 +11,7 @@ const { after, before, test } = require("node:test");
 const mqtt = require("mqtt");
 const { audit, launch, openTab } = require("./browser");
 const deviceStories = require("./devices");
+const formStories = require("./forms");
 const { Hub, KEY, token, until } = require("./hub");
 
 const [binary, folder] = process.argv.slice(2);
@@ -326,7 +327,7 @@ story("a policy is offered what it may do, until its key is replaced", () =>
   }),
 );
 
-deviceStories(story, () => ({ hub, tab }));
+for (const register of [deviceStories, formStories]) register(story, () => ({ hub, tab }));
 
 story("every page is accessible, in the light on a desk and in the dark on a phone", async () => {
   const tabs = ["", "/telemetry", "/twin", "/messages", "/methods", "/modules", "/mqtt", "/operations"].map(

@@ -25,13 +25,15 @@ export function timeStep({ from, to }: Range, parts: number): number {
 
 /** Returns round local times within a range. Midnight is labelled with its date. */
 export function timeTicks(range: Range): { time: number; label: string }[] {
-  const step = timeStep(range, 4);
+  // Labels with seconds are wider.
+  const step = timeStep(range, range.to - range.from < 3 * MINUTE ? 3.1 : 4.1);
   const zone = new Date(range.to).getTimezoneOffset() * MINUTE;
   const ticks = [];
   for (let time = Math.ceil((range.from - zone) / step) * step + zone; time <= range.to; time += step) {
-    const [day, timeOfDay] = local(new Date(time));
+    const date = new Date(time);
+    const [, timeOfDay] = local(date);
     const isDate = step >= DAY || timeOfDay === "00:00:00";
-    ticks.push({ time, label: isDate ? day.slice(5) : timeOfDay.slice(0, step < MINUTE ? 8 : 5) });
+    ticks.push({ time, label: isDate ? date.toDateString().slice(4, 10) : timeOfDay.slice(0, step < MINUTE ? 8 : 5) });
   }
   return ticks;
 }

@@ -16,7 +16,8 @@ import type { ClusterStatus, NodeOverview, NodeStatus, PartitionOverview } from 
 type Node = Partial<NodeOverview & NodeStatus> & { id: number };
 
 /** A session without a hub has only the operator's status. */
-const stateOf = (node: Node): string => nodeState(node.id) ?? (node.answers ? "up" : session.value?.hub ? "unknown" : "down");
+const stateOf = (node: Node): string =>
+  nodeState(node.id) ?? (node.answers ? "up" : session.value?.hub ? "unknown" : "down");
 const isUp = (node: Node): boolean => stateOf(node) !== "down";
 
 function merge(overview: NodeOverview[] = [], status: NodeStatus[] = []): Node[] {

@@ -40,7 +40,13 @@ function Operations({ id }: Subject): VNode {
 }
 
 const Modules = ({ id, path }: Subject): VNode => (
-  <Card title="Modules" actions={may("write-devices") && editorButton("Add module", `Add a module to ${id}`, () => newModuleEditor({ id, path }), "primary")}>
+  <Card
+    title="Modules"
+    actions={
+      may("write-devices") &&
+      editorButton("Add module", `Add a module to ${id}`, () => newModuleEditor({ id, path }), "primary")
+    }
+  >
     <Table
       label="Modules"
       rows={useApi<Module[]>(`/devices/${path}/modules`)}
@@ -50,13 +56,19 @@ const Modules = ({ id, path }: Subject): VNode => (
         ["State", (row) => badge(row.connectionState)],
         ["Last activity", (row) => ago(row.lastActivityTime)],
         ["Credential", (row) => CREDENTIALS[row.authentication.type] ?? "None", "minor"],
-["Managed by", (row) => row.managedBy, "minor"],
+        ["Managed by", (row) => row.managedBy, "minor"],
       ]}
     />
   </Card>
 );
 
-const TABS: [name: string, title: string, content: ComponentType<SummaryProps>, needs: Action, isForModules?: boolean][] = [
+const TABS: [
+  name: string,
+  title: string,
+  content: ComponentType<SummaryProps>,
+  needs: Action,
+  isForModules?: boolean,
+][] = [
   ["", "Summary", Summary, "read-devices", true],
   ["telemetry", "Telemetry", History, "read-events", true],
   ["twin", "Twin", Twin, "read-twins", true],
@@ -142,10 +154,21 @@ export function Device({ segments: [, id = "", tab], params: { module } }: Place
             current={current}
             link={(name) => deviceLink(id, name, module)}
           />
-          {data ? Tab && <Tab key={subject.path} {...subject} connection={connection} identity={"authentication" in data ? data : undefined} /> : <ErrorNotice error={error} />}
+          {data ? (
+            Tab && (
+              <Tab
+                key={subject.path}
+                {...subject}
+                connection={connection}
+                identity={"authentication" in data ? data : undefined}
+              />
+            )
+          ) : (
+            <ErrorNotice error={error} />
+          )}
         </>
       )}
-{isMissing && may("read-devices") && <Operations {...subject} />}
+      {isMissing && may("read-devices") && <Operations {...subject} />}
     </>
   );
 }

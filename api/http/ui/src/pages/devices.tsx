@@ -109,7 +109,12 @@ function nothingFound({ q, filter, anywhere }: Place["params"]): Content {
   return (
     <Empty title="No device matches">
       {canWiden && <a href={linkWith({ anywhere: 1 })}>Look for “{q}” anywhere in the id</a>}
-{canWiden && [", or ", <a key="attempts" href={deviceLink(q)}>see its refused attempts</a>]}
+      {canWiden && [
+        ", or ",
+        <a key="attempts" href={deviceLink(q)}>
+          see its refused attempts
+        </a>,
+      ]}
     </Empty>
   );
 }
@@ -130,7 +135,10 @@ function List({ params }: Place): VNode {
         Columns
       </Button>
     ),
-    may("write-devices") && [editorButton("Import", "Import devices", importEditor), editorButton("Add device", "Add a device", newDeviceEditor, "primary")],
+    may("write-devices") && [
+      editorButton("Import", "Import devices", importEditor),
+      editorButton("Add device", "Add a device", newDeviceEditor, "primary"),
+    ],
   ];
   const [selected, setSelected] = useState<string[]>([]);
   const shown = rows.data?.map((row) => row.deviceId) ?? [];
@@ -140,7 +148,9 @@ function List({ params }: Place): VNode {
       type="checkbox"
       aria-label={`Select ${deviceId}`}
       checked={selected.includes(deviceId)}
-      onChange={({ currentTarget }) => setSelected(currentTarget.checked ? [...selected, deviceId] : selected.filter((id) => id !== deviceId))}
+      onChange={({ currentTarget }) =>
+        setSelected(currentTarget.checked ? [...selected, deviceId] : selected.filter((id) => id !== deviceId))
+      }
     />
   );
   return (
@@ -172,7 +182,7 @@ function List({ params }: Place): VNode {
           empty={nothingFound(params)}
           columns={[
             canSelect && ["Selected", checkbox, "pick"],
-["Device", (row) => device(row.deviceId)],
+            ["Device", (row) => device(row.deviceId)],
             ["State", (row) => badge(row.status === "disabled" ? row.status : row.connectionState)],
             ["Since", (row) => ago(row.connectionStateUpdatedTime), "minor"],
             ["Last activity", (row) => ago(row.lastActivityTime), "minor"],

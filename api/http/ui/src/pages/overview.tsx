@@ -87,7 +87,11 @@ function Numbers({ data, samples }: { data: Document; samples: Sample[] }): VNod
           current={since}
           link={(chosen) => linkWith({ since: chosen })}
         />
-        {range === zoom ? <Button onClick={() => setZoom(undefined)}>Reset zoom</Button> : soft("Drag in a chart to zoom")}
+        {range === zoom ? (
+          <Button onClick={() => setZoom(undefined)}>Reset zoom</Button>
+        ) : (
+          soft("Drag in a chart to zoom")
+        )}
       </div>
       <div class="stats">
         {chart("Connected devices", "connectedDevices", `of ${count(data.devices)}`)}

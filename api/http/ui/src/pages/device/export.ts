@@ -42,12 +42,14 @@ export async function exportMessages({ id, module, path }: Subject, query: Param
   const columns = [...names].sort();
   saveCsv(`${module ? `${id}-${module}` : id}.csv`, [
     ["enqueuedTimeUtc", ...columns, "properties", "body"],
-    ...rows.reverse().map(({ event, fields }) => [
-      event.enqueuedTimeUtc,
-      ...columns.map((name) => fields.get(name)),
-      event.properties,
-      event.bodyText ?? `base64:${event.body}`,
-    ]),
+    ...rows
+      .reverse()
+      .map(({ event, fields }) => [
+        event.enqueuedTimeUtc,
+        ...columns.map((name) => fields.get(name)),
+        event.properties,
+        event.bodyText ?? `base64:${event.body}`,
+      ]),
   ]);
   const exported = plural(rows.length, "message");
   if (cursor) notify(`Exported the newest ${exported}. Use roost telemetry for all`, "warn");

@@ -57,7 +57,9 @@ function RangeSteps({ from, to }: Range): VNode {
       <strong>{`${clock(from)} to ${clock(to)}`}</strong>
       <Button onClick={() => showRange({ from: from - length, to: from })}>Earlier</Button>
       <Button onClick={to < now() ? () => showRange({ from: to, to: to + length }) : undefined}>Later</Button>
-      <Button onClick={() => showRange({ from: from - length, to: Math.max(to, Math.min(now(), to + length)) })}>Zoom out</Button>
+      <Button onClick={() => showRange({ from: from - length, to: Math.max(to, Math.min(now(), to + length)) })}>
+        Zoom out
+      </Button>
     </div>
   );
 }
@@ -68,7 +70,9 @@ function Messages({ period, ...subject }: Subject & { period: Period }): VNode {
   // A cursor is valid only with the range of its first page, so the two are kept together.
   const rows = usePages(`messages ${JSON.stringify(period)}`, async (next) => {
     const query: Fields = next ? JSON.parse(next) : bounds(rangeOf(period));
-    const page = await api<TelemetryPage>(withParams(`/devices/${subject.path}/telemetry`, { ...query, max: PAGE_SIZE }));
+    const page = await api<TelemetryPage>(
+      withParams(`/devices/${subject.path}/telemetry`, { ...query, max: PAGE_SIZE }),
+    );
     setRetainedFrom(page.retainedFrom);
     return { rows: page.events, next: page.cursor && JSON.stringify({ ...query, cursor: page.cursor }) };
   });

@@ -20,7 +20,12 @@ export const CREDENTIALS: Fields = {
 export const REASON: Input = { name: "statusReason", label: "Status reason", refusal: /reason/i };
 const STATUS: Input = { name: "status", label: "Status", choices: { enabled: "Enabled", disabled: "Disabled" } };
 const HIERARCHY: Input[] = [
-  { name: "parent", label: "Parent", hint: "The id of the IoT Edge device that is its gateway", refusal: /ancestor|gateways|scope/ },
+  {
+    name: "parent",
+    label: "Parent",
+    hint: "The id of the IoT Edge device that is its gateway",
+    refusal: /ancestor|gateways|scope/,
+  },
   { name: "edge", label: "IoT Edge device", type: "checkbox" },
 ];
 
@@ -31,16 +36,28 @@ export const parentOf = ({ parentScopes }: Device): string | undefined =>
   parentScopes?.[0]?.match(/^ms-azure-iot-edge:\/\/(.+)-[^-]+$/)?.[1];
 
 /** `current` is the type of credential that the identity has now. */
-function credentialInputs({ credential = "sas" }: Fields, current?: string, choices = CREDENTIALS): Inputs {
+function credentialInputs(
+  { credential = "sas", primaryThumbprint = "" }: Fields,
+  current?: string,
+  choices = CREDENTIALS,
+): Inputs {
   const key = { type: "password", half: true, placeholder: current === "sas" ? "Unchanged" : "Generated" } as const;
   const hasThumbprints = credential === "selfSigned";
+  // The hub's refusal does not say which of the two thumbprints it means.
+  const isPrimaryValid = /^([\da-f]{40}|[\da-f]{64})$/i.test(primaryThumbprint.replace(/.*=|[\s:]/g, ""));
+  const refusal = /thumbprint/i;
   const hint = credential === "certificateAuthority" && "One of the hub's certificate authorities must have issued it";
   return [
     { name: "credential", label: "Credential", choices, hint },
     credential === "sas" && { name: "primaryKey", label: "Primary key", ...key },
     credential === "sas" && { name: "secondaryKey", label: "Secondary key", ...key },
-    hasThumbprints && { name: "primaryThumbprint", label: "Primary thumbprint", hint: "SHA-1 or SHA-256, hexadecimal" },
-    hasThumbprints && { name: "secondaryThumbprint", label: "Secondary thumbprint" },
+    hasThumbprints && {
+      name: "primaryThumbprint",
+      label: "Primary thumbprint",
+      hint: "SHA-1 or SHA-256, hexadecimal",
+      refusal: isPrimaryValid ? undefined : refusal,
+    },
+    hasThumbprints && { name: "secondaryThumbprint", label: "Secondary thumbprint", refusal },
   ];
 }
 
@@ -76,7 +93,11 @@ async function scopeOf(parent: string): Promise<string> {
 
 /** Returns the changes that a device's form stands for. The scopes stay unless the hierarchy was edited. */
 async function changesIn(values: Fields, before?: Device): Promise<DeviceUpdate> {
-  const changes = { status: values.status, statusReason: values.statusReason || null, authentication: authenticationIn(values) };
+  const changes = {
+    status: values.status,
+    statusReason: values.statusReason || null,
+    authentication: authenticationIn(values),
+  };
   const iotEdge = Boolean(values.edge);
   const parent = values.parent?.trim() || undefined;
   if (before && before.capabilities.iotEdge === iotEdge && parentOf(before) === parent) return changes;
@@ -92,7 +113,14 @@ const replace = (route: string, etag: string, body: unknown): Promise<unknown> =
 /** Changes some fields of a device. A PUT resets those that it omits, so the others are repeated. */
 export function updateDevice(device: Device, changes: DeviceUpdate): Promise<unknown> {
   const { deviceId, etag, status, statusReason, capabilities, deviceScope, parentScopes } = device;
-  return replace(`/devices/${encode(deviceId)}`, etag, { status, statusReason, capabilities, deviceScope, parentScopes, ...changes });
+  return replace(`/devices/${encode(deviceId)}`, etag, {
+    status,
+    statusReason,
+    capabilities,
+    deviceScope,
+    parentScopes,
+    ...changes,
+  });
 }
 
 export async function newDeviceEditor(): Promise<EditorProps> {
@@ -168,7 +196,10 @@ export const newModuleEditor = ({ id, path }: Subject): EditorProps => ({
   inputs: (values) => [idInput("Module id"), ...credentialInputs(values)],
   command: (values) => roost("module create", [id, values.id?.trim()], credentialFlags(values)),
   run: (values) =>
-    api(`/devices/${path}/modules/${encode(values.id?.trim() ?? "")}`, { method: "PUT", body: { authentication: authenticationIn(values) } }),
+    api(`/devices/${path}/modules/${encode(values.id?.trim() ?? "")}`, {
+      method: "PUT",
+      body: { authentication: authenticationIn(values) },
+    }),
 });
 
 export const moduleEditor = ({ id, path }: Subject, module: Module): EditorProps => ({
@@ -180,7 +211,8 @@ export const moduleEditor = ({ id, path }: Subject, module: Module): EditorProps
     const flags = credentialFlags(values, module.authentication.type);
     return Object.values(flags).some(Boolean) ? roost("module update", [id, module.moduleId], flags) : "";
   },
-  run: (values) => replace(`/devices/${path}`, module.etag, { managedBy: module.managedBy, authentication: authenticationIn(values) }),
+  run: (values) =>
+    replace(`/devices/${path}`, module.etag, { managedBy: module.managedBy, authentication: authenticationIn(values) }),
 });
 
 export const keysEditor = ({ id, module }: Subject): EditorProps => ({
@@ -188,7 +220,13 @@ export const keysEditor = ({ id, module }: Subject): EditorProps => ({
   look: "destroy",
   done: "The keys are changed",
   intro: ["Connections that use a replaced key are closed.", <Affected key="affected" devices={1} />],
-  inputs: [{ name: "key", label: "Key", choices: { secondary: "Secondary", primary: "Primary", both: "Both", swap: "Swap the two" } }],
+  inputs: [
+    {
+      name: "key",
+      label: "Key",
+      choices: { secondary: "Secondary", primary: "Primary", both: "Both", swap: "Swap the two" },
+    },
+  ],
   command: ({ key }) => roost("device regenerate-key", [id], { module, key }),
   run: async ({ key }) => {
     const body = { policyKey: key, devices: [{ id, moduleId: module }] };

@@ -30,7 +30,12 @@ const useMessages = <T extends DeviceMessage>(route: string): Paged<T> =>
 const rowKey = (message: DeviceMessage): number => message.sequenceNumber;
 const detail = (message: DeviceMessage): VNode => <pre>{pretty(message)}</pre>;
 
-const FEEDBACK = { "": "None", positive: "When it is completed", negative: "When it is given up", full: "In both cases" };
+const FEEDBACK = {
+  "": "None",
+  positive: "When it is completed",
+  negative: "When it is given up",
+  full: "In both cases",
+};
 
 const lines = (text = ""): string[] => text.split("\n").filter((line) => line.trim());
 
@@ -42,7 +47,8 @@ function property(line: string): [name: string, value: string] {
 
 function expiryTime(minutes: string): string {
   const time = new Date(now() + Number(minutes) * MINUTE);
-  if (!/^[1-9]\d{0,7}$/.test(minutes.trim())) throw new FieldError("expiry", "Give a whole number of 1 to 8 digits, above 0");
+  if (!/^[1-9]\d{0,7}$/.test(minutes.trim()))
+    throw new FieldError("expiry", "Give a whole number of 1 to 8 digits, above 0");
   return time.toISOString();
 }
 
@@ -75,6 +81,7 @@ const messageEditor = ({ id, path }: Subject): EditorProps => ({
       "iothub-messageid": values.messageId,
       "iothub-correlationid": values.correlationId,
       "iothub-contenttype": values.contentType,
+      "iothub-expiry": values.expiry && expiryTime(values.expiry),
     }).filter(([, value]) => value);
     const properties = Object.fromEntries([...lines(values.properties).map(property), ...given]);
     // Unlike headers, a batch of one keeps the case of names and takes any character.
@@ -82,8 +89,7 @@ const messageEditor = ({ id, path }: Subject): EditorProps => ({
       body: [{ body: values.body, base64Encoded: false, properties }],
       headers: {
         "content-type": "application/vnd.microsoft.iothub.json",
-        ...(values.ack && { "iothub-ack": values.ack }),
-        ...(values.expiry && { "iothub-expiry": expiryTime(values.expiry) }),
+        "iothub-ack": values.ack || "none",
       },
     });
   },
@@ -97,16 +103,24 @@ export function Messages({ id, path }: Subject): VNode {
   const actions = canSend && (
     <>
       {Boolean(queue.data?.length) &&
-        confirmButton("Purge", "the queue", ["No waiting message will be delivered.", <Affected key="affected" devices={1} />], roost("c2d purge", [id]), () =>
-          remove(`/devices/${path}/commands`),
+        confirmButton(
+          "Purge",
+          "the queue",
+          ["No waiting message will be delivered.", <Affected key="affected" devices={1} />],
+          roost("c2d purge", [id]),
+          () => remove(`/devices/${path}/commands`),
         )}
       {editorButton("Send message", `Send a message to ${id}`, () => messageEditor({ id, path }), "primary")}
     </>
   );
   const buttons = ({ sequenceNumber }: DeadLetter): VNode[] => [
     action("Resubmit", "The message is queued again", `${route}/deadletters/${sequenceNumber}/resubmit`),
-    confirmButton("Delete", "this dead letter", "It cannot be resubmitted afterwards.", roost("c2d dead-letters", [id], { delete: `${sequenceNumber}` }), () =>
-      remove(`${route}/deadletters/${sequenceNumber}`),
+    confirmButton(
+      "Delete",
+      "this dead letter",
+      "It cannot be resubmitted afterwards.",
+      roost("c2d dead-letters", [id], { delete: `${sequenceNumber}` }),
+      () => remove(`${route}/deadletters/${sequenceNumber}`),
     ),
   ];
   return (

@@ -49,11 +49,23 @@ export function Methods({ id, module, path }: Subject): VNode {
   return (
     <div class="split reverse">
       <Card title="Call a method">
-        <Editor submit="Call" initial={{ timeout: "30" }} inputs={[
-{ name: "name", label: "Name", placeholder: "reboot", required: true, refusal: /methodName/i },
-{ name: "payload", label: "Payload", type: "json", placeholder: '{"delay": 5}' },
-{ name: "timeout", label: "Timeout in seconds", type: "number", required: true, refusal: /timeout/i },
-]} command={({ name, payload, timeout }) => roost("method invoke", [id, name?.trim()], { module, payload: payload?.trim(), "response-timeout": `${timeout}s` })} run={invoke} />
+        <Editor
+          submit="Call"
+          initial={{ timeout: "30" }}
+          inputs={[
+            { name: "name", label: "Name", placeholder: "reboot", required: true, refusal: /methodName/i },
+            { name: "payload", label: "Payload", type: "json", placeholder: '{"delay": 5}' },
+            { name: "timeout", label: "Timeout in seconds", type: "number", required: true, refusal: /timeout/i },
+          ]}
+          command={({ name, payload, timeout }) =>
+            roost("method invoke", [id, name?.trim()], {
+              module,
+              payload: payload?.trim(),
+              "response-timeout": `${timeout}s`,
+            })
+          }
+          run={invoke}
+        />
       </Card>
       <Card title="Answers" note="Since this tab was opened">
         <Table

@@ -28,7 +28,13 @@ const loginEditor = async ({ id, path }: Subject, login: MqttLogin): Promise<Edi
   initial: { profile: login.profile ?? "" },
   inputs: [
     await profileInput(),
-    { ...PASSWORD, label: "Primary password", placeholder: "Unchanged", half: true, refusal: /^(?!.*secondary).*password/i },
+    {
+      ...PASSWORD,
+      label: "Primary password",
+      placeholder: "Unchanged",
+      half: true,
+      refusal: /^(?!.*secondary).*password/i,
+    },
     { ...PASSWORD, name: "secondaryPassword", label: "Secondary password", placeholder: "Unchanged", half: true },
   ],
   command: (values) => {
@@ -41,7 +47,11 @@ const loginEditor = async ({ id, path }: Subject, login: MqttLogin): Promise<Edi
   run: ({ profile, primaryPassword, secondaryPassword }) =>
     api(`/devices/${path}/mqtt`, {
       method: "PUT",
-      body: { profile: profile || null, primaryPassword: primaryPassword || undefined, secondaryPassword: secondaryPassword || undefined },
+      body: {
+        profile: profile || null,
+        primaryPassword: primaryPassword || undefined,
+        secondaryPassword: secondaryPassword || undefined,
+      },
     }),
 });
 
@@ -61,7 +71,8 @@ export function Mqtt(subject: Subject): VNode {
   const { id, path } = subject;
   const { data, error } = useApi<MqttLogin>(`/devices/${path}/mqtt`);
   const sessions = useApi<MqttSession[]>(`/devices/${path}/mqtt/subscriptions`);
-  const edit = data && may("write-devices") && editorButton("Edit login", `MQTT login of ${id}`, () => loginEditor(subject, data));
+  const edit =
+    data && may("write-devices") && editorButton("Edit login", `MQTT login of ${id}`, () => loginEditor(subject, data));
   return (
     <>
       <Card title="Login" note="For plain MQTT" actions={edit}>

@@ -66,7 +66,9 @@ async function loadSeries(path: string, period: Period, names: string[]): Promis
 function pointsOf({ points }: TelemetrySeries, name: string): Point[] {
   return points.flatMap(({ field, time, avg, min, max, count }): Point[] => {
     if (field !== name || avg == null || min == null || max == null || !count) return [];
-    return [{ time: Date.parse(time), ...(min === max ? { value: min } : { value: avg, spread: { count, min, max } }) }];
+    return [
+      { time: Date.parse(time), ...(min === max ? { value: min } : { value: avg, spread: { count, min, max } }) },
+    ];
   });
 }
 
@@ -108,7 +110,9 @@ export function Charts({ id, module, path, latest = [], period, field }: ChartsP
                 points={points}
                 range={data.range}
                 value={reading ? cell(reading.value) : NONE}
-                note={[reading && `Latest, at ${clock(reading.time)}`, !points.length && "No values in this range"].filter(Boolean).join(" · ")}
+                note={[reading && `Latest, at ${clock(reading.time)}`, !points.length && "No values in this range"]
+                  .filter(Boolean)
+                  .join(" · ")}
                 longestGap={GAP_FACTOR * medianInterval(points)}
                 onZoom={zoom}
               />
@@ -127,7 +131,11 @@ export const LatestValues = ({ latest }: { latest: Loaded<Reading[]> }): VNode =
       rows={latest}
       empty={<Empty title="No values">The fields of JSON messages appear here.</Empty>}
       columns={[
-        ["Field", (row) => (isNumeric(row) ? <a href={linkWith({ field: row.name })}>{row.name}</a> : row.name), "wrap"],
+        [
+          "Field",
+          (row) => (isNumeric(row) ? <a href={linkWith({ field: row.name })}>{row.name}</a> : row.name),
+          "wrap",
+        ],
         ["Value", (row) => code(cell(row.value)), "wrap"],
         ["Sent", (row) => ago(row.time)],
       ]}

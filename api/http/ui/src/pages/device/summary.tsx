@@ -10,7 +10,7 @@ import { ago, at, badge, code, device, soft } from "../../parts/values";
 import type {
   Connection,
   ConnectionCredential,
-  ConnectionRecord,
+  ConnectionHistoryEntry,
   ConnectionTrouble,
   Device,
   MqttLogin,
@@ -39,12 +39,12 @@ const troubleNotice = ({ kind, reason, count: times, lastTime, errorCode, tracki
   </Notice>
 );
 
-function outcome({ reason, cause, disconnectedTime, replacedBy }: ConnectionRecord): Content {
+function outcome({ reason, cause, disconnectedTime, replacedBy }: ConnectionHistoryEntry): Content {
   if (replacedBy) return `Replaced by ${replacedBy.peer ?? "a client"} at node ${replacedBy.node}`;
   return disconnectedTime || reason ? explain(reason ?? "lost", cause) : badge("still open", "good");
 }
 
-const lasted = ({ connectedTime, disconnectedTime }: ConnectionRecord): string =>
+const lasted = ({ connectedTime, disconnectedTime }: ConnectionHistoryEntry): string =>
   duration(secondsSince(connectedTime) - (disconnectedTime ? secondsSince(disconnectedTime) : 0));
 
 const Readings = (subject: Subject): VNode => <Charts {...subject} latest={useLatest(subject.path).data} />;
@@ -97,11 +97,13 @@ export function Summary({ connection, identity, ...subject }: SummaryProps): VNo
         <div class="card">
           <Facts
             facts={{
-              [data.connectionStateUpdatedTime.startsWith("0001") ? "Last connected" : data.connectionState]: ago(data.connectionStateUpdatedTime),
+              [data.connectionStateUpdatedTime.startsWith("0001") ? "Last connected" : data.connectionState]: ago(
+                data.connectionStateUpdatedTime,
+              ),
               Reason: !session && lastDisconnect && explain(lastDisconnect.reason, lastDisconnect.cause),
               "Last activity": ago(data.lastActivityTime),
               "Last message": identity?.lastMessageTime && ago(identity.lastMessageTime),
-Through: session && `${session.protocol?.toUpperCase() ?? "A session"} at node ${session.node}`,
+              Through: session && `${session.protocol?.toUpperCase() ?? "A session"} at node ${session.node}`,
               "Authenticated with": latest && credential(latest.authentication),
               Expires: session?.expiresTime && ago(session.expiresTime),
               "Waiting messages": twin && !module && count(twin.cloudToDeviceMessageCount),
@@ -112,7 +114,7 @@ Through: session && `${session.protocol?.toUpperCase() ?? "A session"} at node $
         </div>
       )}
       {may("read-events") && <Readings {...subject} />}
-{scope && may("read-twins") && <Children scope={scope} />}
+      {scope && may("read-twins") && <Children scope={scope} />}
       <Card title="Connection history" note="The last 20">
         <Table
           label="Connection history"

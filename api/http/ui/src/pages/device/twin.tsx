@@ -38,7 +38,7 @@ function patchBetween(before: Section, after: Section): Section {
 function review(base: Document, text: string): { patch?: Section; error?: Error } {
   try {
     parseJson("This text", text);
-const edited = parseExact(text);
+    const edited = parseExact(text);
     if (!isObject(edited) || !isObject(edited.tags) || !isObject(edited.desired) || Object.keys(edited).length > 2) {
       throw new Failure("This must be an object with exactly two objects in it: tags and desired");
     }
@@ -77,7 +77,7 @@ function Editor({ twin, id, module, path }: Subject & { twin: Document }): VNode
         aria-label="Tags and desired properties"
         rows={Math.min(28, text.split("\n").length + 2)}
         value={text}
-aria-invalid={Boolean(error)}
+        aria-invalid={Boolean(error)}
         onInput={(event) => setDraft({ base, text: event.currentTarget.value })}
       />
       {error && <p class="bad">{error.message}</p>}
@@ -86,7 +86,11 @@ aria-invalid={Boolean(error)}
           {changed.map(([path, value]) => (value === null ? `− ${path}\n` : `+ ${path} = ${stringify(value)}\n`))}
         </pre>
       )}
-{changed.length > 0 && <Command text={roost("twin update", [id], { module, tags: stringify(patch.tags), desired: stringify(patch.desired) })} />}
+      {changed.length > 0 && (
+        <Command
+          text={roost("twin update", [id], { module, tags: stringify(patch.tags), desired: stringify(patch.desired) })}
+        />
+      )}
     </Form>
   );
 }
@@ -95,7 +99,12 @@ aria-invalid={Boolean(error)}
 const normalized = (value: unknown): string => JSON.stringify(JSON.parse(stringify(value)));
 
 /** Lets a long path wrap after its dots. */
-const breakable = (path: string): Content => path.split(/(?<=\.)/).map((name, index) => <span key={index} class="segment">{name}</span>);
+const breakable = (path: string): Content =>
+  path.split(/(?<=\.)/).map((name, index) => (
+    <span key={index} class="segment">
+      {name}
+    </span>
+  ));
 
 function Comparison({ properties }: Document): VNode {
   const [desired, reported] = [
@@ -107,7 +116,11 @@ function Comparison({ properties }: Document): VNode {
     // Plug and Play devices acknowledge a property with an object that has its `value`.
     const value = reported.get(path) ?? reported.get(`${path}.value`);
     return badge(
-      value === undefined ? "not reported" : normalized(value) === normalized(desired.get(path)) ? "in sync" : "differs",
+      value === undefined
+        ? "not reported"
+        : normalized(value) === normalized(desired.get(path))
+          ? "in sync"
+          : "differs",
     );
   };
   return (

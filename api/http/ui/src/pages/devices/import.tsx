@@ -61,8 +61,13 @@ async function upload(lines: string[]): Promise<Outcome> {
   for (let start = 0; start < lines.length && !outcome.interruption; start += LINES_PER_REQUEST) {
     try {
       const body = `${lines.slice(start, start + LINES_PER_REQUEST).join("\n")}\n`;
-      const response = await send(`/api/admin/import?firstLine=${start + 1}`, { body, headers: { "content-type": "application/x-ndjson" } });
-      const reports = (await response.text()).split("\n").flatMap((line): ImportReport[] => (line ? [JSON.parse(line)] : []));
+      const response = await send(`/api/admin/import?firstLine=${start + 1}`, {
+        body,
+        headers: { "content-type": "application/x-ndjson" },
+      });
+      const reports = (await response.text())
+        .split("\n")
+        .flatMap((line): ImportReport[] => (line ? [JSON.parse(line)] : []));
       const result = reports.find((report) => report.type === "result");
       outcome.errors.push(...reports.filter((report) => report.type === "error"));
       outcome.succeeded += result?.succeeded ?? 0;
@@ -78,7 +83,10 @@ async function upload(lines: string[]): Promise<Outcome> {
 
 const report = ({ succeeded, failed, errors, interruption }: Outcome): VNode => (
   <>
-    <Notice tone={interruption ? "bad" : failed ? "warn" : "good"} title={`${plural(succeeded, "line")} imported, ${count(failed)} failed`}>
+    <Notice
+      tone={interruption ? "bad" : failed ? "warn" : "good"}
+      title={`${plural(succeeded, "line")} imported, ${count(failed)} failed`}
+    >
       {interruption}
     </Notice>
     <Table
@@ -86,12 +94,19 @@ const report = ({ succeeded, failed, errors, interruption }: Outcome): VNode => 
       rows={{ data: errors.slice(0, SHOWN_ERRORS) }}
       columns={[
         ["Line", (row) => row.line, "number"],
-        ["Device", (row) => row.device_id, "wrap"],
-        ["Error", (row) => row.error_status, "wide"],
+        ["Device", (row) => row.deviceId, "wrap"],
+        ["Error", (row) => row.errorStatus, "wide"],
       ]}
     />
     {errors.length > SHOWN_ERRORS && (
-      <Button onClick={() => saveFile("import-errors.jsonl", errors.map((error) => `${JSON.stringify(error)}\n`))}>
+      <Button
+        onClick={() =>
+          saveFile(
+            "import-errors.jsonl",
+            errors.map((error) => `${JSON.stringify(error)}\n`),
+          )
+        }
+      >
         Download {plural(errors.length, "error")}
       </Button>
     )}

@@ -19,7 +19,8 @@ const CONCURRENT_REQUESTS = 4;
 const NAMED_DEVICES = 10;
 
 const subject = (ids: string[]): string => (ids.length === 1 ? ids.join() : plural(ids.length, "device"));
-const listed = (ids: string[]): string => ids.slice(0, NAMED_DEVICES).join(", ") + (ids.length > NAMED_DEVICES ? ", …" : "");
+const listed = (ids: string[]): string =>
+  ids.slice(0, NAMED_DEVICES).join(", ") + (ids.length > NAMED_DEVICES ? ", …" : "");
 
 const consequence = (text: string, ids: string[]): VNode => (
   <>
@@ -41,14 +42,18 @@ async function forEachDevice(ids: string[], run: (path: string) => Promise<unkno
   if (!first) return;
   if (failures.size === ids.length) throw first;
   changes.set(changes.value + 1);
-  throw new Failure(`Done for ${ids.length - failures.size} of ${subject(ids)}, but not for ${listed([...failures.keys()])}. ${first.message}`);
+  throw new Failure(
+    `Done for ${ids.length - failures.size} of ${subject(ids)}, but not for ${listed([...failures.keys()])}. ${first.message}`,
+  );
 }
 
 /** `reason` is the present one of a single device. Without it, an empty field keeps the reason of each. */
 export function statusButton(verb: "Enable" | "Disable", ids: string[], reason?: string): VNode {
   const isDisabling = verb === "Disable";
   const status = isDisabling ? "disabled" : "enabled";
-  const effect = isDisabling ? "A disabled device is disconnected at once, and refused until you enable it." : "An enabled device may connect again.";
+  const effect = isDisabling
+    ? "A disabled device is disconnected at once, and refused until you enable it."
+    : "An enabled device may connect again.";
   const isChanged = (text: string): boolean => text !== (reason ?? "");
   const editor: EditorProps = {
     submit: verb,
@@ -57,10 +62,14 @@ export function statusButton(verb: "Enable" | "Disable", ids: string[], reason?:
     intro: consequence(effect, ids),
     initial: { statusReason: reason },
     inputs: [{ ...REASON, placeholder: reason === undefined ? "Unchanged" : "" }],
-    command: ({ statusReason = "" }) => roost(`device ${verb.toLowerCase()}`, ids, { reason: isChanged(statusReason) && [statusReason] }),
+    command: ({ statusReason = "" }) =>
+      roost(`device ${verb.toLowerCase()}`, ids, { reason: isChanged(statusReason) && [statusReason] }),
     run: ({ statusReason = "" }) =>
       forEachDevice(ids, async (path) =>
-        updateDevice(await api<Device>(`/devices/${path}`), { status, ...(isChanged(statusReason) && { statusReason: statusReason || null }) }),
+        updateDevice(await api<Device>(`/devices/${path}`), {
+          status,
+          ...(isChanged(statusReason) && { statusReason: statusReason || null }),
+        }),
       ),
   };
   return editorButton(verb, `${verb} ${subject(ids)}?`, () => editor, isDisabling ? "danger" : undefined);
@@ -71,7 +80,9 @@ export function deleteButton(ids: string[], onDeleted: () => void): VNode {
   const run = (path: string): Promise<unknown> =>
     remove(`/devices/${path}`).catch((failure: Failure) => failure.status === 404 || Promise.reject(failure));
   const warning = consequence("Keys, twins, modules and waiting messages are deleted for good.", ids);
-  return confirmButton("Delete", subject(ids), warning, roost("device delete", ids), () => forEachDevice(ids, run).then(onDeleted));
+  return confirmButton("Delete", subject(ids), warning, roost("device delete", ids), () =>
+    forEachDevice(ids, run).then(onDeleted),
+  );
 }
 
 const twinsEditor = (ids: string[]): EditorProps => ({
@@ -82,7 +93,8 @@ const twinsEditor = (ids: string[]): EditorProps => ({
     { name: "tags", label: "Tags", type: "json", placeholder: '{"site": "north"}', required: !desired?.trim() },
     { name: "desired", label: "Desired properties", type: "json", placeholder: '{"interval": 10}' },
   ],
-  command: ({ tags, desired }) => ids.map((id) => roost("twin update", [id], { tags: tags?.trim(), desired: desired?.trim() })).join("\n"),
+  command: ({ tags, desired }) =>
+    ids.map((id) => roost("twin update", [id], { tags: tags?.trim(), desired: desired?.trim() })).join("\n"),
   run: ({ tags, desired }) => {
     const body = {
       ...(tags?.trim() && { tags: parseExact(tags) }),
@@ -111,13 +123,18 @@ export function SelectionBar({ ids, shown, onChange }: Props): VNode {
         Select this page
       </label>
       <span class="soft grow" role="status">
-        {ids.length > 0 && `${plural(ids.length, "device")} selected${others.length ? `, ${others.length} not on this page` : ""}`}
+        {ids.length > 0 &&
+          `${plural(ids.length, "device")} selected${others.length ? `, ${others.length} not on this page` : ""}`}
       </span>
       {ids.length > 0 && (
         <>
           <Button onClick={clear}>Clear</Button>
           {may("write-twins") && editorButton("Update twins", `Update ${subject(ids)}`, () => twinsEditor(ids))}
-          {may("write-devices") && [statusButton("Enable", ids), statusButton("Disable", ids), deleteButton(ids, clear)]}
+          {may("write-devices") && [
+            statusButton("Enable", ids),
+            statusButton("Disable", ids),
+            deleteButton(ids, clear),
+          ]}
         </>
       )}
     </div>
