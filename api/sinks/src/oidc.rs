@@ -16,10 +16,8 @@ use crate::tls::Tls;
 /// Sends a request, and returns the body of a successful response.
 pub(crate) async fn call(request: &ProviderRequest, dialer: &Dialer) -> Result<Vec<u8>, String> {
     let url = Url::parse(&request.url).map_err(|error| format!("invalid url: {error}"))?;
-    let endpoint = Endpoint {
-        ca_certificate: request.ca_certificate.clone(),
-        ..Endpoint::default()
-    };
+    let mut endpoint = Endpoint::default();
+    endpoint.ca_certificate = request.ca_certificate.clone();
     let tls = Tls::parse(&endpoint).map_err(|error| error.to_string())?;
     let client = http::client(&url, &tls, dialer).map_err(|failure| failure.reason)?;
     let sent = build(&client, url, request)
