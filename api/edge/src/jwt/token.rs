@@ -14,7 +14,7 @@ use super::claims::{self, strings, unverified_claims};
 use super::error::{InvalidToken, excerpt};
 use super::signature;
 
-const LEEWAY: Duration = Duration::from_secs(JWT_LEEWAY_SECONDS);
+const CLOCK_LEEWAY: Duration = Duration::from_secs(JWT_LEEWAY_SECONDS);
 /// Maximum keys tried for one token. Several fit only if it has no `kid`, or the provider reuses one.
 const MAX_KEYS_TRIED: usize = 4;
 /// The start of the year 9999. Later dates are reduced to it, so that they can be formatted.
@@ -178,14 +178,14 @@ fn check_dates(claims: &Value, now: Timestamp) -> Result<Timestamp, InvalidToken
             .ok_or(InvalidToken::Claim(name))
     };
     let expiry = date("exp")?;
-    if expiry.saturating_add(LEEWAY) <= now {
+    if expiry.saturating_add(CLOCK_LEEWAY) <= now {
         return Err(InvalidToken::Expired(expiry));
     }
     if claims.get("nbf").is_some() {
         let start = date("nbf")?;
-        if start > now.saturating_add(LEEWAY) {
+        if start > now.saturating_add(CLOCK_LEEWAY) {
             return Err(InvalidToken::NotYetValid(start));
         }
     }
-    Ok(expiry.saturating_add(LEEWAY))
+    Ok(expiry.saturating_add(CLOCK_LEEWAY))
 }

@@ -46,7 +46,7 @@ async fn a_route_delivers_alarms_and_a_failover_raises_no_false_one() {
         let page = client
             .call(Method::GET, "/alarms?rule=all&device=silent", None)
             .await;
-        let page = page.map_err(|error| error.to_string())?;
+        let page: serde_json::Value = page.map_err(|error| error.to_string())?;
         page["alarms"]
             .get(0)
             .cloned()
