@@ -21,7 +21,7 @@ fn time(value: &Value) -> Timestamp {
 #[tokio::test(flavor = "multi_thread")]
 async fn a_route_delivers_alarms_and_a_failover_raises_no_false_one() {
     let mut hub = OwnHub::start("routes-alarms", 3, &[]).await;
-    let mut webhook = target(&hub, "webhook-batches").await;
+    let webhook = target(&hub, "webhook-batches").await;
     let mut routing = json!({});
     webhook.add_to(&mut routing, "alarms", "$body.deviceId = 'silent'")["startAt"] =
         json!("earliest");
@@ -46,7 +46,7 @@ async fn a_route_delivers_alarms_and_a_failover_raises_no_false_one() {
         let page = client
             .call(Method::GET, "/alarms?rule=all&device=silent", None)
             .await;
-        let page: serde_json::Value = page.map_err(|error| error.to_string())?;
+        let page: Value = page.map_err(|error| error.to_string())?;
         page["alarms"]
             .get(0)
             .cloned()
