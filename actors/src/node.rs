@@ -286,6 +286,12 @@ impl Context {
             .unwrap_or_default()
     }
 
+    /// Returns the ceiling of `limits.max_identities`, or `u64::MAX`. Quotas that delete data follow it, not the setting.
+    pub(crate) fn identity_ceiling(&self) -> u64 {
+        let ceilings = self.stored::<Ceilings>();
+        ceilings.get("limits.max_identities").unwrap_or(u64::MAX)
+    }
+
     /// Returns a section of the hub's settings. Ceilings are applied here too, because an upgrade can raise a default.
     pub(crate) fn section<S: SettingsSection>(&self) -> Result<S, HubError> {
         let section = self.uncapped_section::<S>()?;

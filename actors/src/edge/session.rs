@@ -33,6 +33,8 @@ use crate::wire::trouble::TroubleKind;
 /// How long a connection may wait for the hub's connect rate limit.
 pub(super) const THROTTLE_TIMEOUT: Duration = Duration::from_secs(5);
 const SUBSCRIBE_DEADLINE: Duration = Duration::from_secs(8);
+/// A larger will needs room in the day's quota at CONNECT as well, because a takeover publishes it unchecked.
+const SMALL_WILL_BYTES: usize = 1024;
 
 /// The parameters of a device's connection.
 #[derive(Debug, Clone)]
@@ -146,7 +148,7 @@ impl DeviceClient {
         let model_id = options.model_id.as_deref();
         let will = options
             .will
-            .filter(|_| self.admits_will(&identity))
+            .filter(|will| will.size() <= SMALL_WILL_BYTES || self.admits_will(&identity))
             .map(|will| with_model_id(will, model_id).into());
         let has_will = will.is_some();
         let credential = options.credential.clone();

@@ -3,7 +3,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use roost_model::document::{
-    AppliedConfiguration, ConfigurationStatus, Deployment, InvalidDocument, Layering,
+    AppliedConfiguration, ConfigurationStatus, ContentKind, Deployment, InvalidDocument, Layering,
     ModulesContent,
 };
 use roost_model::twin::Object;
@@ -164,6 +164,9 @@ impl ApplyContent {
         let context = &leadership.context;
         let reader = leadership.reader();
         let device = Identity::device(self.device);
+        ContentKind::Modules
+            .check_objects(&self.content, &context.limits())
+            .map_err(invalid)?;
         let mut content = ModulesContent::parse(&self.content).map_err(invalid)?;
         let meta = context.meta.borrow().clone();
         let all = context

@@ -209,7 +209,7 @@ pub(crate) fn notification_limits(
     NotificationLimits {
         ttl: settings.notification_ttl,
         max_deliveries: settings.max_notification_deliveries,
-        max_waiting: max_file_notifications(context.limits().max_identities),
+        max_waiting: max_file_notifications(context.identity_ceiling()),
     }
 }
 

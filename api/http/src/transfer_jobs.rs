@@ -14,6 +14,7 @@ use roost_actors::Hubs;
 use roost_actors::client::{HubClient, HubError};
 use roost_edge::Edge;
 use roost_model::job::{TransferJob, TransferKind, TransferSpec, TransferStatus};
+use roost_model::routing::Secret;
 use tokio_util::task::AbortOnDropHandle;
 
 use crate::audit::JobAudit;
@@ -176,9 +177,27 @@ async fn write_small(
         .map_err(failed("write", name))
 }
 
-/// Returns the names of the files that an import reads.
-pub(crate) fn input_names(spec: &TransferSpec) -> Vec<&str> {
-    let mut names = vec![spec.input_blob.as_deref().unwrap_or(DEVICES_BLOB)];
+/// Returns whether `job` is an unfinished export that writes this file.
+pub(crate) fn will_write(job: &TransferJob, container: &Secret, name: &str) -> bool {
+    !job.has_ended()
+        && job.spec.kind == TransferKind::Export
+        && job.spec.output_container.as_ref().map(location) == Some(location(container))
+        && file_names(&job.spec).contains(&name)
+}
+
+/// Returns a container's URL without its signature.
+fn location(url: &Secret) -> &str {
+    let location = url.expose().split('?').next().unwrap_or_default();
+    location.trim().trim_end_matches('/')
+}
+
+/// Returns the names of the files that an import reads or an export writes.
+pub(crate) fn file_names(spec: &TransferSpec) -> Vec<&str> {
+    let devices = match spec.kind {
+        TransferKind::Import => &spec.input_blob,
+        TransferKind::Export => &spec.output_blob,
+    };
+    let mut names = vec![devices.as_deref().unwrap_or(DEVICES_BLOB)];
     names.extend(configurations::name(spec));
     names
 }

@@ -49,9 +49,8 @@ pub enum Quota {
 
 /// Returns how many ended jobs a hub keeps, however recent they are.
 pub fn max_ended_jobs(max_identities: u64) -> usize {
-    max_identities
-        .saturating_mul(ROWS_PER_IDENTITY)
-        .clamp(100, 100_000) as usize
+    let jobs = max_identities.saturating_mul(ROWS_PER_IDENTITY).max(100);
+    usize::try_from(jobs).unwrap_or(usize::MAX)
 }
 
 /// Returns how many file notifications may wait in a partition before the oldest is dropped.
@@ -148,6 +147,14 @@ impl DocumentKind {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn ended_jobs_are_limited_in_number_only_under_a_ceiling() {
+        assert_eq!(
+            [5, 1000, u64::MAX].map(max_ended_jobs),
+            [100, 4000, usize::MAX]
+        );
+    }
 
     #[test]
     fn file_notifications_scale_with_identities_within_fixed_bounds() {

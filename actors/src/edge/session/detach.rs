@@ -65,7 +65,10 @@ impl DeviceClient {
             let identity = &session.identity;
             tracing::warn!(%identity, "timed out storing a disconnected device's last events");
         }
-        if session.has_will && (lost || session.close_reason().is_some()) {
+        let is_closed = session.close_reason().is_some();
+        // Only a clean detach discards the will.
+        let lost = lost && (!session.has_will || is_closed || self.admits_will(&session.identity));
+        if session.has_will && (lost || is_closed) {
             self.context.charge(&Demand::will(&session.identity));
         }
         let why = match session.close_reason() {

@@ -196,7 +196,7 @@ impl Coordinator {
         }
         let kept = Duration::from_secs(context.stored::<JobSettings>().job_history_seconds.into());
         let before = leadership.now().saturating_sub(kept);
-        let limit = max_ended_jobs(context.limits().max_identities);
+        let limit = max_ended_jobs(context.identity_ceiling());
         let old = leadership.read(move |reader| {
             let before = before.max(reader.job_history_start(limit)?);
             Ok((expired_jobs(reader, before)?, reader.transfer_jobs()?))

@@ -14,7 +14,7 @@ use crate::call::Call;
 use crate::dto::ErrorBody;
 use crate::error::ApiError;
 use crate::respond::{self, Answer};
-use crate::transfer_jobs::input_names;
+use crate::transfer_jobs::{file_names, will_write};
 
 const MAX_NAME_BYTES: usize = 4096;
 
@@ -92,8 +92,14 @@ pub(crate) async fn create(mut call: Call) -> Answer {
         call.covers_hub(),
     );
     if let Some(url) = &spec.input_container {
-        for name in input_names(&spec) {
-            call.hub().pin_job_input(&mut origin, url, name).await?;
+        let hub = call.hub();
+        let is_strict = hub.enforces_least_privilege(principal.permissions, Action::WriteDevices);
+        let earlier = hub.transfers().await?;
+        for name in file_names(&spec) {
+            // The output of a queued export has no version yet.
+            if is_strict || !earlier.iter().any(|job| will_write(job, url, name)) {
+                hub.pin_job_input(&mut origin, url, name).await?;
+            }
         }
     }
     let job = Box::pin(call.hub().create_transfer_as(id, spec, &origin)).await?;

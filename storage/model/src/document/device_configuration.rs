@@ -119,6 +119,14 @@ impl ContentKind {
                 content.len()
             )));
         }
+        self.check_objects(content, limits)
+    }
+
+    /// Like [`ContentKind::check_size`], for content that is not stored as a document.
+    ///
+    /// # Errors
+    /// Fails if it has more objects than a twin can hold.
+    pub fn check_objects(self, content: &str, limits: &Limits) -> Result<(), InvalidDocument> {
         let objects = if self == Self::Modules {
             let modules: BTreeMap<String, &RawValue> =
                 serde_json::from_str(content).unwrap_or_default();

@@ -102,12 +102,18 @@ async fn a_queued_job_is_bound_to_its_policy_and_its_input() {
     let import = Client::owner(&hub, &[]).create_job("import", &folder).await;
     expect(input().body(r#"{"id":"replaced"}"#), 201).await;
 
+    hub.device("copied").await;
+    let copy = format!("{folder}-copy");
+    Client::owner(&hub, &[]).create_job("export", &copy).await;
+    let chained = Client::owner(&hub, &[]).create_job("import", &copy).await;
+
     expect(hub.request(Method::DELETE, "/admin/policies/exporter"), 204).await;
     for job in [running, queued] {
         assert_ends_with(&hub, &job, "the policy exporter was changed or deleted").await;
     }
     assert_ends_with(&hub, &import, "changed since the job was created").await;
     expect(hub.request(Method::GET, "/devices/replaced"), 404).await;
+    assert_ends_with(&hub, &chained, "completed").await;
 }
 
 #[tokio::test]

@@ -27,6 +27,13 @@ def commands_and_wills_obey_rates_and_quotas(hub):
 
         hub.client(device, will=("rationed/will", "gone")).drop()
         hub.trouble(device, "the will is dropped")
+
+        watcher = hub.client(hub.device("rationed-watcher", "backend"))
+        watcher.subscribe("rationed/late")
+        lasting = hub.client(device, will=("rationed/late", "gone"))
+        hub.run("hub", "set", "throttle.daily_messages=0")
+        lasting.drop()
+        watcher.expect("rationed/late", "gone")
     finally:
         hub.run("hub", "set", "throttle.messages_per_second=0", "throttle.daily_messages=0")
 
