@@ -135,7 +135,7 @@ impl<S: Source> Merge<S> {
             self.add(opening);
             if let (Start::Last(count), Some(input)) = (start, self.inputs.last_mut()) {
                 let catch_up = &self.tails.catch_up;
-                input
+                self.skipped += input
                     .look_back(*count, limits, &*self.filter, catch_up)
                     .await;
                 self.keep_newest(*count);

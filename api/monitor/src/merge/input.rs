@@ -116,32 +116,36 @@ impl<S: Source> Input<S> {
 
     /// Fills the empty buffer with the last `count` matches before the current position. Scans backwards until it
     /// reaches `floor` or has read about `max_bytes`. `floor` does not apply to a source with an index.
+    ///
+    /// Returns the number of entries that a search left unexamined because it failed, or ran out of time or bytes.
     pub(super) async fn look_back(
         &mut self,
         count: usize,
         (floor, mut max_bytes): (u64, usize),
         filter: &Filter<S::Item>,
         catch_up: &Semaphore,
-    ) {
+    ) -> u64 {
         let mut before = self.scanned;
+        let mut oldest = floor;
         let deadline = Instant::now() + SEARCH_TIMEOUT;
         let mut limit = count;
         while let Some(search) = self.source.search(0..before, true, limit) {
             let Some(chunk) = self.run_read(search, catch_up).await else {
-                return;
+                return self.source.distance(oldest, before);
             };
             before = chunk.next;
+            // The range begins at 0, so it misses everything before the oldest entry that is kept.
+            oldest = chunk.missed;
             max_bytes = max_bytes.saturating_sub(chunk.bytes());
             self.prepend(
                 chunk.entries.into_iter().filter(|entry| filter(entry)),
                 count,
             );
-            if before == 0
-                || self.buffer.len() >= count
-                || max_bytes == 0
-                || Instant::now() >= deadline
-            {
-                return;
+            if before == 0 || self.buffer.len() >= count {
+                return 0;
+            }
+            if max_bytes == 0 || Instant::now() >= deadline {
+                return self.source.distance(oldest, before);
             }
             limit = CHUNK_ENTRIES;
         }
@@ -152,7 +156,7 @@ impl<S: Source> Input<S> {
             while from < before {
                 let chunk = self.read_source(from, catch_up).await;
                 let Some(chunk) = chunk.filter(|chunk| chunk.next > from) else {
-                    return;
+                    return 0;
                 };
                 (from, max_bytes) = (chunk.next, max_bytes.saturating_sub(chunk.bytes()));
                 let entries = chunk.entries.into_iter();
@@ -161,6 +165,7 @@ impl<S: Source> Input<S> {
             self.prepend(found.into_iter().rev(), count);
             before = start;
         }
+        0
     }
 
     /// Buffers older entries, given newest first, until there are `count`.

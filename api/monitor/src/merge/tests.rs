@@ -12,6 +12,8 @@ struct Log {
     times: Arc<Mutex<Vec<u64>>>,
     reads: Arc<AtomicUsize>,
     is_down: Arc<AtomicBool>,
+    /// How long a search takes to find nothing among ten entries. `None` if the log has no index.
+    search_time: Option<Duration>,
 }
 
 impl Log {
@@ -42,6 +44,19 @@ impl Source for Log {
 
     fn label(&self) -> String {
         format!("log {}", self.key)
+    }
+
+    fn search(&self, range: std::ops::Range<u64>, _: bool, _: usize) -> Option<Search<u64>> {
+        let time = self.search_time?;
+        Some(Box::pin(async move {
+            tokio::time::sleep(time).await;
+            Ok(Chunk {
+                entries: Vec::new(),
+                next: range.end - 10,
+                end: range.end,
+                missed: 0,
+            })
+        }))
     }
 
     async fn read(&self, from: u64, _: Duration) -> Result<Chunk<u64>, MonitorError> {
@@ -128,6 +143,16 @@ async fn a_backlog_comes_in_order_of_time_and_resumes_after_any_entry() {
     let cursor = Start::Cursor(batch.entries[49].1.parse().unwrap());
     let mut third = reader(&tails, &logs, cursor, 0).await;
     assert_eq!(drain(&mut third).await, (even(100..9000), 0));
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_search_that_ends_early_counts_the_rest_as_skipped() {
+    for (seconds, skipped) in [(0, 0), (3, 80), (60, 100)] {
+        let mut log = Log::new("a", 0..100);
+        log.search_time = Some(Duration::from_secs(seconds));
+        let mut merge = reader(&tails(), &[&log], Start::Last(1), 0).await;
+        assert_eq!(merge.take_position().skipped, skipped);
+    }
 }
 
 #[tokio::test(start_paused = true)]
