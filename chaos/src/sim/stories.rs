@@ -1,5 +1,6 @@
 //! Scripted scenarios for cases that random runs rarely reach.
 
+mod alarms;
 mod beginnings;
 mod divergence;
 mod drain;

@@ -24,12 +24,11 @@ use crate::change_feed::ChangeFeed;
 use crate::error::PartitionError;
 use crate::op::AlarmChange;
 use crate::reader::Reader;
-use crate::table::identity;
+use crate::table::{identity, window};
 
 /// The devices that one step takes from each input.
 const STEP_DEVICES: usize = 512;
-const STEP_EVENTS: usize = 65_536;
-const STEP_BYTES: usize = 16 << 20;
+const STEP_BYTES: usize = 8 << 20;
 /// A session's last message is invisible while the session's end is being written. So a device is read once more, this
 /// long after its alarm was first seen.
 const RECHECK_DELAY: Duration = Duration::from_secs(2);
@@ -47,8 +46,8 @@ pub struct AlarmMonitor {
     next_event: SequenceNumber,
     devices: BTreeMap<DeviceId, DeviceState>,
     deadlines: BTreeSet<(Timestamp, DeviceId)>,
-    /// The devices with an open alarm, by identity key.
-    silent: HashMap<Vec<u8>, DeviceId>,
+    /// The devices with an open alarm, by their hash in the index.
+    silent: HashMap<u32, Vec<DeviceId>>,
     counts: Vec<AlarmCounts>,
 }
 
@@ -148,17 +147,24 @@ impl AlarmMonitor {
         let mut senders = BTreeMap::new();
         let bounds = self.reader.bounds();
         let from = std::mem::replace(&mut self.next_event, bounds.next);
-        if self.silent.is_empty() {
+        if self.silent.is_empty() || from >= bounds.next {
             return Ok(senders);
         }
         self.is_rescan_wanted |= from < bounds.begin;
-        for batch in self.reader.events(from, STEP_EVENTS, STEP_BYTES)? {
+        let is_silent = |hash: u32| self.silent.contains_key(&hash);
+        let from = self.reader.skip_unwanted(from..bounds.next, &is_silent)?;
+        if from == bounds.next {
+            return Ok(senders);
+        }
+        // Whole batches are read, because the index cannot resume within one.
+        for batch in self.reader.events(from, usize::MAX, STEP_BYTES)? {
             for record in &batch {
                 let (_, record) = record.map_err(|error| PartitionError::row("event", error))?;
+                let key = identity::device_part(record.identity_key());
                 if record.source() == MessageSource::Telemetry
-                    && let Some(device) = self
-                        .silent
-                        .get(identity::device_part(record.identity_key()))
+                    && let Some(devices) = self.silent.get(&window::hash(key))
+                    && let Some(device) =
+                        devices.iter().find(|one| identity::device_key(one) == key)
                 {
                     senders.insert(device.clone(), batch.header.enqueued_at);
                 }
@@ -217,11 +223,16 @@ impl AlarmMonitor {
     /// Replaces a device's state, and updates the deadlines and counts.
     fn track(&mut self, device: DeviceId, mut state: DeviceState, now: Timestamp) {
         let before = self.devices.remove(&device).unwrap_or_default();
-        let key = identity::device_key(&device);
+        let hash = window::hash(identity::device_key(&device));
         if state.open == 0 {
-            self.silent.remove(key);
+            if let Some(devices) = self.silent.get_mut(&hash) {
+                devices.retain(|one| *one != device);
+                if devices.is_empty() {
+                    self.silent.remove(&hash);
+                }
+            }
         } else if before.open == 0 {
-            self.silent.insert(key.to_vec(), device.clone());
+            self.silent.entry(hash).or_default().push(device.clone());
             state.schedule(now.saturating_add(RECHECK_DELAY));
         }
         for (index, counts) in self.counts.iter_mut().enumerate() {

@@ -91,6 +91,18 @@ impl Reader {
         Ok(summary)
     }
 
+    /// Returns the first batch in `range` that may have an event of a device with a wanted [hash](window::hash), or the
+    /// end of `range`. Reads only the index. `range` must begin with a batch.
+    pub(crate) fn skip_unwanted(
+        &self,
+        range: Range<SequenceNumber>,
+        is_wanted: &impl Fn(u32) -> bool,
+    ) -> Result<SequenceNumber, PartitionError> {
+        let at = self.read(|rows, _| Window::skip_unwanted(rows, range.clone(), is_wanted))?;
+        let at = self.shared.open_window.read().skip_unwanted(at, is_wanted);
+        Ok(at.min(range.end))
+    }
+
     /// Copies from the open window, and then takes a view. The two need not be of the same entry: each states the range
     /// that it covers, and a window that is closed but not yet written is scanned.
     fn lookup(&self, query: &EventQuery) -> Result<Lookup, PartitionError> {

@@ -20,6 +20,8 @@ use crate::error::PartitionError;
 pub(crate) const TAG: u8 = 8;
 const VERSION: u8 = 1;
 const BUCKETS: u8 = 64;
+/// Bounds the work of [`Window::skip_unwanted`].
+const MAX_SKIPPED_WINDOWS: usize = 64;
 
 type Tail = [u8; 10];
 type Posting = [u8; 8];
@@ -82,6 +84,20 @@ pub(crate) fn batches(
         .filter_map(move |posting| first.checked_add(posting >> 32))
 }
 
+/// Returns the first batch at or after `from` that has a posting with a wanted hash, in a window that begins at `first`.
+fn first_wanted(
+    postings: &[Posting],
+    first: SequenceNumber,
+    from: SequenceNumber,
+    is_wanted: &impl Fn(u32) -> bool,
+) -> Option<SequenceNumber> {
+    postings.iter().find_map(|posting| {
+        let posting = u64::from_le_bytes(*posting);
+        let base = first.checked_add(posting >> 32)?;
+        (base >= from && is_wanted(posting as u32)).then_some(base)
+    })
+}
+
 /// Checks that a row decodes.
 pub(crate) fn check(tail: &[u8], value: &[u8]) -> Result<(), PartitionError> {
     match tail {
@@ -122,6 +138,36 @@ impl Window {
             let (tail, value) = row?;
             Self::decode(&tail, &value)
         })
+    }
+
+    /// Advances from the start of `range` past the batches that stored windows show to have no wanted hash.
+    pub(crate) fn skip_unwanted(
+        rows: &Rows,
+        range: Range<SequenceNumber>,
+        is_wanted: &impl Fn(u32) -> bool,
+    ) -> Result<SequenceNumber, PartitionError> {
+        let mut at = range.start;
+        let from = tail(at.next());
+        let to = tail(range.end.next());
+        for row in rows.scan(PARTITION, &from, &to).take(MAX_SKIPPED_WINDOWS) {
+            let (tail, value) = row?;
+            let window = Self::decode(&tail, &value)?;
+            if !window.range.contains(&at) {
+                break;
+            }
+            let mut next = window.range.end;
+            for tail in (0..BUCKETS).filter_map(|bucket| window.stored_bucket(bucket)) {
+                // The window may have been trimmed meanwhile.
+                let Some(value) = rows.get(PARTITION, &tail)? else {
+                    return Ok(at);
+                };
+                let found =
+                    first_wanted(decode_postings(&value)?, window.range.start, at, is_wanted);
+                next = next.min(found.unwrap_or(next));
+            }
+            at = next;
+        }
+        Ok(at)
     }
 
     /// Returns the tail of the row with the postings of `hash`, if there is one.
@@ -172,6 +218,22 @@ impl OpenWindow {
             self.range.start,
             hash,
         )
+    }
+
+    /// Advances `from` past the window's batches that have no wanted hash.
+    pub(crate) fn skip_unwanted(
+        &self,
+        from: SequenceNumber,
+        is_wanted: &impl Fn(u32) -> bool,
+    ) -> SequenceNumber {
+        if !self.range.contains(&from) {
+            return from;
+        }
+        self.buckets
+            .iter()
+            .filter_map(|postings| first_wanted(postings, self.range.start, from, is_wanted))
+            .min()
+            .unwrap_or(self.range.end)
     }
 
     /// Returns the rows that store the window.

@@ -10,6 +10,7 @@ use roost_model::{Level, Precondition, Status, Timestamp};
 use serde_json::Value;
 
 use super::support::{GROUP, PARTITION, Replica, id, merge, one_shot, update, update_twin, will};
+use crate::table::window;
 use crate::{AlarmChange, AlarmMonitor, DeleteIdentity, DetachReason, EntryCommand, UpdateTwin};
 
 const SILENT_FOR: Duration = Duration::from_secs(10);
@@ -154,6 +155,34 @@ fn a_message_without_a_session_counts_from_level_7() {
         assert_eq!(last == leader.replica.now, level == Level::V0_4);
         let record = leader.replica.reader().identity(&id("d")).unwrap();
         assert_eq!(record.unwrap().last_activity_at, last);
+    }
+}
+
+#[test]
+fn the_index_leads_to_the_message_that_clears_an_alarm() {
+    // The message is in the open window, or in a stored one.
+    for later in [0, 1, 40] {
+        let mut leader = Leader::new(&["busy", "quiet"]);
+        leader.replica.attach("quiet");
+        assert_eq!(leader.advance(10).len(), 2);
+        leader.send_without_session("busy");
+        leader.advance(5);
+        let reader = leader.replica.reader();
+        let from = reader.bounds().next;
+        let is_quiet = |hash: u32| hash == window::hash(b"quiet");
+        let skip = || {
+            reader
+                .skip_unwanted(from..reader.bounds().next, &is_quiet)
+                .unwrap()
+        };
+        (0..40).for_each(|_| leader.send_without_session("busy"));
+        let message = reader.bounds().next;
+        assert_eq!(skip(), message);
+        leader.replica.say("quiet", "x");
+        (0..later).for_each(|_| leader.send_without_session("busy"));
+        assert_eq!(skip(), message);
+        leader.advance(0);
+        assert_eq!(leader.events()[3..], ["quiet messageReceived"]);
     }
 }
 
