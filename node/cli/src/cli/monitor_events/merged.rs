@@ -34,7 +34,7 @@ pub(super) async fn follow(
                     serde_json::from_str(&event.data).context(unreadable)?;
                 if position.skipped > 0 {
                     eprintln!(
-                        "{} events expired before they could be read",
+                        "{} events expired before they could be read, or were not searched",
                         position.skipped
                     );
                 }
