@@ -8,8 +8,7 @@ use std::path::{Path, PathBuf};
 use rand::RngCore;
 use roost_model::limits::GENERATED_KEY_BYTES;
 use roost_model::{
-    ConnectionString, HubName, Permissions, Role, SharedAccessPolicy, SymmetricKey,
-    default_policies,
+    ConnectionString, HubName, Permissions, SharedAccessPolicy, SymmetricKey, default_policies,
 };
 use serde::{Deserialize, Serialize};
 
@@ -42,9 +41,7 @@ struct PolicyFile {
 #[serde(deny_unknown_fields)]
 struct PolicyEntry {
     name: String,
-    permissions: Option<String>,
-    #[serde(default, skip_serializing_if = "Vec::is_empty")]
-    roles: Vec<String>,
+    permissions: String,
     primary_key: String,
     secondary_key: String,
 }
@@ -176,25 +173,13 @@ impl PolicyEntry {
             SymmetricKey::from_base64(text)
                 .map_err(|error| format!("{which}_key of policy {}: {error}", self.name))
         };
-        if self.permissions.is_none() && self.roles.is_empty() {
-            return Err(format!(
-                "policy {} needs `permissions` or `roles`",
-                self.name
-            ));
-        }
-        let mut permissions =
-            Permissions::parse(self.permissions.as_deref().unwrap_or_default())
-                .map_err(|error| format!("permissions of policy {}: {error}", self.name))?;
-        for name in &self.roles {
-            let role = name
-                .parse::<Role>()
-                .map_err(|error| format!("roles of policy {}: {error}", self.name))?;
-            permissions = permissions.union(role.into());
-        }
         Ok(SharedAccessPolicy {
             primary: key(&self.primary_key, "primary")?,
             secondary: key(&self.secondary_key, "secondary")?,
-            permissions,
+            permissions: self
+                .permissions
+                .parse::<Permissions>()
+                .map_err(|error| format!("permissions of policy {}: {error}", self.name))?,
             name: self.name,
         })
     }
@@ -204,8 +189,7 @@ impl From<&SharedAccessPolicy> for PolicyEntry {
     fn from(policy: &SharedAccessPolicy) -> Self {
         Self {
             name: policy.name.clone(),
-            permissions: Some(policy.permissions.to_string()),
-            roles: policy.permissions.roles().names(),
+            permissions: policy.permissions.to_string(),
             primary_key: policy.primary.to_base64(),
             secondary_key: policy.secondary.to_base64(),
         }
@@ -243,35 +227,6 @@ mod tests {
             assert_eq!(made.permissions, read.permissions);
             assert_ne!(made.primary.to_base64(), made.secondary.to_base64());
         }
-    }
-
-    #[test]
-    fn a_policy_in_the_file_may_have_roles_instead_of_permissions() {
-        let folder = tempfile::tempdir().unwrap();
-        let path = folder.path().join("policies.toml");
-        Policies::generate().save(&path).unwrap();
-        let text = std::fs::read_to_string(&path).unwrap();
-        assert!(!text.contains("roles ="));
-        let load = |line: &str| {
-            std::fs::write(
-                &path,
-                text.replace(r#"permissions = "ServiceConnect""#, line),
-            )
-            .unwrap();
-            Policies::load(&path).map_err(|error| error.to_string())
-        };
-        load(r#"roles = ["reader"]"#).unwrap().save(&path).unwrap();
-        let read = Policies::load(&path).unwrap();
-        assert_eq!(
-            read.get("service").unwrap().permissions,
-            Permissions::from(Role::Reader)
-        );
-        assert!(
-            load(r#"roles = ["admin"]"#)
-                .unwrap_err()
-                .contains("roles of policy service")
-        );
-        assert!(load("").unwrap_err().contains("or `roles`"));
     }
 
     #[test]
