@@ -33,13 +33,13 @@ function configuration(keys, redirectUris) {
         grant_types: ["authorization_code", "refresh_token", "urn:ietf:params:oauth:grant-type:device_code"],
         redirect_uris: redirectUris,
       },
-      {
-        client_id: "billing",
+      ...["billing", "shipping"].map((id) => ({
+        client_id: id,
         client_secret: SECRET,
         token_endpoint_auth_method: "client_secret_post",
         grant_types: ["client_credentials"],
         response_types: [],
-      },
+      })),
     ],
     claims: { openid: ["sub"], profile: ["name", "groups"] },
     findAccount: (_, sub) => ({ accountId: sub, claims: () => ({ sub, ...PEOPLE[sub] }) }),
@@ -115,11 +115,11 @@ class IdentityProvider {
     return this.oidc.interactionFinished(request, response, result);
   }
 
-  /** Returns a new access token of the client `billing`. */
-  async backEndToken() {
+  /** Returns a new access token of a back end. */
+  async backEndToken(id = "billing") {
     const headers = { "content-type": "application/x-www-form-urlencoded" };
     const options = { method: "POST", headers, ca: fs.readFileSync(this.ca), agent: false };
-    const form = new URLSearchParams({ grant_type: "client_credentials", client_id: "billing", client_secret: SECRET });
+    const form = new URLSearchParams({ grant_type: "client_credentials", client_id: id, client_secret: SECRET });
     const [response] = await once(https.request(`${this.url}/token`, options).end(`${form}`), "response");
     return JSON.parse(Buffer.concat(await response.toArray())).access_token;
   }

@@ -5,12 +5,15 @@ const assert = require("node:assert/strict");
 const { spawn } = require("node:child_process");
 const { once } = require("node:events");
 const fs = require("node:fs");
+const http = require("node:http");
+const https = require("node:https");
 const net = require("node:net");
 const path = require("node:path");
 const readline = require("node:readline");
 const { after, before, test } = require("node:test");
+const rhea = require("rhea");
 const { audit, launch, openTab } = require("./browser");
-const { Hub, KEY, until } = require("./hub");
+const { Hub, KEY, TIMEOUT_MS, token: sign, until } = require("./hub");
 const { AUDIENCE, IdentityProvider } = require("./provider");
 
 const [binary, folder, python] = process.argv.slice(2);
@@ -43,6 +46,9 @@ after(async () => {
 });
 
 const asOwner = (...words) => hub.roost(...words, "--connection-string", hub.connectionString("iothubowner"));
+
+const withPolicy = (name) => ({ authorization: sign(HOST, name) });
+const createPolicy = (role) => hub.call("PUT", `/admin/policies/${role}`, { roles: [role], primaryKey: KEY });
 
 async function visit(url) {
   const tab = await openTab(browser, { ignoreHTTPSErrors: true });
@@ -145,6 +151,12 @@ test("commands act in the name of the person who has signed in", async () => {
   await until("the audit record", async () =>
     (await hub.request("GET", "/admin/events?from=earliest&category=Administrative")).text.includes("Grace Hopper"),
   );
+  const caller = `user grace at ${provider.url} (Grace Hopper)`;
+  await until("the audit line", () =>
+    hub.manifest.nodes
+      .flatMap(({ id }) => fs.readFileSync(path.join(folder, `node-${id}.log`), "utf8").split("\n"))
+      .some((line) => line.includes("kettle") && line.includes(caller)),
+  );
   await assert.rejects(hub.roost("policy", "list"), /role owner/);
   await assert.rejects(hub.roost("sas"), /needs a key/);
   await asOwner("role", "revoke", "contributor", ...STAFF, "--group", "fleet operators");
@@ -159,6 +171,74 @@ test("a script gives its token in a file", async () => {
   assert.match(await asOwner("issuer", "test", `@${file}`), /roles +contributor/);
   await assert.rejects(asOwner("issuer", "test", "opaque"), /refuses this token/);
   assert.match(await hub.roost("whoami", "--token", `@${file}`), /subject +billing/);
+});
+
+test("an open AMQP link continues with the newest token, and ends when its user is blocked", async (context) => {
+  await hub.register("crane");
+  await asOwner("role", "grant", "contributor", ...STAFF, "--subject", "shipping");
+  const options = { host: HOST, hostname: HOST, port: 5671, transport: "tls", ca: hub.ca, reconnect: false };
+  const connection = rhea.create_container().connect(options);
+  context.after(() => connection.close());
+  const requests = connection.open_sender("$cbs");
+  const responses = connection.open_receiver("$cbs");
+  const next = async (link, event) => (await once(link, event, { signal: AbortSignal.timeout(TIMEOUT_MS) }))[0];
+  const putToken = async (client) => {
+    const body = await provider.backEndToken(client);
+    const properties = { operation: "put-token", type: "jwt", name: HOST };
+    requests.send({ message_id: client, body, application_properties: properties });
+    assert.equal((await next(responses, "message")).message.application_properties["status-code"], 200);
+  };
+  await putToken("billing");
+  const sender = connection.open_sender("/messages/devicebound");
+  await next(sender, "sendable");
+  await putToken("shipping");
+  await asOwner("user", "block", ...STAFF, "--subject", "billing");
+  context.after(() => asOwner("user", "unblock", ...STAFF, "--subject", "billing"));
+  sender.send({ to: "/devices/crane/messages/devicebound", body: rhea.message.data_section(Buffer.from("lift")) });
+  await next(sender, "accepted");
+  await Promise.all([next(sender, "sender_error"), asOwner("user", "block", ...STAFF, "--subject", "shipping")]);
+  assert.equal(sender.error.condition, "amqp:unauthorized-access");
+});
+
+test("only an owner reads a failure that quotes a webhook's path", async (context) => {
+  await createPolicy("reader");
+  const server = http.createServer((request, response) => response.writeHead(404).end(`no ${request.url}`));
+  await once(server.listen(0, PROVIDER_HOST), "listening");
+  context.after(() => server.close().closeAllConnections());
+  const url = `http://${PROVIDER_HOST}:${server.address().port}/hooks/private`;
+  await asOwner("endpoint", "create", "http", "chat", "--url", url);
+  await asOwner("route", "create", "all", "--endpoint-name", "chat");
+  await (await hub.connect("lamp")).send({ lit: false });
+  for (const route of ["/admin/routing/health", "/admin/problems"]) {
+    await until(route, async () => (await hub.request("GET", route)).text.includes("/hooks/private"));
+    const { text } = await hub.request("GET", route, undefined, withPolicy("reader"));
+    assert.match(text, /only an owner/);
+    assert.doesNotMatch(text, /private/);
+  }
+});
+
+test("excluding the last policy that manages the cluster needs the cluster key", async () => {
+  await createPolicy("owner");
+  const allow = (names) => hub.call("PATCH", "/admin/hub", { access: { service_policies: names } }, withPolicy("owner"));
+  await assert.rejects(allow("owner"), /roost cluster key/);
+  await hub.roost("cluster", "key");
+  await allow("owner");
+  await allow("all");
+});
+
+test("a restored hub has the roles, grants and blocks of its backup", async () => {
+  const host = "copy.test";
+  const file = path.join(folder, "hub.backup");
+  await asOwner("backup", file);
+  await hub.roost("restore", file, "--cluster", "--name", host, "--pause-routes");
+  const whoami = async (authorization) => {
+    const options = { servername: "", ca: hub.ca, headers: { host, authorization }, agent: false };
+    const [response] = await once(https.get(`https://${HOST}/admin/whoami`, options), "response");
+    return Buffer.concat(await response.toArray()).toString();
+  };
+  await until("the policy's role", async () => (await whoami(sign(host, "reader"))).includes('"roles":["reader"]'));
+  assert.match(await whoami(`Bearer ${await provider.backEndToken()}`), /copy\.test.*"contributor"/);
+  assert.match(await whoami(`Bearer ${await provider.backEndToken("shipping")}`), /401003/);
 });
 
 test("the SDKs work through a key rotation and while the provider is down", async () => {

@@ -1,9 +1,9 @@
 //! `/admin/hub`: a hub's settings.
 
 use actix_web::http::StatusCode;
-use roost_model::document::{OriginalName, SettingsSection as _};
+use roost_model::document::{AccessSettings, OriginalName, SettingsSection as _};
 use roost_model::nearest::{Reach, nearest};
-use roost_model::{ETag, HubName, Level, Precondition};
+use roost_model::{ETag, HubName, Level, Permissions, Precondition};
 use serde_json::{Map, Value};
 
 use crate::audit::Record;
@@ -57,7 +57,7 @@ pub(crate) async fn patch(mut call: Call) -> Answer {
     hub_response(&call.hub().change_settings(changes, precondition).await?)
 }
 
-/// Refuses `access` settings that exclude the caller, or that add a policy which does not exist.
+/// Refuses `access` settings that exclude the caller or the cluster's operator, or that add a policy which does not exist.
 fn check_lock_out(call: &Call, changes: &Value) -> Result<(), ApiError> {
     let before = call.edge().access();
     let after = before
@@ -85,12 +85,27 @@ fn check_lock_out(call: &Call, changes: &Value) -> Result<(), ApiError> {
         )
     } else if let Some(name) = policies.names().iter().find(is_unknown) {
         format!("access.service_policies names the policy {name:?}, which does not exist")
+    } else if has_operator(call, &before) && !has_operator(call, &after) {
+        "access.service_policies would exclude every policy that can manage the cluster: \
+         run `roost cluster key` first"
+            .to_owned()
     } else {
         return Ok(());
     };
     Err(ApiError::invalid(format!(
         "{problem}. To store it anyway, use --force (force=true)"
     )))
+}
+
+/// Returns whether some credential opens the routes about the cluster under `access`.
+fn has_operator(call: &Call, access: &AccessSettings) -> bool {
+    let meta = call.edge().unit().cluster().meta();
+    let has_cluster_key = meta.borrow().cluster_key.is_some();
+    has_cluster_key
+        || call.hub().policies().iter().any(|policy| {
+            policy.permissions.contains(Permissions::ALL)
+                && access.service_policies.allows(&policy.name)
+        })
 }
 
 /// Stores the hub's current name if the operator chose it. This changes nothing while the hub keeps that name.

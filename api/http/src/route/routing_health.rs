@@ -6,8 +6,8 @@ use roost_actors::LaneReport;
 use roost_admin::{
     EndpointDeadLetter, EndpointHealth, EndpointPartition, HealthStatus, RoutingHealth,
 };
-use roost_model::Timestamp;
 use roost_model::routing::{Health, SetAside};
+use roost_model::{Action, Timestamp};
 use serde::Serialize;
 use serde_json::Value;
 
@@ -19,6 +19,9 @@ use crate::respond::{self, Answer};
 /// The end of the year 9999, after which HTTP has no dates.
 const LAST_SECOND: u64 = 253_402_300_799;
 
+/// Replaces the reason of a failed delivery, which can quote the endpoint's URL or response.
+pub(super) const WITHHELD_REASON: &str = "only an owner can read the reason";
+
 /// Reports the health of each routing endpoint. Roost's own.
 #[cfg_attr(test, utoipa::path(get, path = "/admin/routing/health", tag = "admin", operation_id = "getRoutingHealth",
     responses(
@@ -26,9 +29,23 @@ const LAST_SECOND: u64 = 253_402_300_799;
         (status = 401, body = ErrorBody), (status = 503, body = ErrorBody))))]
 pub(crate) async fn get(call: Call) -> Answer {
     let all = call.hub().routing_health().await?.into_iter();
-    respond::document(&RoutingHealth {
-        value: all.map(endpoint_health).collect(),
-    })
+    let mut value: Vec<_> = all.map(endpoint_health).collect();
+    if !call.allows(Action::ManageHub) {
+        value.iter_mut().for_each(withhold_reasons);
+    }
+    respond::document(&RoutingHealth { value })
+}
+
+fn withhold_reasons(endpoint: &mut EndpointHealth) {
+    let reasons = endpoint
+        .partitions
+        .iter_mut()
+        .flat_map(|partition| &mut partition.dead_letters)
+        .map(|letter| &mut letter.reason)
+        .chain(&mut endpoint.last_known_error_reason);
+    for reason in reasons {
+        WITHHELD_REASON.clone_into(reason);
+    }
 }
 
 fn endpoint_health(endpoint: roost_actors::EndpointHealth) -> EndpointHealth {

@@ -32,6 +32,7 @@ async fn data_stored_by_a_release_is_read_unchanged() {
         let hub = ServiceClient::owner(cluster.file(), &cluster.file().nodes[0]).unwrap();
         let mut now = everything(&hub).await.unwrap();
         assert_history_has_the_oldest_message(&hub).await;
+        assert_roles_and_the_ip_filter_need_the_upgrade(&hub).await;
         let then: Map<String, Value> =
             serde_json::from_slice(&fs::read(copy.0.join("stored.json")).unwrap()).unwrap();
         if then.contains_key(SECOND_HUB) {
@@ -50,6 +51,19 @@ async fn data_stored_by_a_release_is_read_unchanged() {
         let mut lost = Vec::new();
         compare("", &Value::Object(then), &Value::Object(now), &mut lost);
         assert!(lost.is_empty(), "of {release}:\n{}", lost.join("\n"));
+    }
+}
+
+async fn assert_roles_and_the_ip_filter_need_the_upgrade(hub: &ServiceClient) {
+    let policy = json!({ "roles": ["reader"] });
+    let settings = json!({ "access": { "device_networks": "127.0.0.0/8" } });
+    for (method, path, body) in [
+        (Method::PUT, "/admin/policies/with-role", policy),
+        (Method::PATCH, "/admin/hub", settings),
+    ] {
+        let request = hub.authorized(method, path).json(&body);
+        let text = request.send().await.unwrap().text().await.unwrap();
+        assert!(text.contains("roost cluster upgrade"), "{path}: {text}");
     }
 }
 

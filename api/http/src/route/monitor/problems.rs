@@ -12,6 +12,7 @@ use crate::call::Call;
 #[cfg(test)]
 use crate::dto::ErrorBody;
 use crate::respond::{self, Answer};
+use crate::route::routing_health::WITHHELD_REASON;
 
 const STATUS_TIMEOUT: Duration = Duration::from_secs(1);
 
@@ -31,6 +32,11 @@ pub(crate) async fn get(call: Call) -> Answer {
             _ => Action::ReadDevices,
         })
     });
+    for problem in &mut problems {
+        if problem.kind == ProblemKind::Endpoint && !call.allows(Action::ManageHub) {
+            problem.detail = Some(WITHHELD_REASON.to_owned());
+        }
+    }
     // The status would wait for missing nodes, and repeat their problems.
     let is_degraded = problems
         .iter()
