@@ -27,6 +27,15 @@ const BASELINE_INTERVALS: u32 = 8;
 const NEGLIGIBLE_COST: Duration = Duration::from_millis(2);
 /// Work counts as running for this many intervals after a step, which covers the longest delay between steps.
 const COOLDOWN_INTERVALS: u32 = 10;
+/// Latency that stays high for this many intervals at the minimum share is taken to have another cause.
+const REBASE_INTERVALS: u32 = 100;
+
+/// Consecutive intervals at the minimum share in which one source's latency was high.
+#[derive(Debug, Clone, Copy)]
+struct Streak {
+    intervals: u32,
+    lowest_peak: Duration,
+}
 
 /// One source's latencies in one interval.
 #[derive(Debug, Clone, Copy)]
@@ -40,6 +49,7 @@ pub(super) struct Controller {
     share: u32,
     /// Each source's average peak latency without background work.
     baselines: [Option<Duration>; SOURCES],
+    streaks: [Option<Streak>; SOURCES],
     /// The intervals left until background work counts as ended.
     cooldown: u32,
 }
@@ -49,6 +59,7 @@ impl Default for Controller {
         Self {
             share: FULL_SHARE,
             baselines: [None; SOURCES],
+            streaks: [None; SOURCES],
             cooldown: 0,
         }
     }
@@ -102,6 +113,26 @@ impl Controller {
             let sum = baseline * (BASELINE_INTERVALS - 1) + peak.min(limit);
             self.baselines[source] = Some(sum / BASELINE_INTERVALS);
         }
+        if peak > limit && self.share == MIN_SHARE {
+            self.extend_streak(source, peak);
+        } else {
+            self.streaks[source] = None;
+        }
         peak > limit
+    }
+
+    /// Raises a baseline once yielding has not helped. Only peaks at the minimum share count, so faster work cannot
+    /// raise it further.
+    fn extend_streak(&mut self, source: usize, peak: Duration) {
+        let streak = self.streaks[source].get_or_insert(Streak {
+            intervals: 0,
+            lowest_peak: peak,
+        });
+        streak.intervals += 1;
+        streak.lowest_peak = streak.lowest_peak.min(peak);
+        if streak.intervals == REBASE_INTERVALS {
+            self.baselines[source] = Some(streak.lowest_peak);
+            self.streaks[source] = None;
+        }
     }
 }

@@ -68,12 +68,25 @@ fn harmless_work_starts_slowly_and_becomes_unlimited() {
 }
 
 #[test]
-fn the_baseline_rises_only_without_work() {
+fn work_recovers_from_latency_that_yielding_does_not_lower() {
+    let budget = congested(Edge);
+    traffic(&budget, Edge, STEP_COST, [50; 90]);
+    assert_eq!(budget.share(), MIN_SHARE);
+    traffic(&budget, Edge, STEP_COST, [50; 110]);
+    assert_eq!(budget.share(), FULL_SHARE);
+
+    traffic(&budget, Edge, STEP_COST, [5; 50]);
+    traffic(&budget, Edge, STEP_COST, [50; 5]);
+    assert_eq!(budget.share(), MIN_SHARE);
+}
+
+#[test]
+fn latency_that_work_causes_does_not_raise_the_baseline() {
     let budget = BackgroundBudget::default();
     traffic(&budget, Edge, NO_WORK, [5; 10]);
     for millis in 5..=20 {
         for _ in 0..100 {
-            traffic(&budget, Edge, NO_WORK, [millis; 5]);
+            traffic(&budget, Edge, NO_WORK, [5, millis, millis, millis]);
             traffic(&budget, Edge, STEP_COST, [millis]);
         }
     }
