@@ -51,7 +51,16 @@ enum ConfigurationCommand {
         dry_run: bool,
     },
     /// Change a configuration's condition, priority, labels or metrics; its content cannot be changed
-    Update(Fields),
+    Update {
+        #[command(flatten)]
+        fields: Fields,
+        /// Remove a label; may be repeated
+        #[arg(long, value_name = "NAME")]
+        remove_label: Vec<String>,
+        /// Remove a metric; may be repeated
+        #[arg(long, value_name = "NAME")]
+        remove_metric: Vec<String>,
+    },
     /// List configurations with their counts
     List(Common),
     /// Show a configuration with its metrics; piped output is JSON
@@ -134,7 +143,11 @@ impl ConfigurationArgs {
                 content,
                 dry_run,
             } => fields.create(&content, dry_run).await,
-            ConfigurationCommand::Update(fields) => fields.update().await,
+            ConfigurationCommand::Update {
+                fields,
+                remove_label,
+                remove_metric,
+            } => fields.update(&remove_label, &remove_metric).await,
             ConfigurationCommand::List(common) => list(&common).await,
             ConfigurationCommand::Show(named) => named.show().await,
             ConfigurationCommand::Delete {
@@ -252,10 +265,21 @@ impl Fields {
         }
     }
 
-    async fn update(&self) -> anyhow::Result<()> {
+    async fn update(
+        &self,
+        removed_labels: &[String],
+        removed_metrics: &[String],
+    ) -> anyhow::Result<()> {
         let Named { id, common } = &self.named;
         let path = ["configurations", id];
-        let mut body = self.applied_to(common.get(&path).await?);
+        let mut current = common.get(&path).await?;
+        remove_members(&mut current["labels"], removed_labels, "label")?;
+        remove_members(
+            &mut current["metrics"]["queries"],
+            removed_metrics,
+            "metric",
+        )?;
+        let mut body = self.applied_to(current);
         body["content"] = Value::Null;
         let client = common.connect()?;
         let updated = client
@@ -401,6 +425,19 @@ async fn explain(identity: &IdentityArgs, common: &Common) -> anyhow::Result<()>
             ),
             _ => {}
         }
+    }
+    Ok(())
+}
+
+fn remove_members(object: &mut Value, names: &[String], noun: &str) -> anyhow::Result<()> {
+    for name in names {
+        ensure!(
+            object.get(name).is_some(),
+            "the configuration has no {noun} {name:?}"
+        );
+    }
+    if let Some(members) = object.as_object_mut() {
+        members.retain(|name, _| !names.contains(name));
     }
     Ok(())
 }

@@ -265,7 +265,8 @@ impl MonitorEventsArgs {
         } else {
             "the oldest event on"
         };
-        format!("reading {partitions} partitions from {from}; Ctrl-C ends")
+        let partitions = crate::style::count(partitions, "partition", "partitions");
+        format!("reading {partitions} from {from}; Ctrl-C ends")
     }
 
     async fn print(&self, mut events: mpsc::Receiver<Value>) -> anyhow::Result<()> {

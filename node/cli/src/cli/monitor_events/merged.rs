@@ -34,8 +34,12 @@ pub(super) async fn follow(
                     serde_json::from_str(&event.data).context(unreadable)?;
                 if position.skipped > 0 {
                     eprintln!(
-                        "{} events expired before they could be read, or were not searched",
-                        position.skipped
+                        "{} not searched",
+                        crate::style::count(
+                            position.skipped,
+                            "event expired before it could be read, or was",
+                            "events expired before they could be read, or were"
+                        )
                     );
                 }
             }

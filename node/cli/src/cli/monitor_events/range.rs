@@ -67,8 +67,12 @@ pub(super) async fn read(
         let position = page.position;
         if position.skipped > 0 {
             eprintln!(
-                "{} events expired before they could be read",
-                position.skipped
+                "{} could be read",
+                crate::style::count(
+                    position.skipped,
+                    "event expired before it",
+                    "events expired before they"
+                )
             );
         }
         if ends
