@@ -48,7 +48,7 @@ use roost_model::document::{AppliedConfiguration, ConfigurationCounts};
 use roost_model::feed::FeedPage;
 use roost_model::file::{FileName, FileOverhead, StagedUploads, StoredFile, UploadId};
 use roost_model::history::Connection;
-use roost_model::job::{JobFile, JobId, LinkToken, ShareReport, TransferJob};
+use roost_model::job::{Job, JobFile, JobId, LinkToken, ShareReport, TransferJob};
 use roost_model::kv::Entry;
 use roost_model::routing::SetAside;
 use roost_model::{ETag, FeedbackBatch, LockToken, SymmetricKeys, Timestamp};
@@ -188,6 +188,7 @@ request::requests! {
         CountConfigurations [28, 10] -> [0] Vec<(u64, ConfigurationCounts)>, AtLeader, Always, 6;
         ReadAppliedConfigurations [28, 11]
             -> [0] (Vec<AppliedConfiguration>, Option<Vec<u8>>), AtLeader, Always, 6;
+        ListHaltedJobs [28, 13] -> [0] Vec<Job>, AtLeader, Always, 7;
         RenewBoundLink [28, 20] -> [0] (LinkToken, JobFile), AtLeader, Always, 7;
         PreviewWindow [28, 12] -> [0] (jobs::Preview, Option<Vec<u8>>), AtLeader, Always, 7;
     }

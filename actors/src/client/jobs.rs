@@ -22,8 +22,8 @@ use super::{HubClient, REQUEST_TIMEOUT};
 use crate::node::jobs::{CATALOG, share_spec, targets_in};
 use crate::wire::error::{HubError, Refused};
 use crate::wire::jobs::{
-    CatalogAnswer, ChangeCatalog, JobView, ListJobs, Preview, PreviewTargets, PreviewWindow,
-    ReadJob, SyncShares,
+    CatalogAnswer, ChangeCatalog, JobView, ListHaltedJobs, ListJobs, Preview, PreviewTargets,
+    PreviewWindow, ReadJob, SyncShares,
 };
 
 const RETRY_BACKOFF: Duration = Duration::from_millis(50);
@@ -123,6 +123,17 @@ impl HubClient {
         self.sync_jobs(views.iter_mut().map(|view| &mut view.job).collect())
             .await?;
         Ok(views)
+    }
+
+    /// Returns the jobs that are paused, or were aborted since a time. Their counts may be stale.
+    ///
+    /// # Errors
+    /// 503001 when the catalog has no leader, 409000 when its leader runs an older release.
+    pub async fn halted_jobs(&self, aborted_since: Timestamp) -> Result<Vec<Job>, HubError> {
+        if !self.context.has_documents() {
+            return Ok(Vec::new());
+        }
+        self.ask(CATALOG, ListHaltedJobs(aborted_since)).await
     }
 
     /// Pauses a job. It starts on no more devices after this returns; work in progress continues.

@@ -35,7 +35,7 @@ use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Duration;
 
 use parking_lot::Mutex;
-use roost_model::job::{Job, JobShare, ShareReport};
+use roost_model::job::{Job, JobShare, RolloutState, ShareReport};
 use roost_model::{Patch, codec};
 use roost_partition::{JobCommand, JobOutcome, PartitionError, Reader, StepTargets, TargetStep};
 use tokio::sync::{Notify, watch};
@@ -47,8 +47,8 @@ use super::{Leadership, ServeAtLeader};
 use crate::node::jobs::targets_ended;
 use crate::wire::error::{HubError, Refused, damaged};
 use crate::wire::jobs::{
-    CatalogAnswer, ChangeCatalog, JobView, ListJobFiles, ListJobs, ListTransfers, ReadJob,
-    RemoveShare, SyncShares,
+    CatalogAnswer, ChangeCatalog, JobView, ListHaltedJobs, ListJobFiles, ListJobs, ListTransfers,
+    ReadJob, RemoveShare, SyncShares,
 };
 use crate::wire::request::Answer;
 
@@ -191,6 +191,24 @@ impl ServeAtLeader for ListJobs {
             Ok(views)
         });
         page.await
+    }
+}
+
+impl ServeAtLeader for ListHaltedJobs {
+    async fn serve(self, leadership: &Leadership) -> Answer<Self> {
+        leadership.barrier().await?;
+        let halted = leadership.read(move |reader| {
+            let mut jobs = reader.active_jobs()?;
+            jobs.extend(reader.jobs_ended_since(self.0)?);
+            jobs.retain(|job| {
+                matches!(
+                    job.rollout_state(),
+                    RolloutState::Paused | RolloutState::Aborted
+                )
+            });
+            Ok(jobs)
+        });
+        halted.await
     }
 }
 

@@ -4,7 +4,7 @@ use bincode::{Decode, Encode};
 use roost_model::file::FileName;
 use roost_model::job::{Job, JobId, JobSpec, JobTargets, LinkToken, TransferJob, Window};
 use roost_model::query::Source;
-use roost_model::{Identity, Patch};
+use roost_model::{Identity, Patch, Timestamp};
 use roost_partition::{CatalogCommand, DirectShare, DropShare};
 
 /// Changes the job catalog. Sent to the coordinator, which leads partition 0.
@@ -37,6 +37,10 @@ pub(crate) struct ListJobs {
 
 #[derive(Debug, Clone, Encode, Decode)]
 pub(crate) struct ListTransfers;
+
+/// Lists the jobs that are paused, or were aborted since this time.
+#[derive(Debug, Clone, Encode, Decode)]
+pub(crate) struct ListHaltedJobs(pub(crate) Timestamp);
 
 /// The files to which unfinished jobs hand out links.
 #[derive(Debug, Clone, Encode, Decode)]

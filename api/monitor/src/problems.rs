@@ -7,9 +7,9 @@ use roost_admin::monitor::{
     ConsumerGroupLag, HubProblems, LagBasis, NodeHealth, NodeState, Overview, PartitionOverview,
     Problem, ProblemKind, RefusalCount, ThrottleOverview,
 };
-use roost_model::Timestamp;
 use roost_model::job::{Job, RolloutState};
 use roost_model::routing::Health;
+use roost_model::{Level, Timestamp};
 use tokio::sync::Mutex;
 use tokio::time::{Instant, timeout};
 
@@ -18,7 +18,7 @@ const REFRESH_INTERVAL: Duration = Duration::from_secs(2);
 const LEADER_TIMEOUT: Duration = Duration::from_secs(1);
 /// A consumer group is behind when its oldest unread event has this age.
 const LAG_SECONDS: f64 = 300.0;
-/// The number of jobs that are checked, from the newest.
+/// The number of jobs that are checked until the cluster's upgrade is finished, from the newest.
 const CHECKED_JOBS: u32 = 100;
 /// How long an aborted rollout is listed.
 const ABORTED_RETENTION: Duration = Duration::from_secs(24 * 3600);
@@ -68,17 +68,13 @@ impl Cached {
         let (alarms, endpoints, jobs) = tokio::join!(
             timeout(LEADER_TIMEOUT, Box::pin(alarm_problems(hub))),
             timeout(LEADER_TIMEOUT, Box::pin(hub.routing_health())),
-            timeout(LEADER_TIMEOUT, Box::pin(hub.list_jobs(None, CHECKED_JOBS))),
+            timeout(LEADER_TIMEOUT, Box::pin(job_problems(hub))),
         );
         if let Ok(Ok(endpoints)) = endpoints {
             self.endpoints = endpoints.iter().filter_map(endpoint_problem).collect();
         }
         if let Ok(Ok(jobs)) = jobs {
-            let now = hub.unit().cluster().clock().now();
-            self.jobs = jobs
-                .iter()
-                .filter_map(|view| job_problem(&view.job, now))
-                .collect();
+            self.jobs = jobs;
         }
         if let Ok(Ok(alarms)) = alarms {
             self.alarms = alarms;
@@ -219,6 +215,22 @@ fn endpoint_problem(endpoint: &EndpointHealth) -> Option<Problem> {
         .max_by_key(|(at, _)| *at)
         .map(|(_, failure)| failure.reason.clone());
     Some(problem.with_subject(&endpoint.name).with_detail(reason))
+}
+
+async fn job_problems(hub: &HubClient) -> Result<Vec<Problem>, HubError> {
+    let now = hub.unit().cluster().clock().now();
+    let level = hub.unit().cluster().meta().borrow().level;
+    let jobs: Vec<Job> = if level >= Level::V0_4 {
+        hub.halted_jobs(now.saturating_sub(ABORTED_RETENTION))
+            .await?
+    } else {
+        let newest = hub.list_jobs(None, CHECKED_JOBS).await?;
+        newest.into_iter().map(|view| view.job).collect()
+    };
+    Ok(jobs
+        .iter()
+        .filter_map(|job| job_problem(job, now))
+        .collect())
 }
 
 fn job_problem(job: &Job, now: Timestamp) -> Option<Problem> {

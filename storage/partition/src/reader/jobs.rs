@@ -48,6 +48,12 @@ impl Reader {
         self.indexed_rows(from..Kind::Newest.all().end, Kind::Job, limit)
     }
 
+    /// Returns the jobs that have ended at or after a time.
+    pub fn jobs_ended_since(&self, time: Timestamp) -> Result<Vec<Job>, PartitionError> {
+        let index = Kind::Ended.numbered(time.0)..Kind::Ended.all().end;
+        self.indexed_rows(index, Kind::Job, usize::MAX)
+    }
+
     /// Returns the first jobs that have ended before a time.
     pub fn jobs_ended_before(
         &self,
