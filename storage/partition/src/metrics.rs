@@ -50,6 +50,8 @@ pub(crate) struct Tally {
     delivered: u64,
     completed: u64,
     dead_lettered: u64,
+    /// The part of `dead_lettered` that expired.
+    pub(crate) expired: u64,
     feedback_dropped: u64,
 }
 

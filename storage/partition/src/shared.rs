@@ -26,6 +26,8 @@ pub(crate) struct Shared {
     pub(crate) desired_changes: RwLock<DesiredChangeBuffer>,
     pub(crate) change_feeds: ChangeFeeds,
     pub(crate) index_waiters: IndexWaiters,
+    /// Ahead of the store while entries are applied.
+    expired_messages: AtomicU64,
     exports: AtomicUsize,
     /// The value of `trimmed_bytes` at the last compaction.
     reclaimed: AtomicU64,
@@ -53,6 +55,7 @@ impl Shared {
             desired_changes: RwLock::default(),
             change_feeds: ChangeFeeds::default(),
             index_waiters: IndexWaiters::default(),
+            expired_messages: AtomicU64::new(0),
             exports: AtomicUsize::new(0),
             reclaimed: AtomicU64::new(published.row.trimmed_bytes),
         }
@@ -79,6 +82,16 @@ impl Shared {
         ExportGuard {
             shared: Arc::clone(self),
         }
+    }
+
+    pub(crate) fn add_expired_messages(&self, count: u64) {
+        if count > 0 {
+            self.expired_messages.fetch_add(count, Ordering::Relaxed);
+        }
+    }
+
+    pub(crate) fn expired_messages(&self) -> u64 {
+        self.expired_messages.load(Ordering::Relaxed)
     }
 
     pub(crate) fn has_exports(&self) -> bool {

@@ -18,11 +18,24 @@ const SWEEP_INTERVAL: Duration = Duration::from_secs(1);
 /// Duty: removes expired messages and feedback.
 pub(crate) async fn sweep_expired(leadership: Leadership) {
     let mut swept_until = Timestamp(0);
+    let mut reported = leadership.reader().expired_messages();
     loop {
         tokio::time::sleep(SWEEP_INTERVAL).await;
         if let Err(refused) = sweep_once(&leadership, &mut swept_until).await {
             tracing::debug!(?refused, "nothing was swept by this leader");
         }
+        // Locking and enqueueing also dead-letter expired messages.
+        let total = leadership.reader().expired_messages();
+        if total > reported {
+            let expired = Operation::new(Category::C2DCommands, "messageExpired")
+                .with("count", total - reported);
+            let reason =
+                "messages expired before their devices completed them, and are dead letters";
+            leadership
+                .context
+                .record(expired.because(Severity::Warning, reason));
+        }
+        reported = total;
     }
 }
 
@@ -41,15 +54,6 @@ async fn sweep_once(leadership: &Leadership, swept_until: &mut Timestamp) -> Res
             limits: leadership.queue_limits(),
         };
         let swept = leadership.propose(command).await?;
-        if swept.messages > 0 {
-            let expired = Operation::new(Category::C2DCommands, "messageExpired")
-                .with("count", swept.messages);
-            let reason =
-                "messages expired before their devices completed them, and are dead letters";
-            leadership
-                .context
-                .record(expired.because(Severity::Warning, reason));
-        }
         if !swept.more {
             return Ok(());
         }

@@ -135,6 +135,7 @@ impl<'q> Queue<'q> {
         let feedback = message.feedback(self.identity, reason.status(), context.at);
         context.add_feedback(feedback, limits);
         context.tally.dead_lettered();
+        context.tally.expired += u64::from(matches!(reason, DeadLetterReason::Expired));
         while self.header.dead >= limits.dead_letters.max(1) {
             let Some((oldest, _)) = self.dead_letters(context).next().transpose()? else {
                 break;

@@ -109,6 +109,7 @@ impl Partition {
             .put_unread(PARTITION, &partition_row::TAIL, &context.row.encode());
         let hub = (self.settings.hub_label)();
         context.tally.publish(hub, answers.len());
+        self.shared.add_expired_messages(context.tally.expired);
         let row = context.row;
         let batch = context.tx.into_batch();
         Ok(Prepared {

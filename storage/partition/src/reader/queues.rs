@@ -174,6 +174,11 @@ impl Reader {
         })
     }
 
+    /// Returns the number of expired messages that this replica has dead-lettered since it was opened.
+    pub fn expired_messages(&self) -> u64 {
+        self.shared.expired_messages()
+    }
+
     /// Returns whether a message expired at or after `from`, and at or before `at`.
     ///
     /// # Errors

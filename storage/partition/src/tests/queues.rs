@@ -239,6 +239,7 @@ fn an_expired_message_is_not_delivered_and_causes_feedback() {
     let locked = replica.lock("dev", NOBODY, 2);
     let expected = [("soon".to_owned(), FeedbackStatus::Expired)];
     assert_eq!(locked.messages.len(), 1);
+    assert_eq!(replica.reader().expired_messages(), 1);
     assert_eq!(replica.letters("dev"), expected);
     assert_eq!(replica.told(), expected);
     assert_eq!(replica.sweep().messages, 0);
