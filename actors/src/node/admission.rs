@@ -10,15 +10,17 @@
 //! | multiplexed newcomer | attaching on a shared connection | waits indefinitely; one window queues with newcomers |
 //! | clean-up | detaching | waits |
 
-use std::sync::Arc;
+use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 
 use dashmap::DashMap;
 use roost_model::PartitionId;
 use tokio::sync::{OwnedSemaphorePermit, Semaphore};
+use tokio::time::Instant;
 
 use super::Context;
 use super::metrics::{self, Population};
+use super::throttle::bucket::DeviceRate;
 use crate::wire::error::HubError;
 
 /// The window for new connections, divided among a hub's partitions.
@@ -30,11 +32,26 @@ const ATTACHED_FACTOR: usize = 4;
 const MAX_WAITING: usize = 16_384;
 const MAX_WAIT: Duration = Duration::from_secs(5);
 
+/// Each stored close cause is a write, which a drain or a mass revocation must not pay for every session.
+const CLOSE_CAUSES_PER_SECOND: u64 = 200;
+
 /// The windows of one hub at this node.
 #[derive(Debug, Default)]
 pub(crate) struct Admission {
     windows: DashMap<PartitionId, Windows>,
     pub(crate) waiting: Population,
+    close_causes: DeviceRate,
+    first_close_at: OnceLock<Instant>,
+}
+
+impl Admission {
+    /// Returns whether the cause of one more close may be stored.
+    pub(crate) fn admit_close_cause(&self) -> bool {
+        let now = self.first_close_at.get_or_init(Instant::now).elapsed();
+        self.close_causes
+            .take(1, CLOSE_CAUSES_PER_SECOND, now)
+            .is_ok()
+    }
 }
 
 #[derive(Debug, Clone)]
@@ -125,5 +142,24 @@ async fn wait_for(window: Arc<Semaphore>) -> Turn {
     // The semaphores are never closed.
     Turn {
         _permit: window.acquire_owned().await.ok(),
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_mass_disconnect_stores_few_causes() {
+        let admission = Admission::default();
+        let begun = Instant::now();
+        let stored = (0..100_000)
+            .filter(|_| admission.admit_close_cause())
+            .count() as u64;
+        let limit = CLOSE_CAUSES_PER_SECOND * (begun.elapsed().as_secs() + 2);
+        assert!(
+            (CLOSE_CAUSES_PER_SECOND..=limit).contains(&stored),
+            "{stored}"
+        );
     }
 }

@@ -25,9 +25,12 @@ const FLUSH_DEADLINE: Duration = Duration::from_secs(5);
 const MAX_CAUSE_BYTES: usize = 512;
 
 impl DeviceClient {
-    /// Stores why a session was closed in the history of `owner`, in the background. It is lost without a leader.
+    /// Stores why a session was closed in the history of `owner`, in the background. It is dropped without a leader,
+    /// and when hundreds of sessions close in a second.
     pub fn record_close_cause(&self, session: &EdgeSession, owner: Identity, cause: &str) {
-        if self.context.meta.borrow().level < Level::V0_4 {
+        if self.context.meta.borrow().level < Level::V0_4
+            || !self.context.admission.admit_close_cause()
+        {
             return;
         }
         let request = WriteEntries(EntryCommand::RecordCloseCause {

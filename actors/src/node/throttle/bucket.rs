@@ -137,7 +137,7 @@ impl Bucket {
 
 impl DeviceRate {
     /// Consumes `count` operations at `per_second`, with a burst of one second. The error is the time to wait.
-    pub(super) fn take(&self, count: u32, per_second: u64, now: Duration) -> Result<(), Duration> {
+    pub(crate) fn take(&self, count: u32, per_second: u64, now: Duration) -> Result<(), Duration> {
         let interval = NANOS_PER_SECOND / per_second.max(1);
         let now = now.as_nanos() as u64;
         let latest = now + NANOS_PER_SECOND - interval;
