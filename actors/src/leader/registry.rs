@@ -24,12 +24,13 @@ impl ServeAtLeader for ReadIdentity {
     async fn serve(self, leadership: &Leadership) -> Answer<Self> {
         leadership.barrier().await?;
         let found = leadership.identity_with_session(&self.identity)?;
-        let (record, session) = found.ok_or_else(|| not_found(&self.identity))?;
+        let (mut record, session) = found.ok_or_else(|| not_found(&self.identity))?;
         let waiting = leadership
             .reader()
             .queue_depth(&self.identity)
             .map_err(damaged)?;
-        Ok(IdentityView::new(record, session.is_some(), waiting))
+        let connected = session.is_some() || leadership.reader().complete_from_clients(&mut record);
+        Ok(IdentityView::new(record, connected, waiting))
     }
 }
 
@@ -98,8 +99,9 @@ impl ServeAtLeader for ReadConnection {
     }
 }
 
-fn identity_view(reader: &Reader, record: IdentityRecord) -> Result<IdentityView, Refused> {
-    let connected = reader.session(&record.identity).is_some();
+fn identity_view(reader: &Reader, mut record: IdentityRecord) -> Result<IdentityView, Refused> {
+    let connected =
+        reader.session(&record.identity).is_some() || reader.complete_from_clients(&mut record);
     let waiting = reader.queue_depth(&record.identity).map_err(damaged)?;
     Ok(IdentityView::new(record, connected, waiting))
 }

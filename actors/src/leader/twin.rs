@@ -202,9 +202,10 @@ fn document(
     let reader = leadership.reader();
     let waiting = reader.queue_depth(&record.identity).map_err(damaged)?;
     let status = record.effective_status(|device| leadership.identity(device))?;
+    let connected = session.is_some() || reader.complete_from_clients(&mut record);
     Ok(TwinRecord {
         status,
-        connected: session.is_some(),
+        connected,
         waiting,
         twin: bytes(twin),
         record,

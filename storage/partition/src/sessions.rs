@@ -5,9 +5,11 @@
 //! and the end of the stream is read from the events themselves when a replica is opened.
 
 use std::collections::{BTreeSet, HashMap};
+use std::ops::Bound;
 
 use roost_engine::SeededBug;
-use roost_model::{Channels, ConnectionEpoch, StoredBatch, Timestamp};
+use roost_model::plain::is_plain;
+use roost_model::{Channels, ConnectionEpoch, IdentityRecord, StoredBatch, Timestamp};
 
 use crate::error::PartitionError;
 use crate::rejection::AppendRejection;
@@ -18,7 +20,7 @@ use crate::table;
 #[derive(Debug, Default)]
 pub(crate) struct Sessions {
     by_key: HashMap<Box<[u8]>, Entry>,
-    /// The number of device sessions, excluding modules.
+    /// The number of devices for which [`Sessions::is_connected`] holds.
     devices: usize,
     /// The keys of module sessions, ordered so that those of a device are adjacent.
     modules: BTreeSet<Vec<u8>>,
@@ -47,18 +49,45 @@ impl Sessions {
         self.by_key.get(key).map(|entry| &entry.state)
     }
 
-    /// Returns the number of device sessions, excluding modules.
+    /// Returns whether a device has a session of its own or of a plain MQTT client. Other modules do not count.
+    pub(crate) fn is_connected(&self, device: &[u8]) -> bool {
+        self.by_key.contains_key(device) || self.clients_of(device).next().is_some()
+    }
+
+    /// Adds the times of a device's plain MQTT clients to its record, and returns whether it has any.
+    pub(crate) fn complete_from_clients(&self, key: &[u8], record: &mut IdentityRecord) -> bool {
+        let Some(since) = self.clients_of(key).map(|one| one.connected_since).min() else {
+            return false;
+        };
+        record.connection_state_updated_at = record.connection_state_updated_at.max(since);
+        for client in self.clients_of(key) {
+            record.last_activity_at = record.last_activity_at.max(client.last_activity_at);
+        }
+        true
+    }
+
+    fn clients_of<'a>(&'a self, device: &'a [u8]) -> impl Iterator<Item = &'a SessionState> {
+        self.modules_of(device)
+            .filter(|state| is_plain(state.protocol))
+    }
+
+    fn modules_of<'a>(&'a self, device: &'a [u8]) -> impl Iterator<Item = &'a SessionState> {
+        self.modules
+            .range::<[u8], _>((Bound::Included(device), Bound::Unbounded))
+            .take_while(move |key| table::identity::device_part(key) == device)
+            .filter_map(move |key| self.get(key))
+    }
+
+    /// Returns the number of connected devices.
     pub(crate) fn devices(&self) -> usize {
         self.devices
     }
 
     /// Returns the time of the last telemetry in the sessions of a device and its modules.
     pub(crate) fn last_message_at(&self, device: &[u8]) -> Timestamp {
-        let modules = self.modules.range(device.to_vec()..).map(Vec::as_slice);
-        modules
-            .take_while(|key| table::identity::device_part(key) == device)
-            .chain([device])
-            .filter_map(|key| self.get(key)?.last_message_at())
+        self.modules_of(device)
+            .chain(self.get(device))
+            .filter_map(SessionState::last_message_at)
             .fold(Timestamp::NEVER, Timestamp::max)
     }
 
@@ -75,18 +104,22 @@ impl Sessions {
             state,
             dirty: false,
         };
+        let device = table::identity::device_part(key);
+        self.devices -= usize::from(self.is_connected(device));
         let before = self.by_key.insert(key.into(), entry);
-        self.devices += usize::from(before.is_none() && table::identity::is_device(key));
         if !table::identity::is_device(key) {
             self.modules.insert(key.to_vec());
         }
+        self.devices += usize::from(self.is_connected(device));
         before.map(|entry| entry.state)
     }
 
     pub(crate) fn remove(&mut self, key: &[u8]) -> Option<SessionState> {
+        let device = table::identity::device_part(key);
+        let was_connected = self.is_connected(device);
         let gone = self.by_key.remove(key)?;
-        self.devices -= usize::from(table::identity::is_device(key));
         self.modules.remove(key);
+        self.devices -= usize::from(was_connected && !self.is_connected(device));
         Some(gone.state)
     }
 

@@ -4,7 +4,7 @@ use roost_model::history::{Connection, ConnectionEnd};
 use roost_model::kv::Keyspace;
 use roost_model::plain::is_plain;
 use roost_model::{
-    ConnectionEpoch, DetachReason, Identity, IdentityRecord, SequenceNumber, identity_key,
+    ConnectionEpoch, DetachReason, Identity, IdentityRecord, Level, SequenceNumber, identity_key,
 };
 
 use super::delete_identity::remove;
@@ -86,9 +86,34 @@ pub(super) fn end_and_store(
     context.row.modules -= 1;
     let key = entry::key_of_device(Keyspace::History, &record.identity.device);
     let mut history: Vec<Connection> = context.entry(&key)?.unwrap_or_default();
+    if context.level >= Level::V0_4 {
+        copy_times_to_device(&record, &history, context)?;
+    }
     if let Some(connection) = history.iter_mut().find(|one| one.epoch == ended.epoch) {
         connection.end = Some((context.at, ConnectionEnd::Detached(reason)));
         context.put_entry(&key, &history);
     }
     Ok(Some(ended))
+}
+
+/// Keeps the times of a disconnected plain MQTT client in its device's record.
+fn copy_times_to_device(
+    client: &IdentityRecord,
+    history: &[Connection],
+    context: &mut Context<'_>,
+) -> Result<(), PartitionError> {
+    let key = identity_key(&Identity::device(client.identity.device.clone()));
+    let Some(mut device) = context.identity_by_key(&key)? else {
+        return Ok(());
+    };
+    device.last_activity_at = device.last_activity_at.max(client.last_activity_at);
+    // Until the next connect, only the record has the time at which the device's own connection ended.
+    let holds_own_end = history
+        .iter()
+        .any(|one| one.client.is_none() && one.end.is_none());
+    if !holds_own_end && !context.sessions.read().is_connected(&key) {
+        device.connection_state_updated_at = client.connection_state_updated_at;
+    }
+    context.put_identity(&device);
+    Ok(())
 }

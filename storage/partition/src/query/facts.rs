@@ -40,8 +40,9 @@ impl RowSource<'_> {
         if let Some(session) = session {
             session.complete(&mut record);
         }
+        let connected = session.is_some() || sessions.complete_from_clients(key, &mut record);
         Ok(Some(Facts {
-            connected: session.is_some(),
+            connected,
             record,
             status,
         }))

@@ -2,7 +2,7 @@
 
 use std::collections::BTreeSet;
 
-use roost_model::{ConnectionEpoch, Identity, NodeId, identity_key};
+use roost_model::{ConnectionEpoch, Identity, IdentityRecord, NodeId, identity_key};
 
 use super::Reader;
 use crate::error::PartitionError;
@@ -17,6 +17,15 @@ impl Reader {
             .read()
             .get(&identity_key(identity))
             .cloned()
+    }
+
+    /// Adds the times of a device's connected plain MQTT clients to its record, and returns whether it has any.
+    pub fn complete_from_clients(&self, record: &mut IdentityRecord) -> bool {
+        let key = identity_key(&record.identity);
+        self.shared
+            .sessions
+            .read()
+            .complete_from_clients(&key, record)
     }
 
     /// Returns all attached sessions, in the order of identities. Does not touch the disk.

@@ -28,6 +28,28 @@ fn admit(sessions: &mut Sessions, epoch: u64, sequence: u64) -> Verdict {
 }
 
 #[test]
+fn plain_clients_connect_their_device_once_and_other_modules_do_not() {
+    let mut sessions = Sessions::default();
+    sessions.insert(b"dev\0agent", state(1));
+    assert_eq!(sessions.devices(), 0);
+    let keys = ["dev\0one", "dev\0one", "dev", "dev\0two"];
+    for key in keys {
+        let client = SessionState {
+            protocol: roost_model::plain::PROTOCOL,
+            ..state(2)
+        };
+        sessions.insert(key.as_bytes(), client);
+        assert_eq!(sessions.devices(), 1, "{key:?}");
+    }
+    assert!(!sessions.is_connected(b"de"));
+    for key in keys {
+        assert_eq!(sessions.devices(), 1, "{key:?}");
+        sessions.remove(key.as_bytes());
+    }
+    assert_eq!(sessions.devices(), 0);
+}
+
+#[test]
 fn a_session_admits_its_next_number_only() {
     let mut sessions = Sessions::default();
     sessions.insert(b"dev", state(5));

@@ -1,15 +1,18 @@
 //! What the hub tells an operator about closed connections, subscriptions, limits and problems.
 
 use reqwest::Method;
+use roost_chaos::harness::amqp::frames;
 use serde_json::json;
 
 use super::{attach, column, get, get_when, roost};
-use crate::fixture::{ACCEPTED, Connect, OwnHub, Publish};
+use crate::fixture::{ACCEPTED, Connect, OwnHub, Publish, RawAmqp};
 
 #[tokio::test]
 async fn any_node_explains_the_state_of_devices_and_of_the_hub() {
     let mut hub = OwnHub::start("monitor-diagnostics", 3, &[]).await;
     a_close_names_its_cause(&hub).await;
+    an_amqp_close_names_its_cause(&hub).await;
+    labels_and_metrics_can_be_removed(&hub).await;
     a_backend_shows_its_connection_and_subscriptions(&hub).await;
     a_rejected_message_reaches_the_feed(&hub).await;
     let owner = hub.owner();
@@ -63,6 +66,37 @@ async fn a_close_names_its_cause(hub: &OwnHub) {
     }
 }
 
+async fn an_amqp_close_names_its_cause(hub: &OwnHub) {
+    let pump = hub.device("pump").await;
+    let mut peer = RawAmqp::device_with(&hub.node(1), &pump, hub.trust().config());
+    peer.say(&frames::open()).unwrap();
+    crate::fixture::assert_closed(peer, "a second open", "amqp:illegal-state");
+    get_when(&hub.owner(), "/devices/pump/connection", |now| {
+        now["lastDisconnect"]["cause"]
+            .to_string()
+            .contains("amqp:illegal-state")
+    })
+    .await;
+}
+
+async fn labels_and_metrics_can_be_removed(hub: &OwnHub) {
+    let path = "/configurations/base";
+    let configuration = json!({"id": "base", "targetCondition": "tags.site = 'north'",
+        "content": {"deviceContent": {"properties.desired.interval": 1}},
+        "labels": {"old": "1", "new": "2"},
+        "metrics": {"queries": {"all": "SELECT deviceId FROM devices"}}});
+    hub.call(Method::PUT, path, Some(&configuration)).await;
+    roost(
+        hub,
+        "configuration update base --remove-label old --remove-metric all",
+    )
+    .await;
+    get_when(&hub.owner(), path, |now| {
+        now["labels"] == json!({"new": "2"}) && now["metrics"]["queries"]["all"].is_null()
+    })
+    .await;
+}
+
 async fn a_backend_shows_its_connection_and_subscriptions(hub: &OwnHub) {
     let app = hub.device("app").await;
     let password = "a-long-enough-password";
@@ -86,12 +120,29 @@ async fn a_backend_shows_its_connection_and_subscriptions(hub: &OwnHub) {
     })
     .await;
     let path = "/devices/app/connection";
-    assert_eq!(get(&owner, path).await["connectionState"], "Connected");
+    for path in [path, "/devices/app", "/twins/app"] {
+        assert_eq!(
+            get(&owner, path).await["connectionState"],
+            "Connected",
+            "{path}"
+        );
+    }
+    let active_at = get(&owner, "/devices/app").await["lastActivityTime"].take();
     client.disconnect();
     get_when(&owner, path, |now| {
         now["lastDisconnect"]["reason"] == "clean"
     })
     .await;
+    let device = get(&owner, "/devices/app").await;
+    assert_eq!(device["connectionState"], "Disconnected");
+    assert_eq!(device["lastActivityTime"], active_at);
+
+    println!("a plain client's close names its cause");
+    let (mut client, code) = hub.connack_to(2, &connect);
+    assert_eq!(code, Some(ACCEPTED));
+    client.send(&Publish::new("tele/#", "1").bytes());
+    client.expect_close().unwrap();
+    get_when(&owner, path, |now| now["history"][0]["cause"].is_string()).await;
 }
 
 async fn a_rejected_message_reaches_the_feed(hub: &OwnHub) {
