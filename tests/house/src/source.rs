@@ -78,7 +78,7 @@ impl Halves {
 
     pub fn of(path: PathBuf, text: &str) -> Self {
         let blanked = lexer::blank(text);
-        let (product, tests) = if is_test(&path) || path.starts_with("chaos") {
+        let (product, tests) = if is_test(&path) {
             (String::new(), blanked)
         } else {
             let (product, _) = without_inline_tests(&blanked);
