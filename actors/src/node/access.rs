@@ -31,7 +31,12 @@ impl Context {
             return Arc::clone(&latest.1);
         }
         drop(latest);
-        let access = stored.and_then(|stored| stored.read::<AccessSettings>().ok());
+        let access = stored.map(|stored| {
+            stored.read::<AccessSettings>().unwrap_or_else(|error| {
+                tracing::error!(%error, "cannot decode the access settings; refusing all clients");
+                AccessSettings::deny_all()
+            })
+        });
         let access = Arc::new(access.unwrap_or_default());
         *self.access_cache.latest.write() = (version, Arc::clone(&access));
         access

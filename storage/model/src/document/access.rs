@@ -31,6 +31,16 @@ pub struct AccessSettings {
 }
 
 impl AccessSettings {
+    /// Returns settings that admit no address, to stand in for a stored section that cannot be decoded.
+    pub fn deny_all() -> Self {
+        Self {
+            least_privilege: true,
+            service_networks: NetworkList::NONE,
+            device_networks: NetworkList::NONE,
+            ..Self::default()
+        }
+    }
+
     /// Returns `token_clock_skew_seconds` as a duration.
     pub fn token_clock_skew(&self) -> Duration {
         Duration::from_secs(self.token_clock_skew_seconds.into())

@@ -26,6 +26,8 @@ pub struct PolicyList(Option<Vec<String>>);
 // === impl NetworkList ===
 
 impl NetworkList {
+    pub(super) const NONE: Self = Self(Some(Vec::new()));
+
     /// Returns whether the list allows every address.
     pub fn is_any(&self) -> bool {
         self.0.is_none()
