@@ -53,8 +53,19 @@ pub struct Halves {
 }
 
 impl Halves {
-    /// Every Rust file.
+    /// Returns every Rust file. All of `chaos` counts as test code.
     pub fn all() -> Vec<Self> {
+        let mut files = Self::all_with_chaos_as_product();
+        for file in &mut files {
+            if file.path.starts_with("chaos") {
+                file.tests += &std::mem::take(&mut file.product);
+            }
+        }
+        files
+    }
+
+    /// Returns every Rust file. Only the tests of `chaos` count as test code.
+    pub fn all_with_chaos_as_product() -> Vec<Self> {
         let of = |path: PathBuf| {
             let text = std::fs::read_to_string(tree::root().join(&path))
                 .unwrap_or_else(|error| panic!("cannot read {}: {error}", path.display()));

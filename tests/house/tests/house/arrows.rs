@@ -79,7 +79,7 @@ const NODE: Floors = &[
 
 /// The imports of each product crate and of `chaos`, by its folder.
 pub(super) fn product_imports() -> BTreeMap<String, Vec<Import>> {
-    let mut files = Halves::all();
+    let mut files = Halves::all_with_chaos_as_product();
     for module in Vec::from_iter(files.iter().flat_map(Halves::test_modules)) {
         files.retain(|file| !file.path.with_extension("").starts_with(&module));
     }
