@@ -32,6 +32,7 @@ fn changes_and_reads_of_keys_are_audited() {
                     "/consumerGroups/{cg}",
                     "/files/{path}",
                     "/configurations/{id}",
+                    "/alarms/rules/{name}",
                     "/applyConfigurationContent",
                     "/messages/retained",
                 ];
