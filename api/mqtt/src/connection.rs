@@ -143,7 +143,7 @@ impl Connection {
         if !matches!(ending, Ending::Disconnected | Ending::PeerGone(_)) {
             self.session.set_close_cause(&ending);
         }
-        if matches!(ending, Ending::Packet(PacketError::ForeignTopic(_))) {
+        if ending.is_refused_message() {
             let refusal = Refusal::new(ErrorCode::ArgumentInvalid, ending.to_string());
             self.session
                 .note_refusal(TroubleKind::MessageRefused, &refusal);

@@ -3,6 +3,7 @@
 use ntex_mqtt::MqttProtocolError;
 use ntex_mqtt::error::PayloadError;
 use ntex_mqtt::v3::codec::ConnectAckReason;
+use ntex_mqtt::v5::codec::DisconnectReasonCode;
 use roost_edge::{CloseReason, Refusal};
 use roost_model::x509::InvalidChain;
 use roost_model::{ErrorCode, Identity, InvalidId};
@@ -139,6 +140,8 @@ pub(crate) enum Ending {
     KeepAlive,
     #[error("{0}")]
     Protocol(MqttProtocolError),
+    #[error("QoS 2 is not supported on IoT Hub topics: publish with QoS 0 or 1")]
+    UnsupportedQos,
     #[error("{0}")]
     Packet(PacketError),
     /// The length guard or TLS refused the client's bytes.
@@ -168,7 +171,7 @@ impl Ending {
             Self::Disconnected => "Disconnected",
             Self::PeerGone(_) => "PeerGone",
             Self::KeepAlive => "KeepAlive",
-            Self::Protocol(_) | Self::InvalidData(_) => "Protocol",
+            Self::Protocol(_) | Self::UnsupportedQos | Self::InvalidData(_) => "Protocol",
             Self::Packet(error) => error.label(),
             Self::Hub(CloseReason::Superseded) => "Superseded",
             Self::Hub(CloseReason::Revoked(code)) => code.name(),
@@ -177,6 +180,14 @@ impl Ending {
             Self::Hub(CloseReason::Unreachable) => "Unreachable",
             Self::Hub(CloseReason::Shutdown) | Self::Stopping => "Stopping",
         }
+    }
+
+    /// Returns `true` if a message was refused before it reached the hub, which records its own refusals.
+    pub(crate) fn is_refused_message(&self) -> bool {
+        matches!(
+            self,
+            Self::UnsupportedQos | Self::Packet(PacketError::ForeignTopic(_))
+        )
     }
 
     /// Returns `true` if the will must not be published: the client sent DISCONNECT or the hub moved its session. This
@@ -195,6 +206,11 @@ impl From<MqttProtocolError> for Ending {
     fn from(error: MqttProtocolError) -> Self {
         match error {
             MqttProtocolError::KeepAliveTimeout => Self::KeepAlive,
+            MqttProtocolError::ProtocolViolation(violation)
+                if violation.reason() == DisconnectReasonCode::QosNotSupported =>
+            {
+                Self::UnsupportedQos
+            }
             error => Self::Protocol(error),
         }
     }
@@ -259,6 +275,16 @@ mod tests {
         assert!(!Ending::KeepAlive.is_clean());
         assert!(!Ending::Hub(CloseReason::TokenExpired).is_clean());
         assert!(!Ending::from(MqttProtocolError::ReadTimeout).is_clean());
+    }
+
+    #[test]
+    fn a_publish_at_qos_2_is_a_refused_message() {
+        let violation = ntex_mqtt::error::SpecViolation::Connack_3_2_2_11;
+        let ending = Ending::from(MqttProtocolError::spec(violation));
+        assert!(ending.is_refused_message());
+        assert!(ending.to_string().contains("QoS 0 or 1"));
+        assert_eq!(ending.label(), "Protocol");
+        assert!(!Ending::from(MqttProtocolError::ReadTimeout).is_refused_message());
     }
 
     #[test]
