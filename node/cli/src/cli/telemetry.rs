@@ -17,6 +17,7 @@ use super::identity::IdentityArgs;
 use super::monitor_events::render::Renderer;
 use super::time::time;
 use crate::service::{Received, ServiceClient, TargetArgs};
+use crate::style;
 
 const DEFAULT_LAST: usize = 20;
 const PAGE_EVENTS: usize = 1000;
@@ -215,12 +216,12 @@ impl TelemetryArgs {
                 print_csv_row(&[name.as_str(), value.as_str(), field.time.as_str()]);
             }
         } else {
-            let mut table = Table::new(["FIELD", "VALUE", "TIME"]);
+            let mut table = Table::new(["field", "value", "time"]);
             for (name, field) in &latest.fields {
                 table.row([
                     one_line(name).into_owned(),
                     value_text(&field.value),
-                    field.time.clone(),
+                    style::event_time(&field.time, &field.time),
                 ]);
             }
             tell!("{table}");
@@ -258,11 +259,12 @@ impl TelemetryArgs {
             print_csv(&series.to_csv(&aggregates));
         } else {
             let header = ["time", "field"].iter().chain(&aggregates);
-            let mut table = Table::with_header(header.map(|name| name.to_uppercase()).collect());
+            let mut table = Table::with_header(header.copied().map(str::to_owned).collect());
             for point in &series.points {
+                let mut cells = point.cells(&aggregates);
+                cells[0] = style::event_time(&point.time, &point.time);
                 table.push(
-                    point
-                        .cells(&aggregates)
+                    cells
                         .iter()
                         .map(|cell| one_line(cell).into_owned())
                         .collect(),
@@ -296,7 +298,7 @@ impl TelemetryArgs {
         if let Some(oldest) = retained_from.and_then(|time| Timestamp::parse_iso(time).ok())
             && self.from.is_some_and(|from| from < oldest)
         {
-            eprintln!("the stored events begin at {oldest}");
+            eprintln!("the stored events begin at {}", style::time(oldest));
         }
     }
 }
