@@ -1,3 +1,4 @@
+#!/usr/bin/env python3
 """Measures queries over one device's history in a full hub, and what ten readers cost other devices."""
 
 import json
