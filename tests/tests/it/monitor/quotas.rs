@@ -75,6 +75,8 @@ async fn enrollments_imports_and_jobs_are_limited_and_revocations_are_not() {
     };
     until("a refusal", SOON, is_refused).await.unwrap();
     assert_eq!(update("disabled").await, 200);
+    roost(&hub, "hub set throttle.twins_per_second=0").await;
+    roost(&hub, "device disable b c d").await;
     for id in ["a", "b", "c", "d"] {
         let delete = hub.request(Method::DELETE, &format!("/devices/{id}"));
         assert_eq!(delete.send().await.unwrap().status(), 204);

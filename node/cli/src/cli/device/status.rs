@@ -3,12 +3,12 @@
 use anyhow::Context as _;
 use clap::Args;
 use roost::output::{Paint, say};
-use roost_model::{DeviceId, Identity};
-use serde_json::json;
+use roost_model::{DeviceId, ErrorCode, Identity};
+use serde_json::{Value, json};
 
 use super::credentials::CredentialChange;
 use crate::cli::input::device_id;
-use crate::service::{ServiceClient, TargetArgs};
+use crate::service::{Device, ServiceClient, TargetArgs};
 
 #[derive(Debug, Args)]
 pub(super) struct StatusArgs {
@@ -31,7 +31,13 @@ impl StatusArgs {
         let paint = Paint::stdout();
         for id in &self.devices {
             let identity = Identity::device(id.clone());
-            let mut device = client.identity(&identity).await?;
+            let mut device = match client.identity(&identity).await {
+                // Disabling passes above the registry's rate, but this read does not.
+                Err(error) if status == "disabled" && error.is(ErrorCode::ThrottlingException) => {
+                    identity_from_twin(&client, id).await.ok_or(error)?
+                }
+                read => read?,
+            };
             if device.text("status") != status || self.reason.is_some() {
                 device.document["status"] = json!(status);
                 device.document["statusReason"] = json!(self.reason);
@@ -45,4 +51,18 @@ impl StatusArgs {
         }
         Ok(())
     }
+}
+
+/// Reads the fields that an update of a device must keep from its twin, which has a separate rate limit.
+async fn identity_from_twin(client: &ServiceClient, id: &DeviceId) -> Option<Device> {
+    let response = client.get(&["twins", id.as_str()], &[]).await.ok()?;
+    let twin: Value = response.json().await.ok()?;
+    Some(Device::from(json!({
+        "deviceId": twin["deviceId"],
+        "etag": twin["deviceEtag"],
+        "status": twin["status"],
+        "capabilities": twin["capabilities"],
+        "deviceScope": twin["deviceScope"],
+        "parentScopes": twin["parentScopes"],
+    })))
 }
