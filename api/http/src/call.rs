@@ -319,7 +319,7 @@ impl Call {
         let body = self.json_body().await?;
         let size = body.len();
         let unknown_fields = self.unknown_fields;
-        let document = move || read(unknown_fields.read("the body", &json::text(&body)?)?);
+        let document = move || read(unknown_fields.read_body(&body)?);
         offload::run(size, document).await
     }
 

@@ -36,7 +36,9 @@ pub fn read_enrollment(text: &str) -> Result<Enrollment, String> {
 pub(crate) fn check_fields<T: DeserializeOwned>(text: &str) -> Result<(), String> {
     let mut content: Value = serde_json::from_str(text).map_err(|error| error.to_string())?;
     remove_unused_fields(&mut content);
-    let read = UnknownFields::Refuse.read::<T>(WHAT, &content.to_string());
+    let used = content.to_string();
+    drop(content);
+    let read = UnknownFields::Refuse.read::<T>(WHAT, &used);
     read.map(drop).map_err(|error| error.text().to_owned())
 }
 

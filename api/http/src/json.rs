@@ -15,13 +15,16 @@ mod names;
 use std::borrow::Cow;
 
 use roost_model::exact::check_integers;
-use roost_model::twin::check_object_count;
+use roost_model::twin::{check_object_count, count_objects};
 use roost_model::{ErrorCode, text};
 use serde::Deserialize;
 
 use crate::error::ApiError;
 use findings::Findings;
 use members::Checked;
+
+/// Far more objects than any of Roost's own documents has. Parsed, they take about 30 MiB.
+const MAX_OWN_OBJECTS: usize = 50_000;
 
 /// The treatment of fields that a document's type does not have.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -62,6 +65,22 @@ pub(crate) fn read<'de, T: Deserialize<'de>>(what: &str, text: &'de str) -> Resu
 }
 
 impl UnknownFields {
+    /// Decodes and parses a request's body that holds no twin.
+    ///
+    /// Errors: as [`UnknownFields::read`]; on Roost's own routes also ArgumentInvalid for too many objects.
+    pub(crate) fn read_body<T: serde::de::DeserializeOwned>(
+        self,
+        body: &[u8],
+    ) -> Result<T, ApiError> {
+        let decoded = text(body)?;
+        if self == Self::Refuse && count_objects(&decoded) > MAX_OWN_OBJECTS {
+            return Err(ApiError::invalid(format!(
+                "the body has more than {MAX_OWN_OBJECTS} objects"
+            )));
+        }
+        self.read("the body", &decoded)
+    }
+
     /// Parses a document whose values the hub will store. `what` names it in errors.
     ///
     /// Errors: DeserializationError if it does not match the type; ArgumentInvalid for a rejected or duplicate field,

@@ -6,6 +6,7 @@ use actix_web::web::Bytes;
 use roost_actors::client::{BulkOperation, HubClient, ImportProgress, Importer};
 use roost_broker::LoginChange;
 use roost_edge::TimeSlice;
+use roost_model::twin::check_object_count;
 use roost_model::{Action, Limits};
 use tokio::sync::mpsc;
 
@@ -160,6 +161,13 @@ pub(crate) fn operation(
     limits: &Limits,
     has_twins: bool,
 ) -> (LineName, Result<ParsedLine, ApiError>) {
+    let max_bytes = limits.max_tags_bytes + limits.max_desired_bytes + limits.max_reported_bytes;
+    if let Err(error) = check_object_count(text, max_bytes) {
+        return (
+            LineName::default(),
+            Err(ApiError::invalid(error.to_string())),
+        );
+    }
     let mut request: ImportRequest = match json::read("the line", text) {
         Ok(request) => request,
         Err(error) => {

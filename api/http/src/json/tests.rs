@@ -196,3 +196,12 @@ fn a_value_of_the_wrong_type_is_named_by_its_path() {
     );
     assert!(told(r#"{"routes":[{"#).starts_with("the body cannot be read"));
 }
+
+#[test]
+fn too_many_objects_are_refused_before_they_are_parsed() {
+    let unfinished = format!(r#"{{"tags":{{"a":[{}"#, r#"{"a":0},"#.repeat(100_000));
+    let body = UnknownFields::Refuse.read_body::<serde_json::Value>(unfinished.as_bytes());
+    assert!(body.unwrap_err().text().contains("more than 50000 objects"));
+    let (_, line) = crate::import::operation(&unfinished, &roost_model::Limits::default(), true);
+    assert!(line.is_err_and(|error| error.text().contains("100002 objects")));
+}

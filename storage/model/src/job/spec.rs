@@ -14,7 +14,7 @@ use crate::key::SymmetricKey;
 use crate::limits::Limits;
 use crate::query::Source;
 use crate::time::Timestamp;
-use crate::twin::{Object, Patch};
+use crate::twin::{Object, Patch, check_object_count};
 
 /// A caller-chosen job id, with the same syntax as a device id.
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord, Hash, Encode, Decode)]
@@ -149,6 +149,8 @@ impl JobAction {
     pub fn patch(json: Option<&str>, limits: &Limits) -> Result<Option<Patch>, InvalidJob> {
         let invalid = |error: &dyn fmt::Display| InvalidJob(format!("invalid updateTwin: {error}"));
         let Some(json) = json else { return Ok(None) };
+        check_object_count(json, limits.max_tags_bytes.max(limits.max_desired_bytes))
+            .map_err(|error| invalid(&error))?;
         let object: Object = serde_json::from_str(json).map_err(|error| invalid(&error))?;
         let patch = Patch::new(object, limits).map_err(|error| invalid(&error))?;
         Ok(Some(patch).filter(|patch| !patch.is_empty()))

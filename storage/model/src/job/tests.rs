@@ -355,3 +355,10 @@ fn an_update_that_is_empty_nested_or_has_a_misplaced_link_gets_a_warning() {
         assert_eq!(warnings.is_empty(), expected.is_empty());
     }
 }
+
+#[test]
+fn an_update_with_too_many_objects_is_refused_before_it_is_parsed() {
+    let unfinished = format!(r#"{{"a":[{}"#, r#"{"a":0},"#.repeat(100_000));
+    let error = JobAction::patch(Some(&unfinished), &crate::Limits::default()).unwrap_err();
+    assert!(error.to_string().contains("100001 objects"), "{error}");
+}

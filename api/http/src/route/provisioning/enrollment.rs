@@ -4,6 +4,7 @@ use actix_web::http::StatusCode;
 #[cfg(test)]
 use roost_admin::provisioning::{Attestation, BulkEnrollmentResult, EnrollmentQuery};
 use roost_admin::provisioning::{BulkEnrollmentOperation, Enrollment};
+use roost_model::twin::check_object_count;
 use roost_provisioning::EnrollmentKind;
 use serde::de::DeserializeOwned;
 use serde_json::Value;
@@ -137,7 +138,7 @@ async fn query_page(mut call: Call, kind: EnrollmentKind) -> Answer {
 }
 
 pub(super) async fn serve_bulk(mut call: Call, kind: EnrollmentKind) -> Answer {
-    let operation: BulkEnrollmentOperation = read_body(&mut call).await?;
+    let operation: BulkEnrollmentOperation = read_body(&mut call, usize::MAX).await?;
     let lists = operation
         .enrollments
         .iter()
@@ -202,7 +203,9 @@ fn requested_items(operation: &BulkEnrollmentOperation, kind: EnrollmentKind) ->
 }
 
 pub(super) async fn serve_put(mut call: Call, kind: EnrollmentKind) -> Answer {
-    let document: Enrollment = read_body(&mut call).await?;
+    let limits = call.edge().limits();
+    let max_twin_bytes = limits.max_tags_bytes + limits.max_desired_bytes;
+    let document: Enrollment = read_body(&mut call, max_twin_bytes).await?;
     let id = call.params.get("id");
     if let Err(throttled) = throttle::check(&call) {
         let service = service(&call);
@@ -220,13 +223,21 @@ pub(super) async fn serve_put(mut call: Call, kind: EnrollmentKind) -> Answer {
 }
 
 /// Parses the body. Unknown fields are ignored, as in DPS, but the first that has a value is logged as a warning.
-async fn read_body<T: DeserializeOwned + Send + 'static>(call: &mut Call) -> Result<T, ApiError> {
+/// `max_twin_bytes` is the size limit of all its initial twins together.
+async fn read_body<T: DeserializeOwned + Send + 'static>(
+    call: &mut Call,
+    max_twin_bytes: usize,
+) -> Result<T, ApiError> {
     let body = call.json_body().await?;
     let size = body.len();
     let parse = move || -> Result<_, ApiError> {
         let text = json::text(&body)?;
+        check_object_count(&text, max_twin_bytes)
+            .map_err(|error| ApiError::invalid(format!("invalid initialTwin: {error}")))?;
+        // The check comes first, so that only one parsed copy exists at a time.
+        let checked = check_fields::<T>(&text);
         let document: T = UnknownFields::Ignore.read("the body", &text)?;
-        Ok((document, check_fields::<T>(&text)))
+        Ok((document, checked))
     };
     let (document, checked) = offload::run(size, parse).await?;
     if let Err(problem) = checked {
