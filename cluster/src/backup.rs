@@ -33,7 +33,7 @@ const READ_AHEAD: usize = 2;
 /// A part of a backup. The order of variants is the encoding: append only.
 #[derive(Debug, Clone, PartialEq, Eq, Encode, Decode)]
 pub enum BackupPart {
-    /// A [`HubRecord`] without documents, home and addresses, which earlier releases cannot read.
+    /// A [`HubRecord`] without documents, roles, home and addresses, which earlier releases cannot read.
     Hub,
     /// A partition without its events, at one entry of its log.
     Rows(PartitionId),
@@ -123,6 +123,7 @@ impl Hub {
                 Arc::make_mut(&mut record.documents).set_grace(None);
                 if *part == BackupPart::Hub {
                     (record.documents, record.home, record.addresses) = Default::default();
+                    record.remove_roles();
                 }
                 Source::Hub(record.to_pieces().into_iter())
             }

@@ -2,6 +2,10 @@
 //!
 //! A record is one chunk of the backup. A record too large for a frame is split into fragments, each
 //! `[0][FIRST, MIDDLE or LAST][bytes]`; no record begins with version 0.
+//!
+//! `roost backup` of release 0.3 decodes the record that it saves, and fails on roles and on later kinds of documents. A
+//! record with those is therefore nested, as the only document of a record without them. That release saves it whole,
+//! and refuses to restore it because of the document's version.
 
 use std::collections::BTreeSet;
 use std::net::IpAddr;
@@ -12,11 +16,12 @@ use bincode::de::Decoder;
 use bincode::error::DecodeError;
 use bytes::Bytes;
 use roost_model::codec::{self, CodecError, Version};
+use roost_model::document::{Ceilings, DocumentKey, StoredDocument};
 use roost_model::limits::{
     MAX_AUTHORITIES, MAX_CONSUMER_GROUP_CHARS, MAX_PARTITIONS, MAX_REPLICATION,
 };
 use roost_model::routing::HubRouting;
-use roost_model::{CertificateAuthority, Level, NodeId, Permissions, Timestamp};
+use roost_model::{CertificateAuthority, ETag, Level, NodeId, Permissions, Timestamp};
 
 use crate::meta::{self, Documents, HubCertificate, NewUnit};
 
@@ -27,6 +32,8 @@ const MAX_RECORD_BYTES: usize = 512 << 20;
 const FIRST: u8 = 0;
 const MIDDLE: u8 = 1;
 const LAST: u8 = 2;
+/// The first byte of the document that holds a nested record.
+const NESTED_VERSION: u8 = u8::MAX;
 
 /// A hub's record in the meta group, without its placement.
 #[derive(Debug, Clone, PartialEq)]
@@ -68,6 +75,37 @@ pub struct InvalidHubRecord {
 impl HubRecord {
     /// Encodes the record in the oldest meta state version that can represent it.
     pub fn to_bytes(&self) -> Bytes {
+        let bytes = self.encode_fields();
+        if !self.needs_nesting() {
+            return bytes;
+        }
+        let nested = StoredDocument {
+            etag: ETag::default(),
+            bytes: std::iter::once(NESTED_VERSION).chain(bytes).collect(),
+        };
+        let mut outer = self.clone();
+        outer.remove_roles();
+        outer.documents = Arc::new(Documents::single(nested_key(), nested));
+        outer.encode_fields()
+    }
+
+    fn needs_nesting(&self) -> bool {
+        let policies = self.unit.settings.policies.values();
+        policies
+            .map(|policy| policy.permissions.level())
+            .chain(self.documents.iter().map(|(key, _)| key.kind.level()))
+            .any(|level| level > Level::DOCUMENTS)
+    }
+
+    /// Removes all roles, and the policies that have only roles.
+    pub(super) fn remove_roles(&mut self) {
+        self.unit.settings.policies.retain(|_, policy| {
+            policy.permissions = policy.permissions.rights();
+            !policy.permissions.is_empty()
+        });
+    }
+
+    fn encode_fields(&self) -> Bytes {
         let fields = (self.cluster, self.at, &self.unit);
         let later = (&self.documents, &self.home, &self.addresses);
         let has_later = self.documents.iter().next().is_some()
@@ -87,7 +125,13 @@ impl HubRecord {
     /// # Errors
     /// The bytes are damaged, or of a later release.
     pub fn from_bytes(bytes: &[u8]) -> Result<HubRecord, CodecError> {
-        codec::decode_versioned(meta::VERSION, bytes)
+        let outer: HubRecord = codec::decode_versioned(meta::VERSION, bytes)?;
+        if let Some(document) = outer.documents.get(&nested_key())
+            && let [NESTED_VERSION, nested @ ..] = &document.bytes[..]
+        {
+            return codec::decode_versioned(meta::VERSION, nested);
+        }
+        Ok(outer)
     }
 
     pub(super) fn to_pieces(&self) -> Vec<Bytes> {
@@ -186,6 +230,11 @@ impl HubRecord {
     }
 }
 
+/// Returns the key of a nested record. A hub's real ceilings have the empty id.
+fn nested_key() -> DocumentKey {
+    DocumentKey::of::<Ceilings>("record")
+}
+
 fn invalid<E: ToString>(part: &str) -> impl FnOnce(E) -> InvalidHubRecord {
     move |reason| InvalidHubRecord {
         part: part.to_owned(),
@@ -240,6 +289,9 @@ impl HubRecordReader {
 
 #[cfg(test)]
 mod tests {
+    use roost_model::Role;
+    use roost_model::document::AccessSettings;
+
     use super::*;
     use crate::meta::samples::{new_unit, nodes};
 
@@ -286,6 +338,33 @@ mod tests {
     #[test]
     fn a_record_without_anything_new_keeps_the_version_of_earlier_releases() {
         assert_eq!(codec::version(&record().to_pieces()[0]), Some(4));
+    }
+
+    #[test]
+    fn release_0_3_can_save_a_later_record_but_not_restore_it() {
+        let mut with_role = record();
+        let policies = &mut with_role.unit.settings.policies;
+        let mut policy = policies.values().next().unwrap().clone();
+        policy.permissions = Role::Reader.into();
+        policies.insert("grafana".to_owned(), policy);
+
+        let mut with_document = record();
+        let document = StoredDocument {
+            etag: ETag(3),
+            bytes: vec![1_u8, 2].into(),
+        };
+        let key = DocumentKey::of::<AccessSettings>("");
+        with_document.documents = Arc::new(Documents::single(key, document));
+
+        for later in [with_role, with_document] {
+            let bytes = later.to_bytes();
+            let version = meta::version_of(Level::DOCUMENTS);
+            let outer: HubRecord = codec::decode_versioned(version, &bytes).unwrap();
+            assert!(!outer.needs_nesting());
+            let refusal = outer.validate().unwrap_err().to_string();
+            assert!(refusal.contains("version 255"), "{refusal}");
+            assert_eq!(HubRecord::from_bytes(&bytes).unwrap(), later);
+        }
     }
 
     #[test]

@@ -20,6 +20,11 @@ const OVERHEAD_BYTES: usize = 128;
 pub struct Documents(pub(super) BTreeMap<DocumentKey, StoredDocument>);
 
 impl Documents {
+    /// Returns a set of one document, regardless of the budget.
+    pub(crate) fn single(key: DocumentKey, document: StoredDocument) -> Self {
+        Self(BTreeMap::from([(key, document)]))
+    }
+
     /// One document.
     pub fn get(&self, key: &DocumentKey) -> Option<&StoredDocument> {
         self.0.get(key)
