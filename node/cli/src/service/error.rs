@@ -217,6 +217,7 @@ impl std::fmt::Display for Refusal {
                 f.write_str("; check the connection string's HostName")
             }
             // These refusals name their remedy.
+            (401, _) if self.text.contains(" is not in access.") => Ok(()),
             (401, None) if self.text.contains("cluster key") => Ok(()),
             (401, Some(slow)) => write!(
                 f,
@@ -337,6 +338,13 @@ mod tests {
             told.contains("clock is 2h behind the hub's") && !told.contains("key"),
             "{told}"
         );
+    }
+
+    #[test]
+    fn an_excluded_address_is_not_blamed_on_the_key() {
+        let text = "the address 10.0.0.1 is not in access.service_networks";
+        let refusal = Refusal::new(StatusCode::UNAUTHORIZED, text);
+        assert!(refusal.to_string().ends_with(text), "{refusal}");
     }
 
     #[test]
