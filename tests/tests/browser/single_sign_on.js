@@ -132,6 +132,17 @@ test("a failed sign-in shows its cause", async () => {
   await tab.context().close();
 });
 
+test("a person can change the account, and returns to the page of their link", async () => {
+  const tab = await visit(`${hub.url}/#/devices/lamp/twin`);
+  await signIn(tab, "guest");
+  await tab.sees("has no role in this hub");
+  await tab.getByRole("link", { name: "Use another staff account" }).click();
+  await enterName(tab, "ada");
+  await tab.sees("Ada Lovelace");
+  assert.equal(new URL(tab.url()).hash, "#/devices/lamp/twin");
+  await tab.context().close();
+});
+
 test("commands act in the name of the person who has signed in", async () => {
   const login = start(binary, ["login", HOST]);
   const tab = await visit((await login.nextLine()).replace("Open ", ""));

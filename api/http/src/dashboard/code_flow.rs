@@ -162,8 +162,13 @@ fn start(config: &DashboardConfig, request: &HttpRequest, edge: &Edge, issuer: &
         expires_at: edge.now().saturating_add(FLOW_LIFETIME).as_millis(),
     };
     let value = Cookie::Flow.sign(&flow, &client.cookie_key)?;
+    let mut url = client.authorization_url(&flow);
+    // Without it, a provider that has a session signs in the same account again.
+    if request.query_string() == "prompt=login" {
+        url.push_str("&prompt=login");
+    }
     Ok(HttpResponse::SeeOther()
-        .insert_header((header::LOCATION, client.authorization_url(&flow)))
+        .insert_header((header::LOCATION, url))
         .append_header(Cookie::Flow.set(config, &value, FLOW_LIFETIME))
         .finish())
 }

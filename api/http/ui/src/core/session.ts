@@ -39,6 +39,7 @@ export type Right = "RegistryRead" | "RegistryWrite" | "ServiceConnect" | "Devic
 export const RIGHTS: Right[] = ["RegistryRead", "RegistryWrite", "ServiceConnect", "DeviceConnect"];
 
 const SIGN_IN_SECONDS = 300;
+const SAVED_PAGE = "page before sign-in";
 
 /** Undefined until the node has said who is signed in. */
 export const session = createStore<Session | undefined>(undefined);
@@ -88,7 +89,25 @@ async function open(): Promise<void> {
   });
 }
 
+/** Saves the open page, because a provider's redirect loses the fragment. */
+export function savePage(): void {
+  sessionStorage.setItem(SAVED_PAGE, location.hash);
+}
+
+function restorePage(): void {
+  try {
+    const page = sessionStorage.getItem(SAVED_PAGE);
+    sessionStorage.removeItem(SAVED_PAGE);
+    if (!page || location.hash) return;
+    history.replaceState(null, "", page);
+    readPlace();
+  } catch {
+    // A browser that blocks cookies also blocks storage. Signing in reports that.
+  }
+}
+
 export function startSession(): void {
+  restorePage();
   addEventListener("hashchange", open);
   open();
 }

@@ -1,5 +1,5 @@
-import type { VNode } from "preact";
-import { session, signIn, signInProblem } from "../core/session";
+import { Fragment, type VNode } from "preact";
+import { savePage, session, signIn, signInProblem } from "../core/session";
 import { Form } from "../parts/controls";
 import { Icon } from "../parts/icon";
 import { ErrorNotice } from "../parts/layout";
@@ -38,9 +38,14 @@ export function SignIn(): VNode {
       <div class="card stack">
         {problem && <ErrorNotice error={new Error(problem)} />}
         {issuers?.map(({ name, url }) => (
-          <a key={name} class="button primary" href={url}>
-            Sign in with {name}
-          </a>
+          <Fragment key={name}>
+            <a class="button primary" href={url} onClick={savePage}>
+              Sign in with {name}
+            </a>
+            <a class="button" href={`${url}?prompt=login`} onClick={savePage}>
+              Use another {name} account
+            </a>
+          </Fragment>
         ))}
         <SignInForm label="Connection string of a policy" />
       </div>
