@@ -29,7 +29,7 @@ use crate::table::mark::{self, Mark};
 use crate::table::partition_row::{self, PartitionRow};
 use crate::table::rows::Rows;
 use crate::table::window::Window;
-use crate::table::{self, EVENT, IDENTITY, OF_A_BACKUP, PARTITION, TWIN, entry, event};
+use crate::table::{self, EVENT, IDENTITY, PARTITION, TWIN, entry, event};
 use crate::unit;
 
 /// How far a partition's share of a backup has been read.
@@ -88,7 +88,7 @@ impl PartitionBackup {
             return Err(SnapshotError::AfterEnd.into());
         }
         let rows = match self.sequence.open(chunk)? {
-            Content::Rows(content) => BackupRow::split(content, &OF_A_BACKUP)?,
+            Content::Rows(content) => BackupRow::split(content, &table::OF_A_BASE)?,
             Content::End { rows, .. } if rows == self.rows => {
                 self.has_all_rows = true;
                 Vec::new()
@@ -147,6 +147,19 @@ impl PartitionBackup {
     /// Returns the range of events that existed when the rows were exported and have not been received.
     pub fn missing_events(&self) -> Range<SequenceNumber> {
         self.run.end..self.row.next
+    }
+
+    /// Returns the last entry that the rows include.
+    pub fn position(&self) -> Option<crate::position::Position> {
+        self.row.position
+    }
+
+    /// Returns whether the log can be replayed on what was received. That needs the events from which the sessions'
+    /// deduplication state is rebuilt, which retention may delete during a backup.
+    pub fn is_exact(&self) -> bool {
+        let needed = self.row.sessions_written_at;
+        let has_events = self.missing_events().is_empty() && self.run.start <= needed;
+        self.has_all_rows && (needed == self.row.next || has_events)
     }
 
     /// Returns the files whose bytes belong to the rows.

@@ -117,6 +117,8 @@ pub fn fork_in_term(
     };
     row.position = Some(position);
     let prefix = rows.prefix;
+    // No subscriber may take the new history for a continuation of the old one.
+    batch.delete(PARTITION, &prefix.key(&table::slot::TAIL));
     // Indexes are built again when a query asks for them.
     batch.delete_range(INDEX, &prefix.start(), &prefix.end());
     let members = membership::encode(&(row.position, members));

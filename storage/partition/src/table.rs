@@ -13,6 +13,7 @@
 //!                 6, see [`job`]                jobs, their records, applied configurations
 //!                 7, see [`entry`]              key-value entries
 //!                 8, see [`window`]             the index from devices to their events
+//!                 9                             Slots
 //!  0  partition   (no copy, no tail)            pointer: the current copy
 //!  1  identity    identity key                  IdentityRecord
 //!  2  session     identity key                  SessionState
@@ -50,6 +51,7 @@ pub(crate) mod queue;
 pub(crate) mod queue_expiry;
 pub(crate) mod rows;
 pub(crate) mod session;
+pub(crate) mod slot;
 pub(crate) mod twin;
 pub(crate) mod window;
 
@@ -102,6 +104,19 @@ pub(crate) const OF_A_BACKUP: [TableId; 8] = [
     QUEUE,
     QUEUE_EXPIRY,
     FEEDBACK,
+];
+
+/// The tables of a backup on which the log is replayed. Entries that build an index depend on its state.
+pub(crate) const OF_A_BASE: [TableId; 9] = [
+    PARTITION,
+    IDENTITY,
+    SESSION,
+    CHECKPOINT,
+    TWIN,
+    QUEUE,
+    QUEUE_EXPIRY,
+    FEEDBACK,
+    INDEX,
 ];
 
 /// Returns the tables to open a node's state store with.
