@@ -6,6 +6,7 @@ mod cli;
 mod dev;
 mod fetch_backup;
 mod pki;
+mod point_in_time;
 #[cfg(test)]
 mod released_tests;
 mod service;

@@ -8,5 +8,6 @@ pub mod daemon;
 pub mod files;
 pub mod output;
 pub mod policies;
+pub mod replay;
 pub mod settings;
 pub mod signals;

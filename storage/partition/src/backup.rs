@@ -196,8 +196,21 @@ impl PartitionBackup {
     /// Rows are missing; a database error.
     pub fn finish_restore(&self, store: &StateStore, group: GroupId) -> Result<(), PartitionError> {
         self.require_all_rows()?;
+        self.files.drop_missing(&Rows::current(store, group)?)?;
+        self.trim_to_received_events(store, group)
+    }
+
+    /// Trims the stream of a closed group to the events received. If the backup [is exact](Self::is_exact), the group can
+    /// then be opened to apply the entries that follow it.
+    ///
+    /// # Errors
+    /// Fails on a database error.
+    pub fn trim_to_received_events(
+        &self,
+        store: &StateStore,
+        group: GroupId,
+    ) -> Result<(), PartitionError> {
         let rows = Rows::current(store, group)?;
-        self.files.drop_missing(&rows)?;
         let mut row = self.row;
         if self.missing_events().is_empty() {
             row.begin = self.run.start;

@@ -1,0 +1,250 @@
+//! Converts an archive into an ordinary backup of one point in time.
+//!
+//! ```text
+//!  base ─► temporary database ─► apply the log up to the time ─► export ─► frames of a backup
+//!  files of the base and the log ─► spool ─► those that the rows still name ──┘
+//! ```
+//!
+//! The result depends only on the archive and the time. The restore that reads it forks the history.
+
+mod spool;
+
+use std::collections::BTreeMap;
+use std::path::Path;
+
+use anyhow::{Context as _, ensure};
+use bytes::Bytes;
+use roost_cluster::HubRecord;
+use roost_engine::{GroupId, StateOptions, StateStore};
+use roost_model::file::FilePiece;
+use roost_model::{DeviceId, PartitionId, Timestamp, partition_of};
+use roost_partition::{BackupRow, LogEntry, Partition, PartitionBackup, PartitionSettings};
+
+use self::spool::Spool;
+use crate::archive::{RestorePlan, Shipped};
+use crate::backup::{Found, Frame, Kind};
+use crate::output::Bar;
+
+/// The database is flushed after this many bytes, because a flush reports a full disk and a stalled write does not.
+const FLUSH_BYTES: usize = 32 << 20;
+const EVENT_PAGE_BYTES: usize = 512 << 10;
+
+/// The parts of a hub that the backup must contain.
+#[derive(Debug, Clone)]
+pub struct Scope {
+    /// Limits the replay to the partitions of these devices; the others stay empty. An empty list selects all.
+    pub devices: Vec<DeviceId>,
+    pub events: bool,
+    pub files: bool,
+}
+
+struct Replay<'a> {
+    scope: &'a Scope,
+    store: StateStore,
+    spool: Spool,
+    partition_count: u16,
+    /// The selected partitions whose log has not passed the time yet.
+    unfinished: BTreeMap<PartitionId, Partition>,
+    unflushed_bytes: usize,
+}
+
+/// Replays `plan` in the empty folder `work`, and passes the frames of the resulting backup to `emit`. Blocks.
+///
+/// # Errors
+/// The archive is unreadable, damaged or of a later release; `work` is full; or `emit` fails.
+pub fn replay(
+    plan: &RestorePlan,
+    key: Option<&Path>,
+    scope: &Scope,
+    work: &Path,
+    mut emit: impl FnMut(Frame) -> anyhow::Result<()>,
+) -> anyhow::Result<()> {
+    let options = StateOptions {
+        disposable: true,
+        ..StateOptions::default()
+    };
+    let mut replay = Replay {
+        scope,
+        store: StateStore::open(&work.join("state"), &roost_partition::tables(), options)?,
+        spool: Spool::create(work.join("files"))?,
+        partition_count: 0,
+        unfinished: BTreeMap::new(),
+        unflushed_bytes: 0,
+    };
+    let hub = replay.load(plan, key)?;
+    let bar = Bar::bytes(None);
+    bar.say("collecting the result");
+    let mut bytes = 0;
+    let mut emit_frame = |kind: Kind, partition: PartitionId, payload: Bytes| {
+        bytes += payload.len() as u64;
+        bar.at(bytes);
+        emit(Frame {
+            kind,
+            partition,
+            payload,
+        })
+    };
+    for piece in hub.to_pieces() {
+        emit_frame(Kind::Hub, PartitionId(0), piece)?;
+    }
+    replay.export(&mut emit_frame)?;
+    emit_frame(Kind::End, PartitionId(0), Bytes::new())
+}
+
+impl Scope {
+    /// The whole hub.
+    pub const ALL: Self = Self {
+        devices: Vec::new(),
+        events: true,
+        files: true,
+    };
+}
+
+impl Replay<'_> {
+    /// Loads the base and applies the log. Returns the hub's record at the plan's time.
+    fn load(&mut self, plan: &RestorePlan, key: Option<&Path>) -> anyhow::Result<HubRecord> {
+        let bar = Bar::bytes(Some(plan.bytes));
+        bar.say("reading the base");
+        let base = plan.read_base(key, |at| bar.at(at), |found| self.add_to_base(found))?;
+        for (id, partition) in (0..).map(PartitionId).zip(&base.partitions) {
+            if self.is_selected(id) {
+                ensure!(
+                    partition.is_exact(),
+                    "the base lacks the newest events of partition {id}"
+                );
+                partition.trim_to_received_events(&self.store, group(id))?;
+                let opened = self.open(id)?;
+                self.unfinished.insert(id, opened);
+            }
+        }
+        bar.say("replaying the log");
+        let mut hub = base.hub;
+        let visit = |shipped: Shipped| match shipped {
+            Shipped::Hub(record) => {
+                hub = *record;
+                Ok(())
+            }
+            Shipped::File(id, piece) => self.add_file(id, piece),
+            Shipped::Page(id, page) => self
+                .apply(id, page.entries, plan.at)
+                .with_context(|| format!("cannot replay partition {id}")),
+        };
+        plan.read_log(key, |at| bar.at(at), visit)?;
+        self.unfinished.clear();
+        hub.at = plan.at;
+        Ok(hub)
+    }
+
+    fn is_selected(&self, id: PartitionId) -> bool {
+        let devices = &self.scope.devices;
+        devices.is_empty()
+            || devices
+                .iter()
+                .any(|device| partition_of(device, self.partition_count) == id)
+    }
+
+    fn open(&self, id: PartitionId) -> anyhow::Result<Partition> {
+        Partition::open(
+            self.store.clone(),
+            group(id),
+            id,
+            PartitionSettings::default(),
+        )
+        .with_context(|| format!("cannot open partition {id}"))
+    }
+
+    fn add_to_base(&mut self, found: Found) -> anyhow::Result<()> {
+        match found {
+            Found::Hub(hub) => self.partition_count = hub.unit.partitions,
+            Found::Rows(id, rows) if self.is_selected(id) => {
+                rows.iter().try_for_each(BackupRow::check)?;
+                BackupRow::write_all(&rows, &self.store, group(id))?;
+                self.flush_if_due(rows.iter().map(BackupRow::size).sum())?;
+            }
+            Found::Rows(..) => {}
+            Found::Discard(id) => Partition::destroy(&self.store, group(id))?,
+            Found::File(id, piece) => self.add_file(id, piece)?,
+        }
+        Ok(())
+    }
+
+    fn add_file(&mut self, id: PartitionId, piece: FilePiece) -> anyhow::Result<()> {
+        if self.scope.files && self.is_selected(id) {
+            self.spool
+                .write(piece)
+                .context("cannot write a temporary file")?;
+        }
+        Ok(())
+    }
+
+    /// Applies the entries before the first one that is later than `until`, and nothing of that partition afterwards.
+    fn apply(
+        &mut self,
+        id: PartitionId,
+        mut entries: Vec<LogEntry>,
+        until: Timestamp,
+    ) -> anyhow::Result<()> {
+        let Some(partition) = self.unfinished.get_mut(&id) else {
+            return Ok(());
+        };
+        let applied = partition.applied().position.map(|last| last.index);
+        entries.retain(|entry| Some(entry.position.index) > applied);
+        let first_later = entries.iter().position(|entry| entry.at > Some(until));
+        entries.truncate(first_later.unwrap_or(usize::MAX));
+        let bytes = entries.iter().map(|entry| entry.command.len()).sum();
+        partition.apply(entries.into_iter().map(LogEntry::into_payload).collect())?;
+        if first_later.is_some() {
+            self.unfinished.remove(&id);
+        }
+        self.flush_if_due(bytes)
+    }
+
+    fn flush_if_due(&mut self, written_bytes: usize) -> anyhow::Result<()> {
+        self.unflushed_bytes += written_bytes;
+        if self.unflushed_bytes >= FLUSH_BYTES {
+            self.unflushed_bytes = 0;
+            self.store.flush()?;
+        }
+        Ok(())
+    }
+
+    /// Emits the rows of all partitions, then their files, then their events.
+    fn export(
+        &self,
+        emit: &mut impl FnMut(Kind, PartitionId, Bytes) -> anyhow::Result<()>,
+    ) -> anyhow::Result<()> {
+        let mut exported = Vec::new();
+        for id in (0..self.partition_count).map(PartitionId) {
+            let reader = self.open(id)?.reader();
+            let mut backup = PartitionBackup::new(id);
+            let mut rows = reader.backup_rows()?;
+            while let Some(chunk) = rows.next_chunk()? {
+                backup.read_rows(chunk.clone())?;
+                emit(Kind::Rows, id, chunk)?;
+            }
+            exported.push((id, reader, backup));
+        }
+        for (id, _, backup) in &exported {
+            for content in backup.files().missing() {
+                self.spool
+                    .read(content, |piece| emit(Kind::Files, *id, piece.encode()))?;
+            }
+        }
+        if !self.scope.events {
+            return Ok(());
+        }
+        for (id, reader, backup) in &exported {
+            let mut range = backup.missing_events();
+            while let Some((page, next)) = reader.backup_events(range.clone(), EVENT_PAGE_BYTES)? {
+                emit(Kind::Events, *id, page)?;
+                range.start = next;
+            }
+        }
+        Ok(())
+    }
+}
+
+/// Returns a partition's group in the temporary database, which holds only one hub.
+fn group(id: PartitionId) -> GroupId {
+    GroupId(u32::from(id.get()))
+}
