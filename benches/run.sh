@@ -11,7 +11,7 @@ scripts/build.sh --bin roost-load
 python3 benches/side_by_side --binaries "$CARGO_TARGET_DIR/release" "$@"
 python3 -B benches/uploads.py "$CARGO_TARGET_DIR/release"
 python3 -B benches/jobs.py "$CARGO_TARGET_DIR/release"
-for script in history limits plain provisioning; do
+for script in archive history limits plain provisioning; do
   python3 -B "benches/$script.py" "$CARGO_TARGET_DIR/release"
 done
 for fleet in "--devices 1000000" "--devices 30000 --over mqtt" "--scenario message-rush" "--scenario connect-rush"; do

@@ -5,6 +5,7 @@
 //! back ends: write and read twins, send messages, call methods             ├─► ledgers ─► invariants
 //! readers: feedback, and in the end every change of every twin ────────────┘
 //! tunnels: connections through `roost tunnel` at each node to `roost agent`, with an invariant of their own
+//! archive: a continuous backup, which must restore the hub's final rows
 //! nemesis: find the busiest node, kill -9, wait until work goes on, start it again, wait until even
 //! ```
 //!
@@ -13,6 +14,7 @@
 //! noted against what the hub has stored. The hub tells every change of a twin in its event stream, so
 //! that there is a history to compare with, and not only a final state.
 
+mod archive;
 mod back_end;
 mod calm;
 mod coverage;
@@ -51,6 +53,7 @@ use anyhow::Context;
 
 use crate::harness::{EVERYTHING, Fleet, FleetPlan, Logs, Patience};
 use crate::load::Pace;
+use archive::Archive;
 use nemesis::Nemesis;
 use tunnel::Tunnels;
 
@@ -91,6 +94,7 @@ pub async fn run_until(plan: &Plan, minimum: &Evidence, min_acked: u64) -> anyho
     let work = Work::start_pinned(&fleet, hands, pinned).await?;
     let tunnels = Tunnels::start(&fleet, NODES).await?;
     tunnels.goes_on(PATIENCE).await?;
+    let archive = Archive::start(&fleet).await?;
     let mut nemesis = Nemesis::new(fleet, plan.hasty);
     let mut hits = Vec::new();
     for number in 1..=plan.rounds {
@@ -104,6 +108,7 @@ pub async fn run_until(plan: &Plan, minimum: &Evidence, min_acked: u64) -> anyho
     let excuses = hits.iter().map(Hit::excuse).collect();
     let mut done = work.finish(&nemesis.fleet, 1, hits, excuses).await?;
     tunnels.add_to(&mut done.report);
+    archive.compare(&mut done.report).await?;
     for (number, hit) in (1..).zip(done.report.hits.clone()) {
         let stall = hit.longest_stall(&done.journals).as_millis();
         println!("round {number}: publishers at surviving nodes stalled for up to {stall} ms");

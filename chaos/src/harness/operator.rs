@@ -1,3 +1,4 @@
+use std::ffi::OsStr;
 use std::net::SocketAddr;
 use std::path::PathBuf;
 use std::process::Stdio;
@@ -81,13 +82,23 @@ impl Operator {
         Ok(String::from_utf8_lossy(&output).into_owned())
     }
 
+    /// Returns the variables that direct a command to the hub.
+    pub(crate) fn environment(&self) -> [(&'static str, &OsStr); 2] {
+        [
+            (
+                "ROOST_CONNECTION_STRING",
+                OsStr::new(&self.connection_string),
+            ),
+            ("ROOST_CA", self.ca.as_os_str()),
+        ]
+    }
+
     /// A command as it is given, for a process that runs until it is dropped.
     pub(crate) fn command(&self, arguments: &[&str]) -> Command {
         let mut command = Command::new(&self.binary);
         command
             .args(arguments)
-            .env("ROOST_CONNECTION_STRING", &self.connection_string)
-            .env("ROOST_CA", &self.ca)
+            .envs(self.environment())
             .kill_on_drop(true);
         command
     }
@@ -100,8 +111,7 @@ impl Operator {
         let output = Command::new(&self.binary)
             .args(arguments)
             .stdin(input)
-            .env("ROOST_CONNECTION_STRING", &self.connection_string)
-            .env("ROOST_CA", &self.ca)
+            .envs(self.environment())
             .output()
             .await
             .context("cannot start roost")?;

@@ -29,6 +29,7 @@ mod operations;
 mod overload;
 mod package;
 mod plain;
+mod point_in_time;
 mod provisioning;
 mod queries;
 mod registry;

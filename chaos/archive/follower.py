@@ -1,0 +1,152 @@
+"""Runs `roost backup --follow`, and compares what its archive restores with the hub, row by row."""
+
+import hashlib
+import json
+import os
+import struct
+import subprocess
+import time
+from collections import defaultdict
+from collections.abc import Iterator
+from dataclasses import dataclass, field
+from datetime import datetime, timezone
+from pathlib import Path
+
+TIMEOUT_SECONDS = 180
+# Kind, partition and length.
+FRAME_HEAD = struct.Struct("<BHI")
+ROWS, DISCARD, EVENTS, FILES = 2, 3, 4, 6
+# Table, length of the key and length of the value.
+ROW_HEAD = struct.Struct("<BII")
+COUNTERS, MEMBERSHIP = (0, b"\x00"), (0, b"\x01")
+# The table under which the contents of files are compared.
+FILE_TABLE = -1
+
+Rows = dict[tuple[int, bytes], bytes]
+
+
+def iso(seconds: float) -> str:
+    return datetime.fromtimestamp(seconds, timezone.utc).isoformat(timespec="milliseconds").replace("+00:00", "Z")
+
+
+def split_rows(content: bytes) -> Iterator[tuple[tuple[int, bytes], bytes]]:
+    end = 0
+    while end < len(content):
+        table, key_length, value_length = ROW_HEAD.unpack_from(content, end)
+        key = end + ROW_HEAD.size
+        value = key + key_length
+        end = value + value_length
+        yield (table, content[key:value]), content[value:end]
+
+
+def without_position(counters: bytes) -> bytes:
+    """Skips five variable-length integers: version, partition, option tag, index and term."""
+    for _ in range(5):
+        counters = counters[{251: 3, 252: 5, 253: 9}.get(counters[0], 1) :]
+    return counters
+
+
+def read_backup(backup: bytes) -> dict[int, Rows]:
+    """Returns each partition's rows, events and files, without its membership and log position."""
+    partitions: dict[int, Rows] = defaultdict(dict)
+    content, digest = b"", hashlib.sha256()
+    offset = len(b"roost-backup\n") + 1
+    while offset < len(backup):
+        kind, partition, length = FRAME_HEAD.unpack_from(backup, offset)
+        offset += FRAME_HEAD.size
+        payload = backup[offset : offset + length]
+        offset += length + 4
+        rows = partitions[partition]
+        if kind == ROWS and payload[1] == 0:
+            rows.update(split_rows(payload[10:-8]))
+        elif kind == EVENTS:
+            rows.update(split_rows(payload))
+        elif kind == DISCARD:
+            rows.clear()
+        elif kind == FILES and payload[0] == 0:
+            content, digest = payload[1:], hashlib.sha256()
+        elif kind == FILES:
+            digest.update(payload[1:])
+            rows[FILE_TABLE, content] = digest.digest()
+    for rows in partitions.values():
+        rows.pop(MEMBERSHIP, None)
+        rows[COUNTERS] = without_position(rows[COUNTERS])
+    return partitions
+
+
+@dataclass
+class Follower:
+    binary: str
+    target: str
+    log: Path
+    hub_options: list[str]
+    follow_options: list[str]
+    store_options: list[str] = field(default_factory=list)
+    key_options: list[str] = field(default_factory=list)
+    environment: dict[str, str] = field(default_factory=dict)
+
+    def __enter__(self) -> "Follower":
+        self.start()
+        return self
+
+    def __exit__(self, *_: object) -> None:
+        self.kill()
+
+    def start(self) -> None:
+        options = [*self.hub_options, *self.follow_options, *self.store_options]
+        # The follower retries for ever, so it must not outlive a test that is killed.
+        command = ["setpriv", "--pdeathsig", "KILL", self.binary, "backup", self.target, "--follow", *options]
+        with self.log.open("ab") as log:
+            self.process = subprocess.Popen(command, stdout=log, stderr=log, env=os.environ | self.environment)
+
+    def kill(self) -> None:
+        self.process.kill()
+        self.process.wait()
+
+    def attempt(self, *words: str) -> subprocess.CompletedProcess[bytes]:
+        environment = os.environ | self.environment
+        return subprocess.run([self.binary, *words], capture_output=True, env=environment, timeout=TIMEOUT_SECONDS)
+
+    def run(self, *words: str) -> bytes:
+        done = self.attempt(*words)
+        assert done.returncode == 0, f"roost {words}: {done.stderr.decode()}"
+        return done.stdout
+
+    def ranges(self) -> list[list[float]]:
+        """Returns the first and last time of each restorable range."""
+        listed = self.attempt("backup", "list", self.target, "--json", *self.store_options)
+        return [
+            [datetime.fromisoformat(found[end]).timestamp() for end in ("from", "to")]
+            for timeline in json.loads(listed.stdout or b"[]")
+            for found in timeline["ranges"]
+        ]
+
+    def wait_for(self, at: float) -> None:
+        deadline = time.monotonic() + TIMEOUT_SECONDS
+        while not any(last >= at for _, last in self.ranges()):
+            is_waiting = self.process.poll() is None and time.monotonic() < deadline
+            assert is_waiting, f"the archive has not reached {iso(at)}:\n{self.log.read_text()[-3000:]}"
+            time.sleep(0.1)
+
+    def restore(self, at: str, *options: str) -> bytes:
+        return self.run("restore", self.target, "--at", at, *self.store_options, *self.key_options, *options)
+
+    def compare(self) -> int:
+        """Asserts that the archive restores the hub's present rows, and returns their number."""
+        compared: dict[int, int] = {}
+        deadline = time.monotonic() + TIMEOUT_SECONDS
+        while time.monotonic() < deadline:
+            before = read_backup(self.run("backup", "-", *self.hub_options))
+            at = time.time()
+            after = read_backup(self.run("backup", "-", *self.hub_options))
+            self.wait_for(at)
+            restored = read_backup(self.restore(iso(at), "--out", "-"))
+            for partition, rows in before.items():
+                # Background work may still change a partition, whose rows at that time are then unknown.
+                if rows == after[partition]:
+                    keys = sorted({key for key, _ in rows.items() ^ restored[partition].items()})
+                    assert not keys, f"{len(keys)} rows of partition {partition} differ at {iso(at)}: {keys[:10]}"
+                    compared[partition] = len(rows)
+            if compared.keys() == before.keys():
+                return sum(compared.values())
+        raise AssertionError("the hub's rows keep changing")

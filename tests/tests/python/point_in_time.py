@@ -1,0 +1,319 @@
+"""Continuous backup and point-in-time restore, on a cluster that is first upgraded from the last release.
+
+Arguments: the `roost` binary, that of the last release, a folder, the first address, and optionally names of stories.
+"""
+
+import contextlib
+import copy
+import itertools
+import os
+import random
+import re
+import shutil
+import signal
+import sys
+import threading
+import time
+from concurrent.futures import ThreadPoolExecutor
+from pathlib import Path
+
+from plain.harness import REPOSITORY, Hub, background, equal, run_stories, until
+
+sys.path += [str(REPOSITORY / "chaos" / folder) for folder in ("archive", "targets")]
+from files import Azurite, Minio  # noqa: E402
+from follower import Follower, iso  # noqa: E402
+from server import PASSWORD, USER  # noqa: E402
+
+# The cluster's clock is an estimate from its nodes' clocks, so it differs slightly from this process's.
+CLOCK_ERROR = 0.02
+
+
+def new_hub(cluster, name, *options):
+    created = cluster.run("hub", "create", f"{name}.local", "--partitions", 2, *options)
+    hub = copy.copy(cluster)
+    hub.owner = re.search(r"HostName=\S*iothubowner\S*", created)[0]
+    hub.rest("PUT", "/devices/sender", {"deviceId": "sender"})
+    return hub
+
+
+def options_of(hub):
+    return ["--connection-string", hub.owner, "--ca", hub.ca, "--via", hub.nodes[0]]
+
+
+def follow(hub, name, *options, target=None, **more):
+    if not target:
+        target = hub.folder / name
+        target.mkdir()
+    log = hub.folder / f"{name}.log"
+    return Follower(hub.binary, str(target), log, options_of(hub), ["--interval", "100ms", *options], **more)
+
+
+def send(hub, body):
+    hub.rest("POST", "/devices/sender/messages/events", body, status=204)
+
+
+def restorable_now(follower):
+    at = time.time() + CLOCK_ERROR
+    follower.wait_for(at + CLOCK_ERROR)
+    return iso(at)
+
+
+def refusal(hub, follower, at):
+    out = Path(follower.target).with_suffix(".refused")
+    message = hub.run("restore", follower.target, "--at", at, "--out", out, fails=True)
+    assert not out.exists()
+    return message
+
+
+def contents(folder):
+    return {path: path.read_bytes() for path in Path(folder).rglob("*") if path.is_file()}
+
+
+@contextlib.contextmanager
+def writing(hub):
+    """Creates devices and sends events. Yields their marks and times, and a function that waits for more."""
+    writes, stop = [], threading.Event()
+
+    def write():
+        for number in itertools.takewhile(lambda _: not stop.wait(0.02), itertools.count()):
+            mark, sent = f"mark-{number:06}", time.time()
+            if number % 2:
+                send(hub, mark)
+            else:
+                hub.rest("PUT", f"/devices/{mark}", {"deviceId": mark})
+            writes.append((mark.encode(), sent, time.time()))
+
+    def wait_for_more(count):
+        goal = len(writes) + count
+        until("more writes", lambda: len(writes) >= goal or writer.done())
+
+    with ThreadPoolExecutor(1) as pool:
+        writer = pool.submit(write)
+        try:
+            yield writes, wait_for_more
+        finally:
+            stop.set()
+        writer.result()
+
+
+def check_random_times(hub, follower, store=None):
+    choice = random.Random(1)
+    with writing(hub) as (writes, wait_for_more):
+        for _ in range(5):
+            wait_for_more(choice.randrange(1, 10))
+            follower.kill()
+            follower.start()
+        restorable_now(follower)
+        if store:
+            os.killpg(store.process.pid, signal.SIGSTOP)
+            wait_for_more(15)
+            # The killed follower's request reaches the store after its successor has started.
+            follower.kill()
+            follower.start()
+            wait_for_more(15)
+            os.killpg(store.process.pid, signal.SIGCONT)
+        wait_for_more(15)
+    follower.compare()
+    [(first, _)] = follower.ranges()
+    for _ in range(4):
+        at = choice.uniform(first + 0.001, writes[-1][2])
+        found = set(re.findall(rb"mark-\d{6}", follower.restore(iso(at), "--out", "-")))
+        equal({mark for mark, _, acknowledged in writes if acknowledged < at - CLOCK_ERROR} - found, set())
+        equal({mark for mark, sent, _ in writes if sent > at + CLOCK_ERROR} & found, set())
+    follower.run("backup", "verify", follower.target, *follower.store_options, *follower.key_options)
+
+
+def an_encrypted_folder_restores_random_times(cluster):
+    hub = new_hub(cluster, "folder")
+    key = str(hub.folder / "archive.key")
+    public = hub.run("backup", "key", key).strip()
+    with follow(hub, "folder", "--encrypt-to", public, key_options=["--key", key]) as follower:
+        check_random_times(hub, follower)
+    assert not any(b"mark-" in content for content in contents(follower.target).values())
+    assert "--key" in refusal(hub, follower, "latest")
+
+
+@contextlib.contextmanager
+def serving(kind, hub):
+    folder = hub.folder / kind.__name__
+    folder.mkdir()
+    store = kind(folder, hub.nodes[0], hub.folder)
+    try:
+        store.begin()
+        yield store
+    finally:
+        store.kill()
+
+
+def azurite_restores_random_times(cluster):
+    hub = new_hub(cluster, "azurite")
+    with serving(Azurite, hub) as store:
+        secrets = {"ROOST_ARCHIVE_CONNECTION_STRING": store.connection_string()}
+        options = ["--ca-certificate", hub.ca]
+        with follow(hub, "azurite", target="azure://events/a", store_options=options, environment=secrets) as follower:
+            check_random_times(hub, follower, store)
+
+
+def minio_restores_random_times(cluster):
+    hub = new_hub(cluster, "minio")
+    with serving(Minio, hub) as store:
+        secrets = {"ROOST_ARCHIVE_USERNAME": USER, "ROOST_ARCHIVE_PASSWORD": PASSWORD}
+        options = ["--ca-certificate", hub.ca, "--service-url", store.endpoint()["serviceUrl"]]
+        with follow(hub, "minio", target="s3://events/a", store_options=options, environment=secrets) as follower:
+            check_random_times(hub, follower, store)
+
+
+def a_move_and_retention_leave_no_gap(cluster):
+    hub = new_hub(cluster, "moved", "--replication", 1, "--nodes", 1)
+    hub.run("hub", "set", "retention.partition_size=16MiB", *options_of(hub))
+    send(hub, "the oldest event")
+    with follow(hub, "moved") as follower:
+        follower.wait_for(0)
+        early = restorable_now(follower)
+        hub.run("hub", "move", "moved.local", "--to", 2, "--no-wait")
+        for _ in range(110):
+            send(hub, "x" * 250_000)
+        oldest = ["monitor-events", "--from", "earliest", "--count", 1, *options_of(hub)]
+        until("retention", lambda: "the oldest event" not in hub.run(*oldest))
+        hub.run("hub", "move", "moved.local", "--to", 2)
+        send(hub, "the newest event")
+        follower.compare()
+    equal(len(follower.ranges()), 1)
+    assert b"the oldest event" in follower.restore(early, "--out", "-")
+
+
+def a_time_that_cannot_be_restored_is_refused(cluster):
+    hub = new_hub(cluster, "gap")
+    with follow(hub, "gap") as follower:
+        follower.wait_for(0)
+        follower.kill()
+        hub.rest("DELETE", "/admin/backup/slots/archive", status=204)
+        send(hub, "unshipped")
+        follower.start()
+        restorable_now(follower)
+        send(hub, "shipped")
+        restorable_now(follower)
+    [(first, gap_start), (gap_end, last)] = follower.ranges()
+    for at in (first - 1, (gap_start + gap_end) / 2, last + 1):
+        assert iso(last)[:19] in refusal(hub, follower, iso(at))
+    assert "zone" in refusal(hub, follower, iso(last).removesuffix("Z"))
+    assert b"unshipped" in follower.restore("latest", "--out", "-")
+    segment = max(Path(follower.target).glob("*/log-*"))
+    segment.write_bytes(segment.read_bytes()[:-1])
+    assert segment.name in refusal(hub, follower, iso(last))
+
+
+def every_kind_of_restore_goes_back_and_a_trial_changes_nothing(cluster):
+    hub = new_hub(cluster, "source")
+    source = options_of(hub)
+
+    def set_state(state):
+        hub.rest("PATCH", "/twins/sender", {"tags": {"state": state}})
+        (hub.folder / "state.txt").write_text(state)
+        hub.run("files", "put", hub.folder / "state.txt", "--as", "sender/state.txt", *source)
+        hub.run("consumer-group", "create", state, *source)
+        send(hub, state)
+
+    def check_state(*where):
+        assert "wanted" in hub.run("twin", "show", "sender", *where)
+        equal(hub.run("files", "get", "sender/state.txt", "-", *where), "wanted")
+        for listing in (["consumer-group", "list"], ["monitor-events", "--since", "1h"]):
+            listed = hub.run(*listing, *where)
+            assert "wanted" in listed and "mistaken" not in listed, listed
+
+    endpoint = {"name": "out", "url": "folder://out", "encoding": "JSON", "batchFrequencyInSeconds": 1}
+    routes = [{"name": "all", "endpointNames": ["out", "events"]}]
+    hub.rest("PUT", "/admin/routing", {"endpoints": {"objects": [endpoint]}, "routes": routes})
+    routed = hub.folder / "routed"
+    set_state("initial")
+    with follow(hub, "source") as follower:
+        follower.wait_for(0)
+        set_state("wanted")
+        # A setting is archived with the time at which the follower noticed it.
+        restorable_now(follower)
+        at = restorable_now(follower)
+        set_state("mistaken")
+        restorable_now(follower)
+    until("delivery", lambda: sum(path.read_text().count("\n") for path in routed.rglob("*.json")) == 3)
+    before = contents(follower.target), contents(routed)
+    assert follower.restore("latest", "--out", "-") == follower.restore("latest", "--out", "-")
+
+    temporary = hub.folder / "temporary"
+    temporary.mkdir()
+    restore = ["restore", follower.target, "--at", at, "--temp-dir", temporary]
+    hub.run(*restore, "--cluster", "--name", "trial.local", "--pause-routes")
+    trial = copy.copy(hub)
+    trial.owner = hub.owner.replace("source.local", "trial.local")
+    check_state(*options_of(trial))
+    send(trial, "sent to the trial")
+
+    hub.run(*restore, "--device", "sender", *source)
+    equal(hub.rest("GET", "/twins/sender")["tags"], {"state": "wanted"})
+
+    # A development cluster of one node provides the configuration and the certificates.
+    site = hub.folder / "site"
+    address = hub.nodes[0].rsplit(".", 1)[0] + ".11"
+    hub.run("dev", "--nodes", 1, "--data", site, "--first-address", address, "--until-stdin-closes", stdin="")
+    shutil.rmtree(site / "node-1", ignore_errors=True)
+    hub.run(*restore, "--config", site / "node-1.toml", "--pause-routes")
+    node = [hub.binary, "node", "--config", site / "node-1.toml"]
+    with open(site / "restored.log", "w") as log, background(node, stdout=log, stderr=log):
+        restored = copy.copy(hub)
+        restored.nodes, restored.ca = [address], site / "ca.pem"
+        restored.await_ready(0)
+        check_state(*options_of(restored))
+
+    assert (contents(follower.target), contents(routed)) == before
+    equal(list(temporary.iterdir()), [])
+
+
+def restart(hub, node):
+    hub.kill(node, signal.SIGTERM)
+    hub.start(node)
+    hub.await_ready(node)
+
+
+def a_rolling_restart_leaves_no_gap(hub):
+    with follow(hub, "restarted") as follower:
+        follower.wait_for(0)
+        for node in range(len(hub.nodes)):
+            restart(hub, node)
+            send(hub, f"after node {node}")
+        follower.compare()
+    equal(len(follower.ranges()), 1)
+    assert b"before the upgrade" in follower.restore("latest", "--out", "-")
+
+
+def upgrade(hub, binary):
+    hub.rest("PUT", "/devices/sender", {"deviceId": "sender"})
+    send(hub, "before the upgrade")
+    hub.binary = binary
+    for node in range(len(hub.nodes)):
+        with follow(hub, f"early-{node}") as follower:
+            until("a refusal", lambda log=follower.log: "upgrade" in log.read_text())
+        equal(follower.ranges(), [])
+        restart(hub, node)
+    hub.run("cluster", "status", "--wait")
+    hub.run("cluster", "upgrade")
+
+
+def main():
+    binary, released, folder, first_address, *chosen = sys.argv[1:]
+    os.environ["ROOST_SESSIONS__RETENTION_INTERVAL"] = "1s"
+    stories = [
+        every_kind_of_restore_goes_back_and_a_trial_changes_nothing,
+        a_move_and_retention_leave_no_gap,
+        azurite_restores_random_times,
+        an_encrypted_folder_restores_random_times,
+        a_time_that_cannot_be_restored_is_refused,
+    ]
+    if {"all", "minio"} & set(os.environ.get("ROOST_TARGETS", "").split(",")):
+        stories.append(minio_restores_random_times)
+    with contextlib.closing(Hub(released, folder, first_address)) as hub:
+        upgrade(hub, binary)
+        hub.run("cluster", "key")
+        run_stories(hub, stories, [a_rolling_restart_leaves_no_gap], chosen)
+
+
+if __name__ == "__main__":
+    main()
