@@ -9,3 +9,4 @@ mod one_hub;
 mod ownership;
 mod rescue;
 mod rollback;
+mod undo;

@@ -16,5 +16,5 @@ mod report;
 mod source;
 
 pub(crate) use enrollments::{export_enrollments, import_enrollments};
-pub(crate) use export::export;
+pub(crate) use export::{export, export_to_temporary};
 pub(crate) use import::{Import, Imported};

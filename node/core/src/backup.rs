@@ -22,3 +22,4 @@ pub use frames::{Frame, Kind};
 pub use input::{InputArgs, is_backup, read_frames};
 pub use output::Output;
 pub use restoring::{adjust, expiry_warnings};
+pub use roost_files::Extract;

@@ -7,6 +7,7 @@
 //! The content names the manifest by its SHA-256, and the manifest each block, so an import checks every byte.
 
 mod decoder;
+mod extract;
 
 use std::path::Path;
 use std::pin::pin;
@@ -19,6 +20,7 @@ use roost_model::PartitionId;
 use roost_model::file::FileContent;
 
 use self::decoder::{Decoder, Part};
+pub use self::extract::Extract;
 use crate::block::UploadKey;
 use crate::disk::{BlockWriter, Disk};
 use crate::error::{Refusal, WriteError};

@@ -39,7 +39,7 @@ mod store;
 mod tests;
 mod write;
 
-pub use archive::Import;
+pub use archive::{Extract, Import};
 pub use block::{Block, BlockId, Expect, InvalidBlockId, ListEntry, MAX_LIST_BLOCKS};
 pub use error::{ListError, ReadError, WriteError};
 pub use list::{BlockList, BlockSources};

@@ -17,6 +17,7 @@ use std::ops::Range;
 
 use bytes::Bytes;
 use roost_engine::{Batch, GroupId, StateStore, TableId};
+use roost_model::file::StoredFile;
 use roost_model::kv::Keyspace;
 use roost_model::plain::Login;
 use roost_model::{DeviceId, Identity, IdentityRecord, PartitionId, SequenceNumber, Twin};
@@ -325,6 +326,17 @@ impl BackupRow {
         let device = DeviceId::parse(&String::from_utf8_lossy(device))
             .map_err(|error| PartitionError::row("login", error))?;
         Ok(Some((device, entry::decode_own(&self.value)?)))
+    }
+
+    /// Returns the file, if this is a file row.
+    ///
+    /// # Errors
+    /// Fails if the row is corrupt.
+    pub fn file(&self) -> Result<Option<StoredFile>, PartitionError> {
+        if self.table != PARTITION {
+            return Ok(None);
+        }
+        table::file::file_in(&self.tail, &self.value)
     }
 
     fn login_key(&self) -> Option<&[u8]> {

@@ -1,9 +1,9 @@
 //! `roost restore`
 
+mod undo;
 mod upload;
 
-use std::collections::BTreeMap;
-use std::path::{Path, PathBuf};
+use std::path::PathBuf;
 use std::time::Duration;
 
 use anyhow::{Context, bail, ensure};
@@ -14,25 +14,22 @@ use roost::daemon::config::NodeConfig;
 use roost::daemon::instance::Instance;
 use roost::daemon::run;
 use roost::output::{Paint, say};
-use roost_actors::client::ExportedIdentity;
 use roost_cluster::recovery::Restore;
 use roost_http::RestoreOptions;
 use roost_model::document::RestoreGrace;
-use roost_model::plain::Login;
-use roost_model::{DeviceId, HubName, NodeId, Status, Twin, UnitId, identity_key};
-use roost_partition::fork_twin;
+use roost_model::{HubName, NodeId, UnitId};
 
 use crate::service::{ServiceClient, TargetArgs};
-use crate::transfer::Import;
-
-/// The file that lists the devices that the hub rejected.
-const ERRORS: &str = "roost-restore.errors";
 
 const EXAMPLES: &str = "\
 Examples:
   roost restore hub.backup --config node.toml      the whole hub, into this node's empty folder
   roost restore b.backup --cluster                 the whole hub, into the running cluster
   roost restore hub.backup --device thermostat-1   one device, into the running hub
+  roost restore hub.backup --missing --dry-run     show the devices that were deleted since
+  roost restore hub.backup --where \"tags.site = 'north'\" --only twins
+  roost restore hub.backup --file firmware.bin
+  roost restore hub.backup --list devices
   roost restore a.backup b.backup --config node.toml --homes --addresses
   roost restore b.backup --cluster --name trial.example.com --pause-routes
 
@@ -48,22 +45,23 @@ A restored hub's routes send to their endpoints at once, unless --pause-routes i
 For 24 hours a restored hub deletes no events, files or job history by age. Unfinished jobs are
 paused, and `roost job resume` gives them the time that they had left.
 
-A single device gets its keys, status, twin and modules back, and current configurations are
-applied to it again. The command warns if that enables a disabled device.";
+With --device, a device gets its keys, status, twin and modules back. The command warns if that
+enables it or replaces its keys. --where does neither without --force. Only differences are
+written, so an interrupted command can be run again.";
 
-/// Restore hubs or single devices from backups
+/// Restore hubs, devices or files from backups
 #[derive(Debug, Args)]
-#[command(after_help = EXAMPLES, group(ArgGroup::new("what").required(true)))]
+#[command(after_help = EXAMPLES, group(ArgGroup::new("what").required(true).multiple(true)))]
 pub(super) struct RestoreArgs {
     #[command(flatten)]
     input: InputArgs,
 
     /// Backups of additional hubs for the same cluster; the first backup becomes its first hub
-    #[arg(value_name = "MORE", conflicts_with_all = ["device", "cluster"])]
+    #[arg(value_name = "MORE", conflicts_with_all = ["selection", "cluster"])]
     further: Vec<PathBuf>,
 
     /// Restore everything into the empty data folder of this node
-    #[arg(long, value_name = "FILE", group = "what", conflicts_with = "hub")]
+    #[arg(long, value_name = "FILE", group = "what", conflicts_with_all = ["hub", "cluster"])]
     config: Option<PathBuf>,
 
     /// Restore the hub into the running cluster, beside its other hubs; needs the cluster key
@@ -71,28 +69,27 @@ pub(super) struct RestoreArgs {
     cluster: bool,
 
     /// Give the hub this name, and none of its aliases
-    #[arg(long, value_name = "HOST", conflicts_with_all = ["device", "further", "addresses"])]
+    #[arg(long, value_name = "HOST", conflicts_with_all = ["selection", "further", "addresses"])]
     name: Option<HubName>,
 
     /// The nodes that may host the hub, such as 4,5,6 [default: any]
-    #[arg(long, value_name = "IDS", value_delimiter = ',', conflicts_with_all = ["device", "further", "homes"])]
+    #[arg(long, value_name = "IDS", value_delimiter = ',', conflicts_with_all = ["selection", "further", "homes"])]
     nodes: Vec<u64>,
 
     /// Confine each hub to the nodes that its backup names
-    #[arg(long, conflicts_with = "device")]
+    #[arg(long, conflicts_with = "selection")]
     homes: bool,
 
     /// Give each hub the floating IPs that its backup names
-    #[arg(long, conflicts_with = "device")]
+    #[arg(long, conflicts_with = "selection")]
     addresses: bool,
 
     /// Pause all endpoints, as for a trial; `roost endpoint resume` lets one send
-    #[arg(long, conflicts_with = "device")]
+    #[arg(long, conflicts_with = "selection")]
     pause_routes: bool,
 
-    /// Restore this device into the running hub; may be repeated
-    #[arg(long, value_name = "ID", group = "what")]
-    device: Vec<DeviceId>,
+    #[command(flatten)]
+    undo: undo::UndoArgs,
 
     #[command(flatten)]
     target: TargetArgs,
@@ -107,7 +104,7 @@ impl RestoreArgs {
                 let options = self.options();
                 upload::restore(&client, self.input, options).await
             }
-            None => self.restore_devices().await,
+            None => Box::pin(self.undo.execute(&self.target, &self.input)).await,
         }
     }
 
@@ -183,99 +180,6 @@ impl RestoreArgs {
             );
         }
         Ok(())
-    }
-
-    async fn restore_devices(&self) -> anyhow::Result<()> {
-        let client = ServiceClient::new(&self.target.resolve()?)?;
-        let (identities, logins) = self.find_devices()?;
-        for device in &self.device {
-            let is_there = identities
-                .iter()
-                .any(|found| found.record.identity.device == *device);
-            ensure!(
-                is_there,
-                "the backup has no device {device}; nothing was restored"
-            );
-        }
-        let names: Vec<String> = identities
-            .iter()
-            .map(|found| found.record.identity.to_string())
-            .collect();
-        warn_of_enabling(&client, &identities).await;
-        let lines = roost_http::export_lines_with_logins(identities, logins)?;
-        let imported = Import::of_lines(client, lines, &self.input.file, Path::new(ERRORS))?
-            .run()
-            .await?;
-        let failed = imported.failed + imported.unlisted;
-        let all = imported.all;
-        let causes = imported.causes;
-        ensure!(
-            failed == 0,
-            "{failed} of {all} failed; {ERRORS} says which and why{causes}"
-        );
-        say!("{} {}", Paint::stdout().good("restored"), names.join(", "));
-        Ok(())
-    }
-
-    /// Returns the requested devices, each before its modules, and their logins. Twin versions are advanced, because
-    /// the devices may have seen later ones.
-    fn find_devices(&self) -> anyhow::Result<(Vec<ExportedIdentity>, BTreeMap<DeviceId, Login>)> {
-        let mut wanted = Vec::new();
-        self.input.read(|found| {
-            match found {
-                Found::Hub(_) | Found::File(..) => {}
-                Found::Discard(id) => wanted.retain(|(partition, _)| *partition != id),
-                Found::Rows(id, mut rows) => {
-                    rows.retain(|row| self.device.iter().any(|device| row.describes(device)));
-                    wanted.extend(rows.into_iter().map(|row| (id, row)));
-                }
-            }
-            Ok(())
-        })?;
-        let mut identities = BTreeMap::new();
-        let mut logins = BTreeMap::new();
-        // A partition's twins come after its identities.
-        for (_, row) in wanted {
-            if let Some(record) = row.identity()? {
-                let twin = Twin::default();
-                identities.insert(
-                    identity_key(&record.identity),
-                    ExportedIdentity { record, twin },
-                );
-            } else if let Some((identity, twin)) = row.twin()? {
-                identities
-                    .entry(identity_key(&identity))
-                    .and_modify(|found| found.twin = twin);
-            } else {
-                logins.extend(row.login()?);
-            }
-        }
-        let now = clock::after(Duration::ZERO);
-        for found in identities.values_mut() {
-            found.twin = Twin::new(fork_twin(&found.twin, now).into())?;
-        }
-        Ok((identities.into_values().collect(), logins))
-    }
-}
-
-/// Names the disabled devices that the restore enables. Runs before the import, which may fail halfway.
-async fn warn_of_enabling(client: &ServiceClient, identities: &[ExportedIdentity]) {
-    for ExportedIdentity { record, .. } in identities {
-        if record.identity.is_module() || record.status == Status::Disabled {
-            continue;
-        }
-        let id = record.identity.device.as_str();
-        let current = match client.get(&["devices", id], &[]).await {
-            Ok(response) => response.json::<serde_json::Value>().await,
-            Err(error) => Err(error),
-        };
-        let state = match current {
-            Ok(device) if device["status"] == "disabled" => "is disabled",
-            Err(error) if !error.is_not_found() => "may be disabled",
-            _ => continue,
-        };
-        let warning = Paint::stdout().bad("warning");
-        say!("{warning}: {id} {state}, and the restore enables it, as in the backup");
     }
 }
 

@@ -1,9 +1,11 @@
 //! The hub's files: listing, reading, storing and deleting them, and their notifications.
 
+use base64::Engine as _;
+use base64::engine::general_purpose::STANDARD;
 use reqwest::header::{CONTENT_LENGTH, CONTENT_TYPE, IF_MATCH, IF_NONE_MATCH, RANGE};
 use reqwest::{Body, Method, Response};
 use roost_admin::{File, FilePage};
-use roost_model::file::FileName;
+use roost_model::file::{FileName, StoredFile};
 use serde::Deserialize;
 
 use super::{Received, ServiceClient, ServiceError};
@@ -82,6 +84,40 @@ impl ServiceClient {
             request = request.header(IF_NONE_MATCH, "*");
         }
         self.send(request.body(file.body)).await?.json().await
+    }
+
+    /// Stores a file of a backup with its headers. Replaces only the version with `etag`.
+    ///
+    /// # Errors
+    /// The hub has another version, or refuses otherwise.
+    pub(crate) async fn restore_file(
+        &self,
+        file: &StoredFile,
+        body: Body,
+        etag: Option<&str>,
+    ) -> Result<(), ServiceError> {
+        let request = self
+            .request(Method::PUT, &["admin", "files", file.name.as_str()], &[])
+            .header(CONTENT_LENGTH, file.content.size);
+        let mut request = match etag {
+            Some(etag) => request.header(IF_MATCH, format!("\"{}\"", etag.trim_matches('"'))),
+            None => request.header(IF_NONE_MATCH, "*"),
+        };
+        let headers = &file.headers;
+        let md5 = headers.md5.map(|digest| STANDARD.encode(digest));
+        for (name, value) in [
+            ("x-ms-blob-content-type", &headers.content_type),
+            ("x-ms-blob-content-encoding", &headers.content_encoding),
+            ("x-ms-blob-content-md5", &md5),
+        ] {
+            if let Some(value) = value {
+                request = request.header(name, value);
+            }
+        }
+        for (name, value) in &headers.metadata {
+            request = request.header(format!("x-ms-meta-{name}"), value);
+        }
+        self.send(request.body(body)).await.map(drop)
     }
 
     /// Locks the next file notification, and returns its lock token and its body.

@@ -1,6 +1,7 @@
 //! Exports the registry to a file.
 
-use std::io::{self, BufWriter, Write};
+use std::fs::File;
+use std::io::{self, BufWriter, Seek as _, Write};
 use std::path::Path;
 use std::time::Duration;
 
@@ -64,6 +65,26 @@ pub(crate) async fn export(
     let exported = attempts(client, file, open, exclude_keys).await?;
     part.commit().map_err(cannot)?;
     Ok(exported)
+}
+
+/// Writes all devices and modules, with keys and twins, to a temporary file without a name.
+///
+/// # Errors
+/// As [`export`]; the caller may not read twins.
+pub(crate) async fn export_to_temporary(client: &ServiceClient) -> anyhow::Result<File> {
+    let shown = std::env::temp_dir().join("roost-export");
+    let file = tempfile::tempfile().map_err(|error| FileError::new("write", &shown, error))?;
+    let open = || -> io::Result<Out> {
+        let mut out = file.try_clone()?;
+        out.set_len(0)?;
+        out.rewind()?;
+        Ok(Box::new(out))
+    };
+    let exported = attempts(client, &shown, open, false).await?;
+    if exported.left_out.is_some() {
+        bail!("reading twins needs the right ServiceConnect or the role reader");
+    }
+    Ok(file)
 }
 
 type Out = Box<dyn Write + Send>;

@@ -35,6 +35,8 @@ pub(crate) struct Import {
     read: Arc<AtomicU64>,
     journal: Journal,
     imported: Imported,
+    /// Whether the user can resume it with `--first-line`.
+    is_resumable: bool,
 }
 
 /// The result of an import.
@@ -103,6 +105,28 @@ impl Import {
         Self::of_source(client, source, file, errors, 1)
     }
 
+    /// An import of a temporary file. Keeps the errors of the `earlier_lines` that the same command has imported.
+    ///
+    /// # Errors
+    /// An earlier command's error file cannot be removed.
+    pub(crate) fn of_temporary(
+        client: ServiceClient,
+        file: std::fs::File,
+        errors: &Path,
+        earlier_lines: u64,
+    ) -> anyhow::Result<Self> {
+        let source = Source::new(Box::new(file), 1);
+        Ok(Self {
+            client,
+            file: PathBuf::from("-"),
+            read: source.progress(),
+            feed: Arc::new(Feed::new(source, 1)),
+            journal: Journal::new(errors, earlier_lines + 1)?,
+            imported: Imported::default(),
+            is_resumable: false,
+        })
+    }
+
     fn of_source(
         client: ServiceClient,
         source: Source,
@@ -117,6 +141,7 @@ impl Import {
             feed: Arc::new(Feed::new(source, first_line)),
             journal: Journal::new(errors, first_line)?,
             imported: Imported::default(),
+            is_resumable: true,
         })
     }
 
@@ -131,7 +156,7 @@ impl Import {
             _ = tokio::signal::ctrl_c() => Err(anyhow!("interrupted")),
         };
         let end = sent.map_err(|error| match (self.imported.all, self.feed.line()) {
-            (0, _) => error,
+            (all, _) if all == 0 || !self.is_resumable => error,
             (_, line) => {
                 let message = output::reasons(&error);
                 anyhow!("{message}; resume with --first-line {line}")

@@ -1,0 +1,178 @@
+//! Plans and imports each step of a restore of devices.
+
+use std::fs::File;
+use std::io::{BufWriter, Seek as _, Write as _};
+use std::path::Path;
+
+use anyhow::{Context as _, ensure};
+use roost::output::{Paint, reasons, say};
+use serde_json::Value;
+
+use super::plan::{Change, Policy, Scope, Step, plan};
+use super::registry::Registry;
+use super::saved::{Saved, SavedDevice};
+use crate::service::ServiceClient;
+use crate::style;
+use crate::transfer::Import;
+
+/// The file that lists the writes that the hub rejected.
+const ERRORS: &str = "roost-restore.errors";
+const INCOMPLETE: &str = "the restore is incomplete; run the command again to finish";
+
+/// Lines to import, in a temporary file without a name, because they contain keys.
+struct Batch {
+    file: BufWriter<File>,
+    is_empty: bool,
+}
+
+#[derive(Default)]
+struct Totals {
+    creations: u64,
+    updates: u64,
+    warnings: u64,
+    sent: u64,
+    failed: u64,
+    causes: String,
+}
+
+pub(super) async fn restore(
+    client: &ServiceClient,
+    saved: &Saved,
+    policy: Policy,
+) -> anyhow::Result<()> {
+    let mut totals = Totals::default();
+    if saved.hub != *client.host() {
+        totals.warn(&format!(
+            "the backup is of {}, and the target is {}",
+            saved.hub,
+            client.host()
+        ));
+    }
+    match Registry::fetch(client, saved).await {
+        Ok(registry) => run_steps(client, saved, policy, registry, &mut totals).await?,
+        // Named devices can be restored without the right to export, and while another partition is down.
+        Err(error) if policy.scope == Scope::Everything && !policy.is_dry_run => {
+            totals.warn(&reasons(&error));
+            let mut batch = Batch::new()?;
+            for (id, device) in &saved.devices {
+                totals.warn(&format!(
+                    "{id} may be disabled or have new credentials, and is overwritten"
+                ));
+                for line in device.lines(id)? {
+                    batch.push(&line)?;
+                }
+            }
+            batch.import(client, &mut totals).await?;
+        }
+        Err(error) => return Err(error),
+    }
+    totals.report(saved, policy)
+}
+
+async fn run_steps(
+    client: &ServiceClient,
+    saved: &Saved,
+    policy: Policy,
+    mut registry: Registry,
+    totals: &mut Totals,
+) -> anyhow::Result<()> {
+    let may_create = policy.force || policy.scope == Scope::Missing;
+    let mut is_stale = false;
+    for step in [Step::Devices, Step::Modules, Step::Finish] {
+        let mut batch = Batch::new()?;
+        for (id, device) in &saved.devices {
+            if step != Step::Devices && !device.has_dependents() {
+                continue;
+            }
+            if std::mem::take(&mut is_stale) {
+                registry = Registry::fetch(client, saved).await.context(INCOMPLETE)?;
+            }
+            for change in plan(step, policy, &device.lines(id)?, &registry.lines(id)?) {
+                totals.announce(&change);
+                if let Some(line) = change.line.filter(|_| !policy.is_dry_run) {
+                    batch.push(&line)?;
+                }
+            }
+        }
+        if !batch.is_empty {
+            batch.import(client, totals).await?;
+            is_stale = may_create;
+        }
+    }
+    Ok(())
+}
+
+impl Batch {
+    fn new() -> anyhow::Result<Self> {
+        let file = tempfile::tempfile().context("cannot create a temporary file; check TMPDIR")?;
+        Ok(Self {
+            file: BufWriter::new(file),
+            is_empty: true,
+        })
+    }
+
+    fn push(&mut self, line: &Value) -> anyhow::Result<()> {
+        self.is_empty = false;
+        writeln!(self.file, "{line}").context("cannot write a temporary file; check TMPDIR")
+    }
+
+    async fn import(self, client: &ServiceClient, totals: &mut Totals) -> anyhow::Result<()> {
+        let mut file = self.file.into_inner()?;
+        file.rewind()?;
+        let import = Import::of_temporary(client.clone(), file, Path::new(ERRORS), totals.sent)?;
+        let imported = Box::pin(import.run()).await.context(INCOMPLETE)?;
+        totals.sent += imported.all;
+        totals.failed += imported.failed + imported.unlisted;
+        totals.causes.push_str(&imported.causes.to_string());
+        Ok(())
+    }
+}
+
+impl Totals {
+    fn warn(&mut self, text: &str) {
+        self.warnings += 1;
+        say!("{}: {text}", Paint::stdout().bad("warning"));
+    }
+
+    /// Prints and counts a change before it is made, because the import may fail halfway.
+    fn announce(&mut self, change: &Change) {
+        let name = &change.name;
+        for warning in &change.warnings {
+            self.warn(&format!("{name} {warning}"));
+        }
+        if !change.parts.is_empty() {
+            self.updates += 1;
+            say!("update {name}: {}", change.parts.join(", "));
+        } else if change.line.is_some() {
+            self.creations += 1;
+            say!("create {name}, with the credentials of the backup");
+        }
+    }
+
+    fn report(&self, saved: &Saved, policy: Policy) -> anyhow::Result<()> {
+        ensure!(
+            self.failed == 0,
+            "{} of {} failed; {ERRORS} says which and why, and --dry-run shows what remains{}",
+            self.failed,
+            self.sent,
+            self.causes
+        );
+        let summary = format!(
+            "{} selected: {}, {}, {}",
+            style::count(saved.devices.len(), "device", "devices"),
+            style::count(self.creations, "creation", "creations"),
+            style::count(self.updates, "update", "updates"),
+            style::count(self.warnings, "warning", "warnings"),
+        );
+        let restored = Paint::stdout().good("restored");
+        if policy.is_dry_run {
+            say!("{summary}; this dry run changed nothing");
+        } else if policy.scope == Scope::Everything {
+            let names = Vec::from_iter(saved.devices.values().flat_map(SavedDevice::names));
+            say!("{restored} {}", names.join(", "));
+        } else {
+            say!("{restored}; {summary}");
+        }
+        Ok(())
+    }
+}

@@ -1,0 +1,305 @@
+//! Compares the export lines of a device in the backup and in the hub, and builds the lines to import.
+//!
+//! The hub stores a device, its login and its modules in separate writes. A device that needs several is created
+//! disabled, with the reason [`UNFINISHED`], and gets its status last. A later run can thus tell a credential that was
+//! never restored from one that was revoked.
+
+use roost_model::EdgeScope;
+use serde_json::{Value, json};
+
+const UNFINISHED: &str = "roost restore has not finished";
+
+/// The fields that an update resets unless it repeats them, and its preconditions.
+const REPEATED_FIELDS: [&str; 10] = [
+    "id",
+    "moduleId",
+    "eTag",
+    "twinETag",
+    "status",
+    "statusReason",
+    "capabilities",
+    "deviceScope",
+    "parentScopes",
+    "managedBy",
+];
+
+#[derive(Debug, Clone, Copy)]
+pub(super) struct Policy {
+    pub(super) scope: Scope,
+    /// Whether revocations are undone too.
+    pub(super) force: bool,
+    pub(super) is_dry_run: bool,
+}
+
+/// The data to restore.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(super) enum Scope {
+    /// Deleted devices and modules.
+    Missing,
+    /// Tags and desired properties.
+    Twins,
+    /// Everything but reported properties.
+    Settings,
+    Everything,
+}
+
+/// The steps of a restore, in order. Each sees the result of the previous one.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(super) enum Step {
+    Devices,
+    Modules,
+    /// Gives the devices that are now complete their status.
+    Finish,
+}
+
+/// The plan for one device or module.
+#[derive(Debug, Default)]
+pub(super) struct Change {
+    pub(super) name: String,
+    /// The line to import, if anything changes.
+    pub(super) line: Option<Value>,
+    /// The parts that change in an existing identity.
+    pub(super) parts: Vec<&'static str>,
+    /// Each continues a sentence that begins with the name.
+    pub(super) warnings: Vec<&'static str>,
+}
+
+/// Returns the changes of one step. `saved` begins with the device, and continues with its modules.
+pub(super) fn plan(step: Step, policy: Policy, saved: &[Value], current: &[Value]) -> Vec<Change> {
+    let Some((device, modules)) = saved.split_first() else {
+        return Vec::new();
+    };
+    let find = |line: &Value| {
+        current
+            .iter()
+            .find(|one| one["moduleId"] == line["moduleId"])
+    };
+    let may_create = policy.force || policy.scope == Scope::Missing;
+    let Some(existing) = find(device) else {
+        return match step {
+            Step::Devices if may_create => vec![create_device(device, !modules.is_empty())],
+            Step::Devices => vec![Change::deleted(device)],
+            Step::Modules if may_create && policy.is_dry_run => {
+                modules.iter().map(Change::create).collect()
+            }
+            _ => Vec::new(),
+        };
+    };
+    let is_unfinished =
+        may_create && existing["status"] == "disabled" && existing["statusReason"] == UNFINISHED;
+    let plan_module = |module: &Value| match find(module) {
+        // The hub creates the modules of the Edge runtime itself, with new keys.
+        Some(found) if is_unfinished => {
+            let policy = Policy {
+                scope: Scope::Everything,
+                force: true,
+                ..policy
+            };
+            Change {
+                warnings: Vec::new(),
+                ..update(policy, module, found)
+            }
+        }
+        Some(found) => update(policy, module, found),
+        None if !may_create => Change::deleted(module),
+        None if policy.force || is_unfinished || has_credentials(device, existing) => {
+            Change::create(module)
+        }
+        None => Change::skip(
+            module,
+            "stays deleted, because its device has new credentials; --force restores it",
+        ),
+    };
+    match step {
+        Step::Devices if is_unfinished && has_login(device, existing) => Vec::new(),
+        Step::Devices if is_unfinished => vec![Change::copy(device, existing, "login", &["mqtt"])],
+        Step::Devices => vec![update(policy, device, existing)],
+        Step::Modules => modules.iter().map(plan_module).collect(),
+        Step::Finish if is_unfinished => {
+            let is_restored =
+                |module: &Value| find(module).is_some_and(|found| has_credentials(module, found));
+            if policy.is_dry_run || (has_login(device, existing) && modules.iter().all(is_restored))
+            {
+                vec![Change::copy(
+                    device,
+                    existing,
+                    "status",
+                    &["status", "statusReason"],
+                )]
+            } else {
+                vec![Change::skip(
+                    device,
+                    "stays disabled until its login and modules are restored",
+                )]
+            }
+        }
+        Step::Finish => Vec::new(),
+    }
+}
+
+fn create_device(saved: &Value, has_modules: bool) -> Change {
+    let mut line = saved.clone();
+    if has_modules || !saved["mqtt"].is_null() {
+        line["status"] = "disabled".into();
+        line["statusReason"] = UNFINISHED.into();
+    }
+    Change::create(&line)
+}
+
+fn update(policy: Policy, saved: &Value, current: &Value) -> Change {
+    let mut change = Change::new(saved);
+    if policy.scope == Scope::Missing {
+        return change;
+    }
+    if saved["tags"] != current["tags"] {
+        change.copy_fields(saved, current, "tags", &["tags"]);
+    }
+    let is_exact = policy.scope == Scope::Everything;
+    let sections: &[&'static str] = if is_exact {
+        &["desired", "reported"]
+    } else {
+        &["desired"]
+    };
+    for &section in sections {
+        let exported = &saved["properties"][section];
+        let values = without_metadata(exported);
+        if values != without_metadata(&current["properties"][section]) {
+            change.edit(current, section)["properties"][section] =
+                if is_exact { exported.clone() } else { values };
+        }
+    }
+    if policy.scope != Scope::Twins {
+        change.restore_hierarchy(saved, current);
+        change.restore_access(policy.force, saved, current);
+    }
+    change
+}
+
+impl Change {
+    fn new(saved: &Value) -> Self {
+        let ids = [&saved["id"], &saved["moduleId"]];
+        let name = Vec::from_iter(ids.into_iter().filter_map(Value::as_str)).join("/");
+        Self {
+            name,
+            ..Self::default()
+        }
+    }
+
+    fn create(saved: &Value) -> Self {
+        let mut line = saved.clone();
+        line["importMode"] = "create".into();
+        Self {
+            line: Some(line),
+            ..Self::new(saved)
+        }
+    }
+
+    fn skip(saved: &Value, warning: &'static str) -> Self {
+        Self {
+            warnings: vec![warning],
+            ..Self::new(saved)
+        }
+    }
+
+    fn deleted(saved: &Value) -> Self {
+        Self::skip(saved, "stays deleted; --missing restores it")
+    }
+
+    fn copy(saved: &Value, current: &Value, part: &'static str, fields: &[&str]) -> Self {
+        let mut change = Self::new(saved);
+        change.copy_fields(saved, current, part, fields);
+        change
+    }
+
+    /// Records that `part` changes, and returns the line, which starts as a conditional update that changes nothing.
+    fn edit(&mut self, current: &Value, part: &'static str) -> &mut Value {
+        self.parts.push(part);
+        self.line.get_or_insert_with(|| {
+            let mut line = json!({"importMode": "updateIfMatchETag"});
+            for field in REPEATED_FIELDS {
+                line[field] = current[field].clone();
+            }
+            line
+        })
+    }
+
+    fn copy_fields(&mut self, saved: &Value, current: &Value, part: &'static str, fields: &[&str]) {
+        let line = self.edit(current, part);
+        for &field in fields {
+            line[field] = saved[field].clone();
+        }
+    }
+
+    fn restore_hierarchy(&mut self, saved: &Value, current: &Value) {
+        if saved["capabilities"] != current["capabilities"] {
+            let fields = ["capabilities", "deviceScope", "parentScopes"];
+            self.copy_fields(saved, current, "capabilities", &fields);
+        } else if parent(saved) != parent(current) {
+            // An Edge device's own scope cannot change.
+            let fields: &[&str] = if saved["capabilities"]["iotEdge"].as_bool() == Some(true) {
+                &["parentScopes"]
+            } else {
+                &["deviceScope", "parentScopes"]
+            };
+            self.copy_fields(saved, current, "parent", fields);
+        }
+        if saved["managedBy"] != current["managedBy"] {
+            self.copy_fields(saved, current, "manager", &["managedBy"]);
+        }
+    }
+
+    fn restore_access(&mut self, force: bool, saved: &Value, current: &Value) {
+        let status = ["status", "statusReason"];
+        let enables = current["status"] == "disabled" && saved["status"] == "enabled";
+        if enables {
+            self.warnings.push(if force {
+                "is disabled, and the restore enables it, as in the backup"
+            } else {
+                "stays disabled; --force enables it"
+            });
+        }
+        if (force || !enables) && status.iter().any(|&field| saved[field] != current[field]) {
+            self.copy_fields(saved, current, "status", &status);
+        }
+        if has_credentials(saved, current) && has_login(saved, current) {
+            return;
+        }
+        if force {
+            self.warnings
+                .push("has new credentials, and the restore makes the old ones valid again");
+            self.copy_fields(saved, current, "credentials", &["authentication", "mqtt"]);
+        } else {
+            self.warnings
+                .push("keeps its new credentials; --force restores the old ones");
+        }
+    }
+}
+
+fn has_credentials(saved: &Value, current: &Value) -> bool {
+    saved["authentication"] == current["authentication"]
+}
+
+/// Returns whether the hub has every field of the saved login. An import cannot remove fields.
+fn has_login(saved: &Value, current: &Value) -> bool {
+    let mut fields = saved["mqtt"].as_object().into_iter().flatten();
+    fields.all(|(name, value)| value.is_null() || current["mqtt"][name] == *value)
+}
+
+/// Returns the parent's id rather than its scope, which differs once the parent has been registered again.
+fn parent(line: &Value) -> Option<String> {
+    let scope = line["parentScopes"][0].as_str()?;
+    Some(EdgeScope::parse(scope).map_or_else(|_| scope.to_owned(), |edge| edge.device.to_string()))
+}
+
+fn without_metadata(section: &Value) -> Value {
+    let members = section.as_object().into_iter().flatten();
+    let members = members.filter(|(name, _)| !matches!(name.as_str(), "$metadata" | "$version"));
+    Value::Object(
+        members
+            .map(|(name, value)| (name.clone(), value.clone()))
+            .collect(),
+    )
+}
+
+#[cfg(test)]
+mod tests;
