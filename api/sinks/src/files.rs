@@ -4,6 +4,7 @@
 //! Otherwise the file is rewritten under a name that includes its digest.
 
 mod avro;
+mod blocking;
 mod bucket;
 mod client;
 mod content;
@@ -26,6 +27,7 @@ use crate::config::RoutingConfig;
 use crate::dial::Dialer;
 use crate::failure::transient;
 use crate::invalid::InvalidSetting;
+pub use blocking::BlockingBucket;
 use content::{Content, Encoder};
 use folder::StagedFile;
 use object::Upload;

@@ -49,6 +49,8 @@ use roost_model::routing::{Endpoint, EndpointKind, Failure, FailureKind};
 pub use allocation::AllocationWebhook;
 pub use config::RoutingConfig;
 use dial::Dialer;
+#[doc(hidden)]
+pub use files::BlockingBucket;
 use invalid::InvalidSetting;
 pub use otlp::{InvalidOtlpConfig, OtlpConfig, OtlpExporter};
 pub use tls::TrustedCertificates;

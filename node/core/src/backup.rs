@@ -17,8 +17,10 @@ mod restoring;
 
 pub use contents::{Backup, Contents, Found};
 pub use encryption::{Recipient, generate_key};
+pub(crate) use encryption::{decrypt, encrypt};
 pub use file_restore::FileRestore;
 pub use frames::{Frame, Kind};
+pub(crate) use frames::{FrameReader, FrameWriter};
 pub use input::{InputArgs, is_backup, read_frames};
 pub use output::Output;
 pub use restoring::{adjust, expiry_warnings};

@@ -2,6 +2,7 @@
 //!
 //! This crate is internal to the `roost` binary and has no stable API.
 
+pub mod archive;
 pub mod backup;
 pub mod clock;
 pub mod daemon;

@@ -30,7 +30,7 @@ pub(super) struct Bucket {
 }
 
 impl Bucket {
-    async fn request<T>(
+    pub(super) async fn request<T>(
         &self,
         work: impl Future<Output = Result<T, Failure>>,
     ) -> Result<T, Failure> {
@@ -46,7 +46,7 @@ impl Bucket {
         answer.map_err(|failed| Failure::new(failed.kind, self.endpoint.redact(&failed.reason)))
     }
 
-    fn path(&self, key: &str) -> Result<Path, Failure> {
+    pub(super) fn path(&self, key: &str) -> Result<Path, Failure> {
         Path::parse(format!("{}{key}", self.prefix)).map_err(transient)
     }
 }

@@ -12,6 +12,8 @@ use object_store::client::{
 
 /// Maximum size of a range read.
 pub(super) const MAX_RANGE_BYTES: usize = 2 << 20;
+/// Maximum size of a page of a listing.
+const MAX_LISTING_BYTES: usize = 16 << 20;
 /// Maximum size of any other response. Error responses are truncated to it.
 const MAX_ANSWER_BYTES: usize = 16 << 10;
 /// Delays between attempts to upload a part. Without these retries, the route worker would restart a file of up to 63
@@ -38,9 +40,15 @@ impl StoreClient {
     }
 
     async fn execute(&self, request: HttpRequest) -> Result<HttpResponse, HttpError> {
+        let query = request.uri().query().unwrap_or_default();
+        let is_listing = request.method() == Method::GET
+            && query
+                .split('&')
+                .any(|pair| ["list-type=2", "comp=list"].contains(&pair));
         let (head, body) = self.inner.execute(request).await?.into_parts();
         let limit = match head.status {
             StatusCode::PARTIAL_CONTENT => MAX_RANGE_BYTES,
+            StatusCode::OK if is_listing => MAX_LISTING_BYTES,
             _ => MAX_ANSWER_BYTES,
         };
         let mut chunks = body.bytes_stream();

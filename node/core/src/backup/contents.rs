@@ -60,6 +60,7 @@ impl Contents {
         let id = frame.partition;
         let rows = match frame.kind {
             Kind::End => return Ok(None),
+            Kind::Log => bail!("it is a log segment: name the folder of its archive"),
             Kind::Hub => return self.add_hub(&frame.payload),
             Kind::Discard => {
                 *self.partition(id)? = PartitionBackup::new(id);

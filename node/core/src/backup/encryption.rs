@@ -44,7 +44,7 @@ pub fn generate_key() -> (String, String) {
 }
 
 /// Encrypts what `write` writes, if there are recipients.
-pub(super) fn encrypt(
+pub(crate) fn encrypt(
     mut out: impl Write,
     recipients: &[Recipient],
     write: impl FnOnce(&mut dyn Write) -> io::Result<()>,
@@ -62,7 +62,7 @@ pub(super) fn encrypt(
 }
 
 /// Decrypts `input` if it is encrypted, and otherwise passes it through.
-pub(super) fn decrypt(
+pub(crate) fn decrypt(
     mut input: impl Read + 'static,
     key: Option<&Path>,
 ) -> anyhow::Result<Box<dyn Read>> {

@@ -33,6 +33,8 @@ pub enum Kind {
     End = 5,
     /// A [piece](roost_model::file::FilePiece) of one of a partition's files.
     Files = 6,
+    /// A [page](roost_partition::LogPage) of a partition's log. Occurs only in the segments of an archive.
+    Log = 7,
 }
 
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -45,7 +47,7 @@ pub struct Frame {
 
 /// Why the input is not a complete backup.
 #[derive(Debug, thiserror::Error)]
-pub(super) enum FrameError {
+pub(crate) enum FrameError {
     #[error(
         "it is not a Roost backup; unpack it if it is compressed, and give a file of `roost export` to `roost import`"
     )]
@@ -64,13 +66,13 @@ pub(super) enum FrameError {
 }
 
 #[derive(Debug)]
-pub(super) struct FrameWriter<W> {
+pub(crate) struct FrameWriter<W> {
     out: W,
     checksum: u32,
 }
 
 #[derive(Debug)]
-pub(super) struct FrameReader<R> {
+pub(crate) struct FrameReader<R> {
     input: R,
     checksum: u32,
     /// The number of bytes verified so far.
@@ -80,13 +82,13 @@ pub(super) struct FrameReader<R> {
 // === impl FrameWriter ===
 
 impl<W: Write> FrameWriter<W> {
-    pub(super) fn new(mut out: W) -> io::Result<Self> {
+    pub(crate) fn new(mut out: W) -> io::Result<Self> {
         out.write_all(MAGIC)?;
         out.write_all(&[FORMAT])?;
         Ok(Self { out, checksum: 0 })
     }
 
-    pub(super) fn write(&mut self, frame: &Frame) -> io::Result<()> {
+    pub(crate) fn write(&mut self, frame: &Frame) -> io::Result<()> {
         let length = u32::try_from(frame.payload.len()).map_err(io::Error::other)?;
         let head = [
             &[frame.kind as u8][..],
@@ -104,7 +106,7 @@ impl<W: Write> FrameWriter<W> {
 // === impl FrameReader ===
 
 impl<R: Read> FrameReader<R> {
-    pub(super) fn new(input: R) -> Result<Self, FrameError> {
+    pub(crate) fn new(input: R) -> Result<Self, FrameError> {
         let mut reader = Self {
             input,
             checksum: 0,
@@ -122,12 +124,12 @@ impl<R: Read> FrameReader<R> {
     }
 
     /// Returns the number of bytes verified so far.
-    pub(super) fn position(&self) -> u64 {
+    pub(crate) fn position(&self) -> u64 {
         self.verified_bytes
     }
 
     /// Returns the next frame, or `None` at the end marker.
-    pub(super) fn next(&mut self) -> Result<Option<Frame>, FrameError> {
+    pub(crate) fn next(&mut self) -> Result<Option<Frame>, FrameError> {
         let head = self.read_array::<7>()?;
         let [kind, low, high, length @ ..] = head;
         let length = u32::from_le_bytes(length) as usize;
@@ -138,6 +140,7 @@ impl<R: Read> FrameReader<R> {
             Kind::Events,
             Kind::End,
             Kind::Files,
+            Kind::Log,
         ];
         let kind = kinds.into_iter().find(|known| *known as u8 == kind);
         let kind = kind

@@ -27,26 +27,36 @@ impl Output {
     /// The file cannot be made.
     pub fn open(path: &Path, recipients: Vec<Recipient>) -> Result<Self, FileError> {
         let cannot = |error| FileError::new("write", path, error);
-        let (frames, queue) = mpsc::channel(BUFFERED_FRAMES);
-        let writer = match files::target(path).map_err(cannot)? {
+        Ok(match files::target(path).map_err(cannot)? {
             Target::Stream => {
                 let stream = files::open_stream(path).map_err(cannot)?;
-                tokio::task::spawn_blocking(move || write_frames(stream, &recipients, queue))
+                Self::spawn(path.to_owned(), move |queue| {
+                    write_frames(stream, &recipients, queue)
+                })
             }
             Target::File(target) => {
                 let part = PartFile::of(target);
                 let file = part.create().map_err(cannot)?;
-                tokio::task::spawn_blocking(move || {
+                Self::spawn(path.to_owned(), move |queue| {
                     write_frames(file, &recipients, queue)?;
                     part.commit()
                 })
             }
-        };
-        Ok(Self {
-            path: path.to_owned(),
+        })
+    }
+
+    /// Runs `write` on a blocking thread. `path` names the output in errors.
+    pub(crate) fn spawn(
+        path: PathBuf,
+        write: impl FnOnce(mpsc::Receiver<Frame>) -> io::Result<()> + Send + 'static,
+    ) -> Self {
+        let (frames, queue) = mpsc::channel(BUFFERED_FRAMES);
+        let writer = tokio::task::spawn_blocking(move || write(queue));
+        Self {
+            path,
             frames,
             writer,
-        })
+        }
     }
 
     /// Queues a frame, waiting for room. After a failure, [`Output::close`] returns the cause.

@@ -74,7 +74,7 @@ const NODE: Floors = &[
     &["clock", "output", "settings", "signals"],
     &["files"],
     &["backup", "policies"],
-    &["daemon"],
+    &["archive", "daemon"],
 ];
 
 /// The imports of each product crate and of `chaos`, by its folder.

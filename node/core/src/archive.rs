@@ -1,0 +1,25 @@
+//! The archive of a continuous backup: bases and log segments, in a folder or a bucket.
+//!
+//! ```text
+//!  frames ─► writer ─► object ─► store
+//!  store ─► timeline (what can be restored) ─► plan (a base and its segments), verify
+//! ```
+//!
+//! `docs/internals/archive.md` describes the format. All I/O blocks; the async methods run it on a blocking thread.
+
+mod object;
+mod options;
+mod plan;
+mod store;
+#[cfg(test)]
+mod tests;
+mod timeline;
+mod verify;
+mod writer;
+
+pub use options::{StoreArgs, is_archive, is_bucket};
+pub use plan::{RestorePlan, RestoreTime, Shipped};
+pub use store::{Archive, WriteLock};
+pub use timeline::{RestorableRange, Timeline, format_time};
+pub use verify::Verification;
+pub use writer::{Base, LogWriter, SecondWriter, TimelineWriter};

@@ -1,0 +1,240 @@
+//! The layout of a base or a segment.
+//!
+//! ```text
+//! object = body, footer (JSON), u32 LE length of the footer, SHA-256 of the footer, "roost-archive", u8 format (1)
+//! body   = the frames of a backup, compressed with LZ4, then optionally encrypted with age
+//! ```
+
+use std::io::{self, Read, Write};
+use std::ops::Range;
+use std::path::Path;
+
+use anyhow::{Context as _, ensure};
+use bytes::Bytes;
+use lz4_flex::frame::{BlockSize, FrameDecoder, FrameEncoder, FrameInfo};
+use ring::digest::{Context, SHA256, digest};
+use serde::{Deserialize, Serialize};
+
+use super::store::Archive;
+use crate::backup::{Frame, FrameWriter, Kind, Recipient, decrypt, encrypt};
+
+const MAGIC: &[u8] = b"roost-archive";
+const FORMAT: u8 = 1;
+/// How much of an object's end is read to find its footer.
+const TAIL_BYTES: u64 = 64 << 10;
+
+pub(super) const BASE: &str = "base";
+pub(super) const LOG: &str = "log";
+
+/// The plaintext description of an object.
+#[derive(Debug, Clone, Default, Serialize, Deserialize)]
+#[serde(rename_all = "camelCase")]
+pub(super) struct Footer {
+    pub(super) key: String,
+    pub(super) hub: String,
+    /// In Unix milliseconds: when a base ended, or the time up to which a segment completes the log.
+    pub(super) time: u64,
+    pub(super) encrypted: bool,
+    pub(super) body_sha256: String,
+    /// The number of the first segment after the latest gap.
+    pub(super) chain_start: u64,
+    /// The SHA-256 of the previous segment's footer, unless this segment starts a chain.
+    pub(super) previous: Option<String>,
+    /// Each partition's last index before the segment.
+    pub(super) after: Vec<u64>,
+    /// Each partition's last index at the end of the segment.
+    pub(super) through: Vec<u64>,
+}
+
+/// A stored object whose footer has been checked.
+#[derive(Debug, Clone)]
+pub(super) struct Object {
+    archive: Archive,
+    pub(super) footer: Footer,
+    /// The SHA-256 of the footer, which covers the body's.
+    pub(super) digest: String,
+    pub(super) size: u64,
+    body_bytes: u64,
+    /// The whole body, if it was read with the footer.
+    small_body: Option<Bytes>,
+}
+
+/// An object could be read, but is not what was written.
+#[derive(Debug, thiserror::Error)]
+#[error("{key} {reason}")]
+pub(super) struct Damaged {
+    key: String,
+    reason: &'static str,
+}
+
+/// Reads a body, and fails before its last part if the checksum is wrong.
+struct BodyReader {
+    object: Object,
+    unread: Range<u64>,
+    buffer: Bytes,
+    hash: Context,
+}
+
+struct HashingWriter<'a> {
+    out: &'a mut dyn Write,
+    hash: Context,
+}
+
+pub(super) fn key(timeline: &str, kind: &str, number: u64) -> String {
+    format!("{timeline}/{kind}-{number:010}")
+}
+
+fn hex(bytes: impl AsRef<[u8]>) -> String {
+    Vec::from_iter(bytes.as_ref().iter().map(|byte| format!("{byte:02x}"))).concat()
+}
+
+/// Writes frames up to the end marker, and returns the body's SHA-256. Fails with `UnexpectedEof` without that marker.
+pub(super) fn write_body(
+    out: &mut dyn Write,
+    recipients: &[Recipient],
+    frames: impl Iterator<Item = Frame>,
+) -> io::Result<String> {
+    let mut hashing = HashingWriter {
+        out,
+        hash: Context::new(&SHA256),
+    };
+    encrypt(&mut hashing, recipients, |out| {
+        let info = FrameInfo::new().block_size(BlockSize::Max256KB);
+        let mut compressed = FrameEncoder::with_frame_info(info, out);
+        let mut writer = FrameWriter::new(&mut compressed)?;
+        for frame in frames {
+            writer.write(&frame)?;
+            if frame.kind == Kind::End {
+                return compressed.try_finish().map_err(io::Error::from);
+            }
+        }
+        Err(io::ErrorKind::UnexpectedEof.into())
+    })?;
+    Ok(hex(hashing.hash.finish()))
+}
+
+impl Footer {
+    /// Ends an object, and returns its digest.
+    pub(super) fn write(&self, out: &mut dyn Write) -> io::Result<String> {
+        let json = serde_json::to_vec(self)?;
+        let hash = digest(&SHA256, &json);
+        let length = (json.len() as u32).to_le_bytes();
+        out.write_all(&[&json[..], &length[..], hash.as_ref(), MAGIC, &[FORMAT][..]].concat())?;
+        Ok(hex(hash))
+    }
+}
+
+impl Object {
+    /// Reads the footer. Fails with [`Damaged`] unless the store or a later format is the cause.
+    pub(super) fn open(archive: &Archive, key: &str, size: u64) -> anyhow::Result<Self> {
+        let start = size.saturating_sub(TAIL_BYTES);
+        let tail = archive
+            .read(key, start..size)
+            .with_context(|| format!("cannot read {key}"))?;
+        let damaged = |reason| Damaged {
+            key: key.to_owned(),
+            reason,
+        };
+        let (body, json) = split_tail(&tail).ok_or_else(|| damaged("is damaged or cut off"))?;
+        ensure!(
+            tail.last() == Some(&FORMAT),
+            "{key} has an unknown format: it is of a later release, or damaged"
+        );
+        let footer: Footer =
+            serde_json::from_slice(json).map_err(|_| damaged("has a malformed footer"))?;
+        if footer.key != key {
+            return Err(damaged("was written under another name or for another timeline").into());
+        }
+        Ok(Self {
+            archive: archive.clone(),
+            footer,
+            digest: hex(digest(&SHA256, json)),
+            size,
+            body_bytes: start + body.len() as u64,
+            small_body: (start == 0).then(|| tail.slice(..body.len())),
+        })
+    }
+
+    /// Checks that this segment continues `previous`.
+    pub(super) fn require_follows(&self, previous: &Object) -> anyhow::Result<()> {
+        ensure!(
+            self.footer.previous.as_ref() == Some(&previous.digest)
+                && self.footer.after == previous.footer.through,
+            "it does not continue {}: one of them is from another archive",
+            previous.footer.key
+        );
+        Ok(())
+    }
+
+    /// Returns the body as it is stored.
+    pub(super) fn body(&self) -> Box<dyn Read> {
+        Box::new(BodyReader {
+            object: self.clone(),
+            unread: 0..self.body_bytes,
+            buffer: Bytes::new(),
+            hash: Context::new(&SHA256),
+        })
+    }
+}
+
+/// Decrypts and decompresses a body.
+pub(super) fn decode(
+    body: impl Read + 'static,
+    key: Option<&Path>,
+) -> anyhow::Result<Box<dyn Read>> {
+    ensure!(
+        key.is_none_or(Path::is_file),
+        "--key must name a regular file, because it is read for each object"
+    );
+    Ok(Box::new(FrameDecoder::new(decrypt(body, key)?)))
+}
+
+/// Splits the end of an object into the end of its body and its verified footer.
+fn split_tail(tail: &[u8]) -> Option<(&[u8], &[u8])> {
+    let (_format, rest) = tail.split_last()?;
+    let (rest, hash) = rest.strip_suffix(MAGIC)?.split_last_chunk::<32>()?;
+    let (rest, length) = rest.split_last_chunk::<4>()?;
+    let (body, json) = rest.split_at(
+        rest.len()
+            .checked_sub(u32::from_le_bytes(*length) as usize)?,
+    );
+    (digest(&SHA256, json).as_ref() == hash.as_slice()).then_some((body, json))
+}
+
+impl Read for BodyReader {
+    fn read(&mut self, out: &mut [u8]) -> io::Result<usize> {
+        if self.buffer.is_empty() {
+            let object = &mut self.object;
+            let part = match object.small_body.take() {
+                Some(body) => body,
+                None => object
+                    .archive
+                    .read(&object.footer.key, self.unread.clone())?,
+            };
+            self.unread.start += part.len() as u64;
+            self.hash.update(&part);
+            if self.unread.is_empty()
+                && hex(self.hash.clone().finish()) != object.footer.body_sha256
+            {
+                return Err(io::Error::other("it is damaged: its SHA-256 has changed"));
+            }
+            self.buffer = part;
+        }
+        let length = out.len().min(self.buffer.len());
+        out[..length].copy_from_slice(&self.buffer.split_to(length));
+        Ok(length)
+    }
+}
+
+impl Write for HashingWriter<'_> {
+    fn write(&mut self, bytes: &[u8]) -> io::Result<usize> {
+        let length = self.out.write(bytes)?;
+        self.hash.update(&bytes[..length]);
+        Ok(length)
+    }
+
+    /// Does nothing: the store syncs the object once it is complete.
+    fn flush(&mut self) -> io::Result<()> {
+        Ok(())
+    }
+}

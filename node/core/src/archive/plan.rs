@@ -1,0 +1,336 @@
+//! Resolves a time to a base and its segments, and reads them.
+
+use std::cell::Cell;
+use std::io::{self, Read};
+use std::path::Path;
+use std::rc::Rc;
+use std::str::FromStr;
+
+use anyhow::{Context, anyhow, bail, ensure};
+use roost_cluster::{HubRecord, HubRecordReader};
+use roost_model::file::FilePiece;
+use roost_model::{PartitionId, Timestamp};
+use roost_partition::LogPage;
+
+use super::object::{self, Damaged, LOG, Object, decode};
+use super::store::Archive;
+use super::timeline::{Chain, Timeline, format_time};
+use crate::backup::{Backup, Found, FrameReader, Kind, read_frames};
+
+/// The value of `--at`.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum RestoreTime {
+    Latest,
+    At(Timestamp),
+}
+
+/// The objects that a restore to one time reads.
+#[derive(Debug, Clone)]
+pub struct RestorePlan {
+    pub at: Timestamp,
+    pub timeline: String,
+    /// The stored size of the base and the segments.
+    pub bytes: u64,
+    archive: Archive,
+    base: Object,
+    /// Numbers and sizes.
+    segments: Vec<(u64, u64)>,
+    /// Hub records that were read after this time are skipped.
+    records_until: Timestamp,
+}
+
+/// An item of the log.
+#[derive(Debug)]
+pub enum Shipped {
+    /// The hub's record after a change.
+    Hub(Box<HubRecord>),
+    /// A piece of a file that a later page commits. A file may be repeated.
+    File(PartitionId, FilePiece),
+    /// A partition's next entries.
+    Page(PartitionId, LogPage),
+}
+
+struct CountingReader {
+    input: Box<dyn Read>,
+    count: Rc<Cell<u64>>,
+}
+
+impl FromStr for RestoreTime {
+    type Err = &'static str;
+
+    fn from_str(text: &str) -> Result<Self, Self::Err> {
+        if text == "latest" {
+            return Ok(Self::Latest);
+        }
+        let at = Timestamp::parse_iso(text)
+            .map_err(|_| "expected `latest`, or a time with a zone such as 2026-03-01T08:15:00Z")?;
+        let has_zone = text
+            .split_once(':')
+            .is_some_and(|(_, rest)| rest.contains(['Z', 'z', '+', '-']));
+        has_zone
+            .then_some(Self::At(at))
+            .ok_or("the time has no zone: append Z for UTC, or an offset such as +01:00")
+    }
+}
+
+impl Archive {
+    /// Plans a restore.
+    ///
+    /// # Errors
+    /// The time cannot be restored exactly, or is in several timelines. The error lists the valid ranges.
+    pub async fn resolve(
+        &self,
+        at: RestoreTime,
+        timeline: Option<&str>,
+    ) -> anyhow::Result<RestorePlan> {
+        let timelines = self.timelines().await?;
+        let only = timeline.map(str::to_owned);
+        self.run(move |archive| {
+            let (timeline, chain) = select(&timelines, at, only.as_deref()).map_err(|reason| {
+                anyhow!(
+                    "cannot restore from {archive}: {reason}{}",
+                    describe(&timelines)
+                )
+            })?;
+            RestorePlan::new(archive, timeline, chain, at)
+        })
+        .await
+    }
+}
+
+fn select<'a>(
+    timelines: &'a [Timeline],
+    at: RestoreTime,
+    only: Option<&str>,
+) -> anyhow::Result<(&'a Timeline, &'a Chain)> {
+    let candidates = Vec::from_iter(
+        timelines
+            .iter()
+            .filter(|timeline| only.is_none_or(|id| id == timeline.id)),
+    );
+    ensure!(
+        !candidates.is_empty(),
+        "it has no timeline {}",
+        only.unwrap_or_default()
+    );
+    let time = match at {
+        RestoreTime::At(time) => time,
+        RestoreTime::Latest => {
+            let ranges = candidates.iter().flat_map(|timeline| &timeline.ranges);
+            ranges
+                .map(|range| range.to)
+                .max()
+                .context("it has no complete base with its log")?
+        }
+    };
+    let covers = |chain: &&Chain| {
+        chain
+            .range()
+            .is_some_and(|range| (range.from..=range.to).contains(&time))
+    };
+    let mut found = candidates
+        .iter()
+        .filter_map(|&timeline| Some((timeline, timeline.chains.iter().rfind(covers)?)));
+    let shown = format_time(time);
+    let (timeline, chain) = found
+        .next()
+        .with_context(|| format!("{shown} is in no restorable range"))?;
+    ensure!(
+        found.next().is_none(),
+        "several timelines have {shown}: choose one with --timeline"
+    );
+    let is_complete = timeline.last_damaged <= *chain.numbers.end()
+        && candidates
+            .last()
+            .is_some_and(|newest| newest.id == timeline.id || newest.damage.is_empty());
+    ensure!(
+        at != RestoreTime::Latest || is_complete,
+        "its end is damaged, and the last restorable time is {shown}"
+    );
+    Ok((timeline, chain))
+}
+
+fn describe(timelines: &[Timeline]) -> String {
+    let mut parts = Vec::new();
+    for timeline in timelines {
+        parts.extend(
+            timeline
+                .ranges
+                .iter()
+                .map(|range| format!("; timeline {} is restorable from {range}", timeline.id)),
+        );
+        parts.extend(timeline.gaps.iter().map(|gap| format!("; gap {gap}")));
+        parts.extend(timeline.damage.iter().map(|damage| format!("; {damage}")));
+    }
+    parts.concat()
+}
+
+impl RestorePlan {
+    fn new(
+        archive: &Archive,
+        timeline: &Timeline,
+        chain: &Chain,
+        time: RestoreTime,
+    ) -> anyhow::Result<Self> {
+        let (at, records_until) = match time {
+            RestoreTime::Latest => (Timestamp(chain.last.footer.time), Timestamp::MAX),
+            RestoreTime::At(at) => (at, at),
+        };
+        let (first, base) = chain
+            .base_before(at)
+            .context("no base ended before that time")?;
+        let segments = timeline.segments.range(first..=*chain.numbers.end());
+        let mut segments = Vec::from_iter(segments.map(|(number, size)| (*number, *size)));
+        // Finds the first segment that reaches `at`. A damaged one only makes the plan longer than necessary.
+        let mut low = 0;
+        while low + 1 < segments.len() {
+            let middle = low.midpoint(segments.len() - 1);
+            let (number, size) = segments[middle];
+            match Object::open(archive, &object::key(&timeline.id, LOG, number), size) {
+                Ok(segment) if segment.footer.time >= at.0 => segments.truncate(middle + 1),
+                Err(error) if !error.is::<Damaged>() => return Err(error),
+                _ => low = middle + 1,
+            }
+        }
+        Ok(Self {
+            at,
+            timeline: timeline.id.clone(),
+            bytes: base.size + segments.iter().map(|(_, size)| size).sum::<u64>(),
+            archive: archive.clone(),
+            base: base.clone(),
+            segments,
+            records_until,
+        })
+    }
+
+    /// Passes everything in the base to `visit`, and the number of stored bytes read to `progress`. Blocks.
+    ///
+    /// # Errors
+    /// The base is unreadable, damaged or cannot be decrypted, or `visit` fails.
+    pub fn read_base(
+        &self,
+        key: Option<&Path>,
+        progress: impl Fn(u64),
+        visit: impl FnMut(Found) -> anyhow::Result<()>,
+    ) -> anyhow::Result<Backup> {
+        let unusable = format!("cannot use {}", self.base.footer.key);
+        let count = Rc::new(Cell::new(0));
+        let body = CountingReader {
+            input: self.base.body(),
+            count: Rc::clone(&count),
+        };
+        let input = decode(body, key).context(unusable.clone())?;
+        read_frames(input, &unusable, |_| progress(count.get()), visit)
+    }
+
+    /// Passes the log to `visit`. Its entries may begin before the base and end after the planned time. Blocks.
+    ///
+    /// # Errors
+    /// A segment is unreadable, damaged or foreign, or `visit` fails.
+    pub fn read_log(
+        &self,
+        key: Option<&Path>,
+        progress: impl Fn(u64),
+        mut visit: impl FnMut(Shipped) -> anyhow::Result<()>,
+    ) -> anyhow::Result<()> {
+        let base_time = self.base.footer.time;
+        // The first segment may begin inside a file, which the base then has.
+        let mut has_file_begun = false;
+        let mut filter = |item: Shipped| {
+            has_file_begun |= matches!(item, Shipped::File(_, FilePiece::Begin(_)));
+            match &item {
+                Shipped::Hub(hub) if hub.at.0 < base_time || hub.at > self.records_until => Ok(()),
+                Shipped::File(..) if !has_file_begun => Ok(()),
+                _ => visit(item),
+            }
+        };
+        let mut position = self.base.size;
+        let mut previous: Option<Object> = None;
+        for &(number, size) in &self.segments {
+            let name = object::key(&self.timeline, LOG, number);
+            let unusable = || match previous.as_ref().map(|segment| segment.footer.time) {
+                Some(time) if time >= base_time => format!(
+                    "cannot use {name} (the last restorable time is {})",
+                    format_time(Timestamp(time))
+                ),
+                _ => format!(
+                    "cannot use {name} (no time from {} on is restorable with this base)",
+                    format_time(Timestamp(base_time))
+                ),
+            };
+            let segment = Object::open(&self.archive, &name, size).with_context(unusable)?;
+            if let Some(previous) = &previous {
+                segment.require_follows(previous).with_context(unusable)?;
+            }
+            read_segment(&segment, key, &mut filter).with_context(unusable)?;
+            position += size;
+            progress(position);
+            if segment.footer.time >= self.at.0 {
+                return Ok(());
+            }
+            previous = Some(segment);
+        }
+        bail!("{} changed while it was read", self.archive)
+    }
+}
+
+/// Decodes a segment, and checks that it has exactly the entries that its footer names.
+pub(super) fn read_segment(
+    segment: &Object,
+    key: Option<&Path>,
+    mut visit: impl FnMut(Shipped) -> anyhow::Result<()>,
+) -> anyhow::Result<()> {
+    let mut frames = FrameReader::new(decode(segment.body(), key)?)?;
+    let mut records = HubRecordReader::default();
+    let mut positions = segment.footer.after.clone();
+    while let Some(frame) = frames.next()? {
+        let id = frame.partition;
+        let position = positions
+            .get_mut(usize::from(id.get()))
+            .with_context(|| format!("its hub has no partition {id}"))?;
+        match frame.kind {
+            Kind::Hub => {
+                if let Some(hub) = records.push(&frame.payload)? {
+                    hub.validate()?;
+                    visit(Shipped::Hub(Box::new(hub)))?;
+                }
+            }
+            Kind::Files => {
+                let piece =
+                    FilePiece::decode(frame.payload).context("a piece of a file is malformed")?;
+                visit(Shipped::File(id, piece))?;
+            }
+            Kind::Log => {
+                let page = LogPage::decode(&frame.payload)?;
+                *position = advance(*position, &page)?;
+                visit(Shipped::Page(id, page))?;
+            }
+            _ => bail!("it is not a log segment"),
+        }
+    }
+    ensure!(
+        positions == segment.footer.through,
+        "its entries do not match its footer"
+    );
+    Ok(())
+}
+
+/// Returns the last index after `page`, which must continue `position`.
+pub(super) fn advance(position: u64, page: &LogPage) -> anyhow::Result<u64> {
+    page.entries.iter().try_fold(position, |last, entry| {
+        let index = entry.position.index;
+        ensure!(
+            last.checked_add(1) == Some(index),
+            "entry {index} follows entry {last}"
+        );
+        Ok(index)
+    })
+}
+
+impl Read for CountingReader {
+    fn read(&mut self, out: &mut [u8]) -> io::Result<usize> {
+        let length = self.input.read(out)?;
+        self.count.set(self.count.get() + length as u64);
+        Ok(length)
+    }
+}

@@ -1,0 +1,235 @@
+//! Create-only objects in a folder or a bucket.
+
+use std::fmt;
+use std::fs::{self, File, TryLockError};
+use std::io::{self, ErrorKind, Write};
+use std::ops::Range;
+use std::os::unix::fs::FileExt as _;
+use std::path::{Path, PathBuf};
+use std::sync::Arc;
+
+use anyhow::{Context, bail, ensure};
+use bytes::Bytes;
+use roost_sinks::BlockingBucket;
+
+use super::options::StoreArgs;
+use crate::files::{self, PartFile};
+
+/// The object that holds the name of the archive's hub.
+const MARKER: &str = "roost-archive";
+/// The prefix of the files in a folder that are still being written.
+const STAGING_PREFIX: &str = ".roost-staging-";
+const MAX_READ_BYTES: u64 = 2 << 20;
+
+/// The location of an archive. Displays as the user wrote it.
+#[derive(Debug, Clone)]
+pub struct Archive {
+    target: PathBuf,
+    /// `None` if the target is a folder.
+    bucket: Option<Arc<BlockingBucket>>,
+}
+
+/// Excludes other writers from a folder until it is dropped.
+#[derive(Debug)]
+pub struct WriteLock {
+    _marker: Option<File>,
+}
+
+impl Archive {
+    /// Opens an archive without accessing it.
+    ///
+    /// # Errors
+    /// The options do not fit the target.
+    pub fn open(target: &Path, store: &StoreArgs) -> anyhow::Result<Self> {
+        Ok(Self {
+            target: target.to_owned(),
+            bucket: store.open(target)?.map(Arc::new),
+        })
+    }
+
+    /// Returns the absolute path or URL.
+    ///
+    /// # Errors
+    /// The folder does not exist.
+    pub fn location(&self) -> io::Result<String> {
+        match &self.bucket {
+            Some(bucket) => Ok(bucket.url()),
+            None => Ok(self.target.canonicalize()?.display().to_string()),
+        }
+    }
+
+    /// Creates the archive if necessary, and prepares it for a writer.
+    ///
+    /// # Errors
+    /// It belongs to another hub, has a writer, or does not support create-only writes.
+    pub async fn lock(&self, hub: &str) -> anyhow::Result<WriteLock> {
+        let hub = hub.to_owned();
+        let locked = self.run(move |archive| archive.lock_blocking(&hub)).await;
+        locked.with_context(|| format!("cannot write to {self}"))
+    }
+
+    fn lock_blocking(&self, hub: &str) -> anyhow::Result<WriteLock> {
+        self.create_folder("")?;
+        self.create(MARKER, |out| out.write_all(hub.as_bytes()))?;
+        let owner = self.read(MARKER, 0..self.size(MARKER)?)?;
+        let owner = String::from_utf8_lossy(&owner);
+        ensure!(
+            owner == hub,
+            "it is the archive of another hub, {owner}; give {hub} a folder of its own"
+        );
+        if let Some(bucket) = &self.bucket {
+            let is_replaced = bucket
+                .put_if_absent(MARKER, hub.into())
+                .context("a create-only write failed")?;
+            ensure!(
+                !is_replaced,
+                "the store ignores create-only writes (If-None-Match), which an archive needs"
+            );
+            return Ok(WriteLock { _marker: None });
+        }
+        let marker = File::options().write(true).open(self.target.join(MARKER))?;
+        match marker.try_lock() {
+            Ok(()) => {}
+            Err(TryLockError::WouldBlock) => {
+                bail!("it is in use by another `roost backup --follow`")
+            }
+            Err(TryLockError::Error(error)) => return Err(error.into()),
+        }
+        for entry in fs::read_dir(&self.target)? {
+            let entry = entry?;
+            if entry
+                .file_name()
+                .to_string_lossy()
+                .starts_with(STAGING_PREFIX)
+            {
+                fs::remove_file(entry.path())?;
+            }
+        }
+        Ok(WriteLock {
+            _marker: Some(marker),
+        })
+    }
+
+    /// Runs `work` on a blocking thread.
+    pub(super) async fn run<T: Send + 'static>(
+        &self,
+        work: impl FnOnce(&Archive) -> anyhow::Result<T> + Send + 'static,
+    ) -> anyhow::Result<T> {
+        let archive = self.clone();
+        tokio::task::spawn_blocking(move || work(&archive)).await?
+    }
+
+    pub(super) fn create_folder(&self, name: &str) -> io::Result<()> {
+        let folder = self.target.join(name);
+        if self.bucket.is_some() || folder.is_dir() {
+            return Ok(());
+        }
+        fs::create_dir_all(&folder)?;
+        File::open(folder.join(".."))?.sync_all()
+    }
+
+    /// Passes the timeline, name and size of every object to `visit`.
+    pub(super) fn list(&self, mut visit: impl FnMut(&str, &str, u64)) -> io::Result<()> {
+        if let Some(bucket) = &self.bucket {
+            return bucket.list(|key, size| {
+                if let Some((timeline, name)) = key.split_once('/')
+                    && is_timeline(timeline)
+                {
+                    visit(timeline, name, size);
+                }
+            });
+        }
+        for folder in fs::read_dir(&self.target)? {
+            let folder = folder?;
+            let timeline = folder.file_name().to_string_lossy().into_owned();
+            if !is_timeline(&timeline) {
+                continue;
+            }
+            for file in fs::read_dir(folder.path())? {
+                let file = file?;
+                match fs::metadata(file.path()) {
+                    // It has just been pruned.
+                    Err(error) if error.kind() == ErrorKind::NotFound => {}
+                    metadata => visit(
+                        &timeline,
+                        &file.file_name().to_string_lossy(),
+                        metadata?.len(),
+                    ),
+                }
+            }
+        }
+        Ok(())
+    }
+
+    pub(super) fn size(&self, key: &str) -> io::Result<u64> {
+        match &self.bucket {
+            Some(bucket) => bucket.size(key),
+            None => Ok(fs::metadata(self.target.join(key))?.len()),
+        }
+    }
+
+    /// Reads up to 2 MiB from the start of `range`.
+    pub(super) fn read(&self, key: &str, range: Range<u64>) -> io::Result<Bytes> {
+        if range.is_empty() {
+            return Ok(Bytes::new());
+        }
+        if let Some(bucket) = &self.bucket {
+            let mut read = bucket.read(key, range.clone());
+            // A restore makes thousands of requests, and must survive the failure of one.
+            for millis in [250, 2000] {
+                if read.is_err() {
+                    std::thread::sleep(std::time::Duration::from_millis(millis));
+                    read = bucket.read(key, range.clone());
+                }
+            }
+            return read;
+        }
+        let mut bytes = vec![0; (range.end - range.start).min(MAX_READ_BYTES) as usize];
+        File::open(self.target.join(key))?.read_exact_at(&mut bytes, range.start)?;
+        Ok(bytes.into())
+    }
+
+    /// Stores what `write` writes, atomically and durably. Returns `false` if the key exists.
+    pub(super) fn create(
+        &self,
+        key: &str,
+        write: impl FnOnce(&mut dyn Write) -> io::Result<()>,
+    ) -> io::Result<bool> {
+        if let Some(bucket) = &self.bucket {
+            return bucket.create(key, write);
+        }
+        let staged = self
+            .target
+            .join(format!("{STAGING_PREFIX}{:x}", rand::random::<u64>()));
+        let part = PartFile::of(staged.clone());
+        let mut file = part.create()?;
+        write(&mut file)?;
+        file.flush()?;
+        let path = self.target.join(key);
+        // Unlike a rename, a link never replaces a file.
+        let is_created = match fs::hard_link(files::beside(&staged, ".part"), &path) {
+            Ok(()) => true,
+            Err(error) if error.kind() == ErrorKind::AlreadyExists => false,
+            Err(error) => return Err(error),
+        };
+        File::open(path.parent().unwrap_or(&self.target))?.sync_all()?;
+        Ok(is_created)
+    }
+
+    pub(super) fn delete(&self, key: &str) -> io::Result<()> {
+        match &self.bucket {
+            Some(bucket) => bucket.delete(key),
+            None => fs::remove_file(self.target.join(key)),
+        }
+    }
+}
+
+pub(super) fn is_timeline(name: &str) -> bool {
+    name.len() == 32 && name.bytes().all(|byte| byte.is_ascii_hexdigit())
+}
+
+impl fmt::Display for Archive {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        write!(f, "{}", self.target.display())
+    }
+}

@@ -1,0 +1,248 @@
+//! Finds the restorable ranges from the names of all objects and the footers of a few.
+
+use std::collections::BTreeMap;
+use std::fmt;
+use std::ops::RangeInclusive;
+
+use anyhow::{Context, ensure};
+use roost_model::Timestamp;
+
+use super::object::{BASE, Damaged, LOG, Object, key};
+use super::store::Archive;
+use crate::output::one_line;
+
+/// The history of a hub between two restores. Displays as a multi-line summary.
+#[derive(Debug, Clone, Default)]
+pub struct Timeline {
+    pub id: String,
+    pub hub: String,
+    /// Oldest first.
+    pub ranges: Vec<RestorableRange>,
+    /// Where the writer could not continue the log.
+    pub gaps: Vec<String>,
+    /// The objects that are known to be missing or damaged.
+    pub damage: Vec<String>,
+    /// The highest number among those objects.
+    pub(super) last_damaged: u64,
+    /// Sizes by number.
+    pub(super) bases: BTreeMap<u64, u64>,
+    /// Sizes by number.
+    pub(super) segments: BTreeMap<u64, u64>,
+    /// Oldest first.
+    pub(super) chains: Vec<Chain>,
+}
+
+/// An inclusive range of times that can be restored.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub struct RestorableRange {
+    pub from: Timestamp,
+    pub to: Timestamp,
+}
+
+/// Consecutive segments without a gap, and the bases that they continue.
+#[derive(Debug, Clone)]
+pub(super) struct Chain {
+    pub(super) numbers: RangeInclusive<u64>,
+    pub(super) last: Object,
+    pub(super) bases: BTreeMap<u64, Object>,
+}
+
+/// Formats a time to the millisecond: `2026-03-01T08:15:00.250Z`.
+pub fn format_time(at: Timestamp) -> String {
+    at.to_iso().replace("0000Z", "Z")
+}
+
+impl Archive {
+    /// Returns the timelines, oldest first.
+    ///
+    /// # Errors
+    /// The archive is unreadable or empty.
+    pub async fn timelines(&self) -> anyhow::Result<Vec<Timeline>> {
+        let timelines = self.run(|archive| archive.scan(None)).await?;
+        ensure!(
+            !timelines.is_empty(),
+            "{self} holds no archive of `roost backup --follow`; for a single backup, name its file"
+        );
+        Ok(timelines)
+    }
+
+    pub(super) fn scan(&self, only: Option<&str>) -> anyhow::Result<Vec<Timeline>> {
+        let mut listed = BTreeMap::<String, Timeline>::new();
+        self.list(|id, name, size| {
+            if only.is_none_or(|only| only == id)
+                && let Some((kind @ (BASE | LOG), digits)) = name.split_once('-')
+                && digits.len() == 10
+                && let Ok(number @ 1..) = digits.parse::<u64>()
+            {
+                let timeline = listed.entry(id.to_owned()).or_default();
+                let sizes = if kind == BASE {
+                    &mut timeline.bases
+                } else {
+                    &mut timeline.segments
+                };
+                sizes.insert(number, size);
+            }
+        })
+        .with_context(|| format!("cannot list {self}"))?;
+        let mut timelines = Vec::new();
+        for (id, mut timeline) in listed {
+            timeline.id = id;
+            timeline.find_chains(self)?;
+            timeline.find_bases(self)?;
+            timelines.push(timeline);
+        }
+        timelines
+            .sort_by_key(|timeline| timeline.chains.last().map(|chain| chain.last.footer.time));
+        Ok(timelines)
+    }
+}
+
+impl Timeline {
+    /// Returns the stored size.
+    pub fn bytes(&self) -> u64 {
+        self.bases.values().chain(self.segments.values()).sum()
+    }
+
+    /// Returns the highest number of any object, or 0.
+    pub(super) fn last_number(&self) -> u64 {
+        let last = self
+            .bases
+            .keys()
+            .next_back()
+            .max(self.segments.keys().next_back());
+        last.copied().unwrap_or(0)
+    }
+
+    /// Returns the chain that ends with the newest object.
+    pub(super) fn open_chain(&self) -> Option<&Chain> {
+        self.chains
+            .last()
+            .filter(|chain| *chain.numbers.end() == self.last_number())
+    }
+
+    /// Walks backwards, and reads only the last footer of each chain.
+    fn find_chains(&mut self, archive: &Archive) -> anyhow::Result<()> {
+        let mut first = u64::MAX;
+        while let Some((&number, &size)) = self.segments.range(..first).next_back() {
+            if first != u64::MAX && number + 1 < first {
+                let missing = key(&self.id, LOG, number + 1);
+                let text = match first - number - 2 {
+                    0 => format!("{missing} is missing"),
+                    more => format!("{missing} is missing, and {more} more after it"),
+                };
+                self.add_damage(first - 1, text);
+            }
+            let precedes_gap = self
+                .chains
+                .last()
+                .is_some_and(|next| next.last.footer.chain_start == number + 1);
+            first = number;
+            let Some(last) = self.open(archive, LOG, number, size)? else {
+                continue;
+            };
+            if precedes_gap {
+                let time = format_time(Timestamp(last.footer.time));
+                self.gaps
+                    .push(format!("after {time}: the hub no longer had the log"));
+            }
+            while first > last.footer.chain_start && self.segments.contains_key(&(first - 1)) {
+                first -= 1;
+            }
+            self.hub.clone_from(&last.footer.hub);
+            self.chains.push(Chain {
+                numbers: first..=number,
+                last,
+                bases: BTreeMap::new(),
+            });
+        }
+        self.chains.reverse();
+        self.gaps.reverse();
+        Ok(())
+    }
+
+    fn find_bases(&mut self, archive: &Archive) -> anyhow::Result<()> {
+        for (number, size) in self.bases.clone() {
+            if !self.segments.contains_key(&number) {
+                self.add_damage(number, format!("{} is missing", key(&self.id, LOG, number)));
+            }
+            if let Some(base) = self.open(archive, BASE, number, size)?
+                && let Some(chain) = self
+                    .chains
+                    .iter_mut()
+                    .find(|chain| chain.numbers.contains(&number))
+            {
+                chain.bases.insert(number, base);
+            }
+        }
+        self.damage.sort();
+        self.damage.dedup();
+        self.ranges = self.chains.iter().filter_map(Chain::range).collect();
+        Ok(())
+    }
+
+    /// Opens an object, or records that it is damaged.
+    fn open(
+        &mut self,
+        archive: &Archive,
+        kind: &str,
+        number: u64,
+        size: u64,
+    ) -> anyhow::Result<Option<Object>> {
+        match Object::open(archive, &key(&self.id, kind, number), size) {
+            Err(error) if error.is::<Damaged>() => {
+                self.add_damage(number, error.to_string());
+                Ok(None)
+            }
+            opened => opened.map(Some),
+        }
+    }
+
+    fn add_damage(&mut self, number: u64, text: String) {
+        self.last_damaged = self.last_damaged.max(number);
+        self.damage.push(text);
+    }
+}
+
+impl Chain {
+    pub(super) fn range(&self) -> Option<RestorableRange> {
+        let from = Timestamp(self.bases.values().next()?.footer.time);
+        let to = Timestamp(self.last.footer.time);
+        (from <= to).then_some(RestorableRange { from, to })
+    }
+
+    /// Returns the newest base that ended by `at` and that the log has reached, with its number.
+    pub(super) fn base_before(&self, at: Timestamp) -> Option<(u64, &Object)> {
+        let limit = at.0.min(self.last.footer.time);
+        let found = self
+            .bases
+            .iter()
+            .rfind(|(_, base)| base.footer.time <= limit);
+        found.map(|(number, base)| (*number, base))
+    }
+}
+
+impl fmt::Display for RestorableRange {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        write!(f, "{} to {}", format_time(self.from), format_time(self.to))
+    }
+}
+
+impl fmt::Display for Timeline {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        writeln!(f, "timeline {}", self.id)?;
+        writeln!(f, "  hub         {}", one_line(&self.hub))?;
+        writeln!(f, "  size        {}", indicatif::HumanBytes(self.bytes()))?;
+        writeln!(f, "  bases       {}", self.bases.len())?;
+        writeln!(f, "  segments    {}", self.segments.len())?;
+        for range in &self.ranges {
+            writeln!(f, "  restorable  {range}")?;
+        }
+        for gap in self.gaps.iter().chain(&self.damage) {
+            writeln!(f, "  gap         {gap}")?;
+        }
+        if self.chains.last().and_then(Chain::range).is_none() {
+            writeln!(f, "  pending     the newest segments have no complete base")?;
+        }
+        Ok(())
+    }
+}

@@ -1,0 +1,153 @@
+//! Reads every object of a timeline.
+
+use std::io;
+use std::path::{Path, PathBuf};
+
+use anyhow::Context;
+use roost_model::Timestamp;
+use roost_model::file::FilePiece;
+use roost_partition::BackupRow;
+
+use super::object::{self, LOG, Object, decode};
+use super::plan::{Shipped, read_segment};
+use super::store::Archive;
+use super::timeline::{Chain, Timeline, format_time};
+use crate::backup::{Found, read_frames};
+use crate::output::{Bar, reasons};
+
+/// The result of [`Archive::verify`].
+#[derive(Debug, Default)]
+pub struct Verification {
+    /// The objects that are missing, damaged or foreign.
+    pub problems: Vec<String>,
+    /// The encrypted objects of which only the checksum was verified, for lack of a key.
+    pub undecrypted: u64,
+    /// The files that no node could read when they were archived.
+    pub unreadable_files: u64,
+}
+
+struct Verifier<'a> {
+    archive: &'a Archive,
+    key: Option<&'a Path>,
+    bar: Bar,
+    bytes: u64,
+    result: Verification,
+}
+
+impl Archive {
+    /// Checks the checksums, the chain and the contents of `timelines`.
+    ///
+    /// # Errors
+    /// The thread that reads them fails.
+    pub async fn verify(
+        &self,
+        timelines: Vec<Timeline>,
+        key: Option<PathBuf>,
+    ) -> anyhow::Result<Verification> {
+        self.run(move |archive| {
+            let mut verifier = Verifier {
+                archive,
+                key: key.as_deref(),
+                bar: Bar::bytes(Some(timelines.iter().map(Timeline::bytes).sum())),
+                bytes: 0,
+                result: Verification::default(),
+            };
+            for timeline in &timelines {
+                verifier.result.problems.extend_from_slice(&timeline.damage);
+                for chain in &timeline.chains {
+                    verifier.check_chain(timeline, chain);
+                }
+            }
+            Ok(verifier.result)
+        })
+        .await
+    }
+}
+
+impl Verifier<'_> {
+    fn check_chain(&mut self, timeline: &Timeline, chain: &Chain) {
+        let mut previous = None;
+        // The end of the oldest intact base since the last problem.
+        let mut base_time: Option<u64> = None;
+        for (number, &size) in timeline.segments.range(chain.numbers.clone()) {
+            if let Some(base) = chain.bases.get(number) {
+                self.bytes += base.size;
+                match self.check_base(base) {
+                    Ok(()) => base_time = base_time.or(Some(base.footer.time)),
+                    Err(error) => self.result.problems.push(format!(
+                        "{}: {}",
+                        base.footer.key,
+                        reasons(&error)
+                    )),
+                }
+            }
+            let name = object::key(&timeline.id, LOG, *number);
+            match self.check_segment(&name, size, previous.as_ref()) {
+                Ok(segment) => previous = Some(segment),
+                Err(error) => {
+                    let mut problem = format!("{name}: {}", reasons(&error));
+                    if let Some((from, last)) = base_time.take().zip(previous.take())
+                        && from <= last.footer.time
+                    {
+                        problem.push_str("; the last restorable time before it is ");
+                        problem.push_str(&format_time(Timestamp(last.footer.time)));
+                    }
+                    self.result.problems.push(problem);
+                }
+            }
+            self.bytes += size;
+            self.bar.at(self.bytes);
+        }
+    }
+
+    fn check_base(&mut self, base: &Object) -> anyhow::Result<()> {
+        if base.footer.encrypted && self.key.is_none() {
+            return self.check_checksum(base);
+        }
+        let check_rows = |found: Found| match found {
+            Found::Rows(id, rows) => rows
+                .iter()
+                .try_for_each(BackupRow::check)
+                .with_context(|| format!("partition {id}")),
+            _ => Ok(()),
+        };
+        let backup = read_frames(
+            decode(base.body(), self.key)?,
+            "cannot use it",
+            |_| {},
+            check_rows,
+        )?;
+        let (_, lacking) = backup.count_files();
+        self.result.unreadable_files += lacking;
+        Ok(())
+    }
+
+    fn check_segment(
+        &mut self,
+        name: &str,
+        size: u64,
+        previous: Option<&Object>,
+    ) -> anyhow::Result<Object> {
+        let segment = Object::open(self.archive, name, size)?;
+        if let Some(previous) = previous {
+            segment.require_follows(previous)?;
+        }
+        if segment.footer.encrypted && self.key.is_none() {
+            self.check_checksum(&segment)?;
+        } else {
+            read_segment(&segment, self.key, |item| {
+                if matches!(item, Shipped::File(_, FilePiece::Unreadable(_))) {
+                    self.result.unreadable_files += 1;
+                }
+                Ok(())
+            })?;
+        }
+        Ok(segment)
+    }
+
+    fn check_checksum(&mut self, object: &Object) -> anyhow::Result<()> {
+        io::copy(&mut object.body(), &mut io::sink())?;
+        self.result.undecrypted += 1;
+        Ok(())
+    }
+}

@@ -1,0 +1,314 @@
+//! Appends segments and bases to a timeline, and prunes it.
+
+use std::io;
+
+use anyhow::{Context, ensure};
+use bytes::Bytes;
+use roost_cluster::HubRecordReader;
+use roost_model::{PartitionId, Timestamp};
+use roost_partition::LogPage;
+
+use super::object::{BASE, Footer, LOG, Object, key, write_body};
+use super::plan::advance;
+use super::store::{Archive, is_timeline};
+use super::timeline::Timeline;
+use crate::backup::{Frame, Kind, Output, Recipient};
+
+/// A segment is full at this size before compression.
+const SEGMENT_BYTES: usize = 64 << 20;
+
+/// The destination of one timeline's objects.
+#[derive(Debug, Clone)]
+pub struct TimelineWriter {
+    pub archive: Archive,
+    pub timeline: String,
+    pub hub: String,
+    pub recipients: Vec<Recipient>,
+}
+
+/// A stored base.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub struct Base {
+    /// The number of the segment from which it is replayed.
+    pub number: u64,
+    pub ended: Timestamp,
+}
+
+/// Buffers the next segment, and stores it.
+#[derive(Debug)]
+pub struct LogWriter {
+    to: TimelineWriter,
+    number: u64,
+    footer: Footer,
+    /// The time up to which each partition's log is complete.
+    times: Vec<u64>,
+    frames: Vec<Frame>,
+    bytes: usize,
+    /// The encoded segment and its digest. Kept for retries, because encryption is randomized.
+    sealed: Option<(Bytes, String)>,
+}
+
+/// The next segment exists already, with other contents.
+#[derive(Debug, thiserror::Error)]
+#[error("the archive is in use: another `roost backup --follow` has written {0}")]
+pub struct SecondWriter(String);
+
+// === impl TimelineWriter ===
+
+impl TimelineWriter {
+    async fn scan(&self) -> anyhow::Result<Timeline> {
+        let id = self.timeline.clone();
+        self.archive
+            .run(move |archive| Ok(archive.scan(Some(&id))?.pop().unwrap_or_default()))
+            .await
+    }
+
+    /// Continues the log, or starts a new chain if the slot's `positions` are past its end.
+    ///
+    /// # Errors
+    /// The archive is unreadable.
+    pub async fn resume(&self, positions: &[u64]) -> anyhow::Result<LogWriter> {
+        ensure!(
+            is_timeline(&self.timeline),
+            "the hub's timeline id is malformed"
+        );
+        let timeline = self.scan().await?;
+        let id = self.timeline.clone();
+        self.archive
+            .run(move |archive| Ok(archive.create_folder(&id)?))
+            .await?;
+        let number = timeline.last_number() + 1;
+        let mut footer = Footer {
+            chain_start: number,
+            through: positions.to_vec(),
+            ..self.footer()
+        };
+        if let Some(last) = timeline.open_chain().map(|chain| &chain.last)
+            && positions.len() == last.footer.through.len()
+            && positions
+                .iter()
+                .zip(&last.footer.through)
+                .all(|(slot, stored)| slot <= stored)
+        {
+            footer.chain_start = last.footer.chain_start;
+            footer.previous = Some(last.digest.clone());
+            footer.through.clone_from(&last.footer.through);
+            footer.time = last.footer.time;
+        }
+        footer.after.clone_from(&footer.through);
+        Ok(LogWriter {
+            to: self.clone(),
+            number,
+            times: vec![footer.time; positions.len()],
+            footer,
+            frames: Vec::new(),
+            bytes: 0,
+            sealed: None,
+        })
+    }
+
+    /// Returns the newest base from which the log is unbroken.
+    ///
+    /// # Errors
+    /// The archive is unreadable.
+    pub async fn newest_base(&self) -> anyhow::Result<Option<Base>> {
+        let timeline = self.scan().await?;
+        let newest = timeline
+            .open_chain()
+            .and_then(|chain| chain.bases.last_key_value());
+        Ok(newest.map(|(&number, base)| Base {
+            number,
+            ended: Timestamp(base.footer.time),
+        }))
+    }
+
+    /// Starts a base. Segment `number` must be stored before any row is read.
+    pub fn create_base(&self, number: u64) -> Output {
+        let to = self.clone();
+        let name = key(&self.timeline, BASE, number);
+        Output::spawn(name.clone().into(), move |mut queue| {
+            let is_created = to.archive.create(&name, |out| {
+                let mut records = HubRecordReader::default();
+                let mut ended = None;
+                let frames = std::iter::from_fn(|| queue.blocking_recv()).inspect(|frame| {
+                    if frame.kind == Kind::Hub
+                        && let Ok(Some(hub)) = records.push(&frame.payload)
+                    {
+                        ended = Some(hub.at.0);
+                    }
+                });
+                let body_sha256 = write_body(out, &to.recipients, frames)?;
+                let time = ended.ok_or_else(|| io::Error::other("it holds no hub"))?;
+                let footer = Footer {
+                    key: name.clone(),
+                    time,
+                    body_sha256,
+                    ..to.footer()
+                };
+                footer.write(out).map(drop)
+            })?;
+            if is_created {
+                Ok(())
+            } else {
+                Err(io::ErrorKind::AlreadyExists.into())
+            }
+        })
+    }
+
+    /// Deletes everything before the newest restorable base that ended by `cutoff`. Returns the number of objects.
+    ///
+    /// # Errors
+    /// The store fails, or that base is damaged.
+    pub async fn prune(&self, cutoff: Timestamp) -> anyhow::Result<u64> {
+        let timeline = self.scan().await?;
+        self.archive
+            .run(move |archive| {
+                let Some((kept, base)) = timeline
+                    .chains
+                    .iter()
+                    .rev()
+                    .find_map(|chain| chain.base_before(cutoff))
+                else {
+                    return Ok(0);
+                };
+                if timeline.bases.range(..kept).next().is_some() {
+                    io::copy(&mut base.body(), &mut io::sink())
+                        .with_context(|| format!("cannot use {}", base.footer.key))?;
+                }
+                let mut deleted = 0;
+                // In this order, an interruption leaves no base without its log, and no hole in the log.
+                for (kind, sizes) in [(BASE, &timeline.bases), (LOG, &timeline.segments)] {
+                    for (&number, _) in sizes.range(..kept) {
+                        let name = key(&timeline.id, kind, number);
+                        archive
+                            .delete(&name)
+                            .with_context(|| format!("cannot delete {name}"))?;
+                        deleted += 1;
+                    }
+                }
+                Ok(deleted)
+            })
+            .await
+    }
+
+    fn footer(&self) -> Footer {
+        Footer {
+            hub: self.hub.clone(),
+            encrypted: !self.recipients.is_empty(),
+            ..Footer::default()
+        }
+    }
+}
+
+// === impl LogWriter ===
+
+impl LogWriter {
+    /// Returns whether the next segment does not continue the stored ones.
+    pub fn follows_gap(&self) -> bool {
+        self.number > 1 && self.footer.previous.is_none()
+    }
+
+    /// Returns each partition's last index, including buffered entries.
+    pub fn positions(&self) -> &[u64] {
+        &self.footer.through
+    }
+
+    /// Returns the time up to which the log is complete, including buffered entries.
+    pub fn time(&self) -> Timestamp {
+        Timestamp(self.times.iter().copied().min().unwrap_or(0))
+    }
+
+    pub fn is_full(&self) -> bool {
+        self.bytes >= SEGMENT_BYTES
+    }
+
+    /// Buffers a piece of a file or of the hub's record. All pieces of a record must be in one segment.
+    pub fn push(&mut self, kind: Kind, partition: PartitionId, payload: Bytes) {
+        debug_assert!(
+            self.sealed.is_none(),
+            "a failed flush must be retried first"
+        );
+        self.bytes += payload.len();
+        self.frames.push(Frame {
+            kind,
+            partition,
+            payload,
+        });
+    }
+
+    /// Buffers a page, whose files must have been pushed.
+    ///
+    /// # Errors
+    /// The page does not continue the partition's log.
+    pub fn push_page(&mut self, id: PartitionId, page: &LogPage) -> anyhow::Result<()> {
+        let index = usize::from(id.get());
+        self.footer.through[index] = advance(self.footer.through[index], page)?;
+        if let Some(at) = page.replicated_at {
+            self.times[index] = self.times[index].max(at.0);
+        }
+        if !page.entries.is_empty() {
+            self.push(Kind::Log, id, page.encode());
+        }
+        Ok(())
+    }
+
+    /// Stores the segment durably, and returns its number. Not cancel-safe.
+    ///
+    /// # Errors
+    /// [`SecondWriter`], or the store fails. Retry before pushing more.
+    pub async fn flush(&mut self) -> anyhow::Result<u64> {
+        let name = key(&self.to.timeline, LOG, self.number);
+        let sealed = match self.sealed.take() {
+            Some(sealed) => sealed,
+            None => self.seal(name.clone()).await?,
+        };
+        let (bytes, digest) = self.sealed.insert(sealed).clone();
+        let stored = self.to.archive.run(move |archive| {
+            let is_created = archive
+                .create(&name, |out| {
+                    bytes
+                        .chunks(1 << 20)
+                        .try_for_each(|part| out.write_all(part))
+                })
+                .with_context(|| format!("cannot write {name} to {archive}"))?;
+            // An earlier attempt may have succeeded without a response.
+            if !is_created && Object::open(archive, &name, archive.size(&name)?)?.digest != digest {
+                return Err(SecondWriter(name).into());
+            }
+            Ok(digest)
+        });
+        self.footer.previous = Some(stored.await?);
+        self.footer.after.clone_from(&self.footer.through);
+        self.sealed = None;
+        self.number += 1;
+        Ok(self.number - 1)
+    }
+
+    async fn seal(&mut self, key: String) -> anyhow::Result<(Bytes, String)> {
+        let mut frames = self.frames.clone();
+        frames.push(Frame {
+            kind: Kind::End,
+            partition: PartitionId(0),
+            payload: Bytes::new(),
+        });
+        let mut footer = Footer {
+            key,
+            time: self.time().0,
+            ..self.footer.clone()
+        };
+        let recipients = self.to.recipients.clone();
+        let sealed = self
+            .to
+            .archive
+            .run(move |_| {
+                let mut bytes = Vec::<u8>::new();
+                footer.body_sha256 = write_body(&mut bytes, &recipients, frames.into_iter())?;
+                let digest = footer.write(&mut bytes)?;
+                Ok((Bytes::from(bytes), digest))
+            })
+            .await?;
+        self.frames.clear();
+        self.bytes = 0;
+        Ok(sealed)
+    }
+}
