@@ -3,7 +3,7 @@
 use std::ops::Range;
 use std::time::Duration;
 
-use roost_model::document::HistorySettings;
+use roost_model::document::{FormerPartitions, HistorySettings};
 use roost_model::telemetry::{EventQuery, LatestValues, ScanSummary, Series};
 use roost_model::{ByteSize, ErrorCode, Identity, Level, MessageSource, Timestamp};
 use tokio::time::Instant;
@@ -25,20 +25,38 @@ impl HubClient {
         self.context.meta.borrow().level >= Level::V0_4
     }
 
-    /// Returns a query for all telemetry of an identity that was acknowledged before the call, newest first.
+    /// Returns the partitions that the hub had before it was restored with more.
+    pub fn former_partitions(&self) -> FormerPartitions {
+        self.context.stored()
+    }
+
+    /// Returns queries for all telemetry of an identity that was acknowledged before the call, newest first: one for its
+    /// partition, and one for each former partition that retains events from before the move.
     ///
     /// # Errors
     /// 404001 or 404010 if it is not registered.
-    pub async fn history_query(&self, identity: &Identity) -> Result<EventQuery, HubError> {
+    pub async fn history_queries(&self, identity: &Identity) -> Result<Vec<EventQuery>, HubError> {
         let partition = self.home(identity)?;
         let read = ReadIdentity {
             identity: identity.clone(),
         };
         let generation = self.ask(partition, read).await?.record.generation;
-        let end = self.partition_info(partition).await?.next_sequence;
-        let mut query = EventQuery::of_identity(partition, identity, generation, end);
-        query.sources = vec![MessageSource::Telemetry.name().to_owned()];
-        Ok(query)
+        let ranges = self
+            .former_partitions()
+            .ranges_of(&identity.device, self.partition_count().max(1));
+        let mut queries = Vec::new();
+        for (partition, range) in ranges {
+            let info = self.partition_info(partition).await?;
+            if range.end <= info.begin_sequence {
+                continue;
+            }
+            let end = range.end.min(info.next_sequence);
+            let mut query = EventQuery::of_identity(partition, identity, generation, end);
+            query.sequences.start = range.start;
+            query.sources = vec![MessageSource::Telemetry.name().to_owned()];
+            queries.push(query);
+        }
+        Ok(queries)
     }
 
     /// Returns up to `limit` events. The page ends early at 1 MiB, or when the hub's budget is exhausted. `max_read`
@@ -82,12 +100,12 @@ impl HubClient {
     /// Returns the newest value of each field.
     ///
     /// # Errors
-    /// As [`HubClient::history_query`] and [`HubClient::history_page`].
+    /// As [`HubClient::history_queries`] and [`HubClient::history_page`].
     pub async fn history_latest(&self, identity: &Identity) -> Result<LatestValues, HubError> {
-        let query = self.history_query(identity).await?;
+        let queries = self.history_queries(identity).await?;
         let budget = self.context.section()?;
         let scanned = self
-            .scan_history(&query, budget, Collector::Latest(LatestValues::default()))
+            .scan_all(&queries, budget, Collector::Latest(LatestValues::default()))
             .await?;
         let Collector::Latest(mut latest) = scanned.collector else {
             return Err(wrong_response());
@@ -106,11 +124,13 @@ impl HubClient {
         times: Range<Timestamp>,
         series: Series,
     ) -> Result<(Series, ScanSummary), HubError> {
-        let mut query = self.history_query(identity).await?;
-        query.times = times;
+        let mut queries = self.history_queries(identity).await?;
+        for query in &mut queries {
+            query.times = times.clone();
+        }
         let budget = self.context.section()?;
         let scanned = self
-            .scan_history(&query, budget, Collector::Series(series))
+            .scan_all(&queries, budget, Collector::Series(series))
             .await?;
         let Collector::Series(series) = scanned.collector else {
             return Err(wrong_response());
@@ -126,6 +146,26 @@ impl HubClient {
             return Err(HubError::new(ErrorCode::ArgumentInvalid, reason));
         }
         Ok((series, scanned.summary))
+    }
+
+    /// Fills one collector from each query in turn, until a scan ends early. Each has the whole budget.
+    async fn scan_all(
+        &self,
+        queries: &[EventQuery],
+        budget: HistorySettings,
+        collector: Collector,
+    ) -> Result<Scanned, HubError> {
+        let mut scanned = Scanned {
+            collector,
+            summary: ScanSummary::default(),
+        };
+        for query in queries {
+            scanned = self.scan_history(query, budget, scanned.collector).await?;
+            if !scanned.summary.remaining.is_empty() {
+                break;
+            }
+        }
+        Ok(scanned)
     }
 
     async fn scan_history(

@@ -25,6 +25,7 @@ pub(crate) struct StoredEntry {
 impl StoredEntry {
     /// An entry in the partition that `name` hashes to.
     pub(crate) fn named(client: &HubClient, name: &str, key: Key) -> Self {
+        debug_assert_eq!(key.partition_name().as_deref(), Some(name));
         Self {
             partition: client.partition_of_name(name),
             client: client.clone(),

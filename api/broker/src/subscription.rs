@@ -66,9 +66,12 @@ pub(crate) fn is_before(ends: &[u64], partition: PartitionId, sequence: u64) -> 
 }
 
 /// Limits stored cursors to the ends of the partitions, which can be lower after a restore.
+/// Partitions that a restore has added are read from their beginning.
 pub(crate) fn clamp(cursors: &[u64], ends: &[u64]) -> Cursors {
+    let added = if cursors.is_empty() { 0 } else { ends.len() };
     cursors
         .iter()
+        .chain(std::iter::repeat_n(&0, added))
         .zip(ends)
         .map(|(cursor, end)| *cursor.min(end))
         .collect()

@@ -9,11 +9,10 @@ use std::time::Duration;
 use futures::future::try_join_all;
 use roost_actors::{HubClient, ReadFrom, StoredEvent};
 use roost_admin::monitor::StreamPosition;
+use roost_model::document::FormerPartitions;
 use roost_model::event::EventKind;
 use roost_model::telemetry::EventQuery;
-use roost_model::{
-    ByteSize, DeviceId, MessageSource, PartitionId, RecordError, SequenceNumber, partition_of,
-};
+use roost_model::{ByteSize, DeviceId, MessageSource, PartitionId, RecordError, SequenceNumber};
 
 use crate::error::MonitorError;
 use crate::merge::{
@@ -83,14 +82,21 @@ impl TelemetryReader {
     ) -> Result<Self, MonitorError> {
         kinds.extend(filter.sources.iter().copied().map(EventKind::from));
         let count = hub.partition_count();
-        let partitions = filter.partitions_to_read(count)?;
+        let former = hub.former_partitions();
+        let partitions = filter.partitions_to_read(count, &former)?;
         let openings = partitions.into_iter().map(|id| {
             let hub = hub.clone();
             let is_indexed = hub.has_history_index();
             let devices = filter
                 .devices
                 .iter()
-                .filter(|device| is_indexed && partition_of(device, count) == id)
+                .filter(|device| {
+                    is_indexed
+                        && former
+                            .ranges_of(device, count)
+                            .iter()
+                            .any(|(home, _)| *home == id)
+                })
                 .cloned()
                 .collect();
             Partition { hub, id, devices }.opening(start)
@@ -148,8 +154,12 @@ impl SharedEvent {
 // === impl TelemetryFilter ===
 
 impl TelemetryFilter {
-    /// Returns the partitions that can match the filter. All events of a device are in one partition.
-    fn partitions_to_read(&self, count: u16) -> Result<Vec<PartitionId>, MonitorError> {
+    /// Returns the partitions that can match the filter. A device's events are in its present and former ones.
+    fn partitions_to_read(
+        &self,
+        count: u16,
+        former: &FormerPartitions,
+    ) -> Result<Vec<PartitionId>, MonitorError> {
         if count == 0 {
             return Err(MonitorError::unavailable("the cluster is not formed yet"));
         }
@@ -160,7 +170,8 @@ impl TelemetryFilter {
         let homes: BTreeSet<_> = self
             .devices
             .iter()
-            .map(|device| partition_of(device, count))
+            .flat_map(|device| former.ranges_of(device, count))
+            .map(|(home, _)| home)
             .collect();
         let named = (0..count)
             .map(PartitionId)

@@ -16,12 +16,14 @@ use bincode::de::Decoder;
 use bincode::error::DecodeError;
 use bytes::Bytes;
 use roost_model::codec::{self, CodecError, Version};
-use roost_model::document::{Ceilings, DocumentKey, StoredDocument};
+use roost_model::document::{Ceilings, DocumentKey, FormerPartitions, StoredDocument};
 use roost_model::limits::{
     MAX_AUTHORITIES, MAX_CONSUMER_GROUP_CHARS, MAX_PARTITIONS, MAX_REPLICATION,
 };
 use roost_model::routing::HubRouting;
-use roost_model::{CertificateAuthority, ETag, Level, NodeId, Permissions, Timestamp};
+use roost_model::{
+    CertificateAuthority, ETag, Level, NodeId, Permissions, SequenceNumber, Timestamp,
+};
 
 use crate::meta::{self, Documents, HubCertificate, NewUnit};
 
@@ -89,6 +91,17 @@ impl HubRecord {
         outer.encode_fields()
     }
 
+    /// Changes the number of partitions, and records where the streams of the former ones end.
+    pub fn set_partitions(&mut self, count: u16, ends: Vec<SequenceNumber>) {
+        let stored = self.documents.get(&DocumentKey::of::<FormerPartitions>(""));
+        let mut former = stored
+            .and_then(|stored| stored.read::<FormerPartitions>().ok())
+            .unwrap_or_default();
+        former.push(ends);
+        Arc::make_mut(&mut self.documents).set(&former);
+        self.unit.partitions = count;
+    }
+
     fn needs_nesting(&self) -> bool {
         let policies = self.unit.settings.policies.values();
         policies
@@ -134,7 +147,8 @@ impl HubRecord {
         Ok(outer)
     }
 
-    pub(super) fn to_pieces(&self) -> Vec<Bytes> {
+    /// Encodes the record in pieces that fit a frame.
+    pub fn to_pieces(&self) -> Vec<Bytes> {
         let bytes = self.to_bytes();
         let last = match bytes.len().div_ceil(PIECE_BYTES) {
             ..=1 => return vec![bytes],

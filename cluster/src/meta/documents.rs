@@ -3,9 +3,7 @@
 use std::collections::BTreeMap;
 
 use bincode::{Decode, Encode};
-use roost_model::document::{
-    Document as _, DocumentKey, DocumentKind, RestoreGrace, StoredDocument,
-};
+use roost_model::document::{Document, DocumentKey, DocumentKind, RestoreGrace, StoredDocument};
 use roost_model::limits::MAX_HUB_DOCUMENTS_BYTES;
 use roost_model::quota::Quota;
 use roost_model::{ETag, Level, codec};
@@ -48,12 +46,17 @@ impl Documents {
         self.0
             .retain(|key, _| key.kind != DocumentKind::RestoreGrace);
         if let Some(grace) = grace {
-            let document = StoredDocument {
-                etag: ETag::default(),
-                bytes: codec::encode(RestoreGrace::VERSION, &grace).into(),
-            };
-            self.0.insert(DocumentKey::of::<RestoreGrace>(""), document);
+            self.set(&grace);
         }
+    }
+
+    /// Stores the only document of its kind, regardless of the budget.
+    pub(crate) fn set<D: Document>(&mut self, value: &D) {
+        let document = StoredDocument {
+            etag: ETag::default(),
+            bytes: codec::encode(D::VERSION, value).into(),
+        };
+        self.0.insert(DocumentKey::of::<D>(""), document);
     }
 
     /// Stores a document, unless it is too large or lets the hub grow past its budget. From level 7, settings and

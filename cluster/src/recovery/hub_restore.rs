@@ -45,8 +45,13 @@ impl HubRestore {
     /// [`HubAdminError`], as when another hub has one of its names or the cluster has no key of its own.
     pub async fn begin(cluster: &Cluster, hub: &HubRecord) -> Result<HubRestore, HubAdminError> {
         let shared = cluster.shared();
+        let level = hub
+            .documents
+            .iter()
+            .map(|(key, _)| key.kind.level())
+            .fold(Level::DOCUMENTS, Level::max);
         cluster
-            .require_level(hub.unit.policy_level().max(Level::DOCUMENTS))
+            .require_level(hub.unit.policy_level().max(level))
             .await?;
         plan(shared, hub)?;
         let reservation = Reservation {

@@ -11,6 +11,7 @@ mod alarms;
 mod ceilings;
 mod device_configuration;
 mod files;
+mod former_partitions;
 mod history;
 mod jobs;
 mod mqtt;
@@ -35,6 +36,7 @@ pub use self::device_configuration::{
     ContentKind, Deployment, DeviceConfiguration, Layer, Layering, ModulesContent, PathOwner,
 };
 pub use self::files::FileStoreSettings;
+pub use self::former_partitions::FormerPartitions;
 pub use self::history::HistorySettings;
 pub use self::jobs::JobSettings;
 pub use self::mqtt::MqttSettings;
@@ -184,4 +186,5 @@ kinds! {
     HistorySettings "settings of history", since Level::V0_4;
     AlarmSettings "settings of alarms", since Level::V0_4;
     AlarmRules "alarm rules", since Level::V0_4;
+    FormerPartitions "former partitions", since Level::V0_4;
 }

@@ -8,6 +8,9 @@ use crate::IdentityRecord;
 use crate::etag::ETag;
 use crate::id::DeviceId;
 
+/// The first byte of a group's key in [`Keyspace::SharedSubscription`].
+pub const SHARED_GROUP_TAG: u8 = b'g';
+
 /// The owner of an entry. The order of variants is the encoding: append only.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Encode, Decode)]
 #[non_exhaustive]
@@ -136,6 +139,44 @@ impl Key {
     /// Returns the key of a device's [intermediates](crate::CertificateChain::encode_intermediates).
     pub fn of_intermediates(device: &DeviceId) -> Self {
         Self::new(Keyspace::Intermediates, device.as_str())
+    }
+
+    /// Returns the name whose hash selects the entry's partition, or `None` if the key does not determine it.
+    ///
+    /// A restore with more partitions moves entries by this name, so it must agree with the code that writes them.
+    pub fn partition_name(&self) -> Option<String> {
+        let text = String::from_utf8_lossy(&self.bytes);
+        // No id contains either separator.
+        let mut parts = text.split(['\0', '/']);
+        let name = match self.keyspace {
+            Keyspace::Partition
+            | Keyspace::ProfileUse
+            | Keyspace::PublishRules
+            | Keyspace::Retained => return None,
+            Keyspace::Alarm
+            | Keyspace::CloseCauses
+            | Keyspace::Enrollment
+            | Keyspace::History
+            | Keyspace::Intermediates
+            | Keyspace::KeptSession
+            | Keyspace::LastMessage
+            | Keyspace::LinkCredentials
+            | Keyspace::Login
+            | Keyspace::MoveLock
+            | Keyspace::PendingRegistration
+            | Keyspace::Registration
+            | Keyspace::RetainedRefusal
+            | Keyspace::RetainedTopic
+            | Keyspace::RetainedUsage
+            | Keyspace::SessionProgress => parts.next()?,
+            Keyspace::Child | Keyspace::GroupRegistration => parts.next_back()?,
+            Keyspace::Audit => "audit",
+            Keyspace::SharedSubscription => match self.bytes[..] {
+                [SHARED_GROUP_TAG, digest, ..] => return Some(format!("{digest:x}")),
+                _ => text.strip_prefix("profile/").unwrap_or("stream-sessions"),
+            },
+        };
+        Some(name.to_owned())
     }
 
     /// Returns the key of a child below a scope. Without a child it is the prefix of all of them.

@@ -9,8 +9,7 @@ use crate::throttle::OperationClass::{self, Connect, Job, Registry, Telemetry};
 
 /// The factor of [`Quota::ScaledByIdentities`].
 pub const ROWS_PER_IDENTITY: u64 = 4;
-/// The first byte of a group's key in [`Keyspace::SharedSubscription`].
-pub const SHARED_GROUP_TAG: u8 = b'g';
+pub use crate::kv::SHARED_GROUP_TAG;
 /// The limit on rows of ids and counters.
 const SMALL: usize = 64 << 10;
 /// The limit on rows with a twin or a message, which may grow when they are encoded.
@@ -129,6 +128,7 @@ impl DocumentKind {
             | Self::AlarmSettings
             | Self::Ceilings
             | Self::FileStoreSettings
+            | Self::FormerPartitions
             | Self::HistorySettings
             | Self::JobSettings
             | Self::MqttLimits

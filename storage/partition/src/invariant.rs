@@ -28,6 +28,7 @@ pub fn check(reader: &Reader) -> Result<Vec<Violation>, PartitionError> {
     let mut found = Findings::default();
     sessions::check(reader, &mut found)?;
     counters::check(reader, &mut found)?;
+    counters::check_unique(reader, &mut found)?;
     events::check(reader, &mut found)?;
     twins::check(reader, &mut found)?;
     queues::check(reader, &mut found)?;

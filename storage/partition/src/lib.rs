@@ -14,6 +14,7 @@
 //!  query       answers to queries over twins; index: which paths have an index
 //!  export ─► chunks ─► import     a replica's rows, for another one
 //!  backup      the same for a file, and back; fork: continuing in a new cluster
+//!  repartition a backup's rows, divided among more partitions
 //!  scrub       checksums of slices of the rows, to compare replicas while they serve
 //!  table/*     one kind of row each; the registry of keys
 //!  unit        the data of a whole hub: its shard of the events, its removal
@@ -54,6 +55,7 @@ mod read_view;
 mod reader;
 mod rejection;
 mod released;
+mod repartition;
 pub mod retention;
 mod scrub;
 mod session;
@@ -112,6 +114,7 @@ pub use reader::{
 pub use rejection::{AppendRejection, Rejection};
 #[expect(deprecated, reason = "released names stay available")]
 pub use released::KeptLetter;
+pub use repartition::Repartition;
 pub use roost_model::DetachReason;
 pub use scrub::{PendingView, RowCursor, SliceChecksum};
 pub use session::{EndedSession, SessionState};

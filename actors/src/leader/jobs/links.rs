@@ -16,35 +16,56 @@ const FORBIDDEN: ErrorCode = ErrorCode::OperationNotAvailableInCurrentTier;
 
 impl ServeAtLeader for OpenLink {
     async fn serve(self, leadership: &Leadership) -> Answer<Self> {
-        let (Self(token), reader) = (self, leadership.reader());
-        let unknown = || Refused::rejected(FORBIDDEN, "the hub has issued no such link");
+        let Self(token) = self;
         leadership.barrier().await?;
-        let target = reader
-            .link_target(token.job, token.generation)
+        let targets = leadership
+            .reader()
+            .link_targets(token.job, token.generation)
             .map_err(damaged)?;
-        let (id, identity) = target.ok_or_else(unknown)?;
-        let (share, spec, record) = find(leadership, &id, &identity)?.ok_or_else(unknown)?;
-        // A link that was issued below level 7 is not bound.
-        let is_bound = token.is_bound(&spec.link_key);
-        let file = spec
-            .files
-            .get(usize::from(token.file))
-            .filter(|_| is_bound || token.is_signed_by(&spec.link_key));
-        let file = file.ok_or_else(unknown)?;
-        // Revocation is checked first, because it alone ends a download in progress.
-        check_identity(leadership, &identity, &record)?;
-        if is_bound && !has_valid_credential(leadership, &spec, &identity, &token).await? {
-            let reason = "the link's credential was revoked: ask the hub for a new link";
-            return Err(Refused::rejected(ErrorCode::DeviceDisabled, reason));
+        let mut answer = Err(unknown_link());
+        for (id, identity) in targets {
+            answer = open(leadership, &token, &id, &identity).await;
+            // Only a mismatched or revoked credential suggests that the link is another target's.
+            if !matches!(&answer, Err(Refused::Rejected { code, .. }) if *code == ErrorCode::DeviceDisabled)
+            {
+                break;
+            }
         }
-        if token.expires_at <= leadership.now() {
-            return Err(Refused::rejected(
-                FORBIDDEN,
-                "the link has expired: ask the hub for a new one",
-            ));
-        }
-        check_job(&share, &record).map(|()| file.clone())
+        answer
     }
+}
+
+fn unknown_link() -> Refused {
+    Refused::rejected(FORBIDDEN, "the hub has issued no such link")
+}
+
+async fn open(
+    leadership: &Leadership,
+    token: &LinkToken,
+    id: &JobId,
+    identity: &Identity,
+) -> Answer<OpenLink> {
+    let (share, spec, record) = find(leadership, id, identity)?.ok_or_else(unknown_link)?;
+    // A link that was issued below level 7 is not bound.
+    let is_bound = token.is_bound(&spec.link_key);
+    let file = spec
+        .files
+        .get(usize::from(token.file))
+        .filter(|_| is_bound || token.is_signed_by(&spec.link_key));
+    let file = file.ok_or_else(unknown_link)?;
+    // Revocation is checked first, because it alone ends a download in progress.
+    check_identity(leadership, identity, &record)?;
+    if is_bound && !has_valid_credential(leadership, &spec, identity, token).await? {
+        let reason = "the link's credential was revoked: ask the hub for a new link";
+        return Err(Refused::rejected(ErrorCode::DeviceDisabled, reason));
+    }
+    if token.expires_at <= leadership.now() {
+        return Err(Refused::rejected(
+            FORBIDDEN,
+            "the link has expired: ask the hub for a new one",
+        ));
+    }
+    check_job(&share, &record).map(|()| file.clone())
 }
 
 impl ServeAtLeader for RenewLink {

@@ -79,6 +79,13 @@ impl Group {
             };
             self.leases = ends.iter().map(lease).collect();
         }
+        // Partitions that a restore has added are read from their beginning.
+        while self.leases.len() < ends.len() {
+            self.leases.push(Lease {
+                cursor: 0,
+                holder: None,
+            });
+        }
         self.touch(member, now);
     }
 
@@ -200,6 +207,20 @@ mod tests {
             cursor,
             releases,
         }
+    }
+
+    #[test]
+    fn a_group_reads_added_partitions_from_their_beginning() {
+        let only = Member {
+            name: "a".to_owned(),
+            epoch: 1,
+            session_expiry: Duration::from_secs(60),
+        };
+        let mut group = Group::default();
+        group.join(&only, &[10], at(0));
+        group.join(&only, &[50, 60], at(1));
+        let held = group.renew(&only, &[], at(1));
+        assert_eq!(Vec::from_iter(held.iter().map(|held| held.cursor)), [10, 0]);
     }
 
     #[test]

@@ -11,7 +11,7 @@ use super::*;
 /// Waits until the device has at least `count` alarm events, and returns the `opType` of each, oldest first.
 async fn operations(hub: HubClient, count: usize) -> Vec<String> {
     loop {
-        let mut query = hub.history_query(&device()).await.unwrap();
+        let mut query = hub.history_queries(&device()).await.unwrap().remove(0);
         query.sources = vec![EventKind::DeviceAlarm.name().to_owned()];
         query.newest_first = false;
         let (events, _) = hub.history_page(&query, 100, None).await.unwrap();

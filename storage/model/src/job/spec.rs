@@ -9,9 +9,10 @@ use bincode::{Decode, Encode};
 use super::error::InvalidJob;
 use super::link::JobFile;
 use super::rollout::Rollout;
-use crate::id::DeviceId;
+use crate::id::{DeviceId, PartitionId};
 use crate::key::SymmetricKey;
 use crate::limits::Limits;
+use crate::partition_hash::partition_of;
 use crate::query::Source;
 use crate::time::Timestamp;
 use crate::twin::{Object, Patch, check_object_count};
@@ -98,6 +99,22 @@ impl FromStr for JobId {
 impl fmt::Display for JobId {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.write_str(self.as_str())
+    }
+}
+
+impl JobTargets {
+    /// Filters a list of devices to those in `partition`. Other kinds of target are returned unchanged.
+    #[must_use]
+    pub fn in_partition(&self, partition: PartitionId, count: u16) -> Self {
+        match self {
+            Self::Devices(all) => {
+                let own = all
+                    .iter()
+                    .filter(|device| partition_of(device, count) == partition);
+                Self::Devices(own.cloned().collect())
+            }
+            other => other.clone(),
+        }
     }
 }
 

@@ -103,7 +103,15 @@ impl EventQuery {
 
     /// Returns the cursor that continues a scan, or `None` if it is complete.
     pub fn cursor(&self, scan: &ScanSummary) -> Option<String> {
-        let remaining = &scan.remaining;
+        self.cursor_of(&scan.remaining)
+    }
+
+    /// Returns the cursor at which the query begins, or `None` if its range is empty.
+    pub fn first_cursor(&self) -> Option<String> {
+        self.cursor_of(&self.sequences)
+    }
+
+    fn cursor_of(&self, remaining: &Range<SequenceNumber>) -> Option<String> {
         let position = if self.newest_first {
             remaining.end
         } else {
@@ -116,7 +124,8 @@ impl EventQuery {
     pub fn resume(mut self, cursor: &str) -> Option<Self> {
         let (position, fingerprint) = cursor.split_once('.')?;
         let position = SequenceNumber(position.parse().ok()?);
-        if fingerprint != self.fingerprint() || position > self.sequences.end {
+        let positions = self.sequences.start..=self.sequences.end;
+        if fingerprint != self.fingerprint() || !positions.contains(&position) {
             return None;
         }
         if self.newest_first {

@@ -1,13 +1,13 @@
 //! Job rows. Indexes and counters are updated in the same write as their rows.
 
 use bincode::{Decode, Encode};
-use roost_model::job::{Job, JobCounts, JobId, JobShare, TargetRecord, TargetState};
+use roost_model::job::{Job, JobId, JobShare, TargetRecord};
 use roost_model::{Identity, identity_key};
 
 use super::Context;
 use crate::error::PartitionError;
 use crate::table::PARTITION;
-use crate::table::job::{self, Kind};
+use crate::table::job::{self, Kind, count};
 
 impl Context<'_> {
     pub(crate) fn job_row<T: Decode<()>>(&self, tail: &[u8]) -> Result<Option<T>, PartitionError> {
@@ -99,22 +99,5 @@ impl Context<'_> {
         }
         self.put_job_row(&job::record_tail(&share.id, &key), &after);
         Ok(())
-    }
-}
-
-/// Applies `change` to each counter that includes `record`.
-fn count(counts: &mut JobCounts, record: &TargetRecord, change: impl Fn(u64) -> u64) {
-    let by_state = match record.state {
-        TargetState::Pending => &mut counts.pending,
-        TargetState::Completed => &mut counts.succeeded,
-        TargetState::Failed => &mut counts.failed,
-        TargetState::Canceled => &mut counts.canceled,
-        _ => &mut counts.running,
-    };
-    *by_state = change(*by_state);
-    if record.attempts > 0 && !record.is_superseded() {
-        counts.started = change(counts.started);
-    } else if record.state == TargetState::Completed {
-        counts.untouched = change(counts.untouched);
     }
 }

@@ -8,11 +8,8 @@ use super::Findings;
 use crate::error::PartitionError;
 use crate::reader::Reader;
 
-pub(super) fn check(reader: &Reader, found: &mut Findings) -> Result<(), PartitionError> {
-    let row = reader.row();
-    let mut devices = 0;
-    let mut disabled = 0;
-    let mut modules = 0;
+/// Holds only among identities that were created in one partition, so not after a restore with more partitions.
+pub(super) fn check_unique(reader: &Reader, found: &mut Findings) -> Result<(), PartitionError> {
     let mut etags = BTreeSet::new();
     let mut generations = BTreeSet::new();
     for record in reader.identities(None, usize::MAX)? {
@@ -23,6 +20,17 @@ pub(super) fn check(reader: &Reader, found: &mut Findings) -> Result<(), Partiti
             "generations are unique",
             name,
         );
+    }
+    Ok(())
+}
+
+pub(super) fn check(reader: &Reader, found: &mut Findings) -> Result<(), PartitionError> {
+    let row = reader.row();
+    let mut devices = 0;
+    let mut disabled = 0;
+    let mut modules = 0;
+    for record in reader.identities(None, usize::MAX)? {
+        let name = || record.identity.to_string();
         found.require(
             record.etag <= row.last_etag,
             "entity tags are counted",

@@ -119,7 +119,22 @@ impl Reader {
         self.job_row(&job::record_tail(id, &identity_key(identity)))
     }
 
-    /// Returns the job and the target that a link names.
+    /// Returns the targets that a link may name. There are several only after a restore with more partitions.
+    pub fn link_targets(
+        &self,
+        number: u64,
+        generation: Generation,
+    ) -> Result<Vec<(JobId, Identity)>, PartitionError> {
+        let from = job::link_tail(number, generation);
+        let to = [&from[..], &[u8::MAX]].concat();
+        self.read(|rows, _| {
+            rows.scan(PARTITION, &from, &to)
+                .map(|row| job::decode::<(JobId, Identity)>(&row?.1))
+                .collect()
+        })
+    }
+
+    /// Returns the first of [`Reader::link_targets`].
     pub fn link_target(
         &self,
         number: u64,

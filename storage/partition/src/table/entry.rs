@@ -73,6 +73,11 @@ pub(crate) fn tail(key: &Key) -> Vec<u8> {
     [&[TAG, key.keyspace as u8], &key.bytes[..]].concat()
 }
 
+pub(crate) fn parse_tail(tail: &[u8]) -> Result<Key, PartitionError> {
+    let keyspace = decode_value(&[VERSION, tail.get(1).copied().unwrap_or(u8::MAX)])?;
+    Ok(Key::new(keyspace, key_bytes(tail)))
+}
+
 /// Returns the key's own bytes in a tail.
 pub(crate) fn key_bytes(tail: &[u8]) -> &[u8] {
     tail.get(2..).unwrap_or_default()
@@ -122,8 +127,7 @@ fn decode_value<T: Decode<()>>(bytes: &[u8]) -> Result<T, PartitionError> {
 
 /// Decodes a row of a backup as apply would.
 pub(crate) fn check(tail: &[u8], row: &[u8]) -> Result<(), PartitionError> {
-    let keyspace = decode_value(&[VERSION, tail.get(1).copied().unwrap_or(u8::MAX)])?;
-    match keyspace {
+    match parse_tail(tail)?.keyspace {
         Keyspace::Partition if key_bytes(tail) == CHILD_INDEX => {
             decode_own::<ChildIndex>(row).map(drop)
         }

@@ -38,6 +38,8 @@ use crate::error::PartitionError;
 
 const VERSION: u8 = 1;
 pub(crate) const TAG: u8 = 6;
+/// The length of a [`link_tail`].
+pub(crate) const LINK_TAIL_BYTES: usize = 18;
 
 /// The second byte of a tail.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -141,6 +143,25 @@ pub(crate) fn ended_tail(job: &Job) -> Option<Vec<u8>> {
     )
 }
 
+/// Applies `change` to each counter that includes `record`.
+pub(crate) fn count(counts: &mut JobCounts, record: &TargetRecord, change: impl Fn(u64) -> u64) {
+    let by_state = match record.state {
+        TargetState::Pending => &mut counts.pending,
+        TargetState::Completed => &mut counts.succeeded,
+        TargetState::Failed => &mut counts.failed,
+        TargetState::Canceled => &mut counts.canceled,
+        _ => &mut counts.running,
+    };
+    *by_state = change(*by_state);
+    if record.attempts > 0 && !record.is_superseded() {
+        counts.started = change(counts.started);
+    } else if record.state == TargetState::Completed {
+        counts.untouched = change(counts.untouched);
+    }
+}
+
+/// Returns the tail of a link's target. Identities that came from different partitions can share a generation: all but
+/// the first append their key.
 pub(crate) fn link_tail(number: u64, generation: Generation) -> Vec<u8> {
     [
         &Kind::Link.numbered(number)[..],

@@ -1,7 +1,7 @@
-//! Read access to the stored rows of one copy of a partition.
+//! Access to the stored rows of one copy of a partition.
 
 use bytes::Bytes;
-use roost_engine::{EngineError, GroupId, StateStore, TableId};
+use roost_engine::{Batch, EngineError, GroupId, StateStore, TableId};
 
 use super::pointer;
 use super::prefix::Prefix;
@@ -28,6 +28,25 @@ impl Rows {
 
     pub(crate) fn get(&self, table: TableId, tail: &[u8]) -> Result<Option<Bytes>, EngineError> {
         self.store.get(table, &self.prefix.key(tail))
+    }
+
+    /// Writes one row of a group that is not open.
+    pub(crate) fn put(
+        &self,
+        table: TableId,
+        tail: &[u8],
+        value: &[u8],
+    ) -> Result<(), PartitionError> {
+        let mut batch = Batch::default();
+        batch.put(table, &self.prefix.key(tail), value);
+        Ok(self.store.write(batch)?)
+    }
+
+    /// Deletes one row of a group that is not open.
+    pub(crate) fn delete(&self, table: TableId, tail: &[u8]) -> Result<(), PartitionError> {
+        let mut batch = Batch::default();
+        batch.delete(table, &self.prefix.key(tail));
+        Ok(self.store.write(batch)?)
     }
 
     /// Returns the rows from one tail (inclusive) to another (exclusive), ascending.

@@ -135,23 +135,37 @@ pub(crate) async fn module_series(call: Call) -> Answer {
 async fn page(call: &Call, identity: &Identity) -> Answer {
     let parameters = PageParameters::parse(&call.query)?;
     let limit = parameters.limit;
-    let query = parameters.apply(call.hub().history_query(identity).await?)?;
-    let (events, scan) = call.hub().history_page(&query, limit, None).await?;
+    let queries = parameters.apply(call.hub().history_queries(identity).await?)?;
+    let mut events = Vec::new();
+    let mut cursor = None;
+    let mut retained_from = None;
+    for query in &queries {
+        if events.len() >= limit {
+            cursor = query.first_cursor();
+            break;
+        }
+        let (found, scan) = call
+            .hub()
+            .history_page(query, limit - events.len(), None)
+            .await?;
+        events.extend(found.into_iter().map(|event| (query.partition, event)));
+        retained_from = scan.retained_from.into_iter().chain(retained_from).min();
+        cursor = query.cursor(&scan);
+        if cursor.is_some() {
+            break;
+        }
+    }
     let bytes = events
         .iter()
-        .map(|event| event.record.raw().len() + EVENT_OVERHEAD_BYTES)
+        .map(|(_, event)| event.record.raw().len() + EVENT_OVERHEAD_BYTES)
         .sum();
     respond::long_document(bytes, move || {
         let documents: Result<Vec<_>, _> = events
             .iter()
-            .map(|event| EventDocument::new(query.partition, event))
+            .map(|(partition, event)| EventDocument::new(*partition, event))
             .collect();
         let documents = documents.map_err(ApiError::internal)?;
-        Ok(TelemetryPage::new(
-            documents,
-            query.cursor(&scan),
-            scan.retained_from,
-        ))
+        Ok(TelemetryPage::new(documents, cursor, retained_from))
     })
     .await
 }

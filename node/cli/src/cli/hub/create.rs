@@ -19,7 +19,7 @@ pub(super) struct CreateArgs {
     #[arg(long, value_name = "NAME", value_delimiter = ',')]
     alias: Vec<HubName>,
 
-    /// Partitions of its event stream; they cannot be changed later
+    /// Partitions of its event stream; only `roost restore --partitions` adds more
     #[arg(long, default_value_t = DEFAULT_PARTITIONS, value_parser = clap::value_parser!(u16).range(1..=i64::from(MAX_PARTITIONS)))]
     partitions: u16,
 

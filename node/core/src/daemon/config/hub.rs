@@ -18,7 +18,7 @@ pub struct HubConfig {
     /// Additional names and addresses that clients may write instead of `name`.
     #[serde(default)]
     pub aliases: Vec<HubName>,
-    /// Number of partitions of the event stream, 1 to 128; fixed once the hub exists.
+    /// Number of partitions of the event stream, 1 to 128; only a restore can raise it later.
     #[serde(default = "default_partitions")]
     pub partitions: u16,
     /// Replicas per partition, 1 to 7, each on its own node. Capped at the number of nodes.

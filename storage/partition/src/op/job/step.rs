@@ -10,7 +10,7 @@ use roost_model::job::{
     JobId, JobShare, MethodResponse, ShareMode, TargetError, TargetFault, TargetRecord, TargetState,
 };
 use roost_model::twin::{SectionChange, TwinLimits};
-use roost_model::{Identity, Level, Patch, Precondition};
+use roost_model::{Identity, Level, Patch, Precondition, identity_key};
 
 use super::JobOutcome;
 use crate::context::{Context, Stop};
@@ -139,10 +139,12 @@ impl StepTargets {
         record.response = None;
         record.error = record.error.take().filter(TargetError::is_superseded);
         if share.has_links {
-            context.put_job_row(
-                &job::link_tail(share.number, record.generation),
-                &(&share.id, identity),
-            );
+            let mut tail = job::link_tail(share.number, record.generation);
+            let first: Option<(JobId, Identity)> = context.job_row(&tail)?;
+            if context.level >= Level::V0_4 && first.is_some_and(|(_, first)| first != *identity) {
+                tail.extend(identity_key(identity));
+            }
+            context.put_job_row(&tail, &(&share.id, identity));
         }
         let StepAction::Patch { desired, timeout } = action else {
             let reported_version = context.twin(identity)?.view().reported_version;

@@ -54,20 +54,28 @@ impl<'a> PageParameters<'a> {
     }
 
     /// Narrows a query for all telemetry to the requested page.
-    pub(super) fn apply(self, mut query: EventQuery) -> Result<EventQuery, ApiError> {
-        query.times = self.times;
-        query.newest_first = self.newest_first;
-        if !self.sources.is_empty() {
-            query.sources = self.sources;
+    /// Takes the queries newest first, and returns those that remain in the order in which they are read.
+    pub(super) fn apply(self, mut queries: Vec<EventQuery>) -> Result<Vec<EventQuery>, ApiError> {
+        for query in &mut queries {
+            query.times = self.times.clone();
+            query.newest_first = self.newest_first;
+            if !self.sources.is_empty() {
+                query.sources.clone_from(&self.sources);
+            }
+        }
+        if !self.newest_first {
+            queries.reverse();
         }
         let Some(cursor) = self.cursor else {
-            return Ok(query);
+            return Ok(queries);
         };
-        query.resume(cursor).ok_or_else(|| {
+        let mut rest = queries.into_iter();
+        let resumed = rest.find_map(|query| query.resume(cursor)).ok_or_else(|| {
             ApiError::invalid(
                 "cursor must come from a page with the same device, from, to, order and source",
             )
-        })
+        })?;
+        Ok(std::iter::once(resumed).chain(rest).collect())
     }
 }
 

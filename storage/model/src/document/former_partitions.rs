@@ -1,0 +1,94 @@
+//! The partitions that a hub had before it was restored with more.
+
+use std::ops::Range;
+
+use bincode::{Decode, Encode};
+
+use super::{Document, DocumentKind, InvalidDocument};
+use crate::id::{DeviceId, PartitionId};
+use crate::limits::MAX_PARTITIONS;
+use crate::partition_hash::partition_of;
+use crate::sequence::SequenceNumber;
+
+/// Locates a device's earlier events, which stay in their partition when the device moves.
+#[derive(Debug, Clone, Default, PartialEq, Eq, Encode, Decode)]
+#[non_exhaustive]
+pub struct FormerPartitions {
+    /// For each earlier number of partitions, oldest first: where each stream ended when the number changed.
+    ends: Vec<Vec<SequenceNumber>>,
+}
+
+impl FormerPartitions {
+    /// Records a change from `ends.len()` partitions.
+    pub fn push(&mut self, ends: Vec<SequenceNumber>) {
+        self.ends.push(ends);
+    }
+
+    /// Returns the ranges that can hold a device's events, newest first. The first is in its present partition among
+    /// `count`, and is unbounded.
+    pub fn ranges_of(
+        &self,
+        device: &DeviceId,
+        count: u16,
+    ) -> Vec<(PartitionId, Range<SequenceNumber>)> {
+        let mut ranges = Vec::new();
+        let mut partition = partition_of(device, count);
+        let mut end = SequenceNumber(u64::MAX);
+        let is_former = |ends: &&Vec<SequenceNumber>| (1..usize::from(count)).contains(&ends.len());
+        for ends in self.ends.iter().rev().filter(is_former) {
+            let former = partition_of(device, ends.len() as u16);
+            if former != partition {
+                let start = ends.get(usize::from(partition.get())).copied();
+                ranges.push((partition, start.unwrap_or(SequenceNumber::FIRST)..end));
+                partition = former;
+                end = ends[usize::from(former.get())];
+            }
+        }
+        ranges.push((partition, SequenceNumber::FIRST..end));
+        ranges
+    }
+}
+
+impl Document for FormerPartitions {
+    const KIND: DocumentKind = DocumentKind::FormerPartitions;
+    const VERSION: u8 = 1;
+
+    fn validate(&self) -> Result<(), InvalidDocument> {
+        let mut previous = 0;
+        for count in self.ends.iter().map(Vec::len) {
+            if count <= previous || count >= usize::from(MAX_PARTITIONS) {
+                return Err(InvalidDocument::Content(format!(
+                    "the numbers of partitions must rise, and be below {MAX_PARTITIONS}"
+                )));
+            }
+            previous = count;
+        }
+        Ok(())
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn every_event_of_a_device_is_in_exactly_one_range() {
+        let mut former = FormerPartitions::default();
+        former.push(vec![SequenceNumber(10); 4]);
+        former.push(vec![SequenceNumber(20); 5]);
+        former.validate().unwrap();
+        for number in 0..200 {
+            let device: DeviceId = format!("device-{number}").parse().unwrap();
+            let ranges = former.ranges_of(&device, 6);
+            for (sequence, count) in [(9, 4), (10, 5), (19, 5), (20, 6)] {
+                let found = ranges.iter().filter(|(partition, range)| {
+                    *partition == partition_of(&device, count)
+                        && range.contains(&SequenceNumber(sequence))
+                });
+                assert_eq!(found.count(), 1, "{ranges:?}");
+            }
+        }
+        former.push(Vec::new());
+        assert!(former.validate().is_err());
+    }
+}

@@ -1,0 +1,159 @@
+//! Computes the rows of a new partition that follow from other rows.
+
+use std::collections::BTreeMap;
+
+use bincode::Decode;
+use roost_model::PartitionId;
+use roost_model::kv::{Key, Keyspace};
+use roost_model::plain::{Login, Retained, RetainedLimits};
+use roost_model::routing::LaneRecord;
+
+use crate::error::PartitionError;
+use crate::table::entry::{self, ChildIndex};
+use crate::table::lane::{self, StoredLane};
+use crate::table::partition_row::PartitionRow;
+use crate::table::queue::{self, RowKind};
+use crate::table::rows::{Row, Rows};
+use crate::table::{IDENTITY, PARTITION, QUEUE, identity};
+
+/// Counts a target's rows, and raises its counters to the highest of all sources.
+pub(super) fn partition_row(
+    target: &Rows,
+    id: PartitionId,
+    sources: &[PartitionRow],
+) -> Result<PartitionRow, PartitionError> {
+    let before = sources.get(usize::from(id.get())).copied();
+    let mut row = PartitionRow {
+        devices: 0,
+        disabled_devices: 0,
+        modules: 0,
+        queued: 0,
+        dead_letters: 0,
+        ..before.unwrap_or_else(|| PartitionRow::new(id))
+    };
+    for source in sources {
+        row.last_etag = row.last_etag.max(source.last_etag);
+        row.last_epoch = row.last_epoch.max(source.last_epoch);
+        row.last_generation = row.last_generation.max(source.last_generation);
+        row.last_message = row.last_message.max(source.last_message);
+        row.last_enqueued_at = row.last_enqueued_at.max(source.last_enqueued_at);
+    }
+    for stored in target.scan_from(IDENTITY, &[]) {
+        let record = identity::decode(&stored?.1)?;
+        if record.identity.is_module() {
+            row.modules += 1;
+        } else {
+            row.devices += 1;
+            row.disabled_devices += u64::from(!record.is_enabled());
+        }
+    }
+    for stored in target.scan_from(QUEUE, &[]) {
+        let (tail, _) = stored?;
+        match queue::split_tail(&tail) {
+            Some((_, RowKind::Message(_))) => row.queued += 1,
+            Some((_, RowKind::DeadLetter(_))) => row.dead_letters += 1,
+            _ => {}
+        }
+    }
+    Ok(row)
+}
+
+/// Makes every route begin at the first event of each added partition.
+pub(super) fn start_lanes(sources: &[Rows], added: &[Rows]) -> Result<(), PartitionError> {
+    for source in sources {
+        for mut stored in StoredLane::all(source)? {
+            stored.record = LaneRecord::default();
+            for target in added {
+                target.put(PARTITION, &lane::tail(stored.id), &stored.encode())?;
+            }
+        }
+    }
+    Ok(())
+}
+
+/// Returns whether the row is a retained message, and `target` has a later one for its topic.
+pub(super) fn has_later_retained(
+    target: &Rows,
+    tail: &[u8],
+    value: &[u8],
+) -> Result<bool, PartitionError> {
+    let Some(topic) = tail.strip_prefix(&[entry::TAG, Keyspace::Retained as u8]) else {
+        return Ok(false);
+    };
+    let message: Retained = entry::decode_own(value)?;
+    let other = read::<Retained>(target, &Key::new(Keyspace::Retained, topic))?;
+    Ok(other.is_some_and(|other| other.enqueued_at > message.enqueued_at))
+}
+
+/// Rebuilds the counts and indexes among a target's key-value entries.
+pub(super) fn rebuild_entries(target: &Rows, sources: &[Rows]) -> Result<(), PartitionError> {
+    count_profiles(target)?;
+    count_retained(target)?;
+    let key = entry::child_index_key();
+    for source in sources {
+        if read::<ChildIndex>(source, &key)? != Some(ChildIndex::Complete) {
+            // The leader builds the index again.
+            return clear(target, Keyspace::Child);
+        }
+    }
+    target.put(
+        PARTITION,
+        &entry::tail(&key),
+        &entry::encode_own(&ChildIndex::Complete),
+    )
+}
+
+fn count_profiles(target: &Rows) -> Result<(), PartitionError> {
+    let mut counts = BTreeMap::<String, u64>::new();
+    for row in scan(target, Keyspace::Login) {
+        let login: Login = entry::decode_own(&row?.1)?;
+        if let Some(profile) = login.profile.as_deref() {
+            *counts.entry(profile.to_owned()).or_default() += 1;
+        }
+    }
+    for (profile, count) in counts {
+        let tail = entry::tail(&Key::new(Keyspace::ProfileUse, profile));
+        target.put(PARTITION, &tail, &entry::encode_own(&count))?;
+    }
+    Ok(())
+}
+
+/// Computes each device's usage, without the topics that it lost to a later message from another source.
+fn count_retained(target: &Rows) -> Result<(), PartitionError> {
+    clear(target, Keyspace::RetainedUsage)?;
+    for row in scan(target, Keyspace::RetainedTopic) {
+        let (tail, _) = row?;
+        let (device, topic) = identity::split_key(entry::key_bytes(&tail))?;
+        let message = read::<Retained>(
+            target,
+            &Key::new(Keyspace::Retained, topic.unwrap_or_default()),
+        )?;
+        let Some(message) = message.filter(|message| message.device.as_str() == device) else {
+            target.delete(PARTITION, &tail)?;
+            continue;
+        };
+        let key = Key::new(Keyspace::RetainedUsage, device);
+        let mut usage = read(target, &key)?.unwrap_or(RetainedLimits {
+            topics: 0,
+            bytes: 0,
+        });
+        usage.topics += 1;
+        usage.bytes += message.record.raw().len() as u64;
+        target.put(PARTITION, &entry::tail(&key), &entry::encode_own(&usage))?;
+    }
+    Ok(())
+}
+
+fn read<T: Decode<()>>(rows: &Rows, key: &Key) -> Result<Option<T>, PartitionError> {
+    let row = rows.get(PARTITION, &entry::tail(key))?;
+    row.map(|row| entry::decode_own(&row)).transpose()
+}
+
+fn scan(rows: &Rows, keyspace: Keyspace) -> impl Iterator<Item = Result<Row, PartitionError>> {
+    let all = Key::new(keyspace, "");
+    rows.scan(PARTITION, &entry::tail(&all), &entry::end_of_prefix(&all))
+}
+
+fn clear(rows: &Rows, keyspace: Keyspace) -> Result<(), PartitionError> {
+    scan(rows, keyspace).try_for_each(|row| rows.delete(PARTITION, &row?.0))
+}

@@ -1,0 +1,161 @@
+//! Moves the records of jobs with their devices, and counts shares and configurations again.
+
+use std::collections::BTreeMap;
+use std::ops::Range;
+
+use bincode::Decode;
+use roost_model::document::{AppliedConfiguration, ConfigurationCounts, ConfigurationStatus};
+use roost_model::job::{Job, JobCounts, JobId, JobShare, JobSpec, TargetRecord};
+use roost_model::{Identity, PartitionId, identity_key, partition_of};
+
+use crate::error::PartitionError;
+use crate::table::job::{self, Kind};
+use crate::table::rows::{Row, Rows};
+use crate::table::{PARTITION, identity};
+
+/// Gives every target a share of each job. The catalog must already be in the first target.
+pub(super) fn distribute(sources: &[Rows], targets: &[Rows]) -> Result<(), PartitionError> {
+    let catalog = &targets[0];
+    for source in sources {
+        for row in scan(source, Kind::Share.all()) {
+            let (tail, value) = row?;
+            if catalog.get(PARTITION, &tail)?.is_none() {
+                distribute_job(&job::decode::<JobShare>(&value)?.id, sources, targets)?;
+            }
+        }
+    }
+    for row in scan(catalog, Kind::Job.all()) {
+        let (tail, value) = row?;
+        let mut rollout: Job = job::decode(&value)?;
+        if rollout.allowances.is_empty() {
+            continue;
+        }
+        rollout.allowances.clear();
+        for target in targets {
+            let share = read::<JobShare>(target, &Kind::Share.of(&rollout.id))?;
+            let share = share.filter(|share| share.number == rollout.number);
+            rollout
+                .allowances
+                .push(share.map_or(0, |share| share.counts.started));
+        }
+        catalog.put(PARTITION, &tail, &job::encode(&rollout))?;
+    }
+    Ok(())
+}
+
+fn distribute_job(id: &JobId, sources: &[Rows], targets: &[Rows]) -> Result<(), PartitionError> {
+    let mut shares = Vec::new();
+    for source in sources {
+        shares.extend(read::<JobShare>(source, &Kind::Share.of(id))?.map(|share| (source, share)));
+    }
+    // The partitions were read at different times, so some may lack the job or have an earlier one with its id.
+    let newest = shares
+        .iter()
+        .max_by_key(|(_, share)| (share.number, share.directive.revision));
+    let Some((source, mut share)) = newest.cloned() else {
+        return Ok(());
+    };
+    shares.retain(|(_, other)| other.number == share.number);
+    let listed =
+        read::<Job>(&targets[0], &Kind::Job.of(id))?.filter(|job| job.number == share.number);
+    let is_active = listed.is_some_and(|job| job.ended_at.is_none());
+    let is_selected =
+        shares.len() == sources.len() && shares.iter().all(|(_, share)| share.cursor.is_none());
+    // Selection skips the targets that have a record, so it can start again.
+    share.cursor = (is_active && !is_selected).then(Vec::new);
+    let spec: Option<JobSpec> = if is_active {
+        read(&targets[0], &Kind::Spec.of(id))?
+    } else {
+        read(source, &Kind::ShareSpec.of(id))?
+    };
+    let spec =
+        spec.ok_or_else(|| PartitionError::row("partition", "a job has no specification"))?;
+
+    let mut counts = vec![JobCounts::default(); targets.len()];
+    for (source, _) in shares {
+        move_records(&share, source, targets, &mut counts)?;
+    }
+    for (index, target) in targets.iter().enumerate() {
+        share.counts = counts[index];
+        share.directive.allowance = share.counts.started;
+        let mut own = spec.clone();
+        own.targets = spec
+            .targets
+            .in_partition(PartitionId(index as u16), targets.len() as u16);
+        target.put(PARTITION, &Kind::Share.of(id), &job::encode(&share))?;
+        target.put(PARTITION, &Kind::ShareSpec.of(id), &job::encode(&own))?;
+        if !share.is_done() {
+            target.put(PARTITION, &Kind::OpenShare.of(id), &job::encode(id))?;
+        }
+    }
+    Ok(())
+}
+
+fn move_records(
+    share: &JobShare,
+    source: &Rows,
+    targets: &[Rows],
+    counts: &mut [JobCounts],
+) -> Result<(), PartitionError> {
+    let home = |identity: &Identity| {
+        usize::from(partition_of(&identity.device, targets.len() as u16).get())
+    };
+    let records = Kind::Record.targets_of(share.id.as_str());
+    for row in scan(source, records.clone()) {
+        let (tail, value) = row?;
+        let key = &tail[records.start.len()..];
+        let index = home(&identity::parse_key(key)?);
+        let record: TargetRecord = job::decode(&value)?;
+        job::count(&mut counts[index], &record, |count| count + 1);
+        targets[index].put(PARTITION, &tail, &value)?;
+        if let Some(tail) = job::index_tail(&share.id, key, record.state) {
+            targets[index].put(PARTITION, &tail, &job::encode(&()))?;
+        }
+    }
+    for row in scan(
+        source,
+        Kind::Link.numbered(share.number)..Kind::Link.numbered(share.number + 1),
+    ) {
+        let (tail, value) = row?;
+        let (_, identity): (JobId, Identity) = job::decode(&value)?;
+        let target = &targets[home(&identity)];
+        let mut tail = tail.into_vec();
+        tail.truncate(job::LINK_TAIL_BYTES);
+        if target.get(PARTITION, &tail)?.is_some() {
+            tail.extend(identity_key(&identity));
+        }
+        target.put(PARTITION, &tail, &value)?;
+    }
+    Ok(())
+}
+
+pub(super) fn count_configurations(target: &Rows) -> Result<(), PartitionError> {
+    let mut all = BTreeMap::<u64, ConfigurationCounts>::new();
+    for row in scan(target, Kind::Applied.all()) {
+        for applied in job::decode::<Vec<AppliedConfiguration>>(&row?.1)? {
+            let counts = all.entry(applied.instance).or_default();
+            counts.targeted += 1;
+            counts.applied += u64::from(applied.status == ConfigurationStatus::Applied);
+            counts.refused += u64::from(applied.status == ConfigurationStatus::Refused);
+        }
+    }
+    for (instance, counts) in all {
+        target.put(
+            PARTITION,
+            &Kind::Counts.numbered(instance),
+            &job::encode(&counts),
+        )?;
+    }
+    Ok(())
+}
+
+fn read<T: Decode<()>>(rows: &Rows, tail: &[u8]) -> Result<Option<T>, PartitionError> {
+    rows.get(PARTITION, tail)?
+        .as_deref()
+        .map(job::decode)
+        .transpose()
+}
+
+fn scan(rows: &Rows, tails: Range<Vec<u8>>) -> impl Iterator<Item = Result<Row, PartitionError>> {
+    rows.scan(PARTITION, &tails.start, &tails.end)
+}

@@ -1,0 +1,109 @@
+//! Decides where each row goes when the number of partitions changes.
+
+use roost_engine::TableId;
+use roost_model::kv::Keyspace;
+use roost_model::plain::Retained;
+use roost_model::{DeviceId, Identity, PartitionId, partition_of};
+
+use crate::error::PartitionError;
+use crate::table::pending_will::{self, PendingWill};
+use crate::table::{
+    CHECKPOINT, FEEDBACK, IDENTITY, OF_A_BACKUP, PARTITION, QUEUE, QUEUE_EXPIRY, SESSION, TWIN,
+    entry, file, identity, job, lane, queue, queue_expiry, slot, window,
+};
+
+const _: () = assert!(OF_A_BACKUP.len() == 8, "a new table needs an owner");
+
+/// The destination of a row.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(super) enum Owner {
+    /// The partition to which its name hashes.
+    Partition(PartitionId),
+    /// It stays where it is.
+    Source,
+    /// Every partition has a copy.
+    All,
+    /// A later step writes it.
+    Rebuilt,
+    Dropped,
+}
+
+/// Returns the owner of a row among `count` partitions. An unknown kind of row is an error.
+pub(super) fn owner(
+    table: TableId,
+    tail: &[u8],
+    value: &[u8],
+    count: u16,
+) -> Result<Owner, PartitionError> {
+    Ok(match (table, tail) {
+        (IDENTITY | SESSION | TWIN, _) => of_identity(&identity::parse_key(tail)?, count),
+        (QUEUE, _) => {
+            let (key, _) = queue::split_tail(tail).ok_or_else(unknown)?;
+            of_identity(&identity::parse_key(key)?, count)
+        }
+        (QUEUE_EXPIRY, _) => of_identity(&queue_expiry::parse(tail)?.0, count),
+        (CHECKPOINT | FEEDBACK, _) => Owner::Source,
+        (PARTITION, [0]) => Owner::Rebuilt,
+        (PARTITION, [slot::TAG, ..]) => Owner::Dropped,
+        // The membership, marks, routes and the history index.
+        (PARTITION, [1 | 2 | lane::TAG | lane::DEAD_LETTER_TAG | window::TAG, ..]) => Owner::Source,
+        (PARTITION, [file::TAG, kind, ..]) => match kind {
+            // Notifications.
+            8 => Owner::Source,
+            // Files, with their indexes, charges and counters.
+            0 | 4..=7 | 13 | 14 => Owner::Rebuilt,
+            // Uploads, whose tokens name a partition.
+            1..=3 | 9..=12 | 20 => Owner::Dropped,
+            _ => return Err(unknown()),
+        },
+        (PARTITION, [job::TAG, kind, key @ ..]) => match kind {
+            // The catalog.
+            0..=5 | 16 => Owner::Source,
+            // Shares with their records, and the counts of configurations.
+            6..=12 | 14 => Owner::Rebuilt,
+            // Applied configurations.
+            13 => of_identity(&identity::parse_key(key)?, count),
+            // Without a revision, the leader reconciles all twins.
+            15 => Owner::Dropped,
+            _ => return Err(unknown()),
+        },
+        (PARTITION, [entry::TAG, ..]) => of_entry(tail, value, count)?,
+        _ => return Err(unknown()),
+    })
+}
+
+fn of_entry(tail: &[u8], value: &[u8], count: u16) -> Result<Owner, PartitionError> {
+    let key = entry::parse_tail(tail)?;
+    if let Some(name) = key.partition_name() {
+        let id = DeviceId::parse(&name).map_or(PartitionId(0), |id| partition_of(&id, count));
+        return Ok(Owner::Partition(id));
+    }
+    Ok(match key.keyspace {
+        Keyspace::Partition if key.bytes.starts_with(pending_will::PREFIX) => {
+            of_identity(&entry::decode_own::<PendingWill>(value)?.identity, count)
+        }
+        Keyspace::Partition if key.bytes.starts_with(pending_will::DUE_PREFIX) => {
+            of_identity(&entry::decode_own::<Identity>(value)?, count)
+        }
+        Keyspace::Partition if key == entry::child_index_key() => Owner::Rebuilt,
+        Keyspace::Partition if key == entry::retained_limits_key() => Owner::All,
+        Keyspace::PublishRules => Owner::All,
+        Keyspace::ProfileUse => Owner::Rebuilt,
+        Keyspace::Retained => Owner::Partition(partition_of(
+            &entry::decode_own::<Retained>(value)?.device,
+            count,
+        )),
+        _ => return Err(unknown()),
+    })
+}
+
+fn of_identity(identity: &Identity, count: u16) -> Owner {
+    Owner::Partition(partition_of(&identity.device, count))
+}
+
+fn unknown() -> PartitionError {
+    PartitionError::row(
+        "partition",
+        "a key of no known kind cannot be assigned to a partition",
+    )
+}
