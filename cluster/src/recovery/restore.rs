@@ -26,13 +26,22 @@ pub struct Restore {
 }
 
 impl Restore {
+    /// Checks that `dir` holds no node's data, without changing it.
+    ///
+    /// # Errors
+    /// [`RecoveryError::NotEmpty`].
+    pub fn check_empty(dir: &Path) -> Result<(), RecoveryError> {
+        if [LOG, STATE].iter().any(|name| dir.join(name).exists()) {
+            return Err(RecoveryError::NotEmpty(dir.to_owned()));
+        }
+        Ok(())
+    }
+
     /// # Errors
     /// [`RecoveryError::NotEmpty`]; the folder cannot be written.
     pub fn begin(dir: &Path) -> Result<Restore, RecoveryError> {
         switch::complete(dir)?;
-        if [LOG, STATE].iter().any(|name| dir.join(name).exists()) {
-            return Err(RecoveryError::NotEmpty(dir.to_owned()));
-        }
+        Self::check_empty(dir)?;
         Ok(Restore {
             founding: Founding::begin(dir, None)?,
             writer: RowWriter::default(),

@@ -23,7 +23,7 @@ const INTERRUPTED_STATUS: i32 = 130;
 pub(crate) struct PointArgs {
     /// Read an archive of `roost backup --follow` as of this time, such as 2026-05-01T10:00:00Z, or `latest`
     #[arg(long, value_name = "TIME")]
-    at: Option<RestoreTime>,
+    pub(crate) at: Option<RestoreTime>,
 
     /// The timeline, if several cover that time; `roost backup list` shows them
     #[arg(long, value_name = "ID", requires = "at")]
@@ -77,8 +77,7 @@ impl PointArgs {
         let work = tempfile::tempdir_in(folder.path())?;
         let file = out.map_or_else(|| folder.path().join("replayed.backup"), Path::to_owned);
         let output = Output::open(&file, Vec::new())?;
-        // The result is not encrypted, so it needs no key.
-        let key = input.key.take();
+        let key = input.key.clone();
         let runtime = Handle::current();
         let replaying = tokio::task::spawn_blocking(move || {
             let replayed = replay(&plan, key.as_deref(), &scope, work.path(), |frame| {

@@ -14,11 +14,13 @@ use roost::daemon::config::NodeConfig;
 use roost::daemon::instance::Instance;
 use roost::daemon::run;
 use roost::output::{Paint, say};
+use roost::replay::Scope;
 use roost_cluster::recovery::Restore;
 use roost_http::RestoreOptions;
 use roost_model::document::RestoreGrace;
 use roost_model::{HubName, NodeId, UnitId};
 
+use crate::point_in_time::PointArgs;
 use crate::service::{ServiceClient, TargetArgs};
 
 const EXAMPLES: &str = "\
@@ -30,6 +32,8 @@ Examples:
   roost restore hub.backup --where \"tags.site = 'north'\" --only twins
   roost restore hub.backup --file firmware.bin
   roost restore hub.backup --list devices
+  roost restore /srv/archive --at latest --config node.toml
+  roost restore /srv/archive --at 2026-05-01T10:00:00Z --device thermostat-1
   roost restore a.backup b.backup --config node.toml --homes --addresses
   roost restore b.backup --cluster --name trial.example.com --pause-routes
 
@@ -91,12 +95,39 @@ pub(super) struct RestoreArgs {
     #[command(flatten)]
     undo: undo::UndoArgs,
 
+    /// Save the archive's state at that time as an unencrypted backup, and restore nothing; `-` is standard output
+    #[arg(long, value_name = "FILE", group = "what", requires = "at")]
+    #[arg(conflicts_with_all = ["selection", "config", "cluster", "further", "name"])]
+    #[arg(conflicts_with_all = ["nodes", "homes", "addresses", "pause_routes"])]
+    out: Option<PathBuf>,
+
+    #[command(flatten)]
+    point: PointArgs,
+
     #[command(flatten)]
     target: TargetArgs,
 }
 
 impl RestoreArgs {
-    pub(super) async fn execute(self) -> anyhow::Result<()> {
+    pub(super) async fn execute(mut self) -> anyhow::Result<()> {
+        if self.point.at.is_some()
+            && let Some(config) = &self.config
+        {
+            // A replay can take long, so report a wrong destination first.
+            Restore::check_empty(&NodeConfig::load(config)?.storage.dir)?;
+        }
+        let scope = if self.config.is_some() || self.cluster || self.out.is_some() {
+            Scope::ALL
+        } else {
+            self.undo.replay_scope()
+        };
+        let replaying = self
+            .point
+            .resolve(&mut self.input, scope, self.out.as_deref());
+        let _temporary_folder = Box::pin(replaying).await?;
+        if self.out.is_some() {
+            return Ok(());
+        }
         match &self.config {
             Some(config) => self.restore_hubs(&NodeConfig::load(config)?).await,
             None if self.cluster => {

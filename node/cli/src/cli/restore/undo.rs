@@ -116,6 +116,15 @@ impl UndoArgs {
         }
     }
 
+    /// Returns the parts of an archive that the selection needs.
+    pub(super) fn replay_scope(&self) -> roost::replay::Scope {
+        roost::replay::Scope {
+            devices: self.device.clone(),
+            events: false,
+            files: !self.files.is_empty() || matches!(self.list, Some(Listing::Files)),
+        }
+    }
+
     fn policy(&self) -> Policy {
         let scope = match self.only {
             Some(Part::Twins) => Scope::Twins,
