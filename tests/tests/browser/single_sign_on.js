@@ -18,6 +18,7 @@ const { AUDIENCE, IdentityProvider } = require("./provider");
 
 const [binary, folder, python] = process.argv.slice(2);
 const HOST = "127.0.84.11";
+const HUB_NAME = "roost.local";
 /** Another site than the dashboard's, so that the cookies' `SameSite` matters. */
 const PROVIDER_HOST = "127.0.84.20";
 const STAFF = ["--issuer", "staff"];
@@ -28,7 +29,7 @@ let hub, provider, browser;
 before(async () => {
   fs.rmSync(folder, { recursive: true, force: true });
   hub = await Hub.start(binary, folder, HOST);
-  provider = await IdentityProvider.start(folder, PROVIDER_HOST, [`${hub.url}/ui/oidc/${HOST}/staff/callback`]);
+  provider = await IdentityProvider.start(folder, PROVIDER_HOST, [`${hub.url}/ui/oidc/${HUB_NAME}/staff/callback`]);
   browser = await launch();
   await hub.register("lamp");
   await (await hub.connect("lamp")).send({ lit: true });
@@ -125,7 +126,7 @@ test("a failed sign-in shows its cause", async () => {
   const tab = await visit(hub.url);
   await signIn(tab, "");
   await tab.sees("no name was given");
-  await tab.goto(`${hub.url}/ui/oidc/${HOST}/staff/callback?code=a&state=b`);
+  await tab.goto(`${hub.url}/ui/oidc/${HUB_NAME}/staff/callback?code=a&state=b`);
   await tab.sees("was not started in this browser");
   await signIn(tab, "guest");
   await tab.sees("has no role in this hub");
@@ -293,7 +294,7 @@ test("behind a load balancer the page has its public URL, and the IP filter sees
     ROOST_DASHBOARD__PROXY_PROTOCOL: "true",
     ROOST_DASHBOARD__PUBLIC_URL: "https://ops.test/",
   });
-  const link = `https://ops.test/ui/oidc/${HOST}/staff`;
+  const link = `https://ops.test/ui/oidc/${HUB_NAME}/staff`;
   await until("the link", async () => (await sessionFor("192.0.2.1")).includes(link));
   await until("the refusal", async () => (await sessionFor("192.0.2.2")).includes('"issuers":[]'));
 });
