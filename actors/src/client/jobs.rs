@@ -19,7 +19,7 @@ use tokio::time::Instant;
 pub use self::container::ContainerFile;
 pub use self::draft::JobDraft;
 use super::{HubClient, REQUEST_TIMEOUT};
-use crate::node::jobs::{CATALOG, share_spec, targets_in};
+use crate::node::jobs::{CATALOG, share_spec};
 use crate::wire::error::{HubError, Refused};
 use crate::wire::jobs::{
     CatalogAnswer, ChangeCatalog, JobView, ListHaltedJobs, ListJobs, Preview, PreviewTargets,
@@ -248,7 +248,7 @@ impl HubClient {
     ) -> Result<Preview, HubError> {
         let of_partition = |partition| {
             let mut request = PreviewTargets {
-                targets: targets_in(targets, partition, self.partition_count()),
+                targets: targets.in_partition(partition, self.partition_count()),
                 source,
                 tags: tags.clone(),
                 desired: desired.clone(),

@@ -11,7 +11,7 @@ use roost_model::document::{
     StoredDocument,
 };
 use roost_model::job::{Job, JobCounts, JobId, JobSpec, JobTargets};
-use roost_model::{ETag, Level, PartitionId, Timestamp, UnitId, partition_of};
+use roost_model::{ETag, Level, PartitionId, Timestamp, UnitId};
 use tokio::time::Instant;
 
 use super::Context;
@@ -141,19 +141,6 @@ fn compile(meta: &MetaState, hub: UnitId) -> Option<Layering> {
     ))
 }
 
-/// Filters a list of target devices to those in `partition`. Other kinds of target are returned unchanged.
-pub(crate) fn targets_in(targets: &JobTargets, partition: PartitionId, count: u16) -> JobTargets {
-    match targets {
-        JobTargets::Devices(all) => {
-            let own = all
-                .iter()
-                .filter(|device| partition_of(device, count) == partition);
-            JobTargets::Devices(own.cloned().collect())
-        }
-        other => other.clone(),
-    }
-}
-
 /// Returns the time that decides which of two conflicting jobs is newer.
 ///
 /// A scheduled rollout must not undo a fix that was created while it waited. Other jobs count from their start, so
@@ -169,7 +156,7 @@ pub(crate) fn ordering_time(job: &Job, spec: &JobSpec) -> Timestamp {
 /// Returns a partition's copy of a job's spec. Its start time is the job's [`ordering_time`].
 pub(crate) fn share_spec(job: &Job, spec: &JobSpec, partition: PartitionId, count: u16) -> JobSpec {
     JobSpec {
-        targets: targets_in(&spec.targets, partition, count),
+        targets: spec.targets.in_partition(partition, count),
         start_at: ordering_time(job, spec),
         ..spec.clone()
     }

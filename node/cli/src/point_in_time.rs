@@ -29,8 +29,8 @@ pub(crate) struct PointArgs {
     #[arg(long, value_name = "ID", requires = "at")]
     timeline: Option<String>,
 
-    /// Where the log is replayed; needs room for two unencrypted copies of the hub [default: $TMPDIR, else /var/tmp]
-    #[arg(long, value_name = "DIR", requires = "at")]
+    /// Where --at and --partitions keep up to four unencrypted copies of the hub [default: $TMPDIR, else /var/tmp]
+    #[arg(long, value_name = "DIR", requires = "conversion")]
     temp_dir: Option<PathBuf>,
 
     #[command(flatten)]
@@ -93,7 +93,7 @@ impl PointArgs {
     }
 
     /// Creates a private folder. It will hold the hub's keys, so a stop signal removes it too.
-    fn create_folder(&self) -> anyhow::Result<TempDir> {
+    pub(crate) fn create_folder(&self) -> anyhow::Result<TempDir> {
         let parent = self
             .temp_dir
             .clone()

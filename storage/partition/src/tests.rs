@@ -23,6 +23,7 @@ mod recovery;
 mod registry;
 mod registry_view;
 mod renewal;
+mod repartition;
 mod retention;
 mod sessions;
 mod snapshots;

@@ -9,6 +9,7 @@ mod document;
 mod fleet;
 mod jobs;
 mod offered;
+mod repartition;
 mod stored;
 
 use std::net::Ipv4Addr;

@@ -7,7 +7,7 @@ use super::link_binding::{credential_binding, has_valid_credential, store_creden
 use super::rules::link_expiry;
 use crate::leader::credential::request_credential;
 use crate::leader::{Leadership, ServeAtLeader};
-use crate::wire::error::{Refused, damaged};
+use crate::wire::error::{HubError, Refused, damaged};
 use crate::wire::jobs::{OpenLink, RenewBoundLink, RenewLink};
 use crate::wire::request::Answer;
 
@@ -26,8 +26,8 @@ impl ServeAtLeader for OpenLink {
         for (id, identity) in targets {
             answer = open(leadership, &token, &id, &identity).await;
             // Only a mismatched or revoked credential suggests that the link is another target's.
-            if !matches!(&answer, Err(Refused::Rejected { code, .. }) if *code == ErrorCode::DeviceDisabled)
-            {
+            let refusal = answer.as_ref().err().cloned().map(HubError::from);
+            if refusal.is_none_or(|refusal| refusal.code() != ErrorCode::DeviceDisabled) {
                 break;
             }
         }

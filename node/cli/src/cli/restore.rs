@@ -3,12 +3,12 @@
 mod undo;
 mod upload;
 
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
 use std::time::Duration;
 
 use anyhow::{Context, bail, ensure};
 use clap::{ArgGroup, Args};
-use roost::backup::{Backup, FileRestore, Found, InputArgs, adjust, expiry_warnings};
+use roost::backup::{Backup, FileRestore, Found, InputArgs, adjust, expiry_warnings, repartition};
 use roost::clock;
 use roost::daemon::config::NodeConfig;
 use roost::daemon::instance::Instance;
@@ -34,6 +34,7 @@ Examples:
   roost restore hub.backup --list devices
   roost restore /srv/archive --at latest --config node.toml
   roost restore /srv/archive --at 2026-05-01T10:00:00Z --device thermostat-1
+  roost restore hub.backup --partitions 16 --config node.toml
   roost restore a.backup b.backup --config node.toml --homes --addresses
   roost restore b.backup --cluster --name trial.example.com --pause-routes
 
@@ -56,6 +57,7 @@ written, so an interrupted command can be run again.";
 /// Restore hubs, devices or files from backups
 #[derive(Debug, Args)]
 #[command(after_help = EXAMPLES, group(ArgGroup::new("what").required(true).multiple(true)))]
+#[command(group(ArgGroup::new("conversion").args(["at", "partitions"]).multiple(true)))]
 pub(super) struct RestoreArgs {
     #[command(flatten)]
     input: InputArgs,
@@ -79,6 +81,10 @@ pub(super) struct RestoreArgs {
     /// The nodes that may host the hub, such as 4,5,6 [default: any]
     #[arg(long, value_name = "IDS", value_delimiter = ',', conflicts_with_all = ["selection", "further", "homes"])]
     nodes: Vec<u64>,
+
+    /// Give the hub this many partitions: more than the backup has, and at most 128
+    #[arg(long, value_name = "N", conflicts_with_all = ["selection", "further", "out"])]
+    partitions: Option<u16>,
 
     /// Confine each hub to the nodes that its backup names
     #[arg(long, conflicts_with = "selection")]
@@ -110,10 +116,10 @@ pub(super) struct RestoreArgs {
 
 impl RestoreArgs {
     pub(super) async fn execute(mut self) -> anyhow::Result<()> {
-        if self.point.at.is_some()
+        if (self.point.at.is_some() || self.partitions.is_some())
             && let Some(config) = &self.config
         {
-            // A replay can take long, so report a wrong destination first.
+            // A conversion can take long, so report a wrong destination first.
             Restore::check_empty(&NodeConfig::load(config)?.storage.dir)?;
         }
         let scope = if self.config.is_some() || self.cluster || self.out.is_some() {
@@ -124,7 +130,13 @@ impl RestoreArgs {
         let replaying = self
             .point
             .resolve(&mut self.input, scope, self.out.as_deref());
-        let _temporary_folder = Box::pin(replaying).await?;
+        let mut temporary_folder = Box::pin(replaying).await?;
+        if let Some(count) = self.partitions {
+            let folder = temporary_folder
+                .take()
+                .map_or_else(|| self.point.create_folder(), Ok)?;
+            self.add_partitions(count, temporary_folder.insert(folder).path())?;
+        }
         if self.out.is_some() {
             return Ok(());
         }
@@ -137,6 +149,21 @@ impl RestoreArgs {
             }
             None => Box::pin(self.undo.execute(&self.target, &self.input)).await,
         }
+    }
+
+    /// Replaces the input with a backup in `folder` that has `count` partitions.
+    fn add_partitions(&mut self, count: u16, folder: &Path) -> anyhow::Result<()> {
+        let original =
+            repartition(&mut self.input, count, folder).context("nothing was restored")?;
+        say!(
+            "converted the backup from {} to {count} partitions",
+            original.partitions.len()
+        );
+        let (_, lacking) = original.count_files();
+        if lacking > 0 {
+            say!("{lacking} files are left out, because the backup lacks their bytes");
+        }
+        Ok(())
     }
 
     fn options(&self) -> RestoreOptions {

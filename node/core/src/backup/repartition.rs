@@ -18,7 +18,7 @@ use super::input::InputArgs;
 
 type Writer<'a> = FrameWriter<&'a mut BufWriter<File>>;
 
-/// Writes an unencrypted backup with `count` partitions into the empty folder `dir`, and points `input` at it. Returns
+/// Writes an unencrypted backup with `count` partitions into the private folder `dir`, and points `input` at it. Returns
 /// the summary of the original. Blocks.
 ///
 /// # Errors
@@ -136,4 +136,22 @@ fn write(
         payload,
     })
     .context("cannot write to the temporary folder")
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_number_that_is_not_higher_or_too_high_is_refused_with_the_range() {
+        for count in [0, 3, 4, 129] {
+            let error = check_count(4, count).unwrap_err().to_string();
+            assert!(
+                error.contains("above the backup's 4 and at most 128"),
+                "{error}"
+            );
+        }
+        check_count(4, 5).unwrap();
+        check_count(4, 128).unwrap();
+    }
 }

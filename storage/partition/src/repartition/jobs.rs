@@ -63,13 +63,11 @@ fn distribute_job(id: &JobId, sources: &[Rows], targets: &[Rows]) -> Result<(), 
         shares.len() == sources.len() && shares.iter().all(|(_, share)| share.cursor.is_none());
     // Selection skips the targets that have a record, so it can start again.
     share.cursor = (is_active && !is_selected).then(Vec::new);
-    let spec: Option<JobSpec> = if is_active {
-        read(&targets[0], &Kind::Spec.of(id))?
-    } else {
-        read(source, &Kind::ShareSpec.of(id))?
-    };
-    let spec =
-        spec.ok_or_else(|| PartitionError::row("partition", "a job has no specification"))?;
+    let mut spec = read::<JobSpec>(source, &Kind::ShareSpec.of(id))?
+        .ok_or_else(|| PartitionError::row("partition", "a job has no specification"))?;
+    if is_active && let Some(whole) = read::<JobSpec>(&targets[0], &Kind::Spec.of(id))? {
+        spec.targets = whole.targets;
+    }
 
     let mut counts = vec![JobCounts::default(); targets.len()];
     for (source, _) in shares {

@@ -68,6 +68,31 @@ fn record(name: &str, epoch: ConnectionEpoch, sequence: u64, publish: Publish) -
     out.freeze()
 }
 
+#[test]
+fn of_two_retained_messages_that_meet_in_a_partition_the_later_stays() {
+    let mut sources = [Replica::new(), Replica::new()];
+    sources[0].now.0 += 1000;
+    // The hash ignores case, so both devices get the same partition.
+    for (source, name) in sources.iter_mut().zip(["dev", "DEV"]) {
+        source.create(name);
+        let epoch = connect(source, name, |_| {});
+        source.append(&[record(name, epoch, 1, retained("topic", "on"))]);
+    }
+    let grown = super::repartition::grow(&[&sources[0], &sources[1]], 3);
+    let home = roost_model::partition_of(&id("dev").device, 3);
+    let reader = grown.partitions[usize::from(home.get())].reader();
+    for keyspace in [
+        Keyspace::Retained,
+        Keyspace::RetainedTopic,
+        Keyspace::RetainedUsage,
+    ] {
+        let all = Key::new(keyspace, "");
+        let later = sources[0].reader().entries(&all, None, 10).unwrap();
+        assert_eq!(later.len(), 1);
+        assert_eq!(reader.entries(&all, None, 10).unwrap(), later);
+    }
+}
+
 fn keys(replica: &Replica, prefix: &Key) -> Vec<String> {
     let entries = replica.reader().entries(prefix, None, 100).unwrap();
     Vec::from_iter(

@@ -25,6 +25,7 @@ const PRESENT: [&str; 4] = [
 #[tokio::test(flavor = "multi_thread")]
 async fn data_stored_by_a_release_is_read_unchanged() {
     for (release, address) in RELEASES {
+        let _lock = tokio::task::block_in_place(|| lock_address(release));
         let copy = Copy::of(release, "data");
         let data = copy.path();
         let cluster = tokio::task::spawn_blocking(move || DevCluster::open(&data, address));
@@ -86,6 +87,14 @@ async fn assert_history_has_the_oldest_message(hub: &ServiceClient) {
     );
 }
 
+/// Waits until no other test listens on the address that a release's data names.
+pub(super) fn lock_address(release: &str) -> fs::File {
+    let path = Path::new(env!("CARGO_TARGET_TMPDIR")).join(format!("released-{release}.lock"));
+    let file = fs::File::create(path).unwrap();
+    file.lock().unwrap();
+    file
+}
+
 /// A release's folder, unpacked for one test.
 pub(super) struct Copy(PathBuf);
 
@@ -113,7 +122,7 @@ impl Copy {
 const RAISED: [&str; 2] = ["mqtt/max_subscriptions", "mqtt/max_stream_sessions"];
 
 /// Appends missing or changed values to `lost`. Additions are ignored.
-fn compare(place: &str, then: &Value, now: &Value, lost: &mut Vec<String>) {
+pub(super) fn compare(place: &str, then: &Value, now: &Value, lost: &mut Vec<String>) {
     match (then, now) {
         (Value::Object(then), Value::Object(now)) => {
             for (name, value) in then {
@@ -137,7 +146,7 @@ fn compare(place: &str, then: &Value, now: &Value, lost: &mut Vec<String>) {
 }
 
 /// Reads everything that a hub stores, keyed as in the release's record.
-async fn everything(hub: &ServiceClient) -> anyhow::Result<Map<String, Value>> {
+pub(super) async fn everything(hub: &ServiceClient) -> anyhow::Result<Map<String, Value>> {
     let get = async |path: &str| hub.call::<Value>(Method::GET, path, None).await;
     let mut all = Map::new();
     let devices: Vec<Value> = hub.call(Method::GET, "/devices?top=1000", None).await?;
@@ -232,7 +241,7 @@ async fn found_by_tag(hub: &ServiceClient) -> anyhow::Result<Value> {
 }
 
 /// Runs a command in the folder of a development cluster, and returns its output.
-fn roost(data: &Path, arguments: &str) -> Vec<u8> {
+pub(super) fn roost(data: &Path, arguments: &str) -> Vec<u8> {
     let output = Command::new(roost_binary().unwrap().canonicalize().unwrap())
         .args(arguments.split(' '))
         .env("ROOST_DATA", data)

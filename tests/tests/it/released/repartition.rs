@@ -1,0 +1,87 @@
+//! The backup of a release, restored with more partitions.
+
+use std::collections::BTreeMap;
+use std::fs;
+
+use reqwest::Method;
+use roost_chaos::harness::{DevCluster, ServiceClient};
+use serde_json::Value;
+use tokio::task::block_in_place;
+
+use super::stored::{Copy, compare, everything, lock_address, roost};
+use super::{RELEASES, fleet, jobs};
+
+/// What a restored hub responds.
+struct Restored {
+    /// The differences from the release's responses, by their place.
+    changes: BTreeMap<String, String>,
+    histories: Vec<Vec<Value>>,
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn more_partitions_change_nothing_that_a_plain_restore_keeps() {
+    let plain = Box::pin(restore("", 4)).await;
+    // From 4 to 6, some partitions have two sources.
+    let mut grown = Box::pin(restore(" --partitions 6", 6)).await;
+    grown.changes.retain(|place, _| {
+        let is_file_tag = place.starts_with("/file ") && place.ends_with("/etag");
+        !(is_file_tag || place == "/hub/partitions" || plain.changes.contains_key(place))
+    });
+    assert!(grown.changes.is_empty(), "{:#?}", grown.changes);
+    assert!(plain.histories.iter().any(|events| !events.is_empty()));
+    assert_eq!(grown.histories, plain.histories);
+}
+
+async fn restore(options: &str, partitions: u16) -> Restored {
+    let (release, address) = RELEASES[2];
+    let _lock = block_in_place(|| lock_address(release));
+    let data = Copy::of(release, &format!("{partitions}-partitions")).path();
+    fs::remove_dir_all(data.join("node-1")).unwrap();
+    roost(
+        &data,
+        &format!("restore ../first-hub.backup --config node-1.toml{options}"),
+    );
+    let cluster = block_in_place(|| DevCluster::open(&data, address)).unwrap();
+    let hub = ServiceClient::owner(cluster.file(), &cluster.file().nodes[0]).unwrap();
+    assert_eq!(hub.partition_count().await.unwrap(), partitions);
+
+    let mut now = everything(&hub).await.unwrap();
+    let mut histories = Vec::new();
+    for device in (0..8).map(|number| format!("sensor-{number}")) {
+        for order in ["asc", "desc"] {
+            histories.push(history(&hub, &device, order).await);
+        }
+        let path = format!("/messages/events/merged?last=100&source=Telemetry&device={device}");
+        let merged: Value = hub.call(Method::GET, &path, None).await.unwrap();
+        histories.push(merged["events"].as_array().unwrap().clone());
+    }
+    now.extend(fleet::read(&hub, cluster.file()).await.unwrap());
+    if !options.is_empty() {
+        jobs::finish_paused_rollout(&hub).await.unwrap();
+    }
+
+    let then: Value =
+        serde_json::from_slice(&fs::read(data.join("../stored.json")).unwrap()).unwrap();
+    let mut changes = Vec::new();
+    compare("", &then, &Value::Object(now), &mut changes);
+    let by_place = |change: String| (change.split(" was ").next().unwrap().to_owned(), change);
+    Restored {
+        changes: changes.into_iter().map(by_place).collect(),
+        histories,
+    }
+}
+
+/// Reads a device's telemetry in small pages.
+async fn history(hub: &ServiceClient, device: &str, order: &str) -> Vec<Value> {
+    let first = format!("/devices/{device}/telemetry?max=3&order={order}");
+    let mut path = first.clone();
+    let mut events = Vec::new();
+    loop {
+        let page: Value = hub.call(Method::GET, &path, None).await.unwrap();
+        events.extend_from_slice(page["events"].as_array().unwrap());
+        let Some(cursor) = page["cursor"].as_str() else {
+            return events;
+        };
+        path = format!("{first}&cursor={cursor}");
+    }
+}
