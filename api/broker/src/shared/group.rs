@@ -211,6 +211,7 @@ mod tests {
 
     #[test]
     fn a_group_reads_added_partitions_from_their_beginning() {
+        let at = Timestamp::from_secs;
         let only = Member {
             name: "a".to_owned(),
             epoch: 1,

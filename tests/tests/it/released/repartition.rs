@@ -25,7 +25,7 @@ async fn more_partitions_change_nothing_that_a_plain_restore_keeps() {
     let mut grown = Box::pin(restore(" --partitions 6", 6)).await;
     grown.changes.retain(|place, _| {
         let is_file_tag = place.starts_with("/file ") && place.ends_with("/etag");
-        !(is_file_tag || place == "/hub/partitions" || plain.changes.contains_key(place))
+        !(is_file_tag || plain.changes.contains_key(place))
     });
     assert!(grown.changes.is_empty(), "{:#?}", grown.changes);
     assert!(plain.histories.iter().any(|events| !events.is_empty()));
