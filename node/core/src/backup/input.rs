@@ -21,7 +21,7 @@ pub struct InputArgs {
 
     /// File with the secret key, if the backup is encrypted
     #[arg(long, value_name = "FILE")]
-    key: Option<PathBuf>,
+    pub key: Option<PathBuf>,
 }
 
 impl InputArgs {
