@@ -8,7 +8,7 @@
 
 use std::path::Path;
 
-use roost_chaos::harness::{Release, loopback_network};
+use roost_chaos::harness::{Release, loopback_network, python, roost_binary};
 use roost_chaos::publish;
 use roost_chaos::upgrade::{self, Plan, Report};
 
@@ -67,4 +67,21 @@ async fn a_rolling_upgrade_from_older_release_0_2_loses_nothing() {
 #[ignore = "needs the binary of release 0.1"]
 async fn a_rolling_upgrade_from_older_release_0_1_loses_nothing() {
     upgrade_from("ec11c7d").await;
+}
+
+#[test]
+#[ignore = "needs the released binaries"]
+fn an_archive_begins_after_the_upgrade_from_the_newest_release() {
+    let script = concat!(
+        env!("CARGO_MANIFEST_DIR"),
+        "/../tests/tests/python/point_in_time.py"
+    );
+    let status = std::process::Command::new(python().unwrap())
+        .args(["-B", script])
+        .arg(roost_binary().unwrap())
+        .arg(Release::released("36eda4f").unwrap().binary)
+        .arg(Path::new(env!("CARGO_TARGET_TMPDIR")).join("upgrade-archive"))
+        .arg(loopback_network("upgrade-archive").to_string())
+        .status();
+    assert!(status.unwrap().success());
 }

@@ -52,6 +52,7 @@ impl PointArgs {
                 !is_archive(&input.file),
                 "cannot read {name}: it is a folder, not a file; for an archive, add --at TIME or --at latest"
             );
+            self.store.require_unused()?;
             return Ok(None);
         };
         ensure!(

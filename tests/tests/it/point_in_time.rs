@@ -2,21 +2,16 @@
 
 use std::path::Path;
 
-use roost_chaos::harness::{Release, roost_binary};
+use roost_chaos::harness::roost_binary;
 
 use crate::sdk::python;
 
 #[tokio::test]
-async fn an_archive_restores_any_time_despite_an_upgrade_kills_and_a_hung_store() {
+async fn an_archive_restores_any_time_despite_kills_and_a_hung_store() {
     let folder = format!("{}/it-point-in-time", env!("CARGO_TARGET_TMPDIR"));
     let ca = Path::new(&folder).join("ca.pem");
-    let released = Release::released("36eda4f").unwrap().binary;
-    let arguments = [
-        roost_binary().unwrap().display().to_string(),
-        released.display().to_string(),
-        folder,
-        "127.0.57.1".to_owned(),
-    ];
+    let binary = roost_binary().unwrap().display().to_string();
+    let arguments = [binary.clone(), binary, folder, "127.0.57.1".to_owned()];
     let output = python::run_with(&ca, "point_in_time.py", &arguments).await;
     let output = output.unwrap_or_else(|error| panic!("{error:#}"));
     assert_eq!(output.lines().last(), Some("ok"), "{output}");

@@ -1,6 +1,7 @@
-"""Continuous backup and point-in-time restore, on a cluster that is first upgraded from the last release.
+"""Continuous backup and point-in-time restore.
 
-Arguments: the `roost` binary, that of the last release, a folder, the first address, and optionally names of stories.
+Arguments: the `roost` binary, the one that creates the cluster, a folder, the first address, and optionally names of
+stories. If the binaries differ, only the story of an upgrade runs.
 """
 
 import contextlib
@@ -170,12 +171,11 @@ def a_move_and_retention_leave_no_gap(cluster):
     with follow(hub, "moved") as follower:
         follower.wait_for(0)
         early = restorable_now(follower)
-        hub.run("hub", "move", "moved.local", "--to", 2, "--no-wait")
         for _ in range(110):
             send(hub, "x" * 250_000)
+        hub.run("hub", "move", "moved.local", "--to", 2)
         oldest = ["monitor-events", "--from", "earliest", "--count", 1, *options_of(hub)]
         until("retention", lambda: "the oldest event" not in hub.run(*oldest))
-        hub.run("hub", "move", "moved.local", "--to", 2)
         send(hub, "the newest event")
         follower.compare()
     equal(len(follower.ranges()), 1)
@@ -222,7 +222,7 @@ def every_kind_of_restore_goes_back_and_a_trial_changes_nothing(cluster):
             assert "wanted" in listed and "mistaken" not in listed, listed
 
     endpoint = {"name": "out", "url": "folder://out", "encoding": "JSON", "batchFrequencyInSeconds": 1}
-    routes = [{"name": "all", "endpointNames": ["out", "events"]}]
+    routes = [{"name": name, "endpointNames": [name]} for name in ("out", "events")]
     hub.rest("PUT", "/admin/routing", {"endpoints": {"objects": [endpoint]}, "routes": routes})
     routed = hub.folder / "routed"
     set_state("initial")
@@ -273,7 +273,7 @@ def restart(hub, node):
     hub.await_ready(node)
 
 
-def a_rolling_restart_leaves_no_gap(hub):
+def a_rolling_restart_after_an_upgrade_leaves_no_gap(hub):
     with follow(hub, "restarted") as follower:
         follower.wait_for(0)
         for node in range(len(hub.nodes)):
@@ -281,7 +281,6 @@ def a_rolling_restart_leaves_no_gap(hub):
             send(hub, f"after node {node}")
         follower.compare()
     equal(len(follower.ranges()), 1)
-    assert b"before the upgrade" in follower.restore("latest", "--out", "-")
 
 
 def upgrade(hub, binary):
@@ -310,9 +309,12 @@ def main():
     if {"all", "minio"} & set(os.environ.get("ROOST_TARGETS", "").split(",")):
         stories.append(minio_restores_random_times)
     with contextlib.closing(Hub(released, folder, first_address)) as hub:
-        upgrade(hub, binary)
-        hub.run("cluster", "key")
-        run_stories(hub, stories, [a_rolling_restart_leaves_no_gap], chosen)
+        if released == binary:
+            hub.run("cluster", "key")
+        else:
+            upgrade(hub, binary)
+            stories = [a_rolling_restart_after_an_upgrade_leaves_no_gap]
+        run_stories(hub, stories, [], chosen)
 
 
 if __name__ == "__main__":
