@@ -22,8 +22,11 @@ use crate::blocking;
 use crate::hub::Hub;
 use crate::net::message_kinds;
 use crate::net::rpc::{Lane, Stream};
+use crate::slot::SlotError;
 
 const VERSION: u8 = 1;
+/// A request of this version asks for rows with their indexes. Since level 7.
+const BASE_VERSION: u8 = 2;
 /// How long a replica may take to confirm that it is up to date.
 const CATCH_UP_TIMEOUT: Duration = Duration::from_secs(3);
 const PAGE_BYTES: usize = 512 << 10;
@@ -78,7 +81,30 @@ impl Hub {
             }
             part => part,
         };
-        if let Some(pieces) = self.backup_here(&part).await {
+        self.backup_anywhere(part, VERSION).await
+    }
+
+    /// Like [`Hub::backup`] of [`BackupPart::Rows`], with the indexes, so that the log can be replayed on the rows.
+    ///
+    /// # Errors
+    /// Fails if no replica can be read, or the cluster's upgrade is not finished.
+    pub async fn base_rows(
+        &self,
+        partition: PartitionId,
+    ) -> Result<mpsc::Receiver<Bytes>, SlotError> {
+        self.require_slots()?;
+        let pieces = self
+            .backup_anywhere(BackupPart::Rows(partition), BASE_VERSION)
+            .await;
+        pieces.map_err(|_| SlotError::NoLeader(partition))
+    }
+
+    async fn backup_anywhere(
+        &self,
+        part: BackupPart,
+        version: u8,
+    ) -> Result<mpsc::Receiver<Bytes>, BackupUnavailable> {
+        if let Some(pieces) = self.backup_here(&part, version).await {
             return Ok(pieces);
         }
         let (group, others) = match &part {
@@ -99,7 +125,7 @@ impl Hub {
                 None => {}
                 Some(Level::FIRST) => reason = BackupUnavailable::OldRelease(node),
                 Some(_) => {
-                    if let Some(pieces) = self.backup_at(node, &part).await {
+                    if let Some(pieces) = self.backup_at(node, &part, version).await {
                         return Ok(pieces);
                     }
                 }
@@ -108,7 +134,7 @@ impl Hub {
         Err(reason)
     }
 
-    async fn backup_here(&self, part: &BackupPart) -> Option<mpsc::Receiver<Bytes>> {
+    async fn backup_here(&self, part: &BackupPart, version: u8) -> Option<mpsc::Receiver<Bytes>> {
         let reader = async |id: PartitionId| {
             let replica = self
                 .caught_up_replicas(&[id], CATCH_UP_TIMEOUT)
@@ -129,7 +155,12 @@ impl Hub {
             }
             BackupPart::Rows(id) => {
                 let reader = reader(*id).await?;
-                let export = blocking::run(move || reader.backup_rows()).await.ok()?;
+                let export = blocking::run(move || match version {
+                    BASE_VERSION => reader.base_rows(),
+                    _ => reader.backup_rows(),
+                })
+                .await
+                .ok()?;
                 Source::Rows(Box::new(export.map_err(log_failure).ok()?))
             }
             BackupPart::Events(id, range) => Source::Events(reader(*id).await?, range.clone()),
@@ -139,9 +170,14 @@ impl Hub {
         Some(pieces)
     }
 
-    async fn backup_at(&self, node: NodeId, part: &BackupPart) -> Option<mpsc::Receiver<Bytes>> {
+    async fn backup_at(
+        &self,
+        node: NodeId,
+        part: &BackupPart,
+        version: u8,
+    ) -> Option<mpsc::Receiver<Bytes>> {
         let (kind, header) =
-            self.envelope(message_kinds::BACKUP, codec::encode(VERSION, part).into());
+            self.envelope(message_kinds::BACKUP, codec::encode(version, part).into());
         let stream = self.shared().network.open(node, Lane::Bulk, kind, header);
         let mut stream = stream.await.ok()?;
         let mut piece = stream.recv().await.ok()??;
@@ -180,8 +216,8 @@ impl Hub {
 
 /// Serves [`message_kinds::BACKUP`]. Drops the stream on failure, so that the peer tries another node.
 pub(crate) async fn serve_peer(hub: Hub, header: Bytes, mut stream: Stream) -> Option<()> {
-    let (_, part) = codec::decode::<BackupPart>(VERSION, &header).ok()?;
-    let mut pieces = hub.backup_here(&part).await?;
+    let (version, part) = codec::decode::<BackupPart>(BASE_VERSION, &header).ok()?;
+    let mut pieces = hub.backup_here(&part, version).await?;
     while let Some(piece) = pieces.recv().await {
         stream.send(piece).await.ok()?;
     }

@@ -376,6 +376,10 @@ impl Shared {
         self.spawn(membership::run(self.clone()));
         self.spawn(membership::watch_expulsion(self.clone()));
         self.spawn(maintenance::run(self.clone()));
+        let cluster = Cluster {
+            shared: self.clone(),
+        };
+        self.spawn_on(&self.serving, crate::slot::backlog::run(cluster));
         self.spawn(maintenance::watch_storage(self.clone()));
         self.spawn(health::run(self.clone()));
         disk_probe::monitor_databases(self);

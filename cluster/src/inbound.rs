@@ -25,6 +25,7 @@ use crate::observe::{comparing, scrub};
 use crate::recovery::hub_rescue;
 use crate::replica::confirm;
 use crate::shared::{Cluster, Shared};
+use crate::slot;
 
 /// Holds the cluster weakly, because the network that it serves belongs to the cluster.
 pub(crate) struct Inbound {
@@ -175,6 +176,8 @@ async fn answer_slow_call(
         }
         message_kinds::REPORT => serve(payload, |call| report::answer(shared, call)).await,
         message_kinds::STORES => serve(payload, |call| store_reports::answer(shared, call)).await,
+        message_kinds::SLOT => serve(payload, |call| slot::leader::answer(shared, call)).await,
+        message_kinds::LED_SLOTS => serve(payload, |call| slot::status::answer(shared, call)).await,
         message_kinds::SCRUB => serve(payload, |call| scrub::answer(shared, call)).await,
         message_kinds::FORK => serve(payload, |call| hub_rescue::answer(shared, call)).await,
         _ => {
@@ -213,6 +216,7 @@ fn on_hub_stream(cluster: &Cluster, from: NodeId, kind: u8, header: Bytes, strea
                 service.stream(from, header, stream);
             }
         }
+        message_kinds::LOG_PAGE => drop(tokio::spawn(slot::log::serve_peer(hub, header, stream))),
         message_kinds::BACKUP => drop(tokio::spawn(backup::serve_peer(hub, header, stream))),
         kind => tracing::warn!(%from, kind, "a stream of an unknown kind is reset"),
     }

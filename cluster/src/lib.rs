@@ -14,7 +14,9 @@
 //! | `inbound` | dispatches the calls and streams of peers |
 //! | `recovery` | restores and rescues |
 //! | `observe`, `backup` | status, health and comparisons of replicas; reading a hub for a backup |
-//! | `control`, `hub` | forming, placement, failover, healing, moves, floating IPs; a hub as the layer above uses it |
+//! | `control` | forming, placement, failover, healing, moves, floating IPs |
+//! | `slot` | retains and serves the log for subscribers |
+//! | `hub` | a hub as the layer above uses it |
 //! | `shared` | the state that a node's tasks share |
 //! | `replica` | Raft groups and their databases |
 //! | `meta`, `config` | the meta group's state machine; this layer's settings |
@@ -44,6 +46,7 @@ mod released;
 mod replica;
 mod runtime;
 mod shared;
+mod slot;
 mod storage_error;
 mod store;
 mod time;
@@ -85,8 +88,11 @@ pub use replica::group::{NotLeading, Role};
 pub use replica::partition::PartitionHandle;
 pub use replica::proposer::{Exceptions, ProposeError};
 pub use replica::storage::Storage;
+pub use roost_partition::SlotRefusal;
 pub use runtime::ConsensusRuntime;
 pub use shared::Cluster;
+pub use slot::SlotError;
+pub use slot::status::SlotStatus;
 pub use storage_error::StorageError;
 pub use store::{Check, Defect, Store};
 pub use time::{Clocks, TimeSource};

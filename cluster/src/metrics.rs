@@ -56,6 +56,7 @@ pub(crate) fn describe() {
     describe_moves();
     describe_healing();
     describe_stores();
+    describe_slots();
     describe_gauge!(
         "roost_clock_offset_seconds",
         Unit::Seconds,
@@ -307,6 +308,24 @@ pub(crate) fn certificate_not_after(at: Timestamp) {
 
 pub(crate) fn storage_free(bytes: u64) {
     gauge!("roost_storage_free_bytes").set(bytes as f64);
+}
+
+fn describe_slots() {
+    describe_gauge!(
+        "roost_slot_lag_seconds",
+        Unit::Seconds,
+        "age of the newest time that a slot's archive can restore"
+    );
+    describe_gauge!(
+        "roost_slot_lost",
+        "1 if the log is no longer retained for a slot"
+    );
+}
+
+pub(crate) fn slot(hub: &str, slot: &str, lag_seconds: u64, is_lost: bool) {
+    let labels = [("hub", hub.to_owned()), ("slot", slot.to_owned())];
+    gauge!("roost_slot_lag_seconds", &labels).set(lag_seconds as f64);
+    gauge!("roost_slot_lost", &labels).set(u8::from(is_lost));
 }
 
 fn describe_stores() {

@@ -378,6 +378,26 @@ tests:
           - exp_labels: { severity: warning, instance: n1, store: files }
             exp_annotations:
               summary: "the disk of the files store of n1 is almost full"
+  - name: an archive falls behind and loses its slot
+    interval: 1m
+    input_series:
+      - { series: 'roost_slot_lag_seconds{instance="n1",hub="h",slot="a"}', values: 0+60x20 }
+      - { series: 'roost_slot_lost{instance="n1",hub="h",slot="a"}', values: 0+0x9 1+0x10 }
+    alert_rule_test:
+      - { alertname: RoostBackupBehind, eval_time: 5m }
+      - { alertname: RoostBackupSlotLost, eval_time: 5m }
+      - alertname: RoostBackupBehind
+        eval_time: 15m
+        exp_alerts:
+          - exp_labels: { severity: warning, hub: h, slot: a }
+            exp_annotations:
+              summary: "the archive of slot a of h is 900 s behind: check `roost backup --follow`"
+      - alertname: RoostBackupSlotLost
+        eval_time: 15m
+        exp_alerts:
+          - exp_labels: { severity: critical, hub: h, slot: a }
+            exp_annotations:
+              summary: "the slot a of h is lost; `roost backup slot list` says why"
   - name: silent devices are counted once when their leader changes
     interval: 1m
     input_series:

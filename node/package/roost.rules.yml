@@ -204,6 +204,17 @@ groups:
         labels: { severity: warning }
         annotations:
           summary: "the disk of the {{ $labels.store }} store of {{ $labels.instance }} is almost full"
+      - alert: RoostBackupBehind
+        expr: max by (job, hub, slot) (roost_slot_lag_seconds) > 300
+        for: 5m
+        labels: { severity: warning }
+        annotations:
+          summary: "the archive of slot {{ $labels.slot }} of {{ $labels.hub }} is {{ $value }} s behind: check `roost backup --follow`"
+      - alert: RoostBackupSlotLost
+        expr: max by (job, hub, slot) (roost_slot_lost) > 0
+        labels: { severity: critical }
+        annotations:
+          summary: "the slot {{ $labels.slot }} of {{ $labels.hub }} is lost; `roost backup slot list` says why"
       - alert: RoostDevicesSilent
         # The range bridges the time in which a new leader counts its alarms.
         expr: sum by (job, hub, rule) (max by (job, hub, rule, partition) (max_over_time(roost_alarms_open[2m]))) > 0

@@ -4,8 +4,8 @@ use std::marker::PhantomData;
 
 use futures::future::BoxFuture;
 use roost_model::document::{
-    AccessSettings, AlarmSettings, FileStoreSettings, HistorySettings, JobSettings, MqttLimits,
-    MqttSettings, SettingsSection, ThrottleSettings, TunnelSettings,
+    AccessSettings, AlarmSettings, BackupSettings, FileStoreSettings, HistorySettings, JobSettings,
+    MqttLimits, MqttSettings, SettingsSection, ThrottleSettings, TunnelSettings,
 };
 use roost_model::{ETag, ErrorCode, InvalidConfiguration, Precondition};
 use serde::Serialize;
@@ -26,6 +26,7 @@ const SECTIONS: &[&dyn Section] = &[
     &SectionOf::<ThrottleSettings>(PhantomData),
     &SectionOf::<AccessSettings>(PhantomData),
     &SectionOf::<AlarmSettings>(PhantomData),
+    &SectionOf::<BackupSettings>(PhantomData),
 ];
 
 /// A type-erased [`SettingsSection`].

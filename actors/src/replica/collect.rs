@@ -1,6 +1,6 @@
 //! Garbage collection of unreferenced content: deleted files, and blocks that were never committed.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 use std::io;
 use std::time::Duration;
 
@@ -23,8 +23,17 @@ pub(super) struct Collector {
     /// Committed uploads that may still have unused blocks.
     untrimmed: BTreeSet<UploadId>,
     last_trim: Option<Instant>,
+    /// Uploads with unreferenced content that a slot's subscriber may still fetch.
+    deferred: BTreeMap<UploadId, Deferred>,
     /// How often the hub's folder had been adopted before the last walk.
     adoptions: u64,
+}
+
+#[derive(Clone, Copy)]
+struct Deferred {
+    /// The entry that all slots must have passed.
+    index: u64,
+    keep: Option<FileContent>,
 }
 
 #[derive(Clone, Copy)]
@@ -51,6 +60,7 @@ impl Collector {
         {
             let untrimmed = Vec::from_iter(self.untrimmed.iter().copied());
             self.trim(replica, untrimmed).await?;
+            self.free_deferred(replica).await?;
             self.last_trim = Some(Instant::now());
         }
         let releases = replica
@@ -62,6 +72,7 @@ impl Collector {
         let adoptions = replica.context.files.requests.borrow().adoptions;
         if std::mem::replace(&mut self.adoptions, adoptions) != adoptions {
             self.last_walk = None;
+            self.deferred.clear();
         }
         let is_due = self.last_walk.is_none_or(|last| {
             if last.releases == releases {
@@ -95,15 +106,54 @@ impl Collector {
         for (upload, need) in replica.read(move |reader| needs(reader, uploads)).await? {
             match need {
                 Need::Everything => continue,
-                Need::Only(content) => {
-                    let store = &replica.store;
-                    store
-                        .trim_upload(replica.handle.id(), upload, &[content])
-                        .await?;
-                }
+                Need::Only(content) => self.free_or_defer(replica, upload, Some(content)).await?,
                 Need::Nothing => {}
             }
             self.untrimmed.remove(&upload);
+        }
+        Ok(())
+    }
+
+    /// Frees all of an upload but `keep`, once every slot has passed the entries that could have committed it.
+    async fn free_or_defer(
+        &mut self,
+        replica: &Replica,
+        upload: UploadId,
+        keep: Option<FileContent>,
+    ) -> io::Result<()> {
+        if lowest_slot(replica)? == u64::MAX {
+            self.deferred.remove(&upload);
+            return free(replica, upload, keep).await;
+        }
+        let index = replica
+            .handle
+            .reader()
+            .position()
+            .map_or(0, |last| last.index);
+        self.deferred
+            .entry(upload)
+            .or_insert(Deferred { index, keep })
+            .keep = keep;
+        Ok(())
+    }
+
+    async fn free_deferred(&mut self, replica: &Replica) -> io::Result<()> {
+        if self.deferred.is_empty() {
+            return Ok(());
+        }
+        let lowest = lowest_slot(replica)?;
+        let mut due = Vec::new();
+        for (upload, deferred) in &self.deferred {
+            if deferred.index < lowest {
+                due.push((*upload, deferred.keep));
+            }
+        }
+        for (upload, keep) in due {
+            if replica.context.files.is_held() {
+                break;
+            }
+            free(replica, upload, keep).await?;
+            self.deferred.remove(&upload);
         }
         Ok(())
     }
@@ -139,7 +189,7 @@ impl Collector {
                 if replica.context.files.is_held() {
                     return Ok(());
                 }
-                replica.store.remove_upload(partition, upload).await?;
+                self.free_or_defer(replica, upload, None).await?;
             }
         }
         let ended = Instant::now();
@@ -149,6 +199,25 @@ impl Collector {
             took,
         });
         Ok(())
+    }
+}
+
+/// Returns the last entry that all subscribers have stored, or `u64::MAX` if there are none.
+fn lowest_slot(replica: &Replica) -> io::Result<u64> {
+    let slots = replica.handle.reader().slots().map_err(io::Error::other)?;
+    Ok(slots.lowest_index().unwrap_or(u64::MAX))
+}
+
+async fn free(replica: &Replica, upload: UploadId, keep: Option<FileContent>) -> io::Result<()> {
+    let partition = replica.handle.id();
+    match keep {
+        Some(content) => {
+            replica
+                .store
+                .trim_upload(partition, upload, &[content])
+                .await
+        }
+        None => replica.store.remove_upload(partition, upload).await,
     }
 }
 

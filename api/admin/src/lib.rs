@@ -27,6 +27,7 @@ mod recovery;
 mod released_tests;
 mod routing;
 mod routing_health;
+pub mod slot;
 mod status;
 mod stream;
 pub mod telemetry;

@@ -58,6 +58,7 @@ pub(crate) enum Quota {
     /// The hub's documents, and the lists in its record.
     Documents,
     Tunnels,
+    Slots,
     /// The nodes, hubs and addresses of the cluster.
     Cluster,
 }

@@ -44,6 +44,7 @@ mod routing;
 mod routing_dead_letters;
 mod routing_health;
 mod row;
+mod slot;
 mod statistics;
 mod stream;
 mod table;

@@ -7,6 +7,7 @@ use roost_admin::monitor::{
     ConsumerGroupLag, HubProblems, LagBasis, NodeHealth, NodeState, Overview, PartitionOverview,
     Problem, ProblemKind, RefusalCount, ThrottleOverview,
 };
+use roost_cluster::SlotStatus;
 use roost_model::job::{Job, RolloutState};
 use roost_model::routing::Health;
 use roost_model::{Level, Timestamp};
@@ -18,6 +19,8 @@ const REFRESH_INTERVAL: Duration = Duration::from_secs(2);
 const LEADER_TIMEOUT: Duration = Duration::from_secs(1);
 /// A consumer group is behind when its oldest unread event has this age.
 const LAG_SECONDS: f64 = 300.0;
+/// An archive is behind when its newest restorable time has this age.
+const SLOT_LAG: Duration = Duration::from_secs(300);
 /// The number of jobs that are checked until the cluster's upgrade is finished, from the newest.
 const CHECKED_JOBS: u32 = 100;
 /// How long an aborted rollout is listed.
@@ -33,6 +36,7 @@ struct Cached {
     endpoints: Vec<Problem>,
     jobs: Vec<Problem>,
     alarms: Vec<Problem>,
+    slots: Vec<Problem>,
 }
 
 impl Problems {
@@ -59,13 +63,15 @@ impl Problems {
         problems.extend_from_slice(&cached.endpoints);
         problems.extend_from_slice(&cached.jobs);
         problems.extend_from_slice(&cached.alarms);
+        problems.extend_from_slice(&cached.slots);
         HubProblems::new(nodes, problems)
     }
 }
 
 impl Cached {
     async fn refresh(&mut self, hub: &HubClient) {
-        let (alarms, endpoints, jobs) = tokio::join!(
+        let (slots, alarms, endpoints, jobs) = tokio::join!(
+            Box::pin(hub.unit().reported_slots()),
             timeout(LEADER_TIMEOUT, Box::pin(alarm_problems(hub))),
             timeout(LEADER_TIMEOUT, Box::pin(hub.routing_health())),
             timeout(LEADER_TIMEOUT, Box::pin(job_problems(hub))),
@@ -79,8 +85,26 @@ impl Cached {
         if let Ok(Ok(alarms)) = alarms {
             self.alarms = alarms;
         }
+        self.slots = slots.iter().filter_map(slot_problem).collect();
         self.read_at = Some(Instant::now());
     }
+}
+
+fn slot_problem(slot: &SlotStatus) -> Option<Problem> {
+    let title = |state: &str| {
+        format!(
+            "Backup slot {} is {state}: {}",
+            slot.name,
+            slot.describe_lag()
+        )
+    };
+    let problem = match &slot.lost {
+        Some(cause) => Problem::error(ProblemKind::Backup, title("lost"))
+            .with_detail(format!("Its archive needs a new base, because {cause}.")),
+        None if slot.lag >= SLOT_LAG => Problem::warning(ProblemKind::Backup, title("behind")),
+        None => return None,
+    };
+    Some(problem.with_subject(&slot.name))
 }
 
 /// A node is down only if its link is, as in the cluster's status.

@@ -12,6 +12,7 @@ use crate::blocking;
 use crate::clock::Clock as _;
 use crate::config::RaftTimings;
 use crate::control::membership;
+use crate::ids::partition_of_group;
 use crate::metrics;
 use crate::replica::group::Group;
 use crate::replica::node_jitter;
@@ -60,7 +61,7 @@ pub(crate) async fn run(shared: Arc<Shared>) {
                 || (room.for_present && lags_any(&shared, group));
             needed |= is_needed;
             if !is_needed
-                && let Some(upto) = purgeable(group, &timings)
+                && let Some(upto) = purgeable(&shared, group, &timings)
                 && let Err(error) = group.raft.trigger().purge_log(upto).await
             {
                 tracing::warn!(group = group.id.0, %error, "cannot purge the log");
@@ -216,9 +217,19 @@ fn lags_any(shared: &Shared, group: &Group) -> bool {
 }
 
 /// Returns the index to purge up to: the flushed index minus the retained entries. `None` if too little would be
-/// purged.
-fn purgeable(group: &Group, timings: &RaftTimings) -> Option<u64> {
-    let upto = group.flushed.get()?.checked_sub(timings.log_entries_kept)?;
+/// purged. Entries after the lowest slot stay.
+fn purgeable(shared: &Shared, group: &Group, timings: &RaftTimings) -> Option<u64> {
+    let mut upto = group.flushed.get()?.checked_sub(timings.log_entries_kept)?;
+    // The slots are read second, so one that is missed begins at or after the flushed index.
+    if let Some((unit, partition)) = partition_of_group(group.id) {
+        let slots = shared
+            .unit(unit)?
+            .replica(partition)?
+            .reader()
+            .slots()
+            .ok()?;
+        upto = upto.min(slots.lowest_index().unwrap_or(u64::MAX));
+    }
     let purged = group.raft.metrics().borrow_watched().purged;
     let purged = purged.map_or(0, |id| id.index);
     (upto >= purged + timings.snapshot_after).then_some(upto)

@@ -27,6 +27,7 @@ use crate::control::usage::NodeUsage;
 use crate::ids::partition_of_group;
 use crate::meta::{MetaCommand, MetaOutcome, MetaState, Move, MovePhase, PlacementCommand};
 use crate::shared::{Cluster, Shared};
+use crate::slot::move_wait::MoveWait;
 
 /// Default copy rate for each new node, in bytes per second.
 pub const DEFAULT_MOVE_RATE: u64 = 50_000_000;
@@ -148,15 +149,18 @@ pub(crate) fn copy_rate(shared: &Shared, group: GroupId) -> Option<u64> {
 /// Ends the phases of moves, while this node leads the meta group.
 pub(crate) async fn run(shared: Arc<Shared>) {
     let mut meta = shared.meta_state.clone();
+    let mut slots = MoveWait::default();
     while meta.wait_for(|meta| meta.moving.is_some()).await.is_ok() {
         if shared.meta_group().is_some_and(leads) {
-            advance(&shared).await;
+            advance(&shared, &mut slots).await;
+        } else {
+            slots = MoveWait::default();
         }
         tokio::time::sleep(CHECK_INTERVAL).await;
     }
 }
 
-async fn advance(shared: &Shared) {
+async fn advance(shared: &Arc<Shared>, slots: &mut MoveWait) {
     let meta = shared.meta_state();
     let Some(moving) = &meta.moving else { return };
     let is_done = match moving.phase {
@@ -174,6 +178,16 @@ async fn advance(shared: &Shared) {
             "the move waits for files"
         );
     }
+    let cluster = Cluster {
+        shared: shared.clone(),
+    };
+    if moving.phase == MovePhase::Switching
+        && let Some(hub) = cluster.hub(moving.unit)
+        && !slots.is_over(&hub).await
+    {
+        return;
+    }
+    *slots = MoveWait::default();
     let id = moving.id;
     let phase = moving.phase;
     let ended = shared.propose_meta(MetaCommand::Placement(PlacementCommand::EndPhase {

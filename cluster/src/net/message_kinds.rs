@@ -50,6 +50,10 @@ pub(crate) const SCRUB: u8 = 23;
 pub(crate) const FORK: u8 = 24;
 /// Call: the health of the peer's stores.
 pub(crate) const STORES: u8 = 25;
+/// Call: reads or changes the slots of a partition that the peer leads.
+pub(crate) const SLOT: u8 = 26;
+/// Call: the slots of all partitions that the peer leads.
+pub(crate) const LED_SLOTS: u8 = 27;
 
 /// Stream: append requests of a group and their answers, in order.
 pub(crate) const APPEND_STREAM: u8 = 1;
@@ -59,6 +63,8 @@ pub(crate) const SNAPSHOT: u8 = 2;
 pub(crate) const BACKUP: u8 = 3;
 /// Stream: the connections to an address that the caller holds. Since level 4.
 pub(crate) const CONNECTIONS: u8 = 4;
+/// Stream: a page of a partition's log for a subscriber. Since level 7.
+pub(crate) const LOG_PAGE: u8 = 5;
 /// Stream: a stream of the layer above.
 pub(crate) const SERVICE_STREAM: u8 = 16;
 

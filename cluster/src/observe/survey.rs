@@ -14,6 +14,7 @@ use crate::ids::partition_group;
 use crate::meta::MetaState;
 use crate::observe::redundancy::Findings;
 use crate::observe::status::{ClusterStatus, NodeStatus};
+use crate::slot;
 use crate::store::Check;
 
 /// Clock skew above this is reported.
@@ -33,10 +34,11 @@ impl Hub {
         let there: BTreeSet<NodeId> = meta.nodes.keys().copied().filter(reachable).collect();
         let mut leaders = BTreeMap::new();
         let mut led = BTreeMap::new();
-        let (answers, addresses, reports) = tokio::join!(
+        let (answers, addresses, reports, slots) = tokio::join!(
             shared.ask_leaders(&there),
             self.cluster().addresses(),
-            shared.ask_reports()
+            shared.ask_reports(),
+            slot::status::collect(shared, None)
         );
         // Asked afterwards, so that the stores are checked against all rows that the leaders vouch for.
         let stores = shared.ask_stores(Check::Current).await;
@@ -84,6 +86,15 @@ impl Hub {
         status.notes.extend(findings.notes);
         status.notes.extend(stores.warnings());
         nodes::add_reports(&mut status, &meta, &reports);
+        for (unit, slots) in slots {
+            for slot in slots {
+                let line = slot.line(&meta.hub_label(unit));
+                match slot.lost {
+                    Some(_) => status.problems.push(line),
+                    None => status.notes.push(line),
+                }
+            }
+        }
         status
     }
 }

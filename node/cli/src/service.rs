@@ -22,6 +22,7 @@ mod provider;
 mod provisioning;
 mod received;
 mod routing;
+mod slots;
 mod sse;
 mod target;
 mod transport;

@@ -3,8 +3,8 @@
 use std::collections::BTreeMap;
 
 use roost_model::document::{
-    AccessSettings, AlarmSettings, FileStoreSettings, HistorySettings, JobSettings, MqttLimits,
-    MqttSettings, SettingsSection, ThrottleSettings, TunnelSettings,
+    AccessSettings, AlarmSettings, BackupSettings, FileStoreSettings, HistorySettings, JobSettings,
+    MqttLimits, MqttSettings, SettingsSection, ThrottleSettings, TunnelSettings,
 };
 use roost_model::{HubConfiguration, HubName};
 use serde_json::{Value, json};
@@ -42,6 +42,7 @@ pub fn section_defaults() -> Settings {
         MqttSettings::NAME: MqttSettings::default(),
         AccessSettings::NAME: AccessSettings::default(),
         AlarmSettings::NAME: AlarmSettings::default(),
+        BackupSettings::NAME: BackupSettings::default(),
     }));
     defaults.extend(each(&json!({MqttLimits::NAME: MqttLimits::default()})));
     defaults

@@ -8,6 +8,7 @@
 
 mod access;
 mod alarms;
+mod backup;
 mod ceilings;
 mod device_configuration;
 mod files;
@@ -30,6 +31,7 @@ use thiserror::Error;
 
 pub use self::access::{AccessSettings, NetworkList, PolicyList};
 pub use self::alarms::{AlarmRule, AlarmRules, AlarmSettings};
+pub use self::backup::BackupSettings;
 pub use self::ceilings::Ceilings;
 pub use self::device_configuration::{
     AppliedConfiguration, ConfigurationCounts, ConfigurationRemovals, ConfigurationStatus,
@@ -186,5 +188,6 @@ kinds! {
     HistorySettings "settings of history", since Level::V0_4;
     AlarmSettings "settings of alarms", since Level::V0_4;
     AlarmRules "alarm rules", since Level::V0_4;
+    BackupSettings "settings of backup", since Level::V0_4;
     FormerPartitions "former partitions", since Level::V0_4;
 }

@@ -4,12 +4,12 @@
 
 use crate::document::DocumentKind;
 use crate::kv::Keyspace;
+pub use crate::kv::SHARED_GROUP_TAG;
 use crate::limits::{MAX_CHAIN_BYTES, MAX_CONFIGURABLE_MESSAGE_BYTES, MAX_DOCUMENT_BYTES};
 use crate::throttle::OperationClass::{self, Connect, Job, Registry, Telemetry};
 
 /// The factor of [`Quota::ScaledByIdentities`].
 pub const ROWS_PER_IDENTITY: u64 = 4;
-pub use crate::kv::SHARED_GROUP_TAG;
 /// The limit on rows of ids and counters.
 const SMALL: usize = 64 << 10;
 /// The limit on rows with a twin or a message, which may grow when they are encoded.
@@ -126,6 +126,7 @@ impl DocumentKind {
             Self::AccessSettings
             | Self::AlarmRules
             | Self::AlarmSettings
+            | Self::BackupSettings
             | Self::Ceilings
             | Self::FileStoreSettings
             | Self::FormerPartitions

@@ -152,6 +152,9 @@ impl Command {
             Self::EntryCommand(op) if matches!(**op, EntryCommand::RecordCloseCause { .. }) => {
                 Level::V0_4
             }
+            Self::EntryCommand(op) if matches!(**op, EntryCommand::ChangeSlot { .. }) => {
+                Level::V0_4
+            }
             Self::FileCommand(op) => op.level(),
             Self::SaveLaneDeadLetters(_)
             | Self::AnnounceStream(_)

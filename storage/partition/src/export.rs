@@ -12,6 +12,7 @@ use crate::position::Applied;
 use crate::read_view::ReadView;
 use crate::shared::{ExportGuard, Shared};
 use crate::table::rows::Rows;
+use crate::table::{PARTITION, slot};
 
 /// A chunk is closed once it has this many bytes.
 const CHUNK_BYTES: usize = 256 << 10;
@@ -22,6 +23,7 @@ const CHUNK_BYTES: usize = 256 << 10;
 pub struct Export {
     view: ReadView,
     tables: &'static [TableId],
+    has_slots: bool,
     sequence: Sequence,
     rows: u64,
     at: Place,
@@ -56,11 +58,18 @@ impl Export {
         Ok(Self {
             view,
             tables,
+            has_slots: true,
             sequence: Sequence::default(),
             rows: 0,
             at,
             _guard: guard,
         })
+    }
+
+    /// Omits the slots, which belong to this cluster's log.
+    pub(crate) fn without_slots(mut self) -> Self {
+        self.has_slots = false;
+        self
     }
 
     /// Returns the snapshot's log position and membership.
@@ -92,6 +101,9 @@ impl Export {
                 if content.len() >= CHUNK_BYTES {
                     next = tail.to_vec();
                     return false;
+                }
+                if !self.has_slots && *table == PARTITION && *tail == slot::TAIL {
+                    return true;
                 }
                 chunk::put_row(&mut content, table.0, tail, value);
                 rows += 1;

@@ -44,6 +44,7 @@ mod import;
 mod index;
 mod index_waiters;
 pub mod invariant;
+mod log_page;
 pub mod metrics;
 mod op;
 mod outcome;
@@ -85,6 +86,7 @@ pub use fork::{
 pub use hub_events::HubEvents;
 pub use import::Import;
 pub use index::IndexPath;
+pub use log_page::{LogEntry, LogPage};
 pub use op::{
     AddTargets, AlarmChange, AnnounceStream, AppendEvents, Appended, Attach, Attached, BuildIndex,
     CatalogCommand, CommitFile, Connect, CreateIdentity, DeleteCheckpoint, DeleteDeadLetters,
@@ -95,9 +97,9 @@ pub use op::{
     NotificationLimits, PurgeQueue, Purged, PutIdentity, PutMode, QueueCommand, QueueOutcome,
     ReconcileTwins, ReconciledTwin, RegenerateKeys, RegistryLimits, Renew, Renewed, ReportTwin,
     ResubmitDeadLetter, SaveLane, SaveLaneDeadLetters, SetCheckpoint, SetLogin, SettleFeedback,
-    SettleFileNotification, SettleMessage, StartUpload, StepAction, StepTargets, Subscribe,
-    Subscribed, SweepQueues, Swept, TargetStep, TrimEvents, Trimmed, TwinUpdated, UpdateIdentity,
-    UpdateTwin, Updated, WhichKey,
+    SettleFileNotification, SettleMessage, SlotChange, SlotRefusal, StartUpload, StepAction,
+    StepTargets, Subscribe, Subscribed, SweepQueues, Swept, TargetStep, TrimEvents, Trimmed,
+    TwinUpdated, UpdateIdentity, UpdateTwin, Updated, WhichKey,
 };
 pub use outcome::{Answer, Outcome};
 pub use partition::Partition;
@@ -121,6 +123,7 @@ pub use session::{EndedSession, SessionState};
 pub use settings::{AppendHook, Cadence, HubLabel, PartitionSettings};
 pub use table::checkpoint::Checkpoint;
 pub use table::lane::StoredLane;
+pub use table::slot::{Slot, Slots};
 pub use table::{META_TABLE, tables};
 pub use unit::{destroy_unit, stored_units};
 pub use will::Will;

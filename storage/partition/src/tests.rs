@@ -26,6 +26,7 @@ mod renewal;
 mod repartition;
 mod retention;
 mod sessions;
+mod slots;
 mod snapshots;
 mod subscriptions;
 mod support;

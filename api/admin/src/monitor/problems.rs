@@ -59,6 +59,7 @@ pub enum ProblemKind {
     Refusals,
     Throttle,
     ConsumerGroup,
+    Backup,
 }
 
 /// How urgent a problem is.

@@ -15,6 +15,9 @@ fn changes_and_reads_of_keys_are_audited() {
     for route in route::all() {
         let told = route.audited_action(false);
         let is_change = match route.access {
+            // The log is polled, and needs a slot, whose creation is audited.
+            _ if route.template == "/admin/backup/partitions/{p}/log" => false,
+            _ if route.template.starts_with("/admin/backup/slots") => route.method != Method::GET,
             _ if route.method == Method::GET => {
                 ["/admin/backup/", "/admin/export", "/admin/policies/"]
                     .iter()

@@ -38,6 +38,7 @@ const UNCHANGED: &[(&str, &str)] = &[
     ("POST", "/jobs/v2/{id}/resume"),
     ("GET", "/alarms"),
     ("GET", "/alarms/rules"),
+    ("GET", "/admin/backup/slots"),
     ("GET", "/alarms/rules/{name}"),
     ("PUT", "/alarms/rules/{name}"),
     ("DELETE", "/alarms/rules/{name}"),

@@ -2,8 +2,8 @@
 
 use roost_model::Limits;
 use roost_model::document::{
-    AccessSettings, AlarmSettings, FileStoreSettings, HistorySettings, JobSettings, MqttLimits,
-    MqttSettings, ThrottleSettings, TunnelSettings,
+    AccessSettings, AlarmSettings, BackupSettings, FileStoreSettings, HistorySettings, JobSettings,
+    MqttLimits, MqttSettings, ThrottleSettings, TunnelSettings,
 };
 use serde::Serialize;
 use serde_json::Value;
@@ -45,6 +45,8 @@ pub(crate) struct HubSchema {
     access: (),
     #[schema(schema_with = section::<AlarmSettings>, required = false)]
     alarms: (),
+    #[schema(schema_with = section::<BackupSettings>, required = false)]
+    backup: (),
 }
 
 /// The two documents of the section `mqtt`.

@@ -2,7 +2,7 @@
 
 use actix_web::http::StatusCode;
 use roost_actors::client::HubError;
-use roost_cluster::{HubAdminError, MetaRejection};
+use roost_cluster::{HubAdminError, MetaRejection, SlotError, SlotRefusal};
 use roost_edge::Refusal;
 use roost_model::ErrorCode;
 
@@ -43,6 +43,24 @@ impl From<AdminError> for ApiError {
             AdminError::UnknownNode(_) => Code::NOT_FOUND,
             AdminError::Conflict(_) => Code::CONFLICT,
             AdminError::Unavailable(_) => ErrorCode::ServiceUnavailable.into(),
+        };
+        ApiError::new(code, error.to_string())
+    }
+}
+
+impl From<SlotError> for ApiError {
+    fn from(error: SlotError) -> Self {
+        let code = match &error {
+            SlotError::Refused(SlotRefusal::NotFound) => Code::NOT_FOUND,
+            SlotError::Refused(SlotRefusal::TooMany(_)) => ErrorCode::IotHubQuotaExceeded.into(),
+            SlotError::Refused(SlotRefusal::InUse(_)) | SlotError::UpgradeUnfinished => {
+                Code::CONFLICT
+            }
+            SlotError::Refused(SlotRefusal::PastEnd(_)) | SlotError::Invalid(_) => {
+                ErrorCode::ArgumentInvalid.into()
+            }
+            SlotError::Refused(_) => ErrorCode::PreconditionFailed.into(),
+            _ => ErrorCode::ServiceUnavailable.into(),
         };
         ApiError::new(code, error.to_string())
     }

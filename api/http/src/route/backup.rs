@@ -61,13 +61,24 @@ pub(crate) async fn record(call: Call) -> Answer {
 /// The body is framed like that of `/admin/backup/hub`.
 #[cfg_attr(test, utoipa::path(get, path = "/admin/backup/partitions/{p}/rows", tag = "admin",
     operation_id = "backUpRows",
-    params(("p" = u16, Path, description = "Number of the partition, from 0")),
+    params(("p" = u16, Path, description = "Number of the partition, from 0"),
+        ("exact" = Option<bool>, Query, description = "Include the indexes, so that the log can be replayed")),
     responses(
         (status = 200, content_type = PIECES), (status = 400, body = ErrorBody),
         (status = 401, body = ErrorBody), (status = 404, body = ErrorBody),
         (status = 409, body = ErrorBody), (status = 503, body = ErrorBody))))]
 pub(crate) async fn rows(call: Call) -> Answer {
-    stream_part(&call, BackupPart::Rows(call.partition()?)).await
+    let partition = call.partition()?;
+    if !call.query.flag("exact")? {
+        return stream_part(&call, BackupPart::Rows(partition)).await;
+    }
+    let hub = call.edge().unit().clone();
+    let read = Box::pin(async move { hub.base_rows(partition).await });
+    let mut pieces = call.on_cluster(|_| read).await??;
+    Ok(respond(
+        &call,
+        stream::poll_fn(move |context| pieces.poll_recv(context)),
+    ))
 }
 
 /// Reads events of a partition as they are stored, for `roost backup`. Roost's own.
@@ -163,7 +174,7 @@ async fn stream_part(call: &Call, part: BackupPart) -> Answer {
 }
 
 /// Streams length-prefixed chunks. The body ends early if the caller's key is revoked.
-fn respond(call: &Call, pieces: impl Stream<Item = Bytes> + 'static) -> HttpResponse {
+pub(super) fn respond(call: &Call, pieces: impl Stream<Item = Bytes> + 'static) -> HttpResponse {
     let caller = call.caller();
     let body = pieces
         .take_while(move |_| std::future::ready(caller.revalidate().is_ok()))

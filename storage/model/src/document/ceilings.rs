@@ -7,8 +7,8 @@ use bincode::{Decode, Encode};
 use serde_json::{Map, Value};
 
 use super::{
-    AlarmSettings, Document, DocumentKind, FileStoreSettings, HistorySettings, InvalidDocument,
-    JobSettings, MqttSettings, SettingsSection, ThrottleSettings, TunnelSettings,
+    AlarmSettings, BackupSettings, Document, DocumentKind, FileStoreSettings, HistorySettings,
+    InvalidDocument, JobSettings, MqttSettings, SettingsSection, ThrottleSettings, TunnelSettings,
 };
 use crate::byte_size::ByteSize;
 use crate::configuration::{HubConfiguration, InvalidConfiguration};
@@ -19,8 +19,10 @@ use crate::level::Level;
 const AGE: &str = "retention.age";
 const SIZE: &str = "retention.partition_size";
 const HISTORY_BYTES: &str = "history.max_bytes_per_query";
-const SIZES: [&str; 5] = [
+const LOG_SIZE: &str = "backup.max_log_size";
+const SIZES: [&str; 6] = [
     SIZE,
+    LOG_SIZE,
     "files.max_total_size",
     "files.max_file_size",
     HISTORY_BYTES,
@@ -38,8 +40,9 @@ const COUNTS: [&str; 8] = [
     "tunnels.max_per_device",
 ];
 /// Those that can have one from level 7.
-const COUNTS_SINCE_V0_4: [&str; 7] = [
+const COUNTS_SINCE_V0_4: [&str; 8] = [
     "alarms.max_rules",
+    "backup.max_slots",
     "files.max_uploads_per_device",
     "history.max_events_per_query",
     "jobs.job_history_seconds",
@@ -125,6 +128,7 @@ impl Ceilings {
         changed.lower(HistorySettings::default())?;
         changed.lower(JobSettings::default())?;
         changed.lower(AlarmSettings::default())?;
+        changed.lower(BackupSettings::default())?;
         changed.lower(MqttSettings::default())?;
         changed.lower(ThrottleSettings::default())?;
         changed.lower(TunnelSettings::default())?;
@@ -133,7 +137,9 @@ impl Ceilings {
 
     /// Returns a setting whose ceiling the nodes of a cluster at `level` may not know.
     pub fn unknown_at(&self, level: Level) -> Option<&'static str> {
-        let mut settings = COUNTS_SINCE_V0_4.into_iter().chain([HISTORY_BYTES]);
+        let mut settings = COUNTS_SINCE_V0_4
+            .into_iter()
+            .chain([HISTORY_BYTES, LOG_SIZE]);
         settings.find(|setting| level < Level::V0_4 && self.0.contains_key(*setting))
     }
 

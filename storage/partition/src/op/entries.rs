@@ -7,6 +7,7 @@ use roost_model::plain::{Retained, RetainedLimits};
 use roost_model::{ConnectionEpoch, ETag, Identity, SequenceNumber};
 
 use super::alarm::AlarmChange;
+use super::slot::SlotChange;
 use crate::context::{Context, Stop};
 use crate::error::PartitionError;
 use crate::rejection::Rejection;
@@ -42,12 +43,18 @@ pub enum EntryCommand {
         hub: String,
         changes: Vec<AlarmChange>,
     },
+    /// Changes a slot, or fails with [`Rejection::PreconditionFailed`]. Since level 7.
+    ChangeSlot {
+        name: String,
+        change: SlotChange,
+    },
 }
 
 impl EntryCommand {
     pub(crate) fn size_hint(&self) -> usize {
         match self {
             Self::Commit(transaction) => transaction.size(),
+            Self::ChangeSlot { name, .. } => name.len(),
             Self::RecordCloseCause { cause, .. } => cause.len(),
             Self::ChangeAlarms { changes, .. } => changes.len() * AlarmChange::MAX_BYTES,
             Self::RemoveRetained(topics) => topics.iter().map(|(topic, _)| topic.len()).sum(),
@@ -71,6 +78,7 @@ impl EntryCommand {
                 context.put_entry(&entry::retained_limits_key(), &limits)
             }
             Self::IndexChildren => index_children(context)?,
+            Self::ChangeSlot { name, change } => change.apply(&name, context)?,
             Self::PublishDueWills => context.publish_due_wills()?,
             Self::RecordCloseCause {
                 identity,

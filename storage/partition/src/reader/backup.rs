@@ -10,7 +10,8 @@ use crate::chunk;
 use crate::error::PartitionError;
 use crate::export::Export;
 use crate::read_view::ReadView;
-use crate::table::{EVENT, OF_A_BACKUP, event};
+use crate::table::slot::{self, Slots};
+use crate::table::{EVENT, OF_A_BACKUP, OF_A_BASE, PARTITION, event};
 
 impl Reader {
     /// Exports the current state, except events and indexes.
@@ -19,6 +20,24 @@ impl Reader {
     /// Fails on a database error or corrupt rows.
     pub fn backup_rows(&self) -> Result<Export, PartitionError> {
         self.read(|rows, _| Export::new(rows, self.id, &self.shared, &OF_A_BACKUP))
+            .map(Export::without_slots)
+    }
+
+    /// Like [`Reader::backup_rows`], with the indexes, so that the log can be replayed on the rows.
+    ///
+    /// # Errors
+    /// Fails on a database error or corrupt rows.
+    pub fn base_rows(&self) -> Result<Export, PartitionError> {
+        self.read(|rows, _| Export::new(rows, self.id, &self.shared, &OF_A_BASE))
+            .map(Export::without_slots)
+    }
+
+    /// Returns the slots of the log's subscribers.
+    ///
+    /// # Errors
+    /// Fails on a database error or a corrupt row.
+    pub fn slots(&self) -> Result<Slots, PartitionError> {
+        self.read(|rows, _| Slots::from_row(rows.get(PARTITION, &slot::TAIL)?.as_deref()))
     }
 
     /// Reads about `bytes` of batches from `range`, which must start at a batch boundary, bypassing the cache. Returns

@@ -20,6 +20,7 @@ fn declared(table: &str) -> Vec<RowBounds> {
         "partition" => vec![
             rows(SMALL, Some(Telemetry), "retention.partition_size"),
             rows(SMALL, None, "files.max_total_size"),
+            rows(SMALL, None, "backup.max_slots"),
             rows(LOG_ENTRY, Some(Job), "jobs.max_active_jobs"),
             rows(LOG_ENTRY, Some(Job), "jobs.job_history_seconds"),
             rows(LOG_ENTRY, Some(Twin), "jobs.max_configurations"),

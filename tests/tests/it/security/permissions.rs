@@ -116,6 +116,11 @@ PUT    /admin/hubs/{name}/addresses/{ip}                               O
 DELETE /admin/hubs/{name}/addresses/{ip}                               O
 POST   /admin/hubs/{name}/addresses/{ip}/move                          O
 GET    /admin/backup/partitions/{p}/files                              O
+GET    /admin/backup/partitions/{p}/log                                O
+GET    /admin/backup/slots                                             O
+GET    /admin/backup/slots/{name}                                      O
+PUT    /admin/backup/slots/{name}                                      O
+DELETE /admin/backup/slots/{name}                                      O
 POST   /admin/backup/hold                                              O
 GET    /admin/backup/record                                            O
 POST   /admin/restore                                                  O

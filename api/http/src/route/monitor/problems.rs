@@ -5,6 +5,7 @@ use std::time::Duration;
 use actix_web::http::header::AUTHORIZATION;
 use roost_admin::ClusterStatus;
 use roost_admin::monitor::{HubProblems, Problem, ProblemKind};
+use roost_cluster::SlotStatus;
 use roost_model::{Action, Permissions};
 use tokio::time::timeout;
 
@@ -27,6 +28,7 @@ pub(crate) async fn get(call: Call) -> Answer {
         call.allows(match problem.kind {
             ProblemKind::Endpoint => Action::ReadRoutingHealth,
             ProblemKind::Job => Action::ReadJobs,
+            ProblemKind::Backup => Action::ManageHub,
             ProblemKind::Alarm => Action::ReadTwins,
             ProblemKind::ConsumerGroup => Action::ReadEvents,
             _ => Action::ReadDevices,
@@ -43,10 +45,17 @@ pub(crate) async fn get(call: Call) -> Answer {
         .any(|one| matches!(one.kind, ProblemKind::Node | ProblemKind::Partition));
     if !is_degraded && let Some(status) = cluster_status(&call).await {
         let title = |text: String| format!("Cluster: {text}");
-        for text in status.problems.unwrap_or_default() {
+        // The hub's slots are listed already, if they need attention.
+        let is_new = |text: &String| !text.starts_with(SlotStatus::LINE_PREFIX);
+        for text in status
+            .problems
+            .unwrap_or_default()
+            .into_iter()
+            .filter(is_new)
+        {
             problems.push(Problem::error(ProblemKind::Cluster, title(text)));
         }
-        for text in status.notes {
+        for text in status.notes.into_iter().filter(is_new) {
             problems.push(Problem::warning(ProblemKind::Cluster, title(text)));
         }
     }

@@ -3,7 +3,7 @@
 use crate::route::row::routes;
 use crate::route::{
     authority, backup, file, file_status, hub, hub_certificate, policy, route_test, routing,
-    routing_dead_letters, routing_health, stream, transfer, whoami,
+    routing_dead_letters, routing_health, slot, stream, transfer, whoami,
 };
 
 routes! {
@@ -36,7 +36,17 @@ routes! {
     GET    "/admin/backup/partitions/{p}/files"        ManageHub      => backup::files
         ["contents"] {own, audit("back up files"), bounds(Empty, Exempt, Nothing)},
     GET    "/admin/backup/partitions/{p}/rows"         ManageHub      => backup::rows
-        {own, audit("back up partition"), bounds(Empty, Exempt, Nothing)},
+        ["exact"] {own, audit("back up partition"), bounds(Empty, Exempt, Nothing)},
+    GET    "/admin/backup/partitions/{p}/log"          ManageHub      => slot::log
+        ["slot" "timeline" "from" "wait"] {own, bounds(Empty, Exempt, Nothing)},
+    GET    "/admin/backup/slots"                       ManageHub      => slot::list
+        {own, bounds(Empty, Exempt, Nothing)},
+    GET    "/admin/backup/slots/{name}"                ManageHub      => slot::get
+        {own, bounds(Empty, Exempt, Nothing)},
+    PUT    "/admin/backup/slots/{name}"                ManageHub      => slot::put
+        {own, audit("put backup slot"), bounds(Buffered, Exempt, Slots)},
+    DELETE "/admin/backup/slots/{name}"                ManageHub      => slot::delete
+        {own, audit("delete backup slot"), bounds(Empty, Exempt, Nothing)},
     GET    "/admin/backup/partitions/{p}/events"       ManageHub      => backup::events
         ["from" "to"] {own, audit("back up events"), bounds(Empty, Exempt, Nothing)},
     GET    "/admin/hub"                                ManageHub      => hub::get

@@ -112,7 +112,7 @@ export function Cluster(): VNode {
       {!overview && <ErrorNotice error={error} />}
       <div class="charts nodes">{nodes.map(nodeCard)}</div>
       {notices("bad", status?.problems)}
-      {notices("warn", status?.notes)}
+      {notices("warn", status?.notes.filter(isWarning))}
       <div class="split even">
         <Card title="Partitions" note={overview?.hub ?? status?.hub}>
           <Table
@@ -129,4 +129,9 @@ export function Cluster(): VNode {
       </div>
     </>
   );
+}
+
+/** Every backup slot has a note, even if it is healthy. The overview shows the slots. */
+function isWarning(note: string): boolean {
+  return !note.startsWith("backup slot ");
 }

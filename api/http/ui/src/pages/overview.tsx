@@ -14,10 +14,11 @@ import { Icon } from "../parts/icon";
 import { Card, type Content, Empty, ErrorNotice, Heading, Notice, Tabs } from "../parts/layout";
 import { Table } from "../parts/table";
 import { ago, badge, device, soft } from "../parts/values";
-import type { AlarmPage, Overview as Document, OverviewHistory } from "../schemas";
+import type { AlarmPage, Overview as Document, OverviewHistory, Slot } from "../schemas";
 
 const SPANS: Record<string, number | undefined> = { "10m": 10 * MINUTE, "1h": HOUR };
 const SHOWN_ALARMS = 5;
+const SLOTS_POLL_MS = 10_000;
 const RECENT_OPERATIONS = 10;
 
 function Status({ data }: { data: Document }): Content {
@@ -172,6 +173,30 @@ const Consumers = ({ data }: { data: Document }): Content =>
     </Card>
   );
 
+function slotState(slot: Slot): VNode {
+  if (slot.lost) return badge("lost", "bad");
+  return slot.inUse ? badge("in use", "good") : badge("unused", "warn");
+}
+
+function Backups(): Content {
+  const { data } = useApi<Slot[]>(may("manage-hub") && "/admin/backup/slots", SLOTS_POLL_MS);
+  return (
+    data?.[0] && (
+      <Card title="Continuous backup">
+        <Table
+          label="Backup slots"
+          rows={{ data }}
+          columns={[
+            ["Slot", (slot) => slot.name, "clip"],
+            ["State", slotState],
+            ["Restorable up to", (slot) => (slot.replicatedTime ? ago(slot.replicatedTime) : soft("nothing yet"))],
+          ]}
+        />
+      </Card>
+    )
+  );
+}
+
 export function Overview(): VNode {
   const { data, samples, error } = vitals.use();
   return (
@@ -197,6 +222,7 @@ export function Overview(): VNode {
             <div class="stack">
               <Nodes data={data} />
               <Consumers data={data} />
+              <Backups />
             </div>
           </div>
         </>

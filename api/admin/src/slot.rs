@@ -1,0 +1,65 @@
+//! The documents of `/admin/backup/slots`.
+
+use roost_model::Timestamp;
+use serde::{Deserialize, Serialize};
+use utoipa::ToSchema;
+
+/// The position of a subscriber in a hub's logs.
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
+#[serde(rename_all = "camelCase")]
+#[non_exhaustive]
+pub struct Slot {
+    pub name: String,
+    /// Identifies the hub's history, in 32 hexadecimal digits. A restore or rescue begins another.
+    pub timeline: String,
+    pub holder: String,
+    /// The last entry of each partition that the subscriber has made durable.
+    pub positions: Vec<u64>,
+    /// The newest restorable time; null before the first.
+    pub replicated_time: Option<String>,
+    /// The age of that time, or else of the slot.
+    pub lag_seconds: u64,
+    /// Whether its holder has renewed it in the last 30 seconds.
+    pub in_use: bool,
+    /// Why the log is no longer retained for it; null while it is.
+    pub lost: Option<String>,
+}
+
+/// Acquires a slot, or with `timeline` advances it.
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
+#[serde(default, rename_all = "camelCase")]
+#[non_exhaustive]
+pub struct SlotRequest {
+    /// Identifies the subscriber, in 1 to 128 bytes.
+    pub holder: String,
+    pub timeline: Option<String>,
+    /// The last durable entry of each partition. If empty, the positions stay.
+    pub positions: Vec<u64>,
+    /// The newest restorable time.
+    pub replicated_time: Option<String>,
+}
+
+impl SlotRequest {
+    /// Returns a request that creates a slot or takes it over.
+    pub fn create(holder: &str) -> Self {
+        Self {
+            holder: holder.to_owned(),
+            ..Self::default()
+        }
+    }
+
+    /// Returns a request that renews and advances a slot.
+    pub fn advance(
+        holder: &str,
+        timeline: &str,
+        positions: Vec<u64>,
+        replicated_time: Option<Timestamp>,
+    ) -> Self {
+        Self {
+            holder: holder.to_owned(),
+            timeline: Some(timeline.to_owned()),
+            positions,
+            replicated_time: replicated_time.map(Timestamp::to_iso),
+        }
+    }
+}

@@ -1,0 +1,157 @@
+//! `/admin/backup/slots`, and the log that slots retain.
+
+use std::time::Duration;
+
+use actix_web::web::Bytes;
+use futures::stream;
+use roost_admin::slot::{Slot, SlotRequest};
+use roost_cluster::SlotStatus;
+use roost_model::Timestamp;
+
+use super::backup;
+use crate::audit::Record;
+use crate::call::Call;
+#[cfg(test)]
+use crate::dto::ErrorBody;
+use crate::error::ApiError;
+use crate::respond::{self, Answer};
+
+const MAX_WAIT_SECONDS: u64 = 30;
+
+/// Lists the slots of continuous backups, ordered by name. Roost's own.
+#[cfg_attr(test, utoipa::path(get, path = "/admin/backup/slots", tag = "admin", operation_id = "listSlots",
+    responses((status = 200, body = Vec<Slot>),
+        (status = 400, body = ErrorBody), (status = 401, body = ErrorBody), (status = 503, body = ErrorBody))))]
+pub(crate) async fn list(call: Call) -> Answer {
+    let hub = call.edge().unit().clone();
+    let slots = call
+        .on_cluster(|_| async move { hub.slots().await })
+        .await??;
+    respond::document(&Vec::from_iter(slots.into_iter().map(describe)))
+}
+
+/// Reads a slot. Roost's own.
+#[cfg_attr(test, utoipa::path(get, path = "/admin/backup/slots/{name}", tag = "admin", operation_id = "getSlot",
+    params(("name" = String, Path, description = "1 to 64 letters, digits, `-`, `.` or `_`")),
+    responses((status = 200, body = Slot), (status = 404, body = ErrorBody), (status = 409, body = ErrorBody),
+        (status = 400, body = ErrorBody), (status = 401, body = ErrorBody), (status = 503, body = ErrorBody))))]
+pub(crate) async fn get(call: Call) -> Answer {
+    let hub = call.edge().unit().clone();
+    let name = call.params.get("name").to_owned();
+    let slot = call
+        .on_cluster(|_| async move { hub.slot(&name).await })
+        .await??;
+    respond::document(&describe(slot))
+}
+
+/// Creates a slot or takes it over. With `timeline`, renews and advances it. Roost's own.
+#[cfg_attr(test, utoipa::path(put, path = "/admin/backup/slots/{name}", tag = "admin", operation_id = "putSlot",
+    params(("name" = String, Path, description = "1 to 64 letters, digits, `-`, `.` or `_`")),
+    request_body = SlotRequest,
+    responses((status = 200, body = Slot), (status = 404, body = ErrorBody), (status = 409, body = ErrorBody),
+        (status = 403, description = "The hub has `backup.max_slots` slots", body = ErrorBody),
+        (status = 412, description = "The slot is lost, or the hub has another timeline", body = ErrorBody),
+        (status = 400, body = ErrorBody), (status = 401, body = ErrorBody), (status = 503, body = ErrorBody))))]
+pub(crate) async fn put(mut call: Call) -> Answer {
+    let request: SlotRequest = call.json().await?;
+    let hub = call.edge().unit().clone();
+    let name = call.params.get("name").to_owned();
+    let Some(timeline) = request
+        .timeline
+        .as_deref()
+        .map(parse_timeline)
+        .transpose()?
+    else {
+        if !request.positions.is_empty() || request.replicated_time.is_some() {
+            return Err(ApiError::invalid(
+                "positions and replicatedTime need a timeline",
+            ));
+        }
+        let acquire = async move { hub.acquire_slot(&name, &request.holder).await };
+        return respond::document(&describe(call.on_cluster(|_| acquire).await??));
+    };
+    let time = request
+        .replicated_time
+        .as_deref()
+        .map(Timestamp::parse_iso)
+        .transpose();
+    let time =
+        time.map_err(|error| ApiError::invalid(format!("invalid replicatedTime: {error}")))?;
+    let advance = async move {
+        hub.advance_slot(&name, &request.holder, timeline, &request.positions, time)
+            .await
+    };
+    let slot = call.on_cluster(|_| advance).await??;
+    // Renewals would displace real changes from the audit log.
+    Record::take(&call.request);
+    respond::document(&describe(slot))
+}
+
+/// Deletes a slot, which frees the log that it retains. Roost's own.
+#[cfg_attr(test, utoipa::path(delete, path = "/admin/backup/slots/{name}", tag = "admin", operation_id = "deleteSlot",
+    params(("name" = String, Path, description = "1 to 64 letters, digits, `-`, `.` or `_`")),
+    responses((status = 204), (status = 404, body = ErrorBody), (status = 409, body = ErrorBody),
+        (status = 400, body = ErrorBody), (status = 401, body = ErrorBody), (status = 503, body = ErrorBody))))]
+pub(crate) async fn delete(call: Call) -> Answer {
+    let hub = call.edge().unit().clone();
+    let name = call.params.get("name").to_owned();
+    call.on_cluster(|_| async move { hub.delete_slot(&name).await })
+        .await??;
+    respond::nothing()
+}
+
+/// Reads a page of a partition's log, for `roost backup --follow`. Roost's own.
+///
+/// The body is framed like that of `/admin/backup/hub`.
+#[cfg_attr(test, utoipa::path(get, path = "/admin/backup/partitions/{p}/log", tag = "admin",
+    operation_id = "backUpLog",
+    params(("p" = u16, Path, description = "Number of the partition, from 0"),
+        ("slot" = String, Query, description = "The slot that retains the entries"),
+        ("timeline" = String, Query, description = "The slot's timeline"),
+        ("from" = u64, Query, description = "The index of the first entry"),
+        ("wait" = Option<u64>, Query, description = "Seconds to wait for that entry, at most 30; 0 when absent")),
+    responses((status = 200, content_type = "application/octet-stream"),
+        (status = 404, body = ErrorBody), (status = 409, body = ErrorBody),
+        (status = 412, description = "The slot is lost, or the hub has another timeline", body = ErrorBody),
+        (status = 400, body = ErrorBody), (status = 401, body = ErrorBody), (status = 503, body = ErrorBody))))]
+pub(crate) async fn log(call: Call) -> Answer {
+    let partition = call.partition()?;
+    let slot = required(&call, "slot")?.to_owned();
+    let timeline = parse_timeline(required(&call, "timeline")?)?;
+    required(&call, "from")?;
+    let from = call.query.number("from", 1..=u64::MAX, 1)?;
+    let wait = Duration::from_secs(call.query.number("wait", 0..=MAX_WAIT_SECONDS, 0)?);
+    let hub = call.edge().unit().clone();
+    let read = Box::pin(async move { hub.read_log(partition, &slot, timeline, from, wait).await });
+    let page = call.on_cluster(|_| read).await??;
+    Ok(backup::respond(
+        &call,
+        stream::iter([page.encode(), Bytes::new()]),
+    ))
+}
+
+fn required<'a>(call: &'a Call, name: &str) -> Result<&'a str, ApiError> {
+    call.query
+        .get(name)?
+        .ok_or_else(|| ApiError::invalid(format!("the parameter {name} is missing")))
+}
+
+fn parse_timeline(text: &str) -> Result<u128, ApiError> {
+    let timeline = u128::from_str_radix(text, 16)
+        .ok()
+        .filter(|_| text.len() == 32);
+    timeline.ok_or_else(|| ApiError::invalid("invalid timeline: expected 32 hexadecimal digits"))
+}
+
+fn describe(status: SlotStatus) -> Slot {
+    let mut slot = Slot::default();
+    slot.name = status.name;
+    slot.timeline = format!("{:032x}", status.timeline);
+    slot.holder = status.holder;
+    slot.positions = status.positions;
+    slot.replicated_time = status.replicated_at.map(Timestamp::to_iso);
+    slot.lag_seconds = status.lag.as_secs();
+    slot.in_use = status.is_in_use;
+    slot.lost = status.lost;
+    slot
+}

@@ -1,0 +1,233 @@
+//! Slots, which retain a hub's logs for subscribers such as `roost backup --follow`.
+//!
+//! A slot is a row in every partition. A change goes to each leader, is not atomic, and can be repeated.
+
+pub(crate) mod backlog;
+pub(crate) mod leader;
+pub(crate) mod log;
+pub(crate) mod move_wait;
+pub(crate) mod status;
+
+use bincode::{Decode, Encode};
+use futures::future::join_all;
+use roost_model::document::{BackupSettings, Ceilings, Document, DocumentKey};
+use roost_model::{Level, PartitionId, Timestamp};
+use roost_partition::{SlotChange, SlotRefusal};
+
+use self::leader::PartitionSlots;
+use self::status::{SlotStatus, summarize};
+use crate::hub::Hub;
+use crate::meta::UPGRADE_UNFINISHED;
+
+const MAX_NAME_BYTES: usize = 64;
+const MAX_HOLDER_BYTES: usize = 128;
+
+/// Why an operation on a slot failed. The order of variants is the encoding: append only.
+#[derive(Debug, Clone, PartialEq, Eq, Encode, Decode, thiserror::Error)]
+#[non_exhaustive]
+pub enum SlotError {
+    #[error(transparent)]
+    Refused(#[from] SlotRefusal),
+    #[error("{0}")]
+    Invalid(String),
+    #[error("{UPGRADE_UNFINISHED}")]
+    UpgradeUnfinished,
+    #[error("partition {0} has no leader with a quorum at the moment")]
+    NoLeader(PartitionId),
+    #[error("no reachable replica of partition {0} can serve the entries at the moment")]
+    NoReplica(PartitionId),
+    #[error("the meta group has no leader with a quorum at the moment")]
+    NoMetaLeader,
+}
+
+impl Hub {
+    /// Returns the hub's slots, ordered by name.
+    ///
+    /// # Errors
+    /// Fails if a partition has no leader.
+    pub async fn slots(&self) -> Result<Vec<SlotStatus>, SlotError> {
+        match self.read_slots().await {
+            Err(SlotError::UpgradeUnfinished) => Ok(Vec::new()),
+            read => Ok(summarize(&read?, self.cluster().clock().now())),
+        }
+    }
+
+    /// Returns one slot.
+    ///
+    /// # Errors
+    /// Fails if it does not exist, or a partition has no leader.
+    pub async fn slot(&self, name: &str) -> Result<SlotStatus, SlotError> {
+        self.find_slot(name, &self.read_slots().await?)
+    }
+
+    /// Creates a slot at the end of the logs, or takes it over with its positions. A lost slot begins again.
+    ///
+    /// # Errors
+    /// [`SlotError`], as when the slot is in use or the hub has too many.
+    pub async fn acquire_slot(&self, name: &str, holder: &str) -> Result<SlotStatus, SlotError> {
+        check_names(name, holder)?;
+        let before = self.read_slots().await?;
+        let timeline = common_timeline(&before).unwrap_or_else(rand::random);
+        let restart = before
+            .iter()
+            .any(|one| one.slots.live(name, timeline).is_err());
+        let max_slots = self.backup_settings().max_slots;
+        let mut changes = Vec::new();
+        for one in &before {
+            let change = SlotChange::Acquire {
+                holder: holder.to_owned(),
+                timeline,
+                previous: one.slots.timeline,
+                restart,
+                max_slots,
+            };
+            changes.push((one.partition, change));
+        }
+        // The first partition decides between subscribers that race.
+        let others = changes.split_off(changes.len().min(1));
+        let mut after = self.change_slot(name, changes).await?;
+        after.extend(self.change_slot(name, others).await?);
+        tracing::info!(
+            hub = self.label(),
+            slot = name,
+            holder,
+            restart,
+            "a slot was acquired"
+        );
+        self.find_slot(name, &after)
+    }
+
+    /// Renews a slot, and records the last durable entry of each partition unless `positions` is empty.
+    ///
+    /// # Errors
+    /// [`SlotError`], as when the slot is lost or has another holder.
+    pub async fn advance_slot(
+        &self,
+        name: &str,
+        holder: &str,
+        timeline: u128,
+        positions: &[u64],
+        replicated_at: Option<Timestamp>,
+    ) -> Result<SlotStatus, SlotError> {
+        check_names(name, holder)?;
+        let before = self.read_slots().await?;
+        if !positions.is_empty() && positions.len() != before.len() {
+            return Err(SlotError::Invalid(format!(
+                "positions has {} items, but the hub has {} partitions",
+                positions.len(),
+                before.len()
+            )));
+        }
+        let now = self.cluster().clock().now();
+        let mut changes = Vec::new();
+        for (number, one) in before.into_iter().enumerate() {
+            let change = SlotChange::Advance {
+                holder: holder.to_owned(),
+                timeline,
+                index: positions.get(number).copied().unwrap_or(0),
+                replicated_at,
+            };
+            // A request that one partition refuses must not change the others.
+            one.slots.changed(name, change.clone(), one.applied, now)?;
+            changes.push((one.partition, change));
+        }
+        self.find_slot(name, &self.change_slot(name, changes).await?)
+    }
+
+    /// Deletes a slot, which frees the entries and files that it retains.
+    ///
+    /// # Errors
+    /// Fails if it does not exist, or a partition has no leader.
+    pub async fn delete_slot(&self, name: &str) -> Result<(), SlotError> {
+        let before = self.read_slots().await?;
+        self.find_slot(name, &before)?;
+        let changes = Vec::from_iter(before.iter().map(|one| (one.partition, SlotChange::Delete)));
+        self.change_slot(name, changes).await.map(drop)
+    }
+
+    pub(crate) fn require_slots(&self) -> Result<(), SlotError> {
+        if self.shared().meta_state().level < Level::V0_4 {
+            return Err(SlotError::UpgradeUnfinished);
+        }
+        Ok(())
+    }
+
+    async fn read_slots(&self) -> Result<Vec<PartitionSlots>, SlotError> {
+        self.require_slots()?;
+        let meta = self.shared().meta_state();
+        let count = meta
+            .units
+            .get(&self.id())
+            .map_or(0, |unit| unit.placement.len());
+        let mut calls = Vec::new();
+        for partition in (0..).map(PartitionId).take(count) {
+            calls.push(leader::ask(self, partition, None));
+        }
+        join_all(calls).await.into_iter().collect()
+    }
+
+    async fn change_slot(
+        &self,
+        name: &str,
+        changes: Vec<(PartitionId, SlotChange)>,
+    ) -> Result<Vec<PartitionSlots>, SlotError> {
+        let mut calls = Vec::new();
+        for (partition, change) in changes {
+            calls.push(leader::ask(
+                self,
+                partition,
+                Some((name.to_owned(), change)),
+            ));
+        }
+        join_all(calls).await.into_iter().collect()
+    }
+
+    fn find_slot(
+        &self,
+        name: &str,
+        partitions: &[PartitionSlots],
+    ) -> Result<SlotStatus, SlotError> {
+        let all = summarize(partitions, self.cluster().clock().now());
+        let found = all.into_iter().find(|slot| slot.name == name);
+        found.ok_or(SlotError::Refused(SlotRefusal::NotFound))
+    }
+
+    fn backup_settings(&self) -> BackupSettings {
+        let settings: BackupSettings = self.stored_document();
+        self.stored_document::<Ceilings>()
+            .lower(settings)
+            .unwrap_or(settings)
+    }
+
+    fn stored_document<D: Document + Default>(&self) -> D {
+        let meta = self.shared().meta_state();
+        let stored = meta.document(self.id(), &DocumentKey::of::<D>(""));
+        stored
+            .and_then(|stored| stored.read().ok())
+            .unwrap_or_default()
+    }
+}
+
+/// Returns the timeline if all partitions have the same, so that the fork of a single one ends it.
+fn common_timeline(partitions: &[PartitionSlots]) -> Option<u128> {
+    let first = partitions.first()?.slots.timeline?;
+    partitions
+        .iter()
+        .all(|one| one.slots.timeline == Some(first))
+        .then_some(first)
+}
+
+fn check_names(name: &str, holder: &str) -> Result<(), SlotError> {
+    let is_allowed = |byte: u8| byte.is_ascii_alphanumeric() || b"-._".contains(&byte);
+    if !(1..=MAX_NAME_BYTES).contains(&name.len()) || !name.bytes().all(is_allowed) {
+        return Err(SlotError::Invalid(format!(
+            "the name of a slot must be 1 to {MAX_NAME_BYTES} characters of A-Z, a-z, 0-9 and -._"
+        )));
+    }
+    if !(1..=MAX_HOLDER_BYTES).contains(&holder.len()) || holder.contains(char::is_control) {
+        return Err(SlotError::Invalid(format!(
+            "holder must be 1 to {MAX_HOLDER_BYTES} bytes without control characters"
+        )));
+    }
+    Ok(())
+}

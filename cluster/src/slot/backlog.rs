@@ -1,0 +1,217 @@
+//! Measures what slots retain on this node, marks those over the limit as lost, and publishes their metrics.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::time::Duration;
+
+use roost_model::{PartitionId, UnitId};
+use roost_partition::SlotChange;
+
+use super::leader::PartitionSlots;
+use super::log::read_page;
+use super::status::summarize;
+use crate::hub::Hub;
+use crate::metrics;
+use crate::replica::partition::PartitionHandle;
+use crate::shared::{Cluster, Shared};
+use crate::store::Space;
+
+/// What a slot may retain while a disk is nearly full.
+const LOW_DISK_BYTES: u64 = 16 << 20;
+/// How far an unused slot may then lag. This frees the deleted files that it is not charged for.
+const LOW_DISK_LAG: Duration = Duration::from_secs(300);
+/// Smaller spans are merged, which bounds their number.
+const MIN_SPAN_BYTES: u64 = 16 << 10;
+
+/// The sizes of the entries that one replica retains.
+///
+/// An entry is measured only if it is still retained at the third check, so a subscriber that keeps up causes no reads.
+#[derive(Debug, Default)]
+struct Backlog {
+    spans: Vec<Span>,
+    /// The applied index at the last two checks, the older first.
+    applied: [u64; 2],
+}
+
+/// The size of consecutive entries.
+#[derive(Debug)]
+struct Span {
+    last_index: u64,
+    bytes: u64,
+    /// The size of the files that they commit.
+    file_bytes: u64,
+}
+
+type Backlogs = BTreeMap<PartitionId, Backlog>;
+
+pub(crate) async fn run(cluster: Cluster) {
+    let mut backlogs: BTreeMap<UnitId, Backlogs> = BTreeMap::new();
+    let mut published: BTreeSet<(String, String)> = BTreeSet::new();
+    loop {
+        tokio::time::sleep(cluster.shared().config.raft.flush_interval).await;
+        let mut earlier = std::mem::take(&mut backlogs);
+        let stale = std::mem::take(&mut published);
+        for hub in cluster.hubs() {
+            let partitions = Vec::from_iter(hub.partitions().iter().filter_map(PartitionSlots::of));
+            let slots = summarize(&partitions, cluster.clock().now());
+            if slots.is_empty() {
+                continue;
+            }
+            for slot in slots {
+                metrics::slot(
+                    &hub.label(),
+                    &slot.name,
+                    slot.lag.as_secs(),
+                    slot.lost.is_some(),
+                );
+                published.insert((hub.label(), slot.name));
+            }
+            let mut own = earlier.remove(&hub.id()).unwrap_or_default();
+            let retained = measure(&hub, &partitions, &mut own).await;
+            enforce_limit(&hub, &partitions, retained).await;
+            backlogs.insert(hub.id(), own);
+        }
+        for (hub, slot) in stale.difference(&published) {
+            metrics::slot(hub, slot, 0, false);
+        }
+    }
+}
+
+/// Returns the bytes that each slot retains on this node.
+async fn measure(
+    hub: &Hub,
+    partitions: &[PartitionSlots],
+    backlogs: &mut Backlogs,
+) -> BTreeMap<String, u64> {
+    let mut retained: BTreeMap<String, u64> = BTreeMap::new();
+    let mut earlier = std::mem::take(backlogs);
+    for one in partitions {
+        let Some((replica, lowest)) = hub.partition(one.partition).zip(one.slots.lowest_index())
+        else {
+            continue;
+        };
+        let mut backlog = earlier.remove(&one.partition).unwrap_or_default();
+        backlog.update(&replica, lowest, one.applied).await;
+        let existing = replica
+            .reader()
+            .file_totals()
+            .map_or(0, |totals| totals.local_bytes);
+        for (name, slot) in one
+            .slots
+            .by_name
+            .iter()
+            .filter(|(_, slot)| slot.lost.is_none())
+        {
+            *retained.entry(name.clone()).or_default() += backlog.bytes_after(slot.index, existing);
+        }
+        backlogs.insert(one.partition, backlog);
+    }
+    retained
+}
+
+async fn enforce_limit(hub: &Hub, partitions: &[PartitionSlots], retained: BTreeMap<String, u64>) {
+    let limit = hub.backup_settings().max_log_size;
+    let node = hub.shared().me;
+    for status in summarize(partitions, hub.cluster().clock().now()) {
+        let name = status.name;
+        let bytes = retained.get(&name).copied().unwrap_or(0);
+        let is_abandoned = bytes > 0 && !status.is_in_use && status.lag > LOW_DISK_LAG;
+        let cause = if bytes > limit.bytes() {
+            format!("it retained more than {limit} on node {node} (backup.max_log_size)")
+        } else if (bytes > LOW_DISK_BYTES || is_abandoned) && is_disk_low(hub.shared()) {
+            format!("it was behind while a disk of node {node} was nearly full")
+        } else {
+            continue;
+        };
+        let mut changes = Vec::new();
+        for one in partitions {
+            if let Some(slot) = one.slots.by_name.get(&name) {
+                changes.push((
+                    one.partition,
+                    SlotChange::Lose {
+                        index: slot.index,
+                        cause: cause.clone(),
+                    },
+                ));
+            }
+        }
+        match hub.change_slot(&name, changes).await {
+            Ok(_) => tracing::warn!(hub = hub.label(), slot = name, cause, "a slot is lost"),
+            Err(error) => {
+                tracing::warn!(hub = hub.label(), slot = name, %error, "cannot mark a slot as lost yet")
+            }
+        }
+    }
+}
+
+fn is_disk_low(shared: &Shared) -> bool {
+    let stores = shared.stores.all.lock().clone();
+    stores
+        .iter()
+        .any(|store| matches!(store.health.lock().space, Space::NearlyFull | Space::Full))
+}
+
+impl Backlog {
+    async fn update(&mut self, replica: &PartitionHandle, lowest: u64, applied: u64) {
+        self.spans.retain(|span| span.last_index > lowest);
+        let [due, previous] = self.applied;
+        self.applied = [previous, applied];
+        loop {
+            let measured = self.spans.last().map_or(lowest, |span| span.last_index);
+            let page = read_page(replica, measured + 1..due + 1)
+                .await
+                .unwrap_or_default();
+            let Some(last) = page.entries.last() else {
+                return;
+            };
+            self.push(Span {
+                last_index: last.position.index,
+                bytes: page
+                    .entries
+                    .iter()
+                    .map(|entry| entry.command.len() as u64)
+                    .sum(),
+                file_bytes: page.files.iter().map(|content| content.size).sum(),
+            });
+        }
+    }
+
+    fn push(&mut self, span: Span) {
+        match self.spans.last_mut() {
+            Some(last) if last.bytes + last.file_bytes < MIN_SPAN_BYTES => {
+                last.last_index = span.last_index;
+                last.bytes += span.bytes;
+                last.file_bytes += span.file_bytes;
+            }
+            _ => self.spans.push(span),
+        }
+    }
+
+    /// Returns the size of the entries after `index`. Their files count as far as they exceed the size of the
+    /// partition's `existing` files, because at least that much of them has been deleted.
+    fn bytes_after(&self, index: u64, existing: u64) -> u64 {
+        let spans = self.spans.iter().filter(|span| span.last_index > index);
+        let files: u64 = spans.clone().map(|span| span.file_bytes).sum();
+        spans.map(|span| span.bytes).sum::<u64>() + files.saturating_sub(existing)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_slot_is_charged_for_later_entries_and_their_deleted_files() {
+        let mut backlog = Backlog::default();
+        for (last_index, bytes, file_bytes) in [(10, MIN_SPAN_BYTES, 0), (20, 5, 100), (30, 5, 0)] {
+            backlog.push(Span {
+                last_index,
+                bytes,
+                file_bytes,
+            });
+        }
+        assert_eq!(backlog.spans.len(), 2);
+        assert_eq!(backlog.bytes_after(0, 100), MIN_SPAN_BYTES + 10);
+        assert_eq!(backlog.bytes_after(10, 40), 70);
+        assert_eq!(backlog.bytes_after(30, 0), 0);
+    }
+}

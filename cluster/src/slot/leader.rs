@@ -1,0 +1,131 @@
+//! Reads and changes the slots of one partition at its leader.
+
+use std::time::Duration;
+
+use bincode::{Decode, Encode};
+use roost_model::{Level, NodeId, PartitionId, UnitId};
+use roost_partition::{EntryCommand, Outcome, SlotChange, SlotRefusal, Slots};
+use tokio::time::{sleep, timeout};
+
+use super::SlotError;
+use crate::hub::Hub;
+use crate::net::message_kinds;
+use crate::net::peer_call::{self, PeerCall};
+use crate::net::rpc::Refused;
+use crate::replica::group::Role;
+use crate::replica::partition::PartitionHandle;
+use crate::shared::Shared;
+
+/// How long a request waits for a leader.
+const LEADER_TIMEOUT: Duration = Duration::from_secs(5);
+const RETRY_DELAY: Duration = Duration::from_millis(50);
+
+/// The slots of one partition, as one replica has them.
+#[derive(Debug, Encode, Decode)]
+pub(crate) struct PartitionSlots {
+    pub(super) partition: PartitionId,
+    pub(super) applied: u64,
+    pub(super) slots: Slots,
+}
+
+#[derive(Debug, Clone, Encode, Decode)]
+pub(crate) struct SlotCall {
+    unit: UnitId,
+    partition: PartitionId,
+    /// A slot's name and its change. `None` only reads.
+    change: Option<(String, SlotChange)>,
+}
+
+#[derive(Debug, Encode, Decode)]
+pub(crate) enum SlotAnswer {
+    Done(PartitionSlots),
+    Refused(SlotRefusal),
+    /// The call should be repeated, at this leader if one is known.
+    Retry(Option<NodeId>),
+}
+
+impl PeerCall for SlotCall {
+    const KIND: u8 = message_kinds::SLOT;
+    const LEVEL: Level = Level::V0_4;
+    const TIMEOUT: Duration = Duration::from_secs(2);
+    type Answer = SlotAnswer;
+}
+
+impl PartitionSlots {
+    pub(super) fn of(replica: &PartitionHandle) -> Option<Self> {
+        let reader = replica.reader();
+        let slots = reader
+            .slots()
+            .inspect_err(|error| tracing::warn!(%error, "cannot read the slots"));
+        Some(Self {
+            partition: replica.id(),
+            applied: reader.position().map_or(0, |last| last.index),
+            slots: slots.ok()?,
+        })
+    }
+}
+
+/// Returns a partition's slots after an optional change.
+pub(super) async fn ask(
+    hub: &Hub,
+    partition: PartitionId,
+    change: Option<(String, SlotChange)>,
+) -> Result<PartitionSlots, SlotError> {
+    let call = SlotCall {
+        unit: hub.id(),
+        partition,
+        change,
+    };
+    let answered = timeout(LEADER_TIMEOUT, Box::pin(ask_until_answered(hub, call))).await;
+    answered.unwrap_or(Err(SlotError::NoLeader(partition)))
+}
+
+async fn ask_until_answered(hub: &Hub, call: SlotCall) -> Result<PartitionSlots, SlotError> {
+    let shared = hub.shared();
+    loop {
+        if let Some(node) = hub.route(call.partition) {
+            let answered = if node == shared.me {
+                answer(shared, call.clone()).await.ok()
+            } else {
+                peer_call::ask(&shared.network, node, &call).await.ok()
+            };
+            match answered.unwrap_or(SlotAnswer::Retry(None)) {
+                SlotAnswer::Done(slots) => return Ok(slots),
+                SlotAnswer::Refused(refusal) => return Err(refusal.into()),
+                SlotAnswer::Retry(leader) => hub.misrouted(call.partition, node, leader),
+            }
+        }
+        sleep(RETRY_DELAY).await;
+    }
+}
+
+pub(crate) async fn answer(shared: &Shared, call: SlotCall) -> Result<SlotAnswer, Refused> {
+    let answered = timeout(SlotCall::TIMEOUT, Box::pin(try_answer(shared, call))).await;
+    Ok(answered.ok().flatten().unwrap_or(SlotAnswer::Retry(None)))
+}
+
+async fn try_answer(shared: &Shared, call: SlotCall) -> Option<SlotAnswer> {
+    let replica = shared.unit(call.unit)?.replica(call.partition)?;
+    let role = *replica.role().borrow();
+    let Role::Leader { term } = role else {
+        return Some(SlotAnswer::Retry(role.leader(shared.me)));
+    };
+    let Some((name, change)) = call.change else {
+        replica.read_barrier().await.ok()?;
+        return PartitionSlots::of(&replica).map(SlotAnswer::Done);
+    };
+    let command = EntryCommand::ChangeSlot {
+        name: name.clone(),
+        change: change.clone(),
+    };
+    let outcome = replica.propose(term, command.into()).await.ok()?;
+    let after = PartitionSlots::of(&replica)?;
+    if matches!(outcome, Outcome::EntriesWritten(_)) {
+        return Some(SlotAnswer::Done(after));
+    }
+    // The outcome does not carry the cause, so evaluate the change again.
+    let repeated = after
+        .slots
+        .changed(&name, change, after.applied, shared.time.now());
+    repeated.err().map(SlotAnswer::Refused)
+}

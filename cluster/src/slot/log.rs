@@ -1,0 +1,201 @@
+//! Serves applied entries to a subscriber, from any replica that has them.
+
+use std::io;
+use std::ops::Range;
+use std::time::Duration;
+
+use bincode::{Decode, Encode};
+use bytes::Bytes;
+use openraft::EntryPayload;
+use roost_model::{NodeId, PartitionId, codec};
+use roost_partition::{LogPage, SlotChange, SlotRefusal};
+use tokio::time::{Instant, timeout};
+
+use super::SlotError;
+use super::leader::PartitionSlots;
+use crate::blocking;
+use crate::hub::Hub;
+use crate::net::message_kinds;
+use crate::net::rpc::{Lane, Stream};
+use crate::replica::partition::PartitionHandle;
+use crate::replica::raft::encoding::position;
+
+const VERSION: u8 = 1;
+const BARRIER_TIMEOUT: Duration = Duration::from_secs(3);
+/// How long another replica may take for a page, in addition to the request's own wait.
+const PEER_TIMEOUT: Duration = Duration::from_secs(15);
+
+#[derive(Debug, Encode, Decode)]
+struct LogRequest {
+    partition: PartitionId,
+    slot: String,
+    timeline: u128,
+    from: u64,
+    wait: Duration,
+}
+
+#[derive(Debug, Encode, Decode)]
+enum LogAnswer {
+    Page(LogPage),
+    Refused(SlotRefusal),
+    /// The replica's log begins later, as after a snapshot.
+    Purged,
+}
+
+impl Hub {
+    /// Returns a partition's applied entries, beginning at `from`. Waits up to `wait` for the first.
+    ///
+    /// # Errors
+    /// [`SlotError`], as when the slot is lost. It becomes lost if no replica has the entries.
+    pub async fn read_log(
+        &self,
+        partition: PartitionId,
+        slot: &str,
+        timeline: u128,
+        from: u64,
+        wait: Duration,
+    ) -> Result<LogPage, SlotError> {
+        self.require_slots()?;
+        let shared = self.shared();
+        let request = LogRequest {
+            partition,
+            slot: slot.to_owned(),
+            timeline,
+            from,
+            wait,
+        };
+        let mut nodes = vec![shared.me];
+        nodes.extend(self.other_replicas(partition));
+        let mut purged = Vec::new();
+        for node in nodes {
+            let answer = if node == shared.me {
+                Box::pin(read_local(self, &request)).await
+            } else {
+                let remote = Box::pin(read_remote(self, node, &request));
+                timeout(wait + PEER_TIMEOUT, remote).await.ok().flatten()
+            };
+            match answer {
+                Some(LogAnswer::Page(mut page)) => {
+                    page.revision = Box::pin(record_revision(self))
+                        .await
+                        .ok_or(SlotError::NoMetaLeader)?;
+                    return Ok(page);
+                }
+                Some(LogAnswer::Refused(refusal)) => return Err(refusal.into()),
+                Some(LogAnswer::Purged) => purged.push(node),
+                None => {}
+            }
+        }
+        let members = shared.meta_state().members(self.id(), partition);
+        if !members.iter().all(|node| purged.contains(node)) {
+            return Err(SlotError::NoReplica(partition));
+        }
+        let cause = format!("no replica of partition {partition} has entry {from}");
+        let lose = SlotChange::Lose {
+            index: from.saturating_sub(1),
+            cause: cause.clone(),
+        };
+        tracing::warn!(
+            hub = self.label(),
+            slot,
+            cause,
+            "a subscriber cannot continue"
+        );
+        self.change_slot(slot, vec![(partition, lose)]).await?;
+        Err(SlotRefusal::Lost(cause).into())
+    }
+}
+
+/// Returns a number that covers every change of the hub's record that was acknowledged before the call.
+async fn record_revision(hub: &Hub) -> Option<u64> {
+    hub.shared()
+        .catch_up_on_meta(Instant::now() + BARRIER_TIMEOUT)
+        .await?;
+    let meta = hub.shared().meta_state();
+    Some(meta.revision + meta.units.get(&hub.id())?.settings.revision)
+}
+
+/// Returns `None` if this node has no replica that is up to date.
+async fn read_local(hub: &Hub, request: &LogRequest) -> Option<LogAnswer> {
+    let replica = hub.partition(request.partition)?;
+    if !request.wait.is_zero() {
+        let _ = timeout(request.wait, replica.inner.group.applied(request.from)).await;
+    }
+    let before_barrier = hub.cluster().clock().now();
+    let replica = hub
+        .caught_up_replicas(&[request.partition], BARRIER_TIMEOUT)
+        .await?
+        .pop()?;
+    let state = PartitionSlots::of(&replica)?;
+    if let Err(refusal) = state.slots.live(&request.slot, request.timeline) {
+        return Some(LogAnswer::Refused(refusal));
+    }
+    let end = state.applied + 1;
+    if request.from > end {
+        return Some(LogAnswer::Refused(SlotRefusal::PastEnd(state.applied)));
+    }
+    let mut page = read_page(&replica, request.from..end).await?;
+    if page
+        .entries
+        .first()
+        .map_or(end, |entry| entry.position.index)
+        != request.from
+    {
+        return Some(LogAnswer::Purged);
+    }
+    if request.from + page.entries.len() as u64 == end {
+        page.replicated_at = Some(before_barrier);
+    }
+    Some(LogAnswer::Page(page))
+}
+
+/// Reads the first entries of `range` that the replica has, a few megabytes at most. Logs a failure.
+pub(super) async fn read_page(replica: &PartitionHandle, range: Range<u64>) -> Option<LogPage> {
+    let mut page = LogPage::default();
+    if range.is_empty() {
+        return Some(page);
+    }
+    let log = replica.inner.group.log.clone();
+    let read = blocking::run(move || -> io::Result<LogPage> {
+        for entry in log.read(range)? {
+            let command = match entry.payload {
+                EntryPayload::Normal(proposal) => proposal.0,
+                _ => Bytes::new(),
+            };
+            page.push(position(&entry.log_id), command)
+                .map_err(io::Error::other)?;
+        }
+        Ok(page)
+    });
+    let read = read.await.ok()?;
+    read.inspect_err(|error| tracing::warn!(%error, "cannot read the log for a slot"))
+        .ok()
+}
+
+async fn read_remote(hub: &Hub, node: NodeId, request: &LogRequest) -> Option<LogAnswer> {
+    let (kind, header) = hub.envelope(
+        message_kinds::LOG_PAGE,
+        codec::encode(VERSION, request).into(),
+    );
+    let mut stream = hub
+        .shared()
+        .network
+        .open(node, Lane::Bulk, kind, header)
+        .await
+        .ok()?;
+    let bytes = stream.recv().await.ok()??;
+    codec::decode(VERSION, &bytes)
+        .ok()
+        .map(|(_, answer)| answer)
+}
+
+/// Serves [`message_kinds::LOG_PAGE`]. Drops the stream on failure, so that the peer tries another node.
+pub(crate) async fn serve_peer(hub: Hub, header: Bytes, mut stream: Stream) -> Option<()> {
+    let (_, request) = codec::decode::<LogRequest>(VERSION, &header).ok()?;
+    let answer = Box::pin(read_local(&hub, &request)).await?;
+    stream
+        .send(Bytes::from(codec::encode(VERSION, &answer)))
+        .await
+        .ok()?;
+    stream.finish().await.ok().map(drop)
+}

@@ -1,0 +1,44 @@
+//! Delays the end of a move until subscribers have read the entries that only the old replicas have.
+
+use std::time::Duration;
+
+use tokio::time::Instant;
+
+use super::SlotError;
+use crate::hub::Hub;
+
+/// A cluster moves one hub at a time, so one hub's subscriber must not delay a move indefinitely.
+const MAX_MOVE_WAIT: Duration = Duration::from_secs(600);
+
+/// The progress of one move's wait.
+#[derive(Debug, Default)]
+pub(crate) struct MoveWait {
+    began: Option<Instant>,
+    /// The end of each partition's log when the wait began.
+    ends: Vec<u64>,
+}
+
+impl MoveWait {
+    /// Returns whether all slots have passed the entries that existed at the first call, or the wait has timed out.
+    pub(crate) async fn is_over(&mut self, hub: &Hub) -> bool {
+        let partitions = match hub.read_slots().await {
+            Ok(partitions) => partitions,
+            Err(error) => return error == SlotError::UpgradeUnfinished,
+        };
+        if self.began.is_none() {
+            self.ends = partitions.iter().map(|one| one.applied).collect();
+        }
+        let mut pairs = partitions.iter().zip(&self.ends);
+        if pairs.all(|(one, end)| one.slots.lowest_index().is_none_or(|index| index >= *end)) {
+            return true;
+        }
+        let began = self.began.get_or_insert_with(|| {
+            tracing::info!(
+                hub = hub.label(),
+                "the move waits for the hub's backup slots"
+            );
+            Instant::now()
+        });
+        began.elapsed() >= MAX_MOVE_WAIT
+    }
+}

@@ -1,0 +1,77 @@
+//! `roost backup slot …`
+
+use std::time::Duration;
+
+use clap::{Args, Subcommand};
+use roost::output::{Paint, Table, pretty_json, say, tell};
+use roost_model::duration;
+
+use crate::service::{ServiceClient, TargetArgs};
+use crate::style;
+
+/// List and delete the slots that retain the log for continuous backups
+#[derive(Debug, Args)]
+pub(super) struct SlotArgs {
+    #[command(subcommand)]
+    command: SlotCommand,
+}
+
+#[derive(Debug, Subcommand)]
+enum SlotCommand {
+    /// List the slots, with their newest restorable times
+    List {
+        /// Print them as JSON
+        #[arg(long)]
+        json: bool,
+        #[command(flatten)]
+        target: TargetArgs,
+    },
+    /// Delete a slot and free its log; its archive can continue only after a gap
+    Delete {
+        /// The slot's name
+        name: String,
+        #[command(flatten)]
+        target: TargetArgs,
+    },
+}
+
+impl SlotArgs {
+    pub(super) async fn execute(self) -> anyhow::Result<()> {
+        match self.command {
+            SlotCommand::List { json, target } => list(&target, json).await,
+            SlotCommand::Delete { name, target } => {
+                ServiceClient::new(&target.resolve()?)?
+                    .delete_slot(&name)
+                    .await?;
+                say!("{} {name}", Paint::stdout().good("deleted"));
+                Ok(())
+            }
+        }
+    }
+}
+
+async fn list(target: &TargetArgs, json: bool) -> anyhow::Result<()> {
+    let slots = ServiceClient::new(&target.resolve()?)?.slots().await?;
+    if json {
+        say!("{}", pretty_json(&slots)?);
+        return Ok(());
+    }
+    let mut table = Table::new(["slot", "restorable up to", "lag", "holder", "state"]);
+    for slot in slots {
+        let state = match slot.lost {
+            Some(cause) => format!("lost: {cause}"),
+            None if slot.in_use => "in use".to_owned(),
+            None => "unused".to_owned(),
+        };
+        table.row([
+            slot.name,
+            slot.replicated_time
+                .map_or_else(|| "nothing yet".to_owned(), style::time),
+            duration::to_text(Duration::from_secs(slot.lag_seconds)),
+            slot.holder,
+            state,
+        ]);
+    }
+    tell!("{table}");
+    Ok(())
+}

@@ -1,0 +1,37 @@
+//! The slots of continuous backups.
+
+use reqwest::Method;
+use roost_admin::slot::{Slot, SlotRequest};
+
+use super::client::{REQUEST_TIMEOUT, ServiceClient};
+use super::error::ServiceError;
+
+impl ServiceClient {
+    pub(crate) async fn slots(&self) -> Result<Vec<Slot>, ServiceError> {
+        self.get(&["admin", "backup", "slots"], &[])
+            .await?
+            .json()
+            .await
+    }
+
+    /// Acquires or advances a slot.
+    pub(crate) async fn put_slot(
+        &self,
+        name: &str,
+        slot: &SlotRequest,
+    ) -> Result<Slot, ServiceError> {
+        let request = self
+            .request(Method::PUT, &["admin", "backup", "slots", name], &[])
+            .json(slot);
+        self.send(request.timeout(REQUEST_TIMEOUT))
+            .await?
+            .json()
+            .await
+    }
+
+    pub(crate) async fn delete_slot(&self, name: &str) -> Result<(), ServiceError> {
+        self.delete(&["admin", "backup", "slots", name])
+            .await
+            .map(drop)
+    }
+}
