@@ -21,7 +21,7 @@ place() { # mode, file, where
 share=usr/share
 install -D -m 0755 "$binary" "$root/usr/bin/roost"
 strip "$root/usr/bin/roost"
-for unit in roost.service roost-addresses.service roost-agent.service; do
+for unit in roost.service roost-addresses.service roost-agent.service roost-backup@.service; do
   place 0644 "node/package/$unit" "usr/lib/systemd/system/$unit"
 done
 place 0644 node/package/roost.rules.yml $share/roost/prometheus/roost.rules.yml

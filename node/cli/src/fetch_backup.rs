@@ -5,7 +5,7 @@
 
 use std::time::Duration;
 
-use anyhow::{Context, bail};
+use anyhow::{Context, bail, ensure};
 use base64::Engine as _;
 use base64::engine::general_purpose::URL_SAFE_NO_PAD;
 use bytes::{Buf as _, Bytes, BytesMut};
@@ -28,7 +28,7 @@ const RETRY_DELAY: Duration = Duration::from_secs(1);
 /// The burst with which a rate-limited backup may catch up after a delay.
 const MAX_BURST: Duration = Duration::from_millis(50);
 /// Limited because the file ids are in the request URL.
-const FILES_PER_REQUEST: usize = 64;
+pub(crate) const FILES_PER_REQUEST: usize = 64;
 /// After each renewal, nodes keep the data of deleted files for this long.
 const HOLD_DURATION: Duration = Duration::from_secs(90);
 const HOLD_RENEWAL_INTERVAL: Duration = Duration::from_secs(15);
@@ -39,6 +39,8 @@ const NO_PARTITION: PartitionId = PartitionId(0);
 pub(crate) struct Options {
     pub(crate) events: bool,
     pub(crate) files: bool,
+    /// Whether the log will be replayed on the backup.
+    pub(crate) exact: bool,
     /// The maximum bytes per second.
     pub(crate) rate: Option<ByteSize>,
 }
@@ -47,6 +49,7 @@ struct Fetch<'a> {
     client: &'a ServiceClient,
     output: &'a Output,
     contents: Contents,
+    exact: bool,
     rate: Option<ByteSize>,
     /// When the rate allows the next piece.
     due: Instant,
@@ -54,6 +57,12 @@ struct Fetch<'a> {
     bar: Bar,
     /// The files that are being asked for.
     batch: Vec<FileContent>,
+}
+
+/// The length-prefixed chunks of a response from a backup route.
+pub(crate) struct Chunks {
+    response: Response,
+    rest: Bytes,
 }
 
 /// A part has ended before its last piece.
@@ -74,6 +83,7 @@ pub(crate) async fn fetch(
         client,
         output,
         contents: Contents::default(),
+        exact: options.exact,
         rate: options.rate,
         due: Instant::now(),
         bytes: 0,
@@ -107,6 +117,10 @@ pub(crate) async fn fetch(
     }
     fetch.part(Kind::Hub, NO_PARTITION).await?;
     let backup = std::mem::take(&mut fetch.contents).finish()?;
+    ensure!(
+        !options.exact || backup.partitions.iter().all(PartitionBackup::is_exact),
+        "retention dropped events that a replay needs while they were read"
+    );
     fetch.store(Kind::End, NO_PARTITION, Bytes::new()).await?;
     Ok((backup, fetch.bytes))
 }
@@ -206,29 +220,22 @@ impl Fetch<'_> {
     }
 
     async fn attempt(&mut self, kind: Kind, id: PartitionId) -> anyhow::Result<()> {
-        let mut response = timeout(IDLE_TIMEOUT, self.request(kind, id))
-            .await
-            .map_err(|_| Truncated)??;
-        let mut rest = Bytes::new();
-        loop {
-            let length = read_exact(&mut response, &mut rest, size_of::<u32>())
-                .await?
-                .get_u32_le();
-            match length as usize {
-                0 => return Ok(()),
-                length @ ..=MAX_PAYLOAD => {
-                    let piece = read_exact(&mut response, &mut rest, length).await?;
-                    self.store(kind, id, piece).await?;
-                }
-                _ => bail!("the response is not part of a backup; is this the hub's HTTPS port?"),
-            }
+        let mut chunks = Chunks::open(self.request(kind, id)).await?;
+        while let Some(piece) = chunks.next().await? {
+            self.store(kind, id, piece).await?;
         }
+        Ok(())
     }
 
     async fn request(&mut self, kind: Kind, id: PartitionId) -> anyhow::Result<Response> {
         let number = id.to_string();
         let of_partition = |what| ["admin", "backup", "partitions", &number, what];
         Ok(match kind {
+            Kind::Rows if self.exact => {
+                self.client
+                    .download(&of_partition("rows"), &[("exact", "true")])
+                    .await?
+            }
             Kind::Rows => self.client.download(&of_partition("rows"), &[]).await?,
             Kind::Files => {
                 let missing = self.contents.partition(id)?.files().missing();
@@ -236,11 +243,7 @@ impl Fetch<'_> {
                     .batch
                     .iter()
                     .filter(|content| missing.contains(content));
-                let listed =
-                    URL_SAFE_NO_PAD.encode(Vec::from_iter(wanted.flat_map(FileContent::to_bytes)));
-                self.client
-                    .download(&of_partition("files"), &[("contents", &listed)])
-                    .await?
+                request_files(self.client, id, wanted).await?
             }
             Kind::Events => {
                 let missing = self.contents.partition(id)?.missing_events();
@@ -289,6 +292,50 @@ impl Fetch<'_> {
         }
         Ok(())
     }
+}
+
+impl Chunks {
+    pub(crate) async fn open<E: Into<anyhow::Error>>(
+        request: impl Future<Output = Result<Response, E>>,
+    ) -> anyhow::Result<Self> {
+        match timeout(IDLE_TIMEOUT, Box::pin(request)).await {
+            Ok(Ok(response)) => Ok(Self {
+                response,
+                rest: Bytes::new(),
+            }),
+            Ok(Err(error)) => Err(error.into()),
+            Err(_) => Err(Truncated.into()),
+        }
+    }
+
+    /// Returns the next chunk, or `None` at the end marker.
+    pub(crate) async fn next(&mut self) -> anyhow::Result<Option<Bytes>> {
+        let Self { response, rest } = self;
+        let length = read_exact(response, rest, size_of::<u32>())
+            .await?
+            .get_u32_le();
+        match length as usize {
+            0 => {
+                // Reads the end of the body, so that the connection can be reused.
+                let _ = timeout(RETRY_DELAY, response.chunk()).await;
+                Ok(None)
+            }
+            length @ ..=MAX_PAYLOAD => Ok(Some(read_exact(response, rest, length).await?)),
+            _ => bail!("the response is not part of a backup; is this the hub's HTTPS port?"),
+        }
+    }
+}
+
+/// Requests the bytes of at most [`FILES_PER_REQUEST`] files.
+pub(crate) async fn request_files(
+    client: &ServiceClient,
+    id: PartitionId,
+    wanted: impl Iterator<Item = &FileContent>,
+) -> Result<Response, ServiceError> {
+    let listed = URL_SAFE_NO_PAD.encode(Vec::from_iter(wanted.flat_map(FileContent::to_bytes)));
+    let number = id.to_string();
+    let path = ["admin", "backup", "partitions", &number, "files"];
+    client.download(&path, &[("contents", &listed)]).await
 }
 
 /// Reads exactly `length` bytes of the body, and keeps any excess in `rest`.

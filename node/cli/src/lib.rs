@@ -5,6 +5,7 @@
 mod cli;
 mod dev;
 mod fetch_backup;
+mod follow_backup;
 mod pki;
 mod point_in_time;
 #[cfg(test)]

@@ -13,6 +13,7 @@ mod file_restore;
 mod frames;
 mod input;
 mod output;
+mod repartition;
 mod restoring;
 
 pub use contents::{Backup, Contents, Found};
@@ -23,5 +24,6 @@ pub use frames::{Frame, Kind};
 pub(crate) use frames::{FrameReader, FrameWriter};
 pub use input::{InputArgs, is_backup, read_frames};
 pub use output::Output;
+pub use repartition::repartition;
 pub use restoring::{adjust, expiry_warnings};
 pub use roost_files::Extract;

@@ -105,6 +105,7 @@ fn a_package_has_all_that_a_server_needs() {
         "/usr/lib/systemd/system/roost.service",
         "/usr/lib/systemd/system/roost-addresses.service",
         "/usr/lib/systemd/system/roost-agent.service",
+        "/usr/lib/systemd/system/roost-backup@.service",
         "/usr/share/bash-completion/completions/roost",
         "/usr/share/doc/roost/docs/operations/install.md",
         "/usr/share/doc/roost/examples/node.toml",

@@ -1,5 +1,8 @@
 //! `roost backup …`
 
+mod archive;
+mod follow;
+
 use std::io::IsTerminal as _;
 use std::path::{Path, PathBuf};
 use std::time::Duration;
@@ -7,6 +10,7 @@ use std::time::Duration;
 use anyhow::{Context, anyhow, ensure};
 use clap::{Args, Subcommand};
 use indicatif::HumanBytes;
+use roost::archive::{Archive, StoreArgs, is_archive};
 use roost::backup::{self, Found, InputArgs, Output, Recipient};
 use roost::clock;
 use roost::files::{self, Access, Target};
@@ -17,6 +21,7 @@ use roost_model::{ByteSize, HubName};
 use roost_partition::BackupRow;
 
 use crate::fetch_backup::{Options, fetch};
+use crate::follow_backup;
 use crate::service::{ServiceClient, TargetArgs};
 use crate::style;
 
@@ -27,6 +32,8 @@ Examples:
   roost backup - --no-events | gzip > hub.backup.gz
   roost backup key backup.key                      prints the public key for --encrypt-to
   roost backup verify hub.backup --key backup.key
+  roost backup /srv/archive --follow               a continuous backup, until it is stopped
+  roost backup list /srv/archive                   the times that can be restored
 
 A backup holds identities, twins, policies, settings, CAs, consumer groups, checkpoints,
 messages, dead letters, feedback, events, files and routes. All keys of the hub are in it. The
@@ -34,10 +41,9 @@ nodes' certificates and configuration files are not. `roost restore` brings it b
 
 A backup is of one hub, and takes the key of its owner: back up each hub of a cluster.";
 
-const SUBCOMMANDS: [&str; 2] = ["verify", "key"];
 /// Subcommands of other commands, which users may try here by mistake.
-const OTHER_COMMANDS: [&str; 9] = [
-    "list", "ls", "show", "status", "create", "delete", "restore", "check", "info",
+const OTHER_COMMANDS: [&str; 8] = [
+    "ls", "show", "status", "create", "delete", "restore", "check", "info",
 ];
 
 /// Save everything that a running hub holds
@@ -45,9 +51,10 @@ const OTHER_COMMANDS: [&str; 9] = [
 #[command(after_help = EXAMPLES, args_conflicts_with_subcommands = true, subcommand_negates_reqs = true)]
 pub(super) struct BackupArgs {
     #[command(subcommand)]
-    command: Option<BackupCommand>,
+    command: Option<Box<BackupCommand>>,
 
-    /// A file, which is replaced once the backup is complete; a folder; or `-` for standard output
+    /// A file, which is replaced once the backup is complete; a folder; or `-` for standard output. With --follow:
+    /// a folder, s3://BUCKET/FOLDER, gs://BUCKET/FOLDER or azure://CONTAINER/FOLDER
     #[arg(value_name = "TARGET", required = true)]
     to: Option<PathBuf>,
 
@@ -68,13 +75,26 @@ pub(super) struct BackupArgs {
     rate: Option<ByteSize>,
 
     #[command(flatten)]
+    continuous: Box<follow::FollowArgs>,
+
+    #[command(flatten)]
     target: TargetArgs,
 }
 
 #[derive(Debug, Subcommand)]
 enum BackupCommand {
-    /// Check that a backup is complete, and show what it contains
-    Verify(InputArgs),
+    /// Show the timelines of an archive, with their restorable ranges and gaps
+    List(archive::ListArgs),
+    /// Check that a backup or an archive is complete, and show what it contains
+    Verify {
+        #[command(flatten)]
+        input: InputArgs,
+        #[command(flatten)]
+        store: StoreArgs,
+    },
+    /// List or delete the slots for which the hub keeps its log
+    #[command(subcommand)]
+    Slot(super::backup_slot::SlotCommand),
     /// Generate a secret key for encrypted backups, and print its public key
     Key {
         /// Where the secret key goes; keep it away from the hub and its backups
@@ -84,11 +104,21 @@ enum BackupCommand {
 }
 
 impl BackupArgs {
-    pub(super) async fn execute(self) -> anyhow::Result<()> {
-        match &self.command {
-            Some(BackupCommand::Verify(input)) => verify(input),
-            Some(BackupCommand::Key { file }) => make_key(file),
-            None => self.back_up().await,
+    pub(super) async fn execute(mut self) -> anyhow::Result<()> {
+        let Some(command) = self.command.take() else {
+            return Box::pin(self.back_up()).await;
+        };
+        match *command {
+            BackupCommand::List(args) => args.execute().await,
+            BackupCommand::Verify { input, store } if is_archive(&input.file) => {
+                archive::verify(&Archive::open(&input.file, &store)?, input.key.clone()).await
+            }
+            BackupCommand::Verify { input, store } => {
+                store.require_unused()?;
+                verify(&input)
+            }
+            BackupCommand::Slot(command) => command.execute().await,
+            BackupCommand::Key { file } => make_key(&file),
         }
     }
 
@@ -101,11 +131,17 @@ impl BackupArgs {
         );
         let to = self.to.context("name a file or a folder")?;
         refuse_command_as_file(&to)?;
+        if let Some(archive) = self.continuous.archive(&to)? {
+            let options = self.continuous.options(recipients, self.rate)?;
+            let client = ServiceClient::new(&self.target.resolve()?)?;
+            return follow_backup::follow(&client, &archive, &options).await;
+        }
         let client = ServiceClient::new(&self.target.resolve()?)?;
         let file = file_for(to, client.host())?;
         let options = Options {
             events: !self.no_events,
             files: !self.no_files,
+            exact: false,
             rate: self.rate,
         };
         let mut signals = Signals::listen()?.without_hang_up();
@@ -142,9 +178,12 @@ fn refuse_command_as_file(target: &Path) -> anyhow::Result<()> {
     let Some(word) = target.to_str().filter(is_word).filter(|_| !target.exists()) else {
         return Ok(());
     };
-    let advice = match nearest(word, SUBCOMMANDS, Reach::Mistyped) {
+    // Words such as `last` and `slow` are plausible file names, so `list` and `slot` are not matched.
+    let advice = match nearest(word, ["verify", "key"], Reach::Mistyped) {
         Some(meant) => format!("did you mean `{meant}`?"),
-        None if OTHER_COMMANDS.contains(&word) => "it has `verify` and `key`.".to_owned(),
+        None if OTHER_COMMANDS.contains(&word) => {
+            "it has `list`, `verify`, `slot` and `key`.".to_owned()
+        }
         None => return Ok(()),
     };
     Err(anyhow!(
@@ -217,7 +256,7 @@ mod tests {
                 .map(|error| error.to_string())
         };
         assert!(refusal("verfy").unwrap().contains("did you mean `verify`?"));
-        assert!(refusal("list").unwrap().ends_with("write ./list"));
+        assert!(refusal("show").unwrap().ends_with("write ./show"));
         for file in ["./list", "list.backup", "nightly", "-"] {
             assert_eq!(refusal(file), None);
         }

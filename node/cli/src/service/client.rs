@@ -87,6 +87,11 @@ impl ServiceClient {
         self.credential.hub()
     }
 
+    /// Sends further requests to the next host, if there are several.
+    pub(crate) fn use_next_host(&self) {
+        self.hosts.fail_over(self.hosts.used());
+    }
+
     /// `GET` of a path; segments are encoded, queries are pairs.
     ///
     /// # Errors

@@ -1,1 +1,260 @@
+use std::fs;
+use std::path::{Path, PathBuf};
 
+use bytes::Bytes;
+use roost_model::{PartitionId, Timestamp};
+use roost_partition::{LogEntry, LogPage, Position};
+use tempfile::TempDir;
+
+use super::object::{BASE, Footer, LOG, key, write_body};
+use super::*;
+use crate::backup::{Frame, Kind, Recipient, generate_key};
+
+/// An archive of one partition, whose entry N completes the log up to second N.
+struct Fixture {
+    folder: TempDir,
+    to: TimelineWriter,
+}
+
+fn page(index: u64) -> LogPage {
+    let at = Some(Timestamp::from_secs(index));
+    let mut page = LogPage::default();
+    page.entries.push(LogEntry::new(
+        Position { index, term: 1 },
+        at,
+        Bytes::from_static(b"command"),
+    ));
+    page.replicated_at = at;
+    page
+}
+
+fn second(second: u64) -> RestoreTime {
+    RestoreTime::At(Timestamp::from_secs(second))
+}
+
+impl Fixture {
+    fn new() -> Self {
+        let folder = tempfile::tempdir().unwrap();
+        let to = TimelineWriter {
+            archive: Archive::open(folder.path(), &StoreArgs::default()).unwrap(),
+            timeline: "a".repeat(32),
+            hub: "hub".to_owned(),
+            recipients: Vec::new(),
+        };
+        Self { folder, to }
+    }
+
+    /// Starts a writer whose slot is at `slot`, and stores one segment for each entry up to `last`.
+    async fn ship(&self, slot: u64, last: u64) {
+        let mut log = self.to.resume(&[slot]).await.unwrap();
+        for index in log.positions()[0] + 1..=last {
+            log.push_page(PartitionId(0), &page(index)).unwrap();
+            log.flush().await.unwrap();
+        }
+    }
+
+    /// Stores a base without contents. It is marked as encrypted, so that only its checksum is verified.
+    fn add_base(&self, number: u64, ended: u64) {
+        let name = key(&self.to.timeline, BASE, number);
+        let end = Frame {
+            kind: Kind::End,
+            partition: PartitionId(0),
+            payload: Bytes::new(),
+        };
+        let created = self.to.archive.create(&name, |out| {
+            let footer = Footer {
+                key: name.clone(),
+                time: ended * 1000,
+                encrypted: true,
+                body_sha256: write_body(out, &[], std::iter::once(end))?,
+                ..Footer::default()
+            };
+            footer.write(out).map(drop)
+        });
+        assert!(created.unwrap());
+    }
+
+    fn segment(&self, number: u64) -> PathBuf {
+        self.folder.path().join(key(&self.to.timeline, LOG, number))
+    }
+
+    async fn indexes(&self, at: RestoreTime, key: Option<&Path>) -> anyhow::Result<Vec<u64>> {
+        let mut indexes = Vec::new();
+        self.to.archive.resolve(at, None).await?.read_log(
+            key,
+            |_| {},
+            |item| {
+                if let Shipped::Page(_, page) = item {
+                    indexes.extend(page.entries.iter().map(|entry| entry.position.index));
+                }
+                Ok(())
+            },
+        )?;
+        Ok(indexes)
+    }
+
+    async fn refusal(&self, at: RestoreTime) -> String {
+        format!("{:#}", self.indexes(at, None).await.unwrap_err())
+    }
+
+    async fn problems(&self) -> String {
+        let timelines = self.to.archive.timelines().await.unwrap();
+        self.to
+            .archive
+            .verify(timelines, None)
+            .await
+            .unwrap()
+            .problems
+            .concat()
+    }
+}
+
+#[tokio::test]
+async fn a_writer_resumes_an_encrypted_archive_without_the_secret_key() {
+    let mut fixture = Fixture::new();
+    let (secret, public) = generate_key();
+    fixture
+        .to
+        .recipients
+        .push(Recipient::parse(&public).unwrap());
+    fixture.ship(0, 3).await;
+    fixture.add_base(1, 2);
+    fixture.ship(1, 5).await;
+    assert_eq!(fixture.problems().await, "");
+    assert!(fixture.refusal(second(4)).await.contains("--key"));
+    let key = fixture.folder.path().join("key");
+    fs::write(&key, secret).unwrap();
+    assert_eq!(
+        fixture.indexes(second(4), Some(&key)).await.unwrap(),
+        [1, 2, 3, 4]
+    );
+}
+
+#[tokio::test]
+async fn a_time_outside_the_ranges_is_refused_with_the_ranges() {
+    let fixture = Fixture::new();
+    fixture.ship(0, 3).await;
+    fixture.add_base(1, 2);
+    fixture.ship(4, 7).await;
+    fixture.add_base(4, 6);
+    for time in [1, 4, 5, 8] {
+        let refusal = fixture.refusal(second(time)).await;
+        for part in [
+            "02.000Z to 1970-01-01T00:00:03",
+            "06.000Z to 1970-01-01T00:00:07",
+            "gap after",
+        ] {
+            assert!(refusal.contains(part), "{refusal}");
+        }
+    }
+    assert_eq!(
+        fixture.indexes(RestoreTime::Latest, None).await.unwrap(),
+        [5, 6, 7]
+    );
+}
+
+#[tokio::test]
+async fn a_missing_cut_changed_or_foreign_segment_is_named_with_the_last_restorable_time() {
+    let mut other = Fixture::new();
+    other.to.hub = "other".to_owned();
+    other.ship(0, 4).await;
+    for number in [3, 4] {
+        let fixture = Fixture::new();
+        fixture.ship(0, 4).await;
+        fixture.add_base(1, 1);
+        let path = fixture.segment(number);
+        let whole = fs::read(&path).unwrap();
+        let mut changed = whole.clone();
+        changed[20] ^= 1;
+        let cut = whole[..whole.len() - 1].to_vec();
+        let foreign = fs::read(other.segment(number)).unwrap();
+        let renamed = fs::read(fixture.segment(2)).unwrap();
+        for bytes in [changed, cut, foreign, renamed, Vec::new()] {
+            fs::write(&path, bytes).unwrap();
+            let name = key(&fixture.to.timeline, LOG, number);
+            let time = format!("time is {}", format_time(Timestamp::from_secs(number - 1)));
+            let refusal = fixture.refusal(RestoreTime::Latest).await;
+            assert!(
+                refusal.contains(&name) && refusal.contains(&time),
+                "{refusal}"
+            );
+            assert!(fixture.problems().await.contains(&name));
+            assert_eq!(fixture.indexes(second(2), None).await.unwrap(), [1, 2]);
+        }
+        fs::remove_file(fixture.segment(2)).unwrap();
+        assert!(
+            fixture
+                .refusal(RestoreTime::Latest)
+                .await
+                .contains("2 is missing")
+        );
+        assert_eq!(fixture.to.newest_base().await.unwrap(), None);
+    }
+}
+
+#[tokio::test]
+async fn a_time_that_two_timelines_have_needs_a_choice() {
+    let mut fixture = Fixture::new();
+    for id in ["a", "b"] {
+        fixture.to.timeline = id.repeat(32);
+        fixture.ship(0, 2).await;
+        fixture.add_base(1, 1);
+    }
+    assert!(fixture.refusal(second(2)).await.contains("--timeline"));
+    let id = fixture.to.timeline.as_str();
+    assert_eq!(
+        fixture
+            .to
+            .archive
+            .resolve(second(2), Some(id))
+            .await
+            .unwrap()
+            .timeline,
+        id
+    );
+}
+
+#[tokio::test]
+async fn pruning_keeps_the_newest_restorable_base_before_the_cutoff() {
+    let fixture = Fixture::new();
+    fixture.ship(0, 5).await;
+    for number in [1, 3, 5] {
+        fixture.add_base(number, number + 1);
+    }
+    assert_eq!(fixture.to.prune(Timestamp::from_secs(3)).await.unwrap(), 0);
+    assert_eq!(fixture.to.prune(Timestamp::MAX).await.unwrap(), 3);
+    assert_eq!(fixture.problems().await, "");
+    assert_eq!(fixture.indexes(second(5), None).await.unwrap(), [3, 4, 5]);
+}
+
+#[tokio::test]
+async fn a_second_writer_another_hub_and_a_hole_in_the_log_are_refused() {
+    let fixture = Fixture::new();
+    let _lock = fixture.to.archive.lock("hub").await.unwrap();
+    for (hub, reason) in [("hub", "in use"), ("other", "another hub")] {
+        let error = fixture.to.archive.lock(hub).await.unwrap_err();
+        assert!(format!("{error:#}").contains(reason), "{error:#}");
+    }
+    let mut late = fixture.to.resume(&[0]).await.unwrap();
+    fixture.ship(0, 1).await;
+    assert!(late.push_page(PartitionId(0), &page(2)).is_err());
+    assert!(late.flush().await.unwrap_err().is::<SecondWriter>());
+}
+
+#[tokio::test]
+async fn an_abandoned_base_leaves_nothing_behind() {
+    let fixture = Fixture::new();
+    fixture.to.create_base(1).close().await.unwrap();
+    assert_eq!(fs::read_dir(fixture.folder.path()).unwrap().count(), 0);
+}
+
+#[test]
+fn a_time_needs_a_zone() {
+    assert_eq!(
+        "1970-01-01T01:00:09+01:00".parse::<RestoreTime>(),
+        Ok(second(9))
+    );
+    for text in ["2026-03-01T08:15:00", "2026-03-01", "yesterday"] {
+        assert!(text.parse::<RestoreTime>().unwrap_err().contains("zone"));
+    }
+}

@@ -36,7 +36,7 @@ pub struct Contents {
 pub struct Backup {
     pub hub: HubRecord,
     /// Everything that was acknowledged before this is in it.
-    begun: Timestamp,
+    pub(super) begun: Timestamp,
     pub partitions: Vec<PartitionBackup>,
 }
 

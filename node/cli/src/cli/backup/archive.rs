@@ -1,0 +1,98 @@
+//! `roost backup list`, and `roost backup verify` of an archive.
+
+use std::path::PathBuf;
+
+use anyhow::ensure;
+use clap::Args;
+use roost::archive::{Archive, StoreArgs, Timeline, format_time};
+use roost::output::{Paint, one_line, pretty_json, say, tell};
+use serde_json::{Value, json};
+
+use crate::style;
+
+const MAX_LISTED_PROBLEMS: usize = 20;
+
+#[derive(Debug, Args)]
+pub(super) struct ListArgs {
+    /// The archive: a folder, or a URL with s3://, gs:// or azure://
+    #[arg(value_name = "TARGET")]
+    archive: PathBuf,
+
+    /// Print JSON
+    #[arg(long)]
+    json: bool,
+
+    #[command(flatten)]
+    store: StoreArgs,
+}
+
+impl ListArgs {
+    pub(super) async fn execute(self) -> anyhow::Result<()> {
+        ensure!(
+            !self.archive.is_file(),
+            "{} is a file, not an archive; `roost backup verify` shows what a single backup holds",
+            self.archive.display()
+        );
+        let timelines = Archive::open(&self.archive, &self.store)?
+            .timelines()
+            .await?;
+        if self.json {
+            say!(
+                "{}",
+                pretty_json(&Vec::from_iter(timelines.iter().map(to_json)))?
+            );
+        } else {
+            timelines.iter().for_each(|timeline| tell!("{timeline}"));
+        }
+        Ok(())
+    }
+}
+
+fn to_json(timeline: &Timeline) -> Value {
+    let ranges = timeline
+        .ranges
+        .iter()
+        .map(|range| json!({"from": format_time(range.from), "to": format_time(range.to)}));
+    json!({
+        "timeline": timeline.id,
+        "hub": timeline.hub,
+        "bytes": timeline.bytes(),
+        "ranges": Vec::from_iter(ranges),
+        "gaps": Vec::from_iter(timeline.gaps.iter().chain(&timeline.damage)),
+    })
+}
+
+pub(super) async fn verify(archive: &Archive, key: Option<PathBuf>) -> anyhow::Result<()> {
+    let timelines = archive.timelines().await?;
+    let found = archive.verify(timelines.clone(), key).await?;
+    let listed = &found.problems[..found.problems.len().min(MAX_LISTED_PROBLEMS)];
+    ensure!(
+        listed.is_empty(),
+        "{archive} has {}: {}",
+        style::count(found.problems.len(), "problem", "problems"),
+        one_line(&listed.join("; "))
+    );
+    ensure!(
+        timelines.iter().any(|timeline| !timeline.ranges.is_empty()),
+        "{archive} has no complete base yet, so nothing can be restored"
+    );
+    let paint = Paint::stdout();
+    if found.unreadable_files > 0 {
+        let files = style::count(found.unreadable_files, "file", "files");
+        say!(
+            "{archive} is {}: it can be restored, but lacks {files}",
+            paint.bad("partial")
+        );
+    } else if timelines.iter().any(|timeline| !timeline.gaps.is_empty()) {
+        say!("{archive} is undamaged, but has {}", paint.bad("gaps"));
+    } else {
+        say!("{archive} is {}", paint.good("whole"));
+    }
+    timelines.iter().for_each(|timeline| tell!("{timeline}"));
+    if found.undecrypted > 0 {
+        say!(
+            "Only checksums and the chain were verified. Give --key to verify the encrypted contents too."
+        );
+    }
+    Ok(())
+}

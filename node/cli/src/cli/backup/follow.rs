@@ -1,0 +1,84 @@
+//! The options of `roost backup --follow`.
+
+use std::path::Path;
+use std::time::Duration;
+
+use anyhow::ensure;
+use clap::Args;
+use roost::archive::{Archive, StoreArgs, is_bucket};
+use roost::backup::Recipient;
+use roost::files;
+use roost_model::{ByteSize, duration};
+
+use crate::follow_backup::FollowOptions;
+
+const HEADING: &str = "Continuous backup";
+
+#[derive(Debug, Args)]
+pub(super) struct FollowArgs {
+    /// Keep running, and ship every change to an archive from which any time can be restored
+    #[arg(long, conflicts_with_all = ["no_events", "no_files"], help_heading = HEADING)]
+    follow: bool,
+
+    /// The slot for which the hub keeps its log; each archive needs its own
+    #[arg(long, value_name = "NAME", default_value = "archive", requires = "follow", help_heading = HEADING)]
+    slot: String,
+
+    /// How often changes are stored, from 100ms to 1min
+    #[arg(long, value_name = "DURATION", default_value = "5s", value_parser = duration::parse, requires = "follow", help_heading = HEADING)]
+    interval: Duration,
+
+    /// How often a full backup is taken as a new base
+    #[arg(long, value_name = "DURATION", default_value = "1d", value_parser = duration::parse, requires = "follow", help_heading = HEADING)]
+    base_every: Duration,
+
+    /// How far back the archive stays restorable
+    #[arg(long, value_name = "DURATION", default_value = "7d", value_parser = duration::parse, requires = "follow", help_heading = HEADING)]
+    keep: Duration,
+
+    #[command(flatten)]
+    store: StoreArgs,
+}
+
+impl FollowArgs {
+    /// Returns the archive at `target`, or `None` without `--follow`.
+    pub(super) fn archive(&self, target: &Path) -> anyhow::Result<Option<Archive>> {
+        if !self.follow {
+            ensure!(
+                !is_bucket(target),
+                "only --follow writes to a bucket; for a single backup, name a file or a folder"
+            );
+            return self.store.require_unused().map(|()| None);
+        }
+        ensure!(
+            !files::is_standard(target) && (target.is_dir() || !target.exists()),
+            "--follow needs a folder or a bucket, not {}",
+            files::shown(target, "output")
+        );
+        Archive::open(target, &self.store).map(Some)
+    }
+
+    pub(super) fn options(
+        &self,
+        recipients: Vec<Recipient>,
+        rate: Option<ByteSize>,
+    ) -> anyhow::Result<FollowOptions> {
+        ensure!(
+            (100..=60_000).contains(&self.interval.as_millis()),
+            "--interval must be from 100ms to 1min"
+        );
+        ensure!(
+            self.base_every.as_secs() > 0,
+            "--base-every must be at least 1s"
+        );
+        ensure!(self.keep.as_secs() > 0, "--keep must be at least 1s");
+        Ok(FollowOptions {
+            slot: self.slot.clone(),
+            interval: self.interval,
+            base_every: self.base_every,
+            keep: self.keep,
+            rate,
+            recipients,
+        })
+    }
+}

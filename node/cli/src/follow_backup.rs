@@ -1,0 +1,141 @@
+//! `roost backup --follow`: ships a hub's log to an archive until it is stopped.
+//!
+//! A session lasts as long as its slot. Its three loops run concurrently: [`ship`] stores segments, [`bases`] takes
+//! bases and prunes, and [`Session::renew`] advances the slot. Each retries its own failures.
+
+mod bases;
+mod session;
+mod ship;
+
+use std::time::Duration;
+
+use anyhow::Context;
+use reqwest::StatusCode;
+use roost::archive::{Archive, TimelineWriter};
+use roost::signals::Signals;
+use roost_admin::slot::{Slot, SlotRequest};
+use tokio::sync::watch;
+use tokio::time::{sleep, timeout};
+use tokio_util::sync::CancellationToken;
+
+use crate::service::ServiceClient;
+pub(crate) use session::FollowOptions;
+use session::{Backoff, Progress, Session, log, status_of};
+
+/// How long a stop waits for the last segment.
+const STOP_TIMEOUT: Duration = Duration::from_secs(10);
+
+/// Follows the hub until a signal arrives.
+///
+/// # Errors
+/// The hub or the archive refuses at the start, or another writer takes over.
+pub(crate) async fn follow(
+    client: &ServiceClient,
+    archive: &Archive,
+    options: &FollowOptions,
+) -> anyhow::Result<()> {
+    let mut signals = Signals::listen()?.without_hang_up();
+    let stop = CancellationToken::new();
+    let mut sessions = Box::pin(run_sessions(client, archive, options, &stop));
+    tokio::select! {
+        ended = &mut sessions => return ended,
+        () = signals.stop() => stop.cancel(),
+    }
+    match timeout(STOP_TIMEOUT, sessions).await {
+        Ok(ended) => ended?,
+        Err(_) => log("the last segment could not be stored; the next start fetches it again"),
+    }
+    log(format!(
+        "stopped; the hub keeps its log for the next start, or until `roost backup slot delete {}`",
+        options.slot
+    ));
+    Ok(())
+}
+
+async fn run_sessions(
+    client: &ServiceClient,
+    archive: &Archive,
+    options: &FollowOptions,
+    stop: &CancellationToken,
+) -> anyhow::Result<()> {
+    let hub = retry_while_unavailable(async || ship::hub_name(client).await).await?;
+    let _lock = archive.lock(&hub).await?;
+    let holder = holder_of(&archive.location()?);
+    let create_slot = async || -> anyhow::Result<Slot> {
+        let slot = client
+            .put_slot(&options.slot, &SlotRequest::create(&holder))
+            .await;
+        slot.with_context(|| format!("cannot use the slot {}", options.slot))
+    };
+    let mut slot = retry_while_unavailable(&create_slot).await?;
+    loop {
+        let session = Session {
+            client,
+            options,
+            holder: &holder,
+            stop,
+            writer: TimelineWriter {
+                archive: archive.clone(),
+                timeline: slot.timeline.clone(),
+                hub: hub.clone(),
+                recipients: options.recipients.clone(),
+            },
+            progress: watch::Sender::new(Progress::default()),
+        };
+        log(format!(
+            "following {hub} into {archive}, timeline {}",
+            slot.timeline
+        ));
+        tokio::select! {
+            ended = Box::pin(ship::run(&session, &slot.positions)) => ended?,
+            never = Box::pin(bases::run(&session)) => match never {},
+            error = Box::pin(session.renew()) => return Err(error),
+        }
+        let mut backoff = Backoff::default();
+        slot = loop {
+            if stop
+                .run_until_cancelled(sleep(Backoff::MIN))
+                .await
+                .is_none()
+            {
+                return Ok(());
+            }
+            match create_slot().await {
+                Ok(slot) => break slot,
+                Err(error) if status_of(&error) == Some(StatusCode::CONFLICT) => return Err(error),
+                Err(error) => backoff.wait(&error).await,
+            }
+        };
+    }
+}
+
+/// Retries while the hub responds with a server error. Any other failure at the start is likely a wrong option.
+async fn retry_while_unavailable<T>(
+    request: impl AsyncFn() -> anyhow::Result<T>,
+) -> anyhow::Result<T> {
+    let mut backoff = Backoff::default();
+    loop {
+        match request().await {
+            Err(error) if status_of(&error).is_some_and(|status| status.is_server_error()) => {
+                backoff.wait(&error).await;
+            }
+            result => return result,
+        }
+    }
+}
+
+/// Returns the slot holder's name, which is the same after a restart. It has at most 128 bytes.
+fn holder_of(location: &str) -> String {
+    let host = std::fs::read_to_string("/proc/sys/kernel/hostname").unwrap_or_default();
+    let holder = format!("{}:{location}", host.trim());
+    if holder.len() <= 128 {
+        return holder;
+    }
+    let mut checksum = flate2::Crc::new();
+    checksum.update(holder.as_bytes());
+    format!(
+        "{}~{:08x}",
+        &holder[..holder.floor_char_boundary(119)],
+        checksum.sum()
+    )
+}

@@ -1,0 +1,142 @@
+//! The state that the loops of a follower share, and the renewal of its slot.
+
+use std::io::Write as _;
+use std::time::Duration;
+
+use anyhow::Context;
+use reqwest::StatusCode;
+use roost::archive::TimelineWriter;
+use roost::backup::Recipient;
+use roost::clock;
+use roost::output::{one_line, reasons};
+use roost_admin::slot::SlotRequest;
+use roost_model::{ByteSize, Timestamp};
+use tokio::sync::watch;
+use tokio::time::{sleep, timeout};
+use tokio_util::sync::CancellationToken;
+
+use crate::service::{ServiceClient, ServiceError};
+
+const RENEWAL_INTERVAL: Duration = Duration::from_secs(10);
+
+#[derive(Debug)]
+pub(crate) struct FollowOptions {
+    pub(crate) slot: String,
+    pub(crate) interval: Duration,
+    pub(crate) base_every: Duration,
+    pub(crate) keep: Duration,
+    /// The maximum bytes per second of a base.
+    pub(crate) rate: Option<ByteSize>,
+    pub(crate) recipients: Vec<Recipient>,
+}
+
+pub(super) struct Session<'a> {
+    pub(super) client: &'a ServiceClient,
+    pub(super) options: &'a FollowOptions,
+    pub(super) holder: &'a str,
+    pub(super) stop: &'a CancellationToken,
+    pub(super) writer: TimelineWriter,
+    pub(super) progress: watch::Sender<Progress>,
+}
+
+/// What is durable in the archive.
+#[derive(Debug, Clone, Default)]
+pub(super) struct Progress {
+    /// The last segment's number; 0 until this session has stored one.
+    pub(super) segment: u64,
+    pub(super) positions: Vec<u64>,
+    /// The time up to which the log is complete.
+    pub(super) time: Timestamp,
+    /// The end of a base that the log continues.
+    pub(super) base: Option<Timestamp>,
+}
+
+/// Exponential backoff that logs each failure.
+#[derive(Debug, Default)]
+pub(super) struct Backoff(Duration);
+
+impl Progress {
+    pub(super) fn restorable_time(&self) -> Option<Timestamp> {
+        self.base
+            .is_some_and(|ended| ended <= self.time)
+            .then_some(self.time)
+    }
+}
+
+impl Session<'_> {
+    /// Returns a copy, so that no lock is held across an await.
+    pub(super) fn stored(&self) -> Progress {
+        self.progress.borrow().clone()
+    }
+
+    /// Advances the slot periodically. Returns only if another holder has taken it.
+    pub(super) async fn renew(&self) -> anyhow::Error {
+        let mut changes = self.progress.subscribe();
+        let mut was_restorable = false;
+        loop {
+            // The first restorable time is reported at once.
+            let restorable =
+                changes.wait_for(|now| !was_restorable && now.restorable_time().is_some());
+            drop(timeout(RENEWAL_INTERVAL, restorable).await);
+            was_restorable = self.stored().restorable_time().is_some();
+            match self.advance_slot().await {
+                Ok(()) => {}
+                Err(error) if status_of(&error) == Some(StatusCode::CONFLICT) => return error,
+                Err(error) => log(reasons(&error)),
+            }
+        }
+    }
+
+    pub(super) async fn advance_slot(&self) -> anyhow::Result<()> {
+        let stored = self.stored();
+        let time = stored.restorable_time();
+        let request =
+            SlotRequest::advance(self.holder, &self.writer.timeline, stored.positions, time);
+        let failed = || format!("cannot advance the slot {}", self.options.slot);
+        let response = timeout(
+            RENEWAL_INTERVAL,
+            self.client.put_slot(&self.options.slot, &request),
+        )
+        .await;
+        response
+            .with_context(failed)?
+            .map(drop)
+            .with_context(failed)
+    }
+}
+
+impl Backoff {
+    pub(super) const MIN: Duration = Duration::from_millis(250);
+    const MAX: Duration = Duration::from_secs(8);
+
+    pub(super) async fn wait(&mut self, error: &anyhow::Error) {
+        self.wait_up_to(Self::MAX, error).await;
+    }
+
+    pub(super) async fn wait_up_to(&mut self, limit: Duration, error: &anyhow::Error) {
+        self.0 = (self.0 * 2).clamp(Self::MIN, limit);
+        log(format!("{}; retrying in {:?}", reasons(error), self.0));
+        sleep(self.0).await;
+    }
+
+    /// Resets the delay after a success, and logs `recovery` if there were failures.
+    pub(super) fn reset(&mut self, recovery: &str) {
+        if !std::mem::take(&mut self.0).is_zero() {
+            log(recovery);
+        }
+    }
+}
+
+/// Returns the status of the hub's error response, if that is the cause.
+pub(super) fn status_of(error: &anyhow::Error) -> Option<StatusCode> {
+    match error.downcast_ref::<ServiceError>()? {
+        ServiceError::Refused(refusal) => Some(refusal.status),
+        _ => None,
+    }
+}
+
+/// Writes a line to standard error. A failure to write does not stop the backup.
+pub(super) fn log(message: impl AsRef<str>) {
+    let now = clock::to_the_second(clock::after(Duration::ZERO));
+    let _ = writeln!(std::io::stderr(), "{now} {}", one_line(message.as_ref()));
+}

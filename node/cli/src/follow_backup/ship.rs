@@ -1,0 +1,258 @@
+//! Polls every partition's log, and stores it as segments. Nothing is polled while a segment is being stored.
+
+use std::collections::BTreeSet;
+use std::time::Duration;
+
+use anyhow::{Context, bail, ensure};
+use bytes::Bytes;
+use futures::future::try_join_all;
+use reqwest::StatusCode;
+use roost::archive::{LogWriter, SecondWriter, format_time};
+use roost::backup::Kind;
+use roost::output::reasons;
+use roost_cluster::HubRecordReader;
+use roost_model::PartitionId;
+use roost_model::file::{FileContent, FilePiece};
+use roost_partition::{LogEntry, LogPage};
+use tokio::time::{Instant, sleep, sleep_until};
+
+use super::session::{Backoff, Session, log, status_of};
+use crate::fetch_backup::{Chunks, FILES_PER_REQUEST, request_files};
+use crate::service::ServiceClient;
+
+/// Bounds how late a change of the hub's record is noticed.
+const MAX_POLL_INTERVAL: Duration = Duration::from_secs(1);
+/// An idle hub gets a segment after this many intervals, and at least once a minute.
+const IDLE_INTERVALS: u32 = 12;
+const MAX_IDLE_TIME: Duration = Duration::from_secs(60);
+const CONCURRENT_PAGES: usize = 8;
+/// How often a file is requested before it is recorded as unreadable.
+const FILE_ATTEMPTS: u32 = 3;
+
+struct Shipper<'a> {
+    session: &'a Session<'a>,
+    writer: LogWriter,
+    /// The revision of the last hub record that was fetched.
+    revision: Option<u64>,
+    /// Whether the buffered segment changes the hub.
+    has_changes: bool,
+}
+
+/// Ships the log until the follower is stopped or its slot is gone.
+///
+/// # Errors
+/// The archive has another writer.
+pub(super) async fn run(session: &Session<'_>, positions: &[u64]) -> anyhow::Result<()> {
+    let mut backoff = Backoff::default();
+    let writer = loop {
+        match session.writer.resume(positions).await {
+            Ok(writer) => break writer,
+            Err(error) => backoff.wait(&error).await,
+        }
+    };
+    if writer.follows_gap() {
+        log("gap: the archive cannot be continued from the hub's log; a new base follows");
+    }
+    let mut shipper = Shipper {
+        session,
+        writer,
+        revision: None,
+        has_changes: false,
+    };
+    shipper.ship().await?;
+    if session.stop.is_cancelled()
+        && let Err(error) = session.advance_slot().await
+    {
+        log(reasons(&error));
+    }
+    if let Some(time) = session.stored().restorable_time() {
+        log(format!("restorable up to {}", format_time(time)));
+    }
+    Ok(())
+}
+
+/// Returns the hub's own name, of which the client's may be an alias.
+pub(super) async fn hub_name(client: &ServiceClient) -> anyhow::Result<String> {
+    let mut reader = HubRecordReader::default();
+    for piece in fetch_record(client).await? {
+        if let Some(hub) = reader.push(&piece)? {
+            return Ok(hub.unit.settings.configuration.name.to_string());
+        }
+    }
+    bail!("the hub's record is incomplete")
+}
+
+async fn fetch_record(client: &ServiceClient) -> anyhow::Result<Vec<Bytes>> {
+    let mut chunks = Chunks::open(client.download(&["admin", "backup", "record"], &[])).await?;
+    let mut pieces = Vec::new();
+    while let Some(piece) = chunks.next().await? {
+        pieces.push(piece);
+    }
+    Ok(pieces)
+}
+
+impl Shipper<'_> {
+    async fn ship(&mut self) -> anyhow::Result<()> {
+        let session = self.session;
+        let mut backoff = Backoff::default();
+        let mut flushed_at = Instant::now();
+        loop {
+            let started = Instant::now();
+            let is_stopping = session.stop.is_cancelled();
+            let polled = self.poll().await;
+            let is_slot_gone = match &polled {
+                Err(error) if error.is::<SecondWriter>() => return polled.map(drop),
+                Err(error) => matches!(
+                    status_of(error),
+                    Some(StatusCode::NOT_FOUND | StatusCode::PRECONDITION_FAILED)
+                ),
+                Ok(_) => false,
+            };
+            let has_news = self.has_changes || self.writer.time() > session.stored().time;
+            if has_news && (is_stopping || is_slot_gone || self.is_due(started - flushed_at)) {
+                self.flush().await?;
+                flushed_at = started;
+            }
+            match polled {
+                Err(error) if is_stopping || is_slot_gone => {
+                    log(reasons(&error));
+                    return Ok(());
+                }
+                Err(error) => {
+                    session.client.use_next_host();
+                    session.stop.run_until_cancelled(backoff.wait(&error)).await;
+                }
+                Ok(false) => {}
+                Ok(true) if is_stopping => return Ok(()),
+                Ok(true) => {
+                    backoff.reset("reading the log again");
+                    let next = started + session.options.interval.min(MAX_POLL_INTERVAL);
+                    session.stop.run_until_cancelled(sleep_until(next)).await;
+                }
+            }
+        }
+    }
+
+    fn is_due(&self, elapsed: Duration) -> bool {
+        let stored = self.session.stored();
+        let interval = self.session.options.interval;
+        let reaches_base = stored
+            .base
+            .is_some_and(|ended| stored.time < ended && ended <= self.writer.time());
+        let is_idle_for_long = elapsed >= (interval * IDLE_INTERVALS).min(MAX_IDLE_TIME);
+        stored.segment == 0
+            || reaches_base
+            || (elapsed >= interval && (self.has_changes || is_idle_for_long))
+    }
+
+    /// Buffers one page of each partition. Returns whether all have caught up.
+    async fn poll(&mut self) -> anyhow::Result<bool> {
+        let ids = Vec::from_iter((0..).map(PartitionId).take(self.writer.positions().len()));
+        let mut has_caught_up = true;
+        for ids in ids.chunks(CONCURRENT_PAGES) {
+            let pages = try_join_all(ids.iter().map(|&id| self.fetch_page(id))).await;
+            let pages = pages.context("cannot read the log")?;
+            for (&id, page) in ids.iter().zip(pages) {
+                has_caught_up &= page.replicated_at.is_some();
+                self.add_page(id, &page).await?;
+            }
+        }
+        Ok(has_caught_up)
+    }
+
+    async fn fetch_page(&self, id: PartitionId) -> anyhow::Result<LogPage> {
+        let number = id.to_string();
+        let from = (self.writer.positions()[usize::from(id.get())] + 1).to_string();
+        let path = ["admin", "backup", "partitions", &number, "log"];
+        let query = [
+            ("slot", self.session.options.slot.as_str()),
+            ("timeline", self.session.writer.timeline.as_str()),
+            ("from", from.as_str()),
+        ];
+        let mut chunks = Chunks::open(self.session.client.download(&path, &query)).await?;
+        let page = chunks.next().await?.context("the response has no page")?;
+        ensure!(
+            chunks.next().await?.is_none(),
+            "the response has several pages"
+        );
+        Ok(LogPage::decode(&page)?)
+    }
+
+    async fn add_page(&mut self, id: PartitionId, page: &LogPage) -> anyhow::Result<()> {
+        if self.revision < Some(page.revision) {
+            for piece in fetch_record(self.session.client).await? {
+                self.writer.push(Kind::Hub, PartitionId(0), piece);
+            }
+            self.revision = Some(page.revision);
+            self.has_changes = true;
+        }
+        for batch in page.files.chunks(FILES_PER_REQUEST) {
+            let mut missing = BTreeSet::from_iter(batch.iter().copied());
+            for attempt in 1..=FILE_ATTEMPTS {
+                self.add_files(id, &mut missing, attempt == FILE_ATTEMPTS)
+                    .await?;
+                if missing.is_empty() {
+                    break;
+                }
+                sleep(Backoff::MIN * attempt).await;
+            }
+        }
+        self.writer.push_page(id, page)?;
+        self.has_changes = self.has_changes || !page.entries.iter().all(LogEntry::is_bookkeeping);
+        self.flush_if_full().await
+    }
+
+    /// Ships files, and removes the complete ones from `missing`.
+    async fn add_files(
+        &mut self,
+        id: PartitionId,
+        missing: &mut BTreeSet<FileContent>,
+        is_last_attempt: bool,
+    ) -> anyhow::Result<()> {
+        let mut chunks =
+            Chunks::open(request_files(self.session.client, id, missing.iter())).await?;
+        let mut current = None;
+        while let Some(chunk) = chunks.next().await? {
+            match FilePiece::decode(chunk.clone()).context("a piece of a file is malformed")? {
+                FilePiece::Begin(content) => current = Some(content),
+                FilePiece::Bytes(_) => {}
+                FilePiece::End => missing.retain(|content| Some(*content) != current),
+                FilePiece::Unreadable(reason) if is_last_attempt => {
+                    log(format!(
+                        "a file of partition {id} is left out, because no node could read it: {reason}"
+                    ));
+                }
+                FilePiece::Unreadable(_) => continue,
+            }
+            self.writer.push(Kind::Files, id, chunk);
+            self.flush_if_full().await?;
+        }
+        Ok(())
+    }
+
+    async fn flush_if_full(&mut self) -> anyhow::Result<()> {
+        if self.writer.is_full() {
+            self.flush().await?;
+        }
+        Ok(())
+    }
+
+    /// Stores the segment, however long that takes.
+    async fn flush(&mut self) -> anyhow::Result<()> {
+        let mut backoff = Backoff::default();
+        let segment = loop {
+            match self.writer.flush().await {
+                Err(error) if !error.is::<SecondWriter>() => backoff.wait(&error).await,
+                stored => break stored?,
+            }
+        };
+        backoff.reset("writing to the archive again");
+        self.has_changes = false;
+        self.session.progress.send_modify(|progress| {
+            progress.segment = segment;
+            progress.positions = self.writer.positions().to_vec();
+            progress.time = self.writer.time();
+        });
+        Ok(())
+    }
+}
