@@ -2,6 +2,7 @@
 
 mod archive;
 mod follow;
+mod slot;
 
 use std::io::IsTerminal as _;
 use std::path::{Path, PathBuf};
@@ -93,8 +94,7 @@ enum BackupCommand {
         store: StoreArgs,
     },
     /// List or delete the slots for which the hub keeps its log
-    #[command(subcommand)]
-    Slot(super::backup_slot::SlotCommand),
+    Slot(slot::SlotArgs),
     /// Generate a secret key for encrypted backups, and print its public key
     Key {
         /// Where the secret key goes; keep it away from the hub and its backups
@@ -117,7 +117,7 @@ impl BackupArgs {
                 store.require_unused()?;
                 verify(&input)
             }
-            BackupCommand::Slot(command) => command.execute().await,
+            BackupCommand::Slot(args) => args.execute().await,
             BackupCommand::Key { file } => make_key(&file),
         }
     }
