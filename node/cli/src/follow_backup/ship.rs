@@ -38,7 +38,7 @@ struct Shipper<'a> {
     has_changes: bool,
 }
 
-/// Ships the log until the follower is stopped or its slot is gone.
+/// Ships the log until the follower is stopped or needs a new session.
 ///
 /// # Errors
 /// The archive has another writer.
@@ -59,7 +59,13 @@ pub(super) async fn run(session: &Session<'_>, positions: &[u64]) -> anyhow::Res
         revision: None,
         has_changes: false,
     };
-    shipper.ship().await?;
+    match shipper.ship().await {
+        // The last request of a killed follower may reach the store after its successor has listed it.
+        Err(error) if error.is::<SecondWriter>() && session.stored().segment == 0 => {
+            log("the archive has grown since it was listed; resuming after its new end");
+        }
+        ended => ended?,
+    }
     if session.stop.is_cancelled()
         && let Err(error) = session.advance_slot().await
     {
