@@ -19,6 +19,10 @@ ROWS, DISCARD, EVENTS, FILES = 2, 3, 4, 6
 # Table, length of the key and length of the value.
 ROW_HEAD = struct.Struct("<BII")
 COUNTERS, MEMBERSHIP = (0, b"\x00"), (0, b"\x01")
+# Reading a backup adds to the audit log, which uses up entity tags.
+AUDIT_PREFIX = (0, b"\x07\x0f")
+# The fields of the counters that hold the log's index, its term, and the last entity tag.
+IGNORED_COUNTERS = {3, 4, 14}
 # The table under which the contents of files are compared.
 FILE_TABLE = -1
 
@@ -39,15 +43,15 @@ def split_rows(content: bytes) -> Iterator[tuple[tuple[int, bytes], bytes]]:
         yield (table, content[key:value]), content[value:end]
 
 
-def without_position(counters: bytes) -> bytes:
-    """Skips five variable-length integers: version, partition, option tag, index and term."""
-    for _ in range(5):
-        counters = counters[{251: 3, 252: 5, 253: 9}.get(counters[0], 1) :]
-    return counters
+def split_varints(row: bytes) -> Iterator[bytes]:
+    while row:
+        length = {251: 3, 252: 5, 253: 9}.get(row[0], 1)
+        yield row[:length]
+        row = row[length:]
 
 
 def read_backup(backup: bytes) -> dict[int, Rows]:
-    """Returns each partition's rows, events and files, without its membership and log position."""
+    """Returns each partition's rows, events and files, without its membership, log position and audit log."""
     partitions: dict[int, Rows] = defaultdict(dict)
     content, digest = b"", hashlib.sha256()
     offset = len(b"roost-backup\n") + 1
@@ -70,7 +74,11 @@ def read_backup(backup: bytes) -> dict[int, Rows]:
             rows[FILE_TABLE, content] = digest.digest()
     for rows in partitions.values():
         rows.pop(MEMBERSHIP, None)
-        rows[COUNTERS] = without_position(rows[COUNTERS])
+        for table, key in list(rows):
+            if (table, key[:2]) == AUDIT_PREFIX:
+                del rows[table, key]
+        counters = enumerate(split_varints(rows[COUNTERS]))
+        rows[COUNTERS] = b"".join(value for index, value in counters if index not in IGNORED_COUNTERS)
     return partitions
 
 

@@ -124,6 +124,17 @@ def check_random_times(hub, follower, store=None):
     follower.run("backup", "verify", follower.target, *follower.store_options, *follower.key_options)
 
 
+def check_pruning(follower):
+    [(first, _)] = follower.ranges()
+    follower.kill()
+    follower.follow_options += ["--base-every", "1s", "--keep", "1s"]
+    follower.start()
+    until("pruning", lambda: "pruned" in follower.log.read_text())
+    follower.kill()
+    assert follower.ranges()[0][0] > first
+    assert b"mark-000001" in follower.restore("latest", "--out", "-")
+
+
 def an_encrypted_folder_restores_random_times(cluster):
     hub = new_hub(cluster, "folder")
     key = str(hub.folder / "archive.key")
@@ -153,6 +164,7 @@ def azurite_restores_random_times(cluster):
         options = ["--ca-certificate", hub.ca]
         with follow(hub, "azurite", target="azure://events/a", store_options=options, environment=secrets) as follower:
             check_random_times(hub, follower, store)
+            check_pruning(follower)
 
 
 def minio_restores_random_times(cluster):
@@ -162,6 +174,7 @@ def minio_restores_random_times(cluster):
         options = ["--ca-certificate", hub.ca, "--service-url", store.endpoint()["serviceUrl"]]
         with follow(hub, "minio", target="s3://events/a", store_options=options, environment=secrets) as follower:
             check_random_times(hub, follower, store)
+            check_pruning(follower)
 
 
 def a_move_and_retention_leave_no_gap(cluster):
@@ -210,7 +223,7 @@ def every_kind_of_restore_goes_back_and_a_trial_changes_nothing(cluster):
     def set_state(state):
         hub.rest("PATCH", "/twins/sender", {"tags": {"state": state}})
         (hub.folder / "state.txt").write_text(state)
-        hub.run("files", "put", hub.folder / "state.txt", "--as", "sender/state.txt", *source)
+        hub.run("files", "put", hub.folder / "state.txt", "--as", "sender/state.txt", "--force", *source)
         hub.run("consumer-group", "create", state, *source)
         send(hub, state)
 

@@ -77,6 +77,7 @@ const NODE: Floors = &[
     &["files"],
     &["backup", "policies"],
     &["archive", "daemon"],
+    &["replay"],
 ];
 
 /// The imports of each product crate and of `chaos`, by its folder.
