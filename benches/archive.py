@@ -43,7 +43,7 @@ def catch_up(hub: DevHub, archive: Path, follower: subprocess.Popen[bytes]) -> N
 def following(hub: DevHub, archive: Path, *options: str) -> Iterator[subprocess.Popen[bytes]]:
     archive.mkdir()
     environment = {name: value for name, value in os.environ.items() if not name.startswith("ROOST_")}
-    command = [hub.system.binary, "backup", archive, "--follow", "--data", hub.system.folder, *options]
+    command = [str(hub.system.binary), "backup", str(archive), "--follow", "--data", str(hub.system.folder), *options]
     with archive.with_suffix(".log").open("w") as log:
         follower = subprocess.Popen(command, env=environment, stdout=log, stderr=log)
     try:

@@ -302,7 +302,7 @@ def upgrade(hub, binary):
     hub.binary = binary
     for node in range(len(hub.nodes)):
         with follow(hub, f"early-{node}") as follower:
-            until("a refusal", lambda log=follower.log: "upgrade" in log.read_text())
+            until("a refusal", lambda log=follower.log: "cannot use the slot" in log.read_text())
         equal(follower.ranges(), [])
         restart(hub, node)
     hub.run("cluster", "status", "--wait")
