@@ -83,7 +83,7 @@ pub fn serve_dashboard(
             workers: 1,
             max_connections: limits::MAX_CONNECTIONS,
             proxies: if config.proxy_protocol {
-                https.proxies.clone()
+                dashboard.node.proxies().clone()
             } else {
                 Default::default()
             },
