@@ -57,6 +57,11 @@ const STORIES = {
     await Promise.all(Array.from({ length: 55 }, (_, level) => pump.send({ level: level - 5 })));
     await tab.reload();
     await tab.getByRole("img", { name: "level: from -5 to 49" }).waitFor();
+    // Messages that arrived together have a point each.
+    for (const [key, level] of Object.entries({ Home: -5, ArrowRight: -4 })) {
+      await tab.getByRole("slider", { name: "Points of level" }).press(key);
+      await tab.locator(`[aria-valuetext^='${level}, ']`).waitFor();
+    }
     await tab.getByRole("region", { name: "Latest values" }).getByText(MARKUP).waitFor();
     await tab.getByRole("link", { name: "1 h", exact: true }).click();
     await tab.locator("[aria-current=true]", { hasText: "1 h" }).waitFor();
@@ -276,6 +281,9 @@ module.exports = (story, world) => {
     // No device sends now, so a rate above zero is from before the reload.
     await tab.getByRole("img", { name: /^Events: from \S+ to (?!0$)/ }).waitFor();
     await audit(tab, "overview with an alarm");
+    await tab.getByLabel("Go to a device").fill("quiet-1");
+    await tab.keyboard.press("Enter");
+    await tab.sees("Alarm quiet-device: this device is silent");
     await hub.call("DELETE", "/alarms/rules/quiet-device");
   });
 };

@@ -19,6 +19,7 @@ export const exact = (value: Maybe): string => (value == null ? NONE : grouped(v
 export function short(value: Maybe): string {
   if (value == null) return NONE;
   const rounded = Number(value.toPrecision(3));
+  if (Math.abs(rounded) >= 1e15) return rounded.toExponential();
   const power = [1e3, 1e6, 1e9, 1e12].filter((step) => Math.abs(rounded) >= step).length;
   return grouped(Number((rounded / 1000 ** power).toPrecision(3))) + ["", "K", "M", "B", "T"][power];
 }

@@ -13,6 +13,7 @@ export const HOUR = 60 * MINUTE;
 export const DAY = 24 * HOUR;
 
 const TIME_STEPS = [
+  ...[1, 10, 100].flatMap((unit) => [unit, 2 * unit, 5 * unit]),
   ...[SECOND, MINUTE].flatMap((unit) => [1, 2, 5, 10, 15, 30].map((factor) => factor * unit)),
   ...[1, 2, 3, 6, 12].map((hours) => hours * HOUR),
 ];
@@ -33,7 +34,8 @@ export function timeTicks(range: Range): { time: number; label: string }[] {
     const date = new Date(time);
     const [, timeOfDay] = local(date);
     const isDate = step >= DAY || timeOfDay === "00:00:00";
-    ticks.push({ time, label: isDate ? date.toDateString().slice(4, 10) : timeOfDay.slice(0, step < MINUTE ? 8 : 5) });
+    const label = isDate ? date.toDateString().slice(4, 10) : timeOfDay.slice(0, step < MINUTE ? 8 : 5);
+    ticks.push({ time, label: step < SECOND ? timeOfDay + date.toISOString().slice(-5, -1) : label });
   }
   return ticks;
 }

@@ -5,7 +5,7 @@ import { encode } from "../core/location";
 import { includesRight, RIGHTS } from "../core/session";
 import { ShowKeys } from "../parts/keys";
 import { Card, type Content, Empty, Heading } from "../parts/layout";
-import { type Column, Table } from "../parts/table";
+import { Table } from "../parts/table";
 import { badge, soft } from "../parts/values";
 import type { CertificateAuthority, HubCertificate, MqttProfile, Policy } from "../schemas";
 
@@ -60,6 +60,13 @@ function Certificates(): VNode {
   );
 }
 
+const describePolicy = ({ keyName, rights, roles }: Policy): VNode => (
+  <>
+    <b>{keyName}</b>
+    <div class="soft">{[...RIGHTS.filter((right) => includesRight(rights, right)), ...(roles ?? [])].join(", ")}</div>
+  </>
+);
+
 const keysOf = ({ keyName }: Policy): VNode => (
   <ShowKeys<Policy>
     owner={keyName}
@@ -77,14 +84,7 @@ export const Access = (): VNode => (
         label="Policies"
         rows={useApi<Policy[]>("/admin/policies", REFRESH_MS)}
         columns={[
-          ["Policy", (row) => <b>{row.keyName}</b>],
-          ...RIGHTS.map(
-            (right): Column<Policy> => [
-              right,
-              (row) => (includesRight(row.rights, right) ? badge("yes", "good") : soft("No")),
-            ],
-          ),
-          ["Roles", (row) => row.roles?.join(", ") ?? soft("None")],
+          ["Policy, rights and roles", describePolicy, "wide"],
           ["Keys", keysOf, "actions"],
         ]}
       />

@@ -166,6 +166,7 @@ export function Device({ segments: [, id = "", tab], params: { module } }: Place
           ) : (
             <ErrorNotice error={error} />
           )}
+          {!data && !error && <div class="card empty soft loading">Loading…</div>}
         </>
       )}
       {isMissing && may("read-devices") && <Operations {...subject} />}

@@ -15,6 +15,7 @@ const SOURCES = {
   deviceJobLifecycleEvents: "Jobs",
   digitalTwinChangeEvents: "Digital twins",
   deviceStreamEvents: "Tunnels",
+  deviceAlarmEvents: "Alarms",
 };
 
 export function Live({ params: { device, source, text, last } }: Place): VNode {

@@ -80,7 +80,7 @@ const Limits = (): VNode => (
         </Empty>
       }
       columns={[
-        ["Name", (row) => <b>{capitalize(row.name.replaceAll("_", " "))}</b>, "wrap"],
+        ["Name", (row) => <b>{capitalize(row.name.replaceAll("_", " "))}</b>, "wide"],
         [
           "State",
           (row) =>

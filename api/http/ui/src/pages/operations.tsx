@@ -13,13 +13,13 @@ const CATEGORIES =
     " ",
   );
 
-/** Counts the repetitions of an endpoint's failure in its newest row. */
+/** Counts the repetitions of an endpoint's or a device's failure in its newest row. */
 function foldFailures(rows: Numbered<Operation>[]): Numbered<Operation>[] {
   const folded = new Map<string | number, Numbered<Operation>>();
   for (const row of rows) {
-    const isFailure = row.category === "Routes" && row.level !== "Information";
+    const isFailure = ["Routes", "Connections", "DeviceTelemetry"].includes(row.category) && row.level !== "Information";
     const key = isFailure
-      ? JSON.stringify([row.operation, row.properties.endpoint, row.deviceId, row.reason])
+      ? JSON.stringify([row.operation, row.properties.endpoint, row.deviceId, row.moduleId, row.reason])
       : row.serial;
     const newest = folded.get(key);
     folded.set(key, newest ? { ...newest, suppressed: newest.suppressed + row.suppressed + 1 } : row);

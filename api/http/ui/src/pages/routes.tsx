@@ -109,7 +109,7 @@ export function Routes(): VNode {
             ["Endpoint", (row) => <b>{row.endpointId}</b>],
             ["Address", (row) => soft(address(findEndpoint(routing.data, row.endpointId))), "clip minor"],
             ["Health", health],
-            ["Last delivery", (row) => ago(row.lastSuccessfulSendAttemptTime), "minor"],
+            ["Last delivery", (row) => ago(row.lastSuccessfulSendAttemptTime), "extra"],
             ["Backlog", (row) => total(row, "backlog"), "number minor"],
             ["Dead letters", (row) => total(row, "setAsideCount"), "number minor"],
             ["Lost", (row) => total(row, "lostCount"), "number minor"],

@@ -1,7 +1,7 @@
 import type { VNode } from "preact";
 import { useState } from "preact/hooks";
 import { clock, count, exact, short } from "../core/format";
-import { type Range, SECOND, timeTicks, valueTicks } from "../core/scale";
+import { type Range, timeTicks, valueTicks } from "../core/scale";
 import { Stat } from "./layout";
 
 export interface Point {
@@ -109,7 +109,7 @@ export function Chart(props: Props): VNode {
   const index = distances.indexOf(Math.min(...distances));
   const picked = points[index];
   const shown = picked ? (picked.spread ? count : format)(picked.value) : value;
-  const secondsAt = (percent: number): number => (range.from + ((range.to - range.from) * percent) / 100) / SECOND;
+  const timeAt = (percent: number): number => range.from + ((range.to - range.from) * percent) / 100;
   const press = (event: PointerEvent): void => {
     if (event.button) return;
     (event.currentTarget as Element).setPointerCapture(event.pointerId);
@@ -121,8 +121,8 @@ export function Chart(props: Props): VNode {
     setDragStart(undefined);
     if (dragStart === undefined || Math.abs(end - dragStart) < SHORTEST_DRAG) return;
     onZoom({
-      from: Math.floor(secondsAt(Math.min(dragStart, end))) * SECOND,
-      to: Math.ceil(secondsAt(Math.max(dragStart, end))) * SECOND,
+      from: Math.floor(timeAt(Math.min(dragStart, end))),
+      to: Math.ceil(timeAt(Math.max(dragStart, end))),
     });
   };
   return (

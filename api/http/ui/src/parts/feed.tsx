@@ -30,8 +30,10 @@ function title({ level, category, operation, suppressed }: Operation): Content {
     <span class={`level ${tone}`}>
       <Icon name={tone} />
       <span class="hidden">{level}: </span>
-      {capitalize(subject ? `${operation} ${subject}` : words(operation))}
-      {suppressed > 0 && soft(`and ${count(suppressed)} more`)}
+      <span>
+        {capitalize(subject ? `${operation} ${subject}` : words(operation))}
+        {suppressed > 0 && <div class="soft">and {count(suppressed)} more</div>}
+      </span>
     </span>
   );
 }
@@ -42,9 +44,9 @@ const detail = ({ reason, properties: { name, endpoint, details, by }, protocol,
 
 export const operationColumns = (hasDevice: boolean, isBrief?: boolean): (Column<Operation> | false)[] => [
   ["Time", (row) => at(row.time)],
-  ["Operation", title],
-  hasDevice && ["Device", (row) => device(row.deviceId, row.moduleId)],
+  ["Operation", title, "operation"],
+  hasDevice && ["Device", (row) => device(row.deviceId, row.moduleId), "capped narrow"],
   ["Details", (row) => soft(detail(row)), isBrief ? "clip minor" : "clip"],
-  !isBrief && ["Category", (row) => soft(row.category), "minor"],
+  !isBrief && ["Category", (row) => soft(row.category), "extra"],
   !isBrief && ["Node", (row) => row.node, "number minor"],
 ];

@@ -1,7 +1,7 @@
 // The search field in the header.
 import type { VNode } from "preact";
 import { useLayoutEffect, useState } from "preact/hooks";
-import { api, page } from "../core/http";
+import { api, page, queryPage, quote } from "../core/http";
 import { useLoad } from "../core/load";
 import { deviceLink, encode, withParams } from "../core/location";
 import { may } from "../core/session";
@@ -18,11 +18,17 @@ export const ID_CHARACTERS = /^[\w\-.%*?!(),:=@$'+#]{0,128}$/;
 export const isCondition = (text: string): boolean =>
   /[\s<>"]|^(tags|properties|capabilities)\..*=|^\w+!?='.*'$|^(is_\w+|startswith|endswith)\(/i.test(text);
 
+/** Returns whether a device exists. A failed read would be recorded as an error, so this queries if it may. */
+async function isRegistered(id: string): Promise<boolean> {
+  if (!may("read-twins")) return Boolean(await api(`/devices/${encode(id)}`));
+  const { rows } = await queryPage(`SELECT deviceId FROM devices WHERE deviceId = ${quote(id)}`, "");
+  return rows.length > 0;
+}
+
 /** Returns the page of the device with this id, or else that of the query or of the matching devices. */
 async function destination(q: string): Promise<string> {
   if (/^select\s/i.test(q)) return withParams("#/queries", { q });
-  const route = `/${may("read-devices") ? "devices" : "twins"}/${encode(q)}`;
-  const exists = ID_CHARACTERS.test(q) && (await api(route).catch(() => false));
+  const exists = ID_CHARACTERS.test(q) && (await isRegistered(q).catch(() => false));
   return exists ? deviceLink(q) : withParams("#/devices", { q });
 }
 

@@ -6,7 +6,8 @@ import { type Content, ErrorNotice } from "./layout";
 
 /**
  * A title, the content of a row's cell, and classes: `number`, `wide` (takes the free width), `clip` (the same in
- * one line), `minor` (left out on phones), `actions` (buttons, without a visible title), `pick` (a checkbox).
+ * one line), `minor` (left out on phones), `extra` (also on tablets),
+ * `actions` (buttons, without a visible title), `pick` (a checkbox).
  */
 export type Column<T> = [title: string, content: (row: T) => Content, classes?: string];
 

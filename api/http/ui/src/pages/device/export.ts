@@ -14,7 +14,8 @@ const MOST_CHARACTERS = 64_000_000;
 /** Further fields are only in the column with the body. */
 const MOST_FIELDS = 100;
 
-function fieldsOf({ bodyText }: Event): Map<string, unknown> {
+/** Returns the values in a JSON body, by their paths. */
+export function fieldsOf({ bodyText }: Event): Map<string, unknown> {
   try {
     const body = parseExact(bodyText ?? "");
     return new Map(isObject(body) ? leaves(body) : []);

@@ -1,6 +1,6 @@
 // The latest value of each of a device's fields, and charts of the numeric ones.
 import type { VNode } from "preact";
-import { cell, clock, NONE } from "../../core/format";
+import { cell, clock, NONE, sum } from "../../core/format";
 import { api, apiExact } from "../../core/http";
 import { ExactNumber } from "../../core/json";
 import { type Loaded, part, useLoad } from "../../core/load";
@@ -11,7 +11,8 @@ import { Chart, type Point } from "../../parts/chart";
 import { Card, Empty, ErrorNotice } from "../../parts/layout";
 import { Table } from "../../parts/table";
 import { ago, code } from "../../parts/values";
-import type { LatestTelemetry, TelemetryPage, TelemetrySeries } from "../../schemas";
+import type { Event, LatestTelemetry, TelemetryPage, TelemetrySeries } from "../../schemas";
+import { fieldsOf } from "./export";
 import type { Subject } from "./subject";
 
 const MOST_CHARTS = 12;
@@ -33,7 +34,7 @@ export const iso = (time: number): string => new Date(time).toISOString();
 export const rangeOf = (period: Period): Range | undefined =>
   typeof period === "number" ? { from: now() - period, to: now() + SECOND } : period;
 
-const isNumeric = ({ value }: Reading): boolean =>
+const isNumeric = ({ value }: Pick<Reading, "value">): boolean =>
   typeof value === "number" || typeof value === "boolean" || value instanceof ExactNumber;
 
 const readingsIn = ({ fields }: LatestTelemetry): Reading[] =>
@@ -48,22 +49,44 @@ export const useLatest = (path: string): Loaded<Reading[]> =>
 function rangeAround({ events }: TelemetryPage): Range {
   const times = events.map((event) => Date.parse(event.enqueuedTimeUtc));
   const to = (times[0] ?? now()) + 1;
-  return { from: Math.min(...times, to - 10 * SECOND), to };
+  return { from: times.length > 1 ? Math.min(...times) : to - 10 * SECOND, to };
 }
 
-async function loadSeries(path: string, period: Period, names: string[]): Promise<TelemetrySeries & { range: Range }> {
+const seriesStep = (range: Range): number => Math.max(SECOND, timeStep(range, MOST_POINTS));
+
+interface Series extends TelemetrySeries {
+  range: Range;
+  /** The newest messages in the range, the oldest first. */
+  messages: { time: number; fields: Map<string, unknown> }[];
+}
+
+/** Returns the fields of events, the oldest first. Events of the same millisecond are spread over it. */
+const messagesOf = (events: Event[]): Series["messages"] =>
+  [...Map.groupBy(events.toReversed(), (event) => Date.parse(event.enqueuedTimeUtc))].flatMap(([time, batch]) =>
+    batch.map((event, index) => ({ time: time + index / batch.length, fields: fieldsOf(event) })),
+  );
+
+async function loadSeries(path: string, period: Period, names: string[]): Promise<Series> {
   const route = `/devices/${path}/telemetry`;
-  const range = rangeOf(period) ?? rangeAround(await api(route));
+  const chosen = rangeOf(period);
+  const page = await api<TelemetryPage>(withParams(route, chosen ? { from: iso(chosen.from), to: iso(chosen.to) } : {}));
+  const range = chosen ?? rangeAround(page);
   const query = withParams(`${route}/series`, {
     from: iso(range.from),
     to: iso(range.to),
-    step: `${timeStep(range, MOST_POINTS) / SECOND}s`,
+    step: `${seriesStep(range) / SECOND}s`,
     aggregate: "avg,min,max,count",
   });
-  return { ...(await api<TelemetrySeries>(query + names.map((name) => `&field=${encode(name)}`).join(""))), range };
+  const series = await api<TelemetrySeries>(query + names.map((name) => `&field=${encode(name)}`).join(""));
+  return { ...series, range, messages: messagesOf(page.events) };
 }
 
-function pointsOf({ points }: TelemetrySeries, name: string): Point[] {
+/** Returns a point for each value if the messages hold all of them, and otherwise one for each step. */
+function pointsOf({ points, messages }: Series, name: string): Point[] {
+  const values = messages
+    .filter(({ fields }) => isNumeric({ value: fields.get(name) }))
+    .map(({ time, fields }) => ({ time, value: Number(JSON.parse(cell(fields.get(name)))) }));
+  if (values.length === sum(points, ({ field, count }) => (field === name ? count : 0))) return values;
   return points.flatMap(({ field, time, avg, min, max, count }): Point[] => {
     if (field !== name || avg == null || min == null || max == null || !count) return [];
     return [
@@ -89,7 +112,7 @@ export function Charts({ id, module, path, latest = [], period, field }: ChartsP
   const names = field ? [field] : numeric.slice(0, MOST_CHARTS);
   // A series costs in proportion to its range, so it is read again only when it can have another point.
   const range = rangeOf(period);
-  const refresh = range && (range.to < now() ? 0 : Math.min(5 * MINUTE, timeStep(range, MOST_POINTS) + SECOND));
+  const refresh = range && (range.to < now() ? 0 : Math.min(5 * MINUTE, seriesStep(range) + SECOND));
   const key = names.length > 0 && JSON.stringify([path, period, names]);
   const { data, error } = useLoad(key, () => loadSeries(path, period, names), refresh);
   const zoom = ({ from, to }: Range): void =>
@@ -113,7 +136,7 @@ export function Charts({ id, module, path, latest = [], period, field }: ChartsP
                 note={[reading && `Latest, at ${clock(reading.time)}`, !points.length && "No values in this range"]
                   .filter(Boolean)
                   .join(" · ")}
-                longestGap={GAP_FACTOR * medianInterval(points)}
+                longestGap={GAP_FACTOR * Math.max(seriesStep(data.range), medianInterval(points))}
                 onZoom={zoom}
               />
             );

@@ -3,11 +3,13 @@ import type { VNode } from "preact";
 import { count, duration, ending, secondsSince, words } from "../../core/format";
 import { capitalize, queryPage, quote } from "../../core/http";
 import { type Loaded, part, useApi, usePages } from "../../core/load";
+import { withParams } from "../../core/location";
 import { may } from "../../core/session";
 import { Card, type Content, Empty, Facts, Notice } from "../../parts/layout";
 import { Table } from "../../parts/table";
 import { ago, at, badge, code, device, soft } from "../../parts/values";
 import type {
+  AlarmPage,
   Connection,
   ConnectionCredential,
   ConnectionHistoryEntry,
@@ -26,9 +28,9 @@ export interface SummaryProps extends Subject {
   identity?: Device;
 }
 
-/** The hub also says `lost` of a connection that it closed itself, so a cause replaces that word. */
+/** The reasons `lost` and `revoked` each cover several causes, so a known cause replaces them. */
 const explain = (reason: string, cause?: string | null): string =>
-  cause ? `${reason === "lost" ? "Closed" : ending(reason)}: ${cause}` : ending(reason);
+  cause ? `${["lost", "revoked"].includes(reason) ? "Closed" : ending(reason)}: ${cause}` : ending(reason);
 
 const credential = ({ type, name }: ConnectionCredential): string => `${capitalize(words(type))} ${name ?? ""}`;
 
@@ -83,7 +85,8 @@ function identityFacts(identity: Device, login?: MqttLogin): Record<string, Cont
 }
 
 export function Summary({ connection, identity, ...subject }: SummaryProps): VNode {
-  const { module, path } = subject;
+  const { id, module, path } = subject;
+  const alarms = useApi<AlarmPage>(!module && may("read-twins") && withParams("/alarms", { device: id })).data?.alarms;
   const scope = identity?.capabilities?.iotEdge && identity.deviceScope;
   const twin = useApi<Twin>(may("read-twins") && `/twins/${path}`).data;
   const login = useApi<MqttLogin>(!module && `/devices/${path}/mqtt`, 0).data;
@@ -92,6 +95,11 @@ export function Summary({ connection, identity, ...subject }: SummaryProps): VNo
   const latest = data?.history?.[0];
   return (
     <>
+      {alarms?.map(({ rule, since }) => (
+        <Notice key={rule} tone="warn" title={`Alarm ${rule}: this device is silent`}>
+          Raised {ago(since)}. It ends with the next message.
+        </Notice>
+      ))}
       {data?.trouble.map(troubleNotice)}
       {data && (
         <div class="card">
