@@ -34,11 +34,11 @@ pub(super) fn target_binding(
         return Ok(None);
     }
     if let Some(credential) = call_credential(reader, spec, identity, session)? {
-        return Ok(Some(credential_binding(&credential)));
+        return Ok(Some(credential_binding(identity, &credential)));
     }
     Ok(reader
         .identity(identity)?
-        .map(|record| registry_binding(&record.authentication)))
+        .map(|record| registry_binding(identity, &record.authentication)))
 }
 
 /// Returns the credential that must be stored before a job's method is called on this session.
@@ -62,13 +62,19 @@ pub(super) fn call_credential(
         .transpose()
 }
 
-pub(super) fn credential_binding(credential: &DeviceCredential) -> Binding {
-    let bytes = codec::encode(VERSION, credential);
-    [bytes.clone(), bytes]
+/// Adds the identity to a binding. After a restore with more partitions, two targets can share both a generation and
+/// a credential, such as a certificate authority.
+fn with_identity(identity: &Identity, binding: Binding) -> Binding {
+    binding.map(|bytes| codec::encode(VERSION, &(identity, bytes)))
 }
 
-fn registry_binding(authentication: &Authentication) -> Binding {
-    match authentication {
+pub(super) fn credential_binding(identity: &Identity, credential: &DeviceCredential) -> Binding {
+    let bytes = codec::encode(VERSION, credential);
+    with_identity(identity, [bytes.clone(), bytes])
+}
+
+fn registry_binding(identity: &Identity, authentication: &Authentication) -> Binding {
+    let binding = match authentication {
         Authentication::Sas(keys) => keys.both().map(|key| key.bytes().to_vec()),
         Authentication::SelfSigned(thumbprints) => {
             let primary = thumbprints.primary.as_deref();
@@ -77,7 +83,8 @@ fn registry_binding(authentication: &Authentication) -> Binding {
                 .map(|text| text.unwrap_or_default().to_ascii_lowercase().into_bytes())
         }
         other => [other.type_name(); 2].map(|name| name.as_bytes().to_vec()),
-    }
+    };
+    with_identity(identity, binding)
 }
 
 /// Stores a credential, so that the links that are bound to it can be revalidated.
@@ -121,13 +128,14 @@ pub(super) async fn has_valid_credential(
             .any(|bytes| token.is_bound_to(&spec.link_key, bytes))
     };
     if is_bound(registry_binding(
+        identity,
         &leadership.registered(identity)?.authentication,
     )) {
         return Ok(true);
     }
     let (stored, _) = stored_credentials(leadership, identity)?;
     for credential in stored {
-        if is_bound(credential_binding(&credential))
+        if is_bound(credential_binding(identity, &credential))
             && !is_revoked(leadership, identity, &credential).await?
         {
             return Ok(true);
@@ -152,4 +160,18 @@ fn stored_credentials(
 
 fn key(identity: &Identity) -> Key {
     Key::new(Keyspace::LinkCredentials, identity_key(identity))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn devices_of_one_authority_have_different_bindings() {
+        let [first, second] = ["a", "b"].map(|id| {
+            let identity = Identity::device(id.parse().unwrap());
+            registry_binding(&identity, &Authentication::CertificateAuthority)
+        });
+        assert!(first.iter().all(|bytes| !second.contains(bytes)));
+    }
 }

@@ -1,5 +1,6 @@
 //! Checks the links that jobs have handed out, and renews them.
 
+use roost_model::document::FormerPartitions;
 use roost_model::job::{JobId, JobShare, JobSpec, LinkToken, ShareMode, TargetRecord, TargetState};
 use roost_model::{ErrorCode, Identity, Status};
 
@@ -53,6 +54,11 @@ async fn open(
         .get(usize::from(token.file))
         .filter(|_| is_bound || token.is_signed_by(&spec.link_key));
     let file = file.ok_or_else(unknown_link)?;
+    // Only the binding distinguishes targets that got the same generation in different partitions.
+    if !is_bound && leadership.context.stored::<FormerPartitions>() != FormerPartitions::default() {
+        let reason = "the hub was restored with more partitions: ask it for a new link";
+        return Err(Refused::rejected(FORBIDDEN, reason));
+    }
     // Revocation is checked first, because it alone ends a download in progress.
     check_identity(leadership, identity, &record)?;
     if is_bound && !has_valid_credential(leadership, &spec, identity, token).await? {
@@ -103,7 +109,8 @@ impl ServeAtLeader for RenewBoundLink {
         store_credential(leadership, &identity, &credential).await?;
         let spec = leadership.reader().job_share_spec(&job).map_err(damaged)?;
         let key = spec.ok_or(Refused::Unknown)?.link_key;
-        Ok((token.bind(&key, &credential_binding(&credential)), file))
+        let binding = credential_binding(&identity, &credential);
+        Ok((token.bind(&key, &binding), file))
     }
 }
 
