@@ -18,6 +18,7 @@ use futures::future::try_join_all;
 use parking_lot::Mutex;
 use roost_actors::{EventFollower, EventPage, HubClient, HubError, ReadFrom};
 use roost_edge::Refusal;
+use roost_model::document::FormerPartitions;
 use roost_model::{PartitionId, SequenceNumber};
 use tokio::time::timeout;
 
@@ -203,6 +204,12 @@ pub(crate) fn follower_from(
 pub(crate) fn has_gap(page: &EventPage, from: u64) -> bool {
     // A restore skips offsets that were never used.
     page.start().min(page.info.begin_sequence).get() > from
+}
+
+/// Returns whether `cursor` stands for the beginning of a partition that a restore has added. Its first offset is
+/// unknown, so a gap does not show that events expired.
+pub(crate) fn starts_added_partition(client: &HubClient, cursor: u64) -> bool {
+    cursor == 0 && client.former_partitions() != FormerPartitions::default()
 }
 
 async fn end_of(client: &HubClient, partition: PartitionId) -> Result<u64, HubError> {

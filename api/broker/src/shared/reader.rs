@@ -12,7 +12,7 @@ use tokio::time::Instant;
 use super::Join;
 use super::group::Report;
 use crate::message::Message;
-use crate::tail::{POLL_TIMEOUT, follower_from, has_gap};
+use crate::tail::{POLL_TIMEOUT, follower_from, has_gap, starts_added_partition};
 use crate::task::{self, Task};
 
 /// How long a member that gives a partition up waits for outstanding acknowledgements.
@@ -129,8 +129,10 @@ async fn read(
         let Ok(page) = follower.next_page(POLL_TIMEOUT).await else {
             continue;
         };
-        if has_gap(&page, next) {
-            let subscription = &*join.name;
+        let subscription = &*join.name;
+        if starts_added_partition(&client, next) {
+            tracing::info!(subscription, %partition, "a shared subscription starts at the earliest event of an added partition");
+        } else if has_gap(&page, next) {
             tracing::warn!(subscription, %partition, "events expired before a shared subscription read them");
         }
         for event in &page.events {

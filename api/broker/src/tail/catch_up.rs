@@ -11,7 +11,7 @@ use roost_model::{ErrorCode, PartitionId, Timestamp};
 use tokio::time::sleep;
 
 use super::feed::Feed;
-use super::{Tails, follower_from, has_gap};
+use super::{Tails, follower_from, has_gap, starts_added_partition};
 use crate::filter::any_matches;
 use crate::message::Message;
 use crate::metrics;
@@ -49,7 +49,9 @@ async fn catch_up(tails: &Tails, feed: &Feed) {
         let Some((page, permit)) = read_page(tails, feed, partition, cursor).await else {
             return;
         };
-        if has_gap(&page, cursor) {
+        if starts_added_partition(&tails.client, cursor) {
+            tracing::info!(%partition, "a kept session starts at the earliest event of an added partition");
+        } else if has_gap(&page, cursor) {
             if !feed.is_durable {
                 return feed.fail(too_slow("events expired before they were delivered"));
             }
