@@ -51,8 +51,8 @@ For 24 hours a restored hub deletes no events, files or job history by age. Unfi
 paused, and `roost job resume` gives them the time that they had left.
 
 With --device, a device gets its keys, status, twin and modules back. The command warns if that
-enables it or replaces its keys. --where does neither without --force. Only differences are
-written, so an interrupted command can be run again.";
+enables it or replaces its keys. --where does neither without --force. An interrupted command
+can be run again.";
 
 /// Restore hubs, devices or files from backups
 #[derive(Debug, Args)]

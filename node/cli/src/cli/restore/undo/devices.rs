@@ -5,10 +5,10 @@ use std::io::{BufWriter, Seek as _, Write as _};
 use std::path::Path;
 
 use anyhow::{Context as _, ensure};
-use roost::output::{Paint, reasons, say};
+use roost::output::{Paint, say};
 use serde_json::Value;
 
-use super::plan::{Change, Policy, Scope, Step, plan};
+use super::plan::{Change, Policy, Scope, Step, overwrite, plan};
 use super::registry::Registry;
 use super::saved::{Saved, SavedDevice};
 use crate::service::ServiceClient;
@@ -48,25 +48,39 @@ pub(super) async fn restore(
             client.host()
         ));
     }
-    match Registry::fetch(client, saved).await {
-        Ok(registry) => run_steps(client, saved, policy, registry, &mut totals).await?,
-        // Named devices can be restored without the right to export, and while another partition is down.
-        Err(error) if policy.scope == Scope::Everything && !policy.is_dry_run => {
-            totals.warn(&reasons(&error));
-            let mut batch = Batch::new()?;
-            for (id, device) in &saved.devices {
-                totals.warn(&format!(
-                    "{id} may be disabled or have new credentials, and is overwritten"
-                ));
-                for line in device.lines(id)? {
-                    batch.push(&line)?;
-                }
-            }
-            batch.import(client, &mut totals).await?;
-        }
-        Err(error) => return Err(error),
+    if policy.scope == Scope::Everything && !policy.is_dry_run {
+        overwrite_all(client, saved, &mut totals).await?;
+    } else {
+        let registry = Registry::fetch(client, saved).await?;
+        run_steps(client, saved, policy, registry, &mut totals).await?;
     }
     totals.report(saved, policy)
+}
+
+/// Overwrites named devices without an export, which needs every partition and takes long in a large hub.
+async fn overwrite_all(
+    client: &ServiceClient,
+    saved: &Saved,
+    totals: &mut Totals,
+) -> anyhow::Result<()> {
+    let mut batch = Batch::new()?;
+    for (id, device) in &saved.devices {
+        for line in device.lines(id)? {
+            let mut path = vec!["devices", id.as_str()];
+            if let Some(module) = line["moduleId"].as_str() {
+                path.extend(["modules", module]);
+            }
+            let current = match client.get(&path, &[]).await {
+                Ok(response) => response.json::<Value>().await,
+                Err(error) => Err(error),
+            };
+            if !matches!(&current, Err(error) if error.is_not_found()) {
+                totals.announce(&overwrite(&line, current.as_ref().ok()));
+            }
+            batch.push(&line)?;
+        }
+    }
+    batch.import(client, totals).await
 }
 
 async fn run_steps(

@@ -8,6 +8,8 @@ use roost_model::EdgeScope;
 use serde_json::{Value, json};
 
 const UNFINISHED: &str = "roost restore has not finished";
+const ENABLED: &str = "is disabled, and the restore enables it, as in the backup";
+const OLD_CREDENTIALS: &str = "has new credentials, and the restore makes the old ones valid again";
 
 /// The fields that an update resets unless it repeats them, and its preconditions.
 const REPEATED_FIELDS: [&str; 10] = [
@@ -137,6 +139,36 @@ pub(super) fn plan(step: Step, policy: Policy, saved: &[Value], current: &[Value
     }
 }
 
+/// Returns only the warnings for overwriting an identity. `current` is its registry document, if that could be read.
+pub(super) fn overwrite(saved: &Value, current: Option<&Value>) -> Change {
+    let Some(current) = current else {
+        return Change::skip(
+            saved,
+            "may be disabled or have new credentials, and is overwritten",
+        );
+    };
+    let mut change = Change::new(saved);
+    if current["status"] == "disabled" && saved["status"] == "enabled" {
+        change.warnings.push(ENABLED);
+    }
+    let authentication = &current["authentication"];
+    let hides_keys =
+        authentication["type"] == "sas" && authentication["symmetricKey"]["primaryKey"].is_null();
+    if hides_keys {
+        change
+            .warnings
+            .push("gets the keys of the backup, even if they were replaced");
+    } else if !has_credentials(saved, current) {
+        change.warnings.push(OLD_CREDENTIALS);
+    }
+    if !saved["mqtt"].is_null() {
+        change
+            .warnings
+            .push("gets the MQTT login of the backup, even if it was replaced");
+    }
+    change
+}
+
 fn create_device(saved: &Value, has_modules: bool) -> Change {
     let mut line = saved.clone();
     if has_modules || !saved["mqtt"].is_null() {
@@ -253,7 +285,7 @@ impl Change {
         let enables = current["status"] == "disabled" && saved["status"] == "enabled";
         if enables {
             self.warnings.push(if force {
-                "is disabled, and the restore enables it, as in the backup"
+                ENABLED
             } else {
                 "stays disabled; --force enables it"
             });
@@ -265,8 +297,7 @@ impl Change {
             return;
         }
         if force {
-            self.warnings
-                .push("has new credentials, and the restore makes the old ones valid again");
+            self.warnings.push(OLD_CREDENTIALS);
             self.copy_fields(saved, current, "credentials", &["authentication", "mqtt"]);
         } else {
             self.warnings
