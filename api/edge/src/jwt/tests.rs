@@ -7,7 +7,7 @@ use ring::signature::{
     ECDSA_P256_SHA256_FIXED_SIGNING, EcdsaKeyPair, KeyPair as _, RSA_PKCS1_SHA256, RSA_PSS_SHA256,
     RsaEncoding, RsaKeyPair, RsaPublicKeyComponents,
 };
-use roost_model::limits::MAX_JWT_BYTES;
+use roost_model::limits::{MAX_CLAIM_BYTES, MAX_JWT_BYTES};
 use roost_model::oidc::{Grantee, Issuer, IssuerSettings, Provider, UserDirectory};
 use roost_model::{Role, Timestamp};
 use rustls::pki_types::PrivatePkcs8KeyDer;
@@ -272,4 +272,13 @@ fn a_cached_token_ends_with_its_expiry_a_change_of_the_issuers_or_a_full_cache()
         );
     }
     assert_eq!(cache.get(&directory, &token, NOW), None);
+}
+
+#[test]
+fn a_subject_is_accepted_up_to_its_maximum_length() {
+    let signer = Signer::new();
+    for (length, cause) in [(MAX_CLAIM_BYTES, None), (MAX_CLAIM_BYTES + 1, Some("sub"))] {
+        let token = signer.token(&json!({"sub": "a".repeat(length)}));
+        signer.check(&token, Purpose::Access, cause);
+    }
 }

@@ -189,3 +189,20 @@ fn check_dates(claims: &Value, now: Timestamp) -> Result<Timestamp, InvalidToken
     }
     Ok(expiry.saturating_add(CLOCK_LEEWAY))
 }
+
+#[cfg(test)]
+mod tests {
+    use serde_json::json;
+
+    use super::*;
+
+    #[test]
+    fn a_token_is_valid_for_exactly_the_leeway_around_its_dates() {
+        let claims = json!({"nbf": 1000, "exp": 2000});
+        let is_valid = |seconds| check_dates(&claims, Timestamp::from_secs(seconds)).is_ok();
+        assert!(!is_valid(1000 - JWT_LEEWAY_SECONDS - 1));
+        assert!(is_valid(1000 - JWT_LEEWAY_SECONDS));
+        assert!(is_valid(2000 + JWT_LEEWAY_SECONDS - 1));
+        assert!(!is_valid(2000 + JWT_LEEWAY_SECONDS));
+    }
+}
