@@ -29,7 +29,7 @@ const FILTER_OVERHEAD_BYTES: usize = 256;
 /// Maximum size of a stored session's subscriptions. The whole session must fit into a log entry of 10 MiB.
 const MAX_STORED_BYTES: usize = 8 << 20;
 /// The number of filters that are checked before other connections get a turn.
-const FILTERS_PER_TURN: usize = 512;
+const FILTERS_PER_TURN: usize = 64;
 
 /// A filter that has passed its checks.
 struct Granted {
@@ -85,15 +85,13 @@ impl Connection {
                     Err(refusal)
                 }
             });
-            if results.len().is_multiple_of(FILTERS_PER_TURN) {
-                tokio::task::yield_now().await;
-            }
+            yield_periodically(results.len()).await;
         }
         if grants.list.is_empty() {
             return Ok(results);
         }
         let filters = grants.unshared_filters();
-        self.update_filters(&filters);
+        self.update_filters(&filters).await;
         let ends = self.hub.tails.barrier().await?;
         self.add(&grants, &ends);
         for grant in grants.list {
@@ -130,6 +128,7 @@ impl Connection {
         let mut existed = Vec::with_capacity(filters.len());
         let mut removed = BTreeSet::new();
         for text in filters {
+            yield_periodically(existed.len()).await;
             let (share, filter) = parse_filter(&text)?;
             if share.is_some() {
                 existed.push(self.leave(&text).await);
@@ -142,7 +141,7 @@ impl Connection {
                 .retain(|subscription| !removed.contains(&subscription.filter));
             self.replays
                 .retain(|replay| !removed.contains(&replay.filter));
-            self.update_filters(&[]);
+            self.update_filters(&[]).await;
             self.show_subscriptions();
             self.update_channels(&[]).await?;
             self.save(true).await?;
@@ -159,7 +158,8 @@ impl Connection {
         let mut grants = Grants::default();
         let mut beginnings = Vec::new();
         let mut refused = None;
-        for kept in subscriptions {
+        for (index, kept) in subscriptions.into_iter().enumerate() {
+            yield_periodically(index).await;
             match self.grant(&kept.filter, kept.options, &mut grants) {
                 Ok(_) => beginnings.push(kept.from),
                 Err(refusal) => refused = Some(refusal),
@@ -177,7 +177,7 @@ impl Connection {
         if rewinds {
             self.subscriber = Some(Subscriber::new(&self.hub.tails, true));
         } else {
-            self.update_filters(&filters);
+            self.update_filters(&filters).await;
         }
         let ends = self.hub.tails.barrier().await?;
         if let Some(subscriber) = self.subscriber.as_ref().filter(|_| rewinds) {
@@ -422,17 +422,16 @@ impl Connection {
     }
 
     /// Enters the subscriptions, and the filters that are being `added`, into the trie.
-    fn update_filters(&mut self, added: &[Filter]) {
-        let known = self
-            .subscriptions
+    async fn update_filters(&mut self, added: &[Filter]) {
+        let all: Vec<&Filter> = added
             .iter()
-            .map(|subscription| &subscription.filter);
-        let added = added
-            .iter()
-            .filter(|filter| self.find_subscription(filter.as_str()).is_none());
+            .filter(|filter| self.find_subscription(filter.as_str()).is_none())
+            .chain(self.subscriptions.iter().map(|known| &known.filter))
+            .collect();
         let mut filters = Vec::new();
         let mut bytes = 0;
-        for filter in known.chain(added) {
+        for (index, filter) in all.into_iter().enumerate() {
+            yield_periodically(index).await;
             let restricted = self.rights.restrict(filter);
             bytes += charge(filter, &restricted);
             filters.extend(restricted);
@@ -464,6 +463,13 @@ impl Connection {
         self.map_outbound(targets, new_filters).await?;
         self.release_commands();
         Ok(())
+    }
+}
+
+/// Lets other connections run if the `done` filters complete a turn.
+async fn yield_periodically(done: usize) {
+    if done > 0 && done.is_multiple_of(FILTERS_PER_TURN) {
+        tokio::task::yield_now().await;
     }
 }
 
