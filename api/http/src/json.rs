@@ -59,6 +59,16 @@ pub(crate) fn twin_text(body: &[u8], max_bytes: usize) -> Result<Cow<'_, str>, A
     Ok(decoded)
 }
 
+/// Refuses a document of Roost's own that has too many objects, without parsing it. `what` names it in the error.
+pub(crate) fn check_own_objects(what: &str, text: &str) -> Result<(), ApiError> {
+    if count_objects(text) > MAX_OWN_OBJECTS {
+        return Err(ApiError::invalid(format!(
+            "{what} has more than {MAX_OWN_OBJECTS} objects"
+        )));
+    }
+    Ok(())
+}
+
 /// [`UnknownFields::read`] for a document of Roost's own.
 pub(crate) fn read<'de, T: Deserialize<'de>>(what: &str, text: &'de str) -> Result<T, ApiError> {
     UnknownFields::Refuse.read(what, text)
@@ -73,10 +83,8 @@ impl UnknownFields {
         body: &[u8],
     ) -> Result<T, ApiError> {
         let decoded = text(body)?;
-        if self == Self::Refuse && count_objects(&decoded) > MAX_OWN_OBJECTS {
-            return Err(ApiError::invalid(format!(
-                "the body has more than {MAX_OWN_OBJECTS} objects"
-            )));
+        if self == Self::Refuse {
+            check_own_objects("the body", &decoded)?;
         }
         self.read("the body", &decoded)
     }

@@ -206,6 +206,7 @@ fn start_time(text: &str) -> Result<Timestamp, ApiError> {
 fn rollout(raw: &RawValue) -> Result<Rollout, ApiError> {
     let invalid =
         |error: &dyn std::fmt::Display| ApiError::invalid(format!("invalid rollout: {error}"));
+    crate::json::check_own_objects("the rollout", raw.get())?;
     match serde_json::from_str(raw.get()) {
         Ok(rollout) => return Ok(rollout),
         // These errors name their field.
@@ -350,4 +351,16 @@ pub(crate) fn preview_document(preview: &Preview) -> Value {
         "waves": preview.waves,
         "sample": Vec::from_iter(preview.sample.iter().map(ToString::to_string)),
     })
+}
+
+#[cfg(test)]
+mod tests {
+    use super::{RawValue, rollout};
+
+    #[test]
+    fn a_rollout_with_too_many_objects_is_refused_before_it_is_parsed() {
+        let text = format!(r#"{{"waves":[{}0]}}"#, r#"{"a":0},"#.repeat(50_000));
+        let read = rollout(&RawValue::from_string(text).unwrap());
+        assert!(read.is_err_and(|error| error.text().contains("more than 50000 objects")));
+    }
 }
