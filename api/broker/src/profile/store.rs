@@ -164,11 +164,18 @@ pub async fn put_profile(
     let updated = client
         .update_document(name, precondition, |_| Ok(Some(document.clone())))
         .await;
-    if replaced.is_some() {
-        write_rules(client, name, &|| current_rules(client, name)).await?;
-    }
+    let copied = if replaced.is_some() {
+        write_rules(client, name, &|| current_rules(client, name)).await
+    } else {
+        Ok(())
+    };
     updated?;
-    Ok(())
+    copied.map_err(|refusal| {
+        let reason = format!(
+            "the profile {name:?} is stored, but some wills may still follow its old rules: store it again ({refusal})"
+        );
+        Refusal::new(refusal.code(), reason)
+    })
 }
 
 /// Ensures that a device's partition has the rules of the profile that the device is about to get.
@@ -210,10 +217,20 @@ pub async fn delete_profile(
             "the profile {name:?} is in use (devices: {devices}): give them another profile first"
         )));
     }
-    client
+    // No will needs the rules of an unused profile. They go first, so that a failure leaves the profile in place.
+    write_rules(client, name, &|| Ok(None)).await?;
+    let deleted = client
         .update_document::<StoredProfile>(name, precondition, |_| Ok(None))
-        .await?;
-    write_rules(client, name, &|| current_rules(client, name)).await
+        .await;
+    // This only matters if another request has changed or assigned the profile meanwhile.
+    if let Err(refusal) = write_rules(client, name, &|| current_rules(client, name)).await {
+        tracing::warn!(
+            profile = name,
+            "cannot update a profile's rules for wills: {refusal}"
+        );
+    }
+    deleted?;
+    Ok(())
 }
 
 /// Fails with 409000 while the cluster may have nodes of level 6, which cannot read `what`.
