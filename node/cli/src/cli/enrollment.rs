@@ -3,6 +3,7 @@
 mod create;
 
 use std::path::PathBuf;
+use std::time::Duration;
 
 use anyhow::{Context as _, bail, ensure};
 use clap::{Args, Subcommand};
@@ -10,12 +11,12 @@ use reqwest::Method;
 use roost::files;
 use roost::output::{Paint, Table, pretty_json, say, tell};
 use roost_admin::provisioning::{Attestation, Enrollment};
-use roost_model::SymmetricKey;
 use roost_model::text::tidy;
+use roost_model::{ErrorCode, SymmetricKey};
 use serde_json::json;
 
 use super::provisioning::Common;
-use crate::service::{ServiceClient, enrollments_path};
+use crate::service::{ServiceClient, ServiceError, enrollments_path};
 use crate::style;
 use crate::transfer::{export_enrollments, import_enrollments};
 
@@ -113,11 +114,7 @@ impl EnrollmentArgs {
             EnrollmentCommand::Show { named, keys } => named.show(keys).await,
             EnrollmentCommand::Enable(named) => named.set_status("enabled").await,
             EnrollmentCommand::Disable(named) => named.set_status("disabled").await,
-            EnrollmentCommand::Delete(named) => {
-                let (client, path, enrollment) = named.find().await?;
-                client.delete(&[path, &named.id]).await?;
-                named.common.report("deleted", &named.id, &enrollment)
-            }
+            EnrollmentCommand::Delete(named) => named.delete().await,
             EnrollmentCommand::Import { file, common } => {
                 let (imported, failed) = import_enrollments(&common.connect()?, &file).await?;
                 let counts = json!({"imported": imported, "failed": failed});
@@ -163,7 +160,7 @@ impl Named {
             let path = enrollments_path(*is_group);
             match client.get(&[path, &self.id], &[]).await {
                 Ok(answer) => return Ok((client, path, answer.json().await?)),
-                Err(error) if error.is(roost_model::ErrorCode::EnrollmentNotFound) => {}
+                Err(error) if error.is(ErrorCode::EnrollmentNotFound) => {}
                 Err(error) => return Err(error.into()),
             }
         }
@@ -184,8 +181,38 @@ impl Named {
         Ok(())
     }
 
+    async fn delete(&self) -> anyhow::Result<()> {
+        let found = self.find().await;
+        if !found.as_ref().is_err_and(is_throttled) {
+            let (client, path, enrollment) = found?;
+            client.delete(&[path, &self.id]).await?;
+            return self.common.report("deleted", &self.id, &enrollment);
+        }
+        // Deleting passes above the rate, but reading does not.
+        let client = self.common.connect()?;
+        let path = enrollments_path(self.group);
+        match client.delete(&[path, &self.id]).await {
+            Err(error) if !self.group && error.is(ErrorCode::EnrollmentNotFound) => {
+                client.delete(&[enrollments_path(true), &self.id]).await?
+            }
+            deleted => deleted?,
+        };
+        self.common
+            .report("deleted", &self.id, &json!({"id": self.id}))
+    }
+
     async fn set_status(&self, status: &str) -> anyhow::Result<()> {
-        let (client, path, mut enrollment) = self.find().await?;
+        const MAX_READS: usize = 30;
+        // The update replaces the whole enrollment, so it cannot do without the read.
+        let mut found = self.find().await;
+        for _ in 1..MAX_READS {
+            if !found.as_ref().is_err_and(is_throttled) {
+                break;
+            }
+            tokio::time::sleep(Duration::from_secs(2)).await;
+            found = self.find().await;
+        }
+        let (client, path, mut enrollment) = found?;
         enrollment.provisioning_status = Some(status.to_owned());
         // The hub keeps the stored attestation if the request has none.
         enrollment.attestation = None;
@@ -199,6 +226,12 @@ impl Named {
             &json!({"id": self.id, "provisioningStatus": status}),
         )
     }
+}
+
+fn is_throttled(error: &anyhow::Error) -> bool {
+    error
+        .downcast_ref::<ServiceError>()
+        .is_some_and(|error| error.is(ErrorCode::ThrottlingException))
 }
 
 async fn attestation(client: &ServiceClient, path: &str, id: &str) -> anyhow::Result<Attestation> {
