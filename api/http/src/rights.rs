@@ -18,7 +18,8 @@ pub(crate) fn check_twin(operation: &BulkOperation, has_twins: bool) -> Result<(
         return Ok(());
     }
     let text = "tags and properties need a policy with ServiceConnect as well, leave them out or \
-        use one that has it or the role twin-contributor";
+        use one that has it or the role twin-contributor; to import an export without its twins, \
+        filter it with jq -c 'del(.tags, .properties, .twinETag)'";
     Err(ApiError::new(ErrorCode::IotHubUnauthorizedAccess, text))
 }
 
