@@ -181,3 +181,27 @@ fn audit_details(change: &LoginChange) -> String {
         .collect::<Vec<_>>()
         .join("; ")
 }
+
+#[cfg(test)]
+mod tests {
+    use super::{Login, LoginUpdate};
+
+    #[test]
+    fn only_replacing_part_of_a_login_is_a_revocation() {
+        let old = Login {
+            profile: Some("device".to_owned()),
+            primary: None,
+            secondary: None,
+        };
+        for (json, revokes) in [
+            ("{}", false),
+            (r#"{"profile":"device"}"#, false),
+            (r#"{"primaryPassword":"first"}"#, false),
+            (r#"{"profile":"other"}"#, true),
+            (r#"{"profile":null}"#, true),
+        ] {
+            let update: LoginUpdate = serde_json::from_str(json).unwrap();
+            assert_eq!(update.revokes(&old), revokes, "{json}");
+        }
+    }
+}
