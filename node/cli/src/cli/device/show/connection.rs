@@ -18,10 +18,18 @@ pub(super) fn connection_line(connection: &Connection) -> String {
             line.push_str(&format!(" over {protocol}"));
         }
         let credential = &session.authentication;
-        line.push_str(&format!(
-            " ({} of the {})",
-            credential.kind, credential.scope
-        ));
+        // The API reports a plain client's password as a module's token that never expires.
+        if credential.kind == "sas"
+            && credential.scope == "module"
+            && session.expires_time.is_none()
+        {
+            line.push_str(" (password of the device)");
+        } else {
+            line.push_str(&format!(
+                " ({} of the {})",
+                credential.kind, credential.scope
+            ));
+        }
     }
     line
 }
@@ -137,6 +145,10 @@ mod tests {
             connection_line(&connection),
             format!("Connected since {AT} at node 2 over mqtt (sas of the device)")
         );
+        connection.session.as_mut().unwrap().authentication.scope = "module".to_owned();
+        assert!(connection_line(&connection).ends_with("(password of the device)"));
+        connection.session.as_mut().unwrap().expires_time = Some(AT.to_owned());
+        assert!(connection_line(&connection).ends_with("(sas of the module)"));
         assert_eq!(ending_line(&connection), "lost at node 3");
         connection.connection_state = "Disconnected".to_owned();
         connection.connection_state_updated_time = "0001-01-01T00:00:00".to_owned();
