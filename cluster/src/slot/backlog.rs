@@ -5,6 +5,7 @@ use std::time::Duration;
 
 use roost_model::{PartitionId, UnitId};
 use roost_partition::SlotChange;
+use tokio::time::Instant;
 
 use super::leader::PartitionSlots;
 use super::log::read_page;
@@ -17,8 +18,8 @@ use crate::store::Space;
 
 /// What a slot may retain while a disk is nearly full.
 const LOW_DISK_BYTES: u64 = 16 << 20;
-/// How far an unused slot may then lag. This frees the deleted files that it is not charged for.
-const LOW_DISK_LAG: Duration = Duration::from_secs(300);
+/// How long a slot may then stand still. This frees the deleted files and abandoned uploads that it is not charged for.
+const LOW_DISK_STALL: Duration = Duration::from_secs(300);
 /// Smaller spans are merged, which bounds their number.
 const MIN_SPAN_BYTES: u64 = 16 << 10;
 
@@ -30,6 +31,16 @@ struct Backlog {
     spans: Vec<Span>,
     /// The applied index at the last two checks, the older first.
     applied: [u64; 2],
+    /// The lowest slot's index, and when it was first seen.
+    lowest: Option<(u64, Instant)>,
+}
+
+/// What one slot retains on this node.
+#[derive(Debug, Default)]
+struct Retained {
+    bytes: u64,
+    /// Renewals are entries too, so a working subscriber advances even on an idle hub.
+    is_stalled: bool,
 }
 
 /// The size of consecutive entries.
@@ -76,13 +87,13 @@ pub(crate) async fn run(cluster: Cluster) {
     }
 }
 
-/// Returns the bytes that each slot retains on this node.
+/// Returns what each slot retains on this node.
 async fn measure(
     hub: &Hub,
     partitions: &[PartitionSlots],
     backlogs: &mut Backlogs,
-) -> BTreeMap<String, u64> {
-    let mut retained: BTreeMap<String, u64> = BTreeMap::new();
+) -> BTreeMap<String, Retained> {
+    let mut retained: BTreeMap<String, Retained> = BTreeMap::new();
     let mut earlier = std::mem::take(backlogs);
     for one in partitions {
         let Some((replica, lowest)) = hub.partition(one.partition).zip(one.slots.lowest_index())
@@ -91,6 +102,7 @@ async fn measure(
         };
         let mut backlog = earlier.remove(&one.partition).unwrap_or_default();
         backlog.update(&replica, lowest, one.applied).await;
+        let stall = backlog.measure_stall(lowest, Instant::now());
         let existing = replica
             .reader()
             .file_totals()
@@ -101,23 +113,26 @@ async fn measure(
             .iter()
             .filter(|(_, slot)| slot.lost.is_none())
         {
-            *retained.entry(name.clone()).or_default() += backlog.bytes_after(slot.index, existing);
+            let total = retained.entry(name.clone()).or_default();
+            total.bytes += backlog.bytes_after(slot.index, existing);
+            total.is_stalled |= slot.index == lowest && stall > LOW_DISK_STALL;
         }
         backlogs.insert(one.partition, backlog);
     }
     retained
 }
 
-async fn enforce_limit(hub: &Hub, partitions: &[PartitionSlots], retained: BTreeMap<String, u64>) {
+async fn enforce_limit(
+    hub: &Hub,
+    partitions: &[PartitionSlots],
+    retained: BTreeMap<String, Retained>,
+) {
     let limit = hub.backup_settings().max_log_size;
     let node = hub.shared().me;
-    for status in summarize(partitions, hub.cluster().clock().now()) {
-        let name = status.name;
-        let bytes = retained.get(&name).copied().unwrap_or(0);
-        let is_abandoned = bytes > 0 && !status.is_in_use && status.lag > LOW_DISK_LAG;
+    for (name, Retained { bytes, is_stalled }) in retained {
         let cause = if bytes > limit.bytes() {
             format!("it retained more than {limit} on node {node} (backup.max_log_size)")
-        } else if (bytes > LOW_DISK_BYTES || is_abandoned) && is_disk_low(hub.shared()) {
+        } else if (bytes > LOW_DISK_BYTES || is_stalled) && is_disk_low(hub.shared()) {
             format!("it was behind while a disk of node {node} was nearly full")
         } else {
             continue;
@@ -175,6 +190,12 @@ impl Backlog {
         }
     }
 
+    /// Records the lowest slot's index, and returns how long it has been unchanged.
+    fn measure_stall(&mut self, lowest: u64, now: Instant) -> Duration {
+        self.lowest = self.lowest.filter(|(index, _)| *index == lowest);
+        now.duration_since(self.lowest.get_or_insert((lowest, now)).1)
+    }
+
     fn push(&mut self, span: Span) {
         match self.spans.last_mut() {
             Some(last) if last.bytes + last.file_bytes < MIN_SPAN_BYTES => {
@@ -198,6 +219,16 @@ impl Backlog {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn a_stall_lasts_until_the_lowest_slot_advances() {
+        let mut backlog = Backlog::default();
+        let start = Instant::now();
+        let later = start + LOW_DISK_STALL;
+        assert_eq!(backlog.measure_stall(5, start), Duration::ZERO);
+        assert_eq!(backlog.measure_stall(5, later), LOW_DISK_STALL);
+        assert_eq!(backlog.measure_stall(6, later), Duration::ZERO);
+    }
 
     #[test]
     fn a_slot_is_charged_for_later_entries_and_their_deleted_files() {
