@@ -9,13 +9,15 @@ use std::sync::atomic::{AtomicUsize, Ordering};
 use std::time::Duration;
 
 use percent_encoding::utf8_percent_encode;
+use rand::seq::SliceRandom as _;
+use reqwest::dns::{Addrs, Name, Resolve, Resolving};
 use reqwest::header::{AUTHORIZATION, HOST};
 use reqwest::{Body, Method, RequestBuilder, Response};
 use serde::Serialize;
 use serde::de::DeserializeOwned;
 
 use super::error::Refusal;
-use super::transport::{SEGMENT, host_of, http_client};
+use super::transport::{SEGMENT, build_client, host_of};
 use super::{Credential, ServiceError, Target, trust};
 
 /// The version that the service SDKs of the time send.
@@ -63,6 +65,22 @@ impl Hosts {
     }
 }
 
+/// Shuffles a name's addresses after a failure. A frozen node still accepts connections, so it would be chosen each time.
+impl Resolve for Hosts {
+    fn resolve(&self, name: Name) -> Resolving {
+        let has_failed = self.used.load(Ordering::Relaxed) > 0;
+        let host = (name.as_str().to_owned(), 0_u16);
+        Box::pin(async move {
+            let mut addresses = Vec::from_iter(tokio::net::lookup_host(host).await?);
+            if has_failed {
+                addresses.shuffle(&mut rand::rng());
+            }
+            let addresses: Addrs = Box::new(addresses.into_iter());
+            Ok(addresses)
+        })
+    }
+}
+
 impl ServiceClient {
     /// # Errors
     /// The connection string is a device's; the CA's file is unusable.
@@ -71,12 +89,14 @@ impl ServiceClient {
         if target.credential.is_key() {
             target.policy()?;
         }
+        let hosts = Arc::new(Hosts {
+            all: target.hosts.clone(),
+            used: AtomicUsize::new(0),
+        });
+        let builder = reqwest::Client::builder().dns_resolver(Arc::clone(&hosts));
         Ok(Self {
-            http: http_client(tls, &target.hosts)?,
-            hosts: Arc::new(Hosts {
-                all: target.hosts.clone(),
-                used: AtomicUsize::new(0),
-            }),
+            http: build_client(builder, tls, &target.hosts)?,
+            hosts,
             credential: target.credential.clone(),
             ca: target.ca().map(Arc::from),
         })

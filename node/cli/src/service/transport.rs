@@ -25,8 +25,17 @@ pub(crate) fn http_client(
     tls: Option<rustls::ClientConfig>,
     hosts: &[String],
 ) -> Result<reqwest::Client, ServiceError> {
+    build_client(reqwest::Client::builder(), tls, hosts)
+}
+
+/// Like [`http_client`], from a builder with further options.
+pub(super) fn build_client(
+    builder: reqwest::ClientBuilder,
+    tls: Option<rustls::ClientConfig>,
+    hosts: &[String],
+) -> Result<reqwest::Client, ServiceError> {
     // WebSockets need HTTP/1.1.
-    let mut builder = reqwest::Client::builder()
+    let mut builder = builder
         .http1_only()
         .connect_timeout(CONNECT_TIMEOUT)
         .user_agent(concat!("roost/", env!("CARGO_PKG_VERSION")));
