@@ -21,7 +21,7 @@ use roost_model::{DeviceId, PartitionId, Timestamp, partition_of};
 use roost_partition::{BackupRow, LogEntry, Partition, PartitionBackup, PartitionSettings};
 
 use self::spool::Spool;
-use crate::archive::{RestorePlan, Shipped};
+use crate::archive::{RestorePlan, Shipped, format_time};
 use crate::backup::{Found, Frame, Kind};
 use crate::output::Bar;
 
@@ -122,6 +122,15 @@ impl Replay<'_> {
         let visit = |shipped: Shipped| match shipped {
             Shipped::Hub(record) => {
                 hub = *record;
+                Ok(())
+            }
+            Shipped::LaterHub(mut record) => {
+                let noticed = format_time(std::mem::replace(&mut record.at, hub.at));
+                if *record != hub {
+                    bar.note(&format!(
+                        "a change of the hub's settings, policies or routes is left out: it was archived at {noticed}, but may be older than --at"
+                    ));
+                }
                 Ok(())
             }
             Shipped::File(id, piece) => self.add_file(id, piece),

@@ -27,6 +27,7 @@ from server import PASSWORD, USER  # noqa: E402
 
 # The cluster's clock is an estimate from its nodes' clocks, so it differs slightly from this process's.
 CLOCK_ERROR = 0.02
+LOG_ENTRIES_KEPT = 32
 
 
 def new_hub(cluster, name, *options):
@@ -216,6 +217,52 @@ def a_time_that_cannot_be_restored_is_refused(cluster):
     assert segment.name in refusal(hub, follower, iso(last))
 
 
+def a_slot_retains_entries_and_replaced_files_up_to_its_limit(cluster):
+    hub, limited = new_hub(cluster, "retained"), new_hub(cluster, "limited")
+    limited.run("hub", "set", "backup.max_log_size=1MiB", *options_of(limited))
+
+    def put_file(text):
+        (hub.folder / "retained.txt").write_text(text)
+        hub.run("files", "put", hub.folder / "retained.txt", "--as", "sender/a.txt", "--force", *options_of(hub))
+
+    with follow(hub, "retained") as follower, follow(limited, "limited") as lost:
+        for one in (follower, lost):
+            one.wait_for(0)
+            one.kill()
+        put_file("the replaced file")
+        hub.run("consumer-group", "create", "unnoticed", *options_of(hub))
+        at = time.time() + CLOCK_ERROR
+        for _ in range(2 * LOG_ENTRIES_KEPT):
+            send(hub, "retained")
+        until("a later time", lambda: time.time() > at + CLOCK_ERROR)
+        put_file("the current file")
+        for _ in range(6):
+            send(limited, "x" * 250_000)
+        # This takes three flushes, in which the nodes purge what the other hub's slot does not retain.
+        until("a lost slot", lambda: "max_log_size" in str(limited.rest("GET", "/admin/backup/slots/archive")["lost"]))
+        for one in (follower, lost):
+            one.start()
+            restorable_now(one)
+    equal((len(follower.ranges()), len(lost.ranges())), (1, 2))
+    restored = follower.attempt("restore", follower.target, "--at", iso(at), "--out", "-")
+    assert b"the replaced file" in restored.stdout and b"the current file" not in restored.stdout, restored.stderr
+    assert b"may be older than --at" in restored.stderr, restored.stderr
+
+
+def a_hub_that_is_created_again_has_another_timeline(cluster):
+    target = cluster.folder / "timelines"
+    for body in ("the first hub", "the second hub"):
+        hub = new_hub(cluster, "timelines")
+        send(hub, body)
+        with follow(hub, "timelines", target=target) as follower:
+            restorable_now(follower)
+        cluster.run("hub", "delete", "timelines.local", "--yes")
+    first, _ = re.findall(r"timeline ([0-9a-f]{32})", cluster.run("backup", "list", target))
+    assert b"the second hub" in follower.restore("latest", "--out", "-")
+    assert b"the first hub" in follower.restore("latest", "--timeline", first, "--out", "-")
+    assert first in cluster.run("restore", target, "--at", "latest", "--timeline", "0" * 32, "--out", "-", fails=True)
+
+
 def every_kind_of_restore_goes_back_and_a_trial_changes_nothing(cluster):
     hub = new_hub(cluster, "source")
     source = options_of(hub)
@@ -312,12 +359,16 @@ def upgrade(hub, binary):
 def main():
     binary, released, folder, first_address, *chosen = sys.argv[1:]
     os.environ["ROOST_SESSIONS__RETENTION_INTERVAL"] = "1s"
+    for key, value in {"FLUSH_INTERVAL": "2s", "SNAPSHOT_AFTER": 8, "LOG_ENTRIES_KEPT": LOG_ENTRIES_KEPT}.items():
+        os.environ[f"ROOST_CLUSTER__RAFT__{key}"] = str(value)
     stories = [
+        a_slot_retains_entries_and_replaced_files_up_to_its_limit,
         every_kind_of_restore_goes_back_and_a_trial_changes_nothing,
         a_move_and_retention_leave_no_gap,
         azurite_restores_random_times,
         an_encrypted_folder_restores_random_times,
         a_time_that_cannot_be_restored_is_refused,
+        a_hub_that_is_created_again_has_another_timeline,
     ]
     if {"all", "minio"} & set(os.environ.get("ROOST_TARGETS", "").split(",")):
         stories.append(minio_restores_random_times)

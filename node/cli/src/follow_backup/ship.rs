@@ -28,6 +28,11 @@ const MAX_IDLE_TIME: Duration = Duration::from_secs(60);
 const CONCURRENT_PAGES: usize = 8;
 /// How often a file is requested before it is recorded as unreadable.
 const FILE_ATTEMPTS: u32 = 3;
+/// It is requested again after this delay, which doubles up to the maximum. A refused commit never becomes readable.
+const MIN_FILE_DELAY: Duration = Duration::from_secs(4);
+const MAX_FILE_DELAY: Duration = Duration::from_secs(2048);
+/// Further unreadable files wait for the next base.
+const MAX_FILE_RETRIES: usize = 4096;
 
 struct Shipper<'a> {
     session: &'a Session<'a>,
@@ -36,6 +41,15 @@ struct Shipper<'a> {
     revision: Option<u64>,
     /// Whether the buffered segment changes the hub.
     has_changes: bool,
+    file_retries: Vec<FileRetry>,
+}
+
+/// A batch of files that no node could read.
+struct FileRetry {
+    partition: PartitionId,
+    missing: BTreeSet<FileContent>,
+    failed_at: Instant,
+    delay: Duration,
 }
 
 /// Ships the log until the follower is stopped or needs a new session.
@@ -58,6 +72,7 @@ pub(super) async fn run(session: &Session<'_>, positions: &[u64]) -> anyhow::Res
         writer,
         revision: None,
         has_changes: false,
+        file_retries: Vec::new(),
     };
     match shipper.ship().await {
         // The last request of a killed follower may reach the store after its successor has listed it.
@@ -163,7 +178,43 @@ impl Shipper<'_> {
                 self.add_page(id, &page).await?;
             }
         }
+        Box::pin(self.retry_files()).await?;
         Ok(has_caught_up)
+    }
+
+    /// Requests one batch of unreadable files again, if one is due.
+    async fn retry_files(&mut self) -> anyhow::Result<()> {
+        let is_due = |retry: &FileRetry| retry.failed_at.elapsed() >= retry.delay;
+        let Some(index) = self.file_retries.iter().position(is_due) else {
+            return Ok(());
+        };
+        let mut retry = self.file_retries.remove(index);
+        let count = retry.missing.len();
+        let added = self
+            .add_files(retry.partition, &mut retry.missing, false)
+            .await;
+        self.has_changes |= retry.missing.len() < count;
+        self.retry_later(retry.partition, retry.missing, retry.delay * 2);
+        added
+    }
+
+    fn retry_later(
+        &mut self,
+        partition: PartitionId,
+        missing: BTreeSet<FileContent>,
+        delay: Duration,
+    ) {
+        if !missing.is_empty()
+            && delay <= MAX_FILE_DELAY
+            && self.file_retries.len() < MAX_FILE_RETRIES
+        {
+            self.file_retries.push(FileRetry {
+                partition,
+                missing,
+                failed_at: Instant::now(),
+                delay,
+            });
+        }
     }
 
     async fn fetch_page(&self, id: PartitionId) -> anyhow::Result<LogPage> {
@@ -197,11 +248,12 @@ impl Shipper<'_> {
             for attempt in 1..=FILE_ATTEMPTS {
                 self.add_files(id, &mut missing, attempt == FILE_ATTEMPTS)
                     .await?;
-                if missing.is_empty() {
+                if missing.is_empty() || attempt == FILE_ATTEMPTS {
                     break;
                 }
                 sleep(Backoff::MIN * attempt).await;
             }
+            self.retry_later(id, missing, MIN_FILE_DELAY);
         }
         self.writer.push_page(id, page)?;
         self.has_changes = self.has_changes || !page.entries.iter().all(LogEntry::is_bookkeeping);
@@ -213,7 +265,7 @@ impl Shipper<'_> {
         &mut self,
         id: PartitionId,
         missing: &mut BTreeSet<FileContent>,
-        is_last_attempt: bool,
+        records_failures: bool,
     ) -> anyhow::Result<()> {
         let mut chunks =
             Chunks::open(request_files(self.session.client, id, missing.iter())).await?;
@@ -223,9 +275,9 @@ impl Shipper<'_> {
                 FilePiece::Begin(content) => current = Some(content),
                 FilePiece::Bytes(_) => {}
                 FilePiece::End => missing.retain(|content| Some(*content) != current),
-                FilePiece::Unreadable(reason) if is_last_attempt => {
+                FilePiece::Unreadable(reason) if records_failures => {
                     log(format!(
-                        "a file of partition {id} is left out, because no node could read it: {reason}"
+                        "a file of partition {id} is left out for now, because no node could read it: {reason}"
                     ));
                 }
                 FilePiece::Unreadable(_) => continue,

@@ -35,7 +35,7 @@ pub struct RestorePlan {
     base: Object,
     /// Numbers and sizes.
     segments: Vec<(u64, u64)>,
-    /// Hub records that were read after this time are skipped.
+    /// Hub records that were read after this time are not restored.
     records_until: Timestamp,
 }
 
@@ -44,7 +44,9 @@ pub struct RestorePlan {
 pub enum Shipped {
     /// The hub's record after a change.
     Hub(Box<HubRecord>),
-    /// A piece of a file that a later page commits. A file may be repeated.
+    /// The first record that was read after the planned time, if its changes may be older than that time.
+    LaterHub(Box<HubRecord>),
+    /// A piece of a file. It precedes the page that commits it, unless it was unreadable then. A file may be repeated.
     File(PartitionId, FilePiece),
     /// A partition's next entries.
     Page(PartitionId, LogPage),
@@ -236,10 +238,22 @@ impl RestorePlan {
         let base_time = self.base.footer.time;
         // The first segment may begin inside a file, which the base then has.
         let mut has_file_begun = false;
+        // Whether the writer has checked the hub's revision since the planned time.
+        let mut is_record_checked = false;
         let mut filter = |item: Shipped| {
             has_file_begun |= matches!(item, Shipped::File(_, FilePiece::Begin(_)));
             match &item {
-                Shipped::Hub(hub) if hub.at.0 < base_time || hub.at > self.records_until => Ok(()),
+                Shipped::Hub(hub) if hub.at.0 < base_time => Ok(()),
+                Shipped::Hub(hub) if hub.at > self.records_until => {
+                    if std::mem::replace(&mut is_record_checked, true) {
+                        return Ok(());
+                    }
+                    visit(Shipped::LaterHub(hub.clone()))
+                }
+                Shipped::Page(_, page) => {
+                    is_record_checked |= page.replicated_at >= Some(self.at);
+                    visit(item)
+                }
                 Shipped::File(..) if !has_file_begun => Ok(()),
                 _ => visit(item),
             }
