@@ -16,7 +16,7 @@ async fn mistakes_are_undone_without_undoing_revocations() -> anyhow::Result<()>
     let login = json!({"primaryPassword": "correct horse battery"});
     let owner = hub.fleet.service(1)?;
     owner
-        .call(Method::PUT, "/devices/child/mqtt", Some(&login))
+        .call::<serde_json::Value>(Method::PUT, "/devices/child/mqtt", Some(&login))
         .await?;
     run(&hub, r#"twin update lamp-2 --tags {"wing":"north"}"#).await?;
     upload(&hub, &"first".repeat(100_000)).await?;

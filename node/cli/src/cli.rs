@@ -125,7 +125,7 @@ enum Command {
     Enrichment(enrichment::EnrichmentArgs),
     Cluster(cluster::ClusterArgs),
     Backup(backup::BackupArgs),
-    Restore(restore::RestoreArgs),
+    Restore(Box<restore::RestoreArgs>),
     Rescue(rescue::RescueArgs),
     Hub(hub::HubArgs),
     Policy(policy::PolicyArgs),
