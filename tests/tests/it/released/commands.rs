@@ -24,6 +24,10 @@ pub(super) fn list(words: &mut Vec<String>, offered: &mut BTreeSet<String>) {
             words.pop();
         }
     }
+    for rest in help.split("[alias:").skip(1) {
+        let alias = rest.split(']').next().unwrap().trim();
+        offered.insert(format!("{name} {alias}"));
+    }
     offered.insert(name);
 }
 
@@ -38,7 +42,7 @@ fn help(words: &[String]) -> String {
 fn option(line: &str) -> Option<&str> {
     let word = |text: &'_ str| text.starts_with('-');
     let mut words = line.split_whitespace().take_while(|text| word(text));
-    words.find(|text| text.starts_with("--"))
+    words.find(|text| text.starts_with("--") && !text.ends_with(']'))
 }
 
 /// Parses the name from a line such as `  device    Manage device identities`. Deeper indents are continuation lines.
