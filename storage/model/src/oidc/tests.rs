@@ -200,7 +200,8 @@ fn the_order_of_keys_and_unusable_keys_are_no_change() {
 
 #[test]
 fn the_largest_directory_fits_a_document_passes_a_restore_and_cannot_grow() {
-    let long = |prefix: &str| format!("{prefix:x<MAX_ISSUER_SETTING_BYTES$}");
+    let long =
+        |prefix: &str| prefix.to_owned() + &"x".repeat(MAX_ISSUER_SETTING_BYTES - prefix.len());
     let names = |count: usize| (0..count).map(|index| format!("{index:0MAX_CLAIM_BYTES$}"));
     let keys = Vec::from_iter(names(MAX_SIGNING_KEYS).map(|id| rsa_key(&id, 1024)));
     let url = long("https://id.example/");

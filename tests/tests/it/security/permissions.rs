@@ -63,6 +63,11 @@ POST   /jobs/create                                                    O R W
 GET    /jobs                                                           O R W
 GET    /jobs/{id}                                                      O R W
 DELETE /jobs/{id}                                                      O W
+GET    /alarms                                                         O S
+GET    /alarms/rules                                                   O S
+GET    /alarms/rules/{name}                                            O S
+PUT    /alarms/rules/{name}                                            O S
+DELETE /alarms/rules/{name}                                            O S
 GET    /configurations                                                 O S
 POST   /configurations/testQueries                                     O S
 GET    /configurations/{id}                                            O S

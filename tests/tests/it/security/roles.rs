@@ -52,6 +52,7 @@ const ROLES: &str = "
 /jobs/v2                                            rtgCo   Co
 /jobs                                               rtgCo   gCo
 /configurations                                     rtgCo   Co
+/alarms                                             rtgCo   Co
 /messages/serviceBound                              cCo     cCo
 /messages/events/consumerGroups/{cg}/partitions     rctgCo  cCo
 /messages                                           rctgCo  Co
