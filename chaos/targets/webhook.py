@@ -86,7 +86,9 @@ class Handler(BaseHTTPRequestHandler):
             return 422, "invalid reading"
         for line in lines:
             assert json.loads(line)["data"]["systemProperties"]["iothub-connection-device-id"]
-            assert from_json(line)["type"] == "Microsoft.Devices.DeviceTelemetry"
+            is_alarm = json.loads(line)["data"]["properties"].get("opType") in ("alarmRaised", "alarmCleared")
+            expected = "Roost.deviceAlarmEvents" if is_alarm else "Microsoft.Devices.DeviceTelemetry"
+            assert from_json(line)["type"] == expected
         # The tab ends a whole line; a killed server may leave half of one.
         with APPENDING, open("events", "a") as events:
             events.write("".join(f"\n{line}\t\n" for line in lines))
