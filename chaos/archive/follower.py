@@ -131,10 +131,12 @@ class Follower:
 
     def wait_for(self, at: float) -> None:
         deadline = time.monotonic() + TIMEOUT_SECONDS
+        # A listing is costly, and cannot contain a time that is still to come.
+        time.sleep(max(0, at - time.time()))
         while not any(last >= at for _, last in self.ranges()):
             is_waiting = self.process.poll() is None and time.monotonic() < deadline
             assert is_waiting, f"the archive has not reached {iso(at)}:\n{self.log.read_text()[-3000:]}"
-            time.sleep(0.1)
+            time.sleep(0.2)
 
     def restore(self, at: str, *options: str) -> bytes:
         return self.run("restore", self.target, "--at", at, *self.store_options, *self.key_options, *options)

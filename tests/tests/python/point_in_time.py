@@ -15,18 +15,21 @@ import signal
 import sys
 import threading
 import time
+import urllib.request
 from concurrent.futures import ThreadPoolExecutor
 from pathlib import Path
 
-from plain.harness import REPOSITORY, Hub, background, equal, run_stories, until
+from plain.harness import REPOSITORY, TIMEOUT, Hub, background, equal, run_stories, until
 
 sys.path += [str(REPOSITORY / "chaos" / folder) for folder in ("archive", "targets")]
 from files import Azurite, Minio  # noqa: E402
 from follower import Follower, iso  # noqa: E402
 from server import PASSWORD, USER  # noqa: E402
 
-# The cluster's clock is an estimate from its nodes' clocks, so it differs slightly from this process's.
-CLOCK_ERROR = 0.02
+# A node estimates the cluster's time from round trips of at most a second, so it errs by at most half of that.
+MAX_CLOCK_ERROR = 0.5
+# Allows for rounding, and for a change of the estimate between two measurements.
+UNMEASURED_CLOCK_ERROR = 0.01
 LOG_ENTRIES_KEPT = 32
 
 
@@ -54,10 +57,33 @@ def send(hub, body):
     hub.rest("POST", "/devices/sender/messages/events", body, status=204)
 
 
-def restorable_now(follower):
-    at = time.time() + CLOCK_ERROR
-    follower.wait_for(at + CLOCK_ERROR)
-    return iso(at)
+def send_many(hub, body, count):
+    with ThreadPoolExecutor(8) as pool:
+        list(pool.map(lambda _: send(hub, body), range(count)))
+
+
+def separating_time():
+    """Returns a time that is after all earlier requests and before all later ones, on every node."""
+    at = time.time() + MAX_CLOCK_ERROR
+    until("a later time", lambda: time.time() > at + MAX_CLOCK_ERROR)
+    return at
+
+
+def catch_up(follower):
+    follower.wait_for(time.time() + MAX_CLOCK_ERROR)
+
+
+def measure_clock_error(hub, stop):
+    """Returns the greatest difference between this machine's clock and any node's time until `stop` is set."""
+    error = 0
+    while True:
+        for number, address in enumerate(hub.nodes, 1):
+            metrics = urllib.request.urlopen(f"http://{address}:9600/metrics", timeout=TIMEOUT).read().decode()
+            offset = re.search(rf'roost_clock_offset_seconds{{peer="{number}"}} (\S+)', metrics)[1]
+            error = max(error, abs(float(offset)))
+        if stop.is_set():
+            return error + UNMEASURED_CLOCK_ERROR
+        stop.wait(1)
 
 
 def refusal(hub, follower, at):
@@ -73,7 +99,10 @@ def contents(folder):
 
 @contextlib.contextmanager
 def writing(hub):
-    """Creates devices and sends events. Yields their marks and times, and a function that waits for more."""
+    """Creates devices and sends events.
+
+    Yields their marks and times, a function that waits for more, and a future of the error of those times.
+    """
     writes, stop = [], threading.Event()
 
     def write():
@@ -89,10 +118,11 @@ def writing(hub):
         goal = len(writes) + count
         until("more writes", lambda: len(writes) >= goal or writer.done())
 
-    with ThreadPoolExecutor(1) as pool:
+    with ThreadPoolExecutor(2) as pool:
+        clock_error = pool.submit(measure_clock_error, hub, stop)
         writer = pool.submit(write)
         try:
-            yield writes, wait_for_more
+            yield writes, wait_for_more, clock_error
         finally:
             stop.set()
         writer.result()
@@ -100,12 +130,15 @@ def writing(hub):
 
 def check_random_times(hub, follower, store=None):
     choice = random.Random(1)
-    with writing(hub) as (writes, wait_for_more):
-        for _ in range(5):
+    with writing(hub) as (writes, wait_for_more, clock_error):
+        for kills in range(5):
+            # The first kills may interrupt the base. The others fall within the restorable range.
+            if kills == 2:
+                follower.wait_for(0)
             wait_for_more(choice.randrange(1, 10))
             follower.kill()
             follower.start()
-        restorable_now(follower)
+        follower.wait_for(time.time())
         if store:
             os.killpg(store.process.pid, signal.SIGSTOP)
             wait_for_more(15)
@@ -117,12 +150,17 @@ def check_random_times(hub, follower, store=None):
         wait_for_more(15)
     follower.compare()
     [(first, _)] = follower.ranges()
-    for _ in range(4):
-        at = choice.uniform(first + 0.001, writes[-1][2])
+    error = clock_error.result()
+
+    def check(at):
         found = set(re.findall(rb"mark-\d{6}", follower.restore(iso(at), "--out", "-")))
-        equal({mark for mark, _, acknowledged in writes if acknowledged < at - CLOCK_ERROR} - found, set())
-        equal({mark for mark, sent, _ in writes if sent > at + CLOCK_ERROR} & found, set())
-    follower.run("backup", "verify", follower.target, *follower.store_options, *follower.key_options)
+        equal({mark for mark, _, acknowledged in writes if acknowledged < at - error} - found, set())
+        equal({mark for mark, sent, _ in writes if sent > at + error} & found, set())
+
+    with ThreadPoolExecutor(4) as pool:
+        checks = pool.map(check, [choice.uniform(first + 0.001, writes[-1][2]) for _ in range(4)])
+        follower.run("backup", "verify", follower.target, *follower.store_options, *follower.key_options)
+        list(checks)
 
 
 def check_pruning(follower):
@@ -130,7 +168,9 @@ def check_pruning(follower):
     follower.kill()
     follower.follow_options += ["--base-every", "1s", "--keep", "1s"]
     follower.start()
-    until("pruning", lambda: "pruned" in follower.log.read_text())
+    # The first pruning may remove only segments that precede the first base.
+    until("the pruning of a base", lambda: (ranges := follower.ranges()) and ranges[0][0] > first)
+    until("its log line", lambda: "pruned" in follower.log.read_text())
     follower.kill()
     assert follower.ranges()[0][0] > first
     assert b"mark-000001" in follower.restore("latest", "--out", "-")
@@ -184,9 +224,8 @@ def a_move_and_retention_leave_no_gap(cluster):
     send(hub, "the oldest event")
     with follow(hub, "moved") as follower:
         follower.wait_for(0)
-        early = restorable_now(follower)
-        for _ in range(110):
-            send(hub, "x" * 250_000)
+        early = iso(separating_time())
+        send_many(hub, "x" * 250_000, 110)
         hub.run("hub", "move", "moved.local", "--to", 2)
         oldest = ["monitor-events", "--from", "earliest", "--count", 1, *options_of(hub)]
         until("retention", lambda: "the oldest event" not in hub.run(*oldest))
@@ -204,9 +243,9 @@ def a_time_that_cannot_be_restored_is_refused(cluster):
         hub.rest("DELETE", "/admin/backup/slots/archive", status=204)
         send(hub, "unshipped")
         follower.start()
-        restorable_now(follower)
+        catch_up(follower)
         send(hub, "shipped")
-        restorable_now(follower)
+        catch_up(follower)
     [(first, gap_start), (gap_end, last)] = follower.ranges()
     for at in (first - 1, (gap_start + gap_end) / 2, last + 1):
         assert iso(last)[:19] in refusal(hub, follower, iso(at))
@@ -231,18 +270,18 @@ def a_slot_retains_entries_and_replaced_files_up_to_its_limit(cluster):
             one.kill()
         put_file("the replaced file")
         hub.run("consumer-group", "create", "unnoticed", *options_of(hub))
-        at = time.time() + CLOCK_ERROR
+        at = separating_time()
         for _ in range(2 * LOG_ENTRIES_KEPT):
             send(hub, "retained")
-        until("a later time", lambda: time.time() > at + CLOCK_ERROR)
         put_file("the current file")
-        for _ in range(6):
-            send(limited, "x" * 250_000)
+        send_many(limited, "x" * 250_000, 6)
         # This takes three flushes, in which the nodes purge what the other hub's slot does not retain.
         until("a lost slot", lambda: "max_log_size" in str(limited.rest("GET", "/admin/backup/slots/archive")["lost"]))
         for one in (follower, lost):
             one.start()
-            restorable_now(one)
+        end = separating_time()
+        for one in (follower, lost):
+            one.wait_for(end)
     equal((len(follower.ranges()), len(lost.ranges())), (1, 2))
     restored = follower.attempt("restore", follower.target, "--at", iso(at), "--out", "-")
     assert b"the replaced file" in restored.stdout and b"the current file" not in restored.stdout, restored.stderr
@@ -251,11 +290,11 @@ def a_slot_retains_entries_and_replaced_files_up_to_its_limit(cluster):
 
 def a_hub_that_is_created_again_has_another_timeline(cluster):
     target = cluster.folder / "timelines"
-    for body in ("the first hub", "the second hub"):
+    for count, body in enumerate(("the first hub", "the second hub"), 1):
         hub = new_hub(cluster, "timelines")
         send(hub, body)
         with follow(hub, "timelines", target=target) as follower:
-            restorable_now(follower)
+            until("a base", lambda count=count, follower=follower: len(follower.ranges()) == count)
         cluster.run("hub", "delete", "timelines.local", "--yes")
     first, _ = re.findall(r"timeline ([0-9a-f]{32})", cluster.run("backup", "list", target))
     assert b"the second hub" in follower.restore("latest", "--out", "-")
@@ -290,10 +329,10 @@ def every_kind_of_restore_goes_back_and_a_trial_changes_nothing(cluster):
         follower.wait_for(0)
         set_state("wanted")
         # A setting is archived with the time at which the follower noticed it.
-        restorable_now(follower)
-        at = restorable_now(follower)
+        catch_up(follower)
+        at = iso(separating_time())
         set_state("mistaken")
-        restorable_now(follower)
+        catch_up(follower)
     until("delivery", lambda: sum(path.read_text().count("\n") for path in routed.rglob("*.json")) == 3)
     before = contents(follower.target), contents(routed)
     assert follower.restore("latest", "--out", "-") == follower.restore("latest", "--out", "-")
@@ -362,10 +401,10 @@ def main():
     for key, value in {"FLUSH_INTERVAL": "2s", "SNAPSHOT_AFTER": 8, "LOG_ENTRIES_KEPT": LOG_ENTRIES_KEPT}.items():
         os.environ[f"ROOST_CLUSTER__RAFT__{key}"] = str(value)
     stories = [
+        azurite_restores_random_times,
         a_slot_retains_entries_and_replaced_files_up_to_its_limit,
         every_kind_of_restore_goes_back_and_a_trial_changes_nothing,
         a_move_and_retention_leave_no_gap,
-        azurite_restores_random_times,
         an_encrypted_folder_restores_random_times,
         a_time_that_cannot_be_restored_is_refused,
         a_hub_that_is_created_again_has_another_timeline,
