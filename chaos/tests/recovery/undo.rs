@@ -49,7 +49,12 @@ async fn undo_deletion(hub: &Hub) -> anyhow::Result<()> {
     restore(hub, "--missing --where deviceId='child'", " 1 creation,").await?;
     restore(hub, "--missing", "create lamp-1/dimmer").await?;
     assert_eq!(identities(hub).await?, before);
-    restore(hub, "--where * --force", " 0 creations, 0 updates").await
+    restore(
+        hub,
+        "--where * --force",
+        " 0 creations, 0 updates, 0 warnings",
+    )
+    .await
 }
 
 async fn undo_twin_update(hub: &Hub) -> anyhow::Result<()> {

@@ -41,7 +41,7 @@ pub(super) async fn restore(
     policy: Policy,
 ) -> anyhow::Result<()> {
     let mut totals = Totals::default();
-    if saved.hub != *client.host() {
+    if saved.hub != *client.host() && !saved.aliases.contains(client.host()) {
         totals.warn(&format!(
             "the backup is of {}, and the target is {}",
             saved.hub,

@@ -18,6 +18,7 @@ use super::condition::Condition;
 #[derive(Debug)]
 pub(super) struct Saved {
     pub(super) hub: HubName,
+    pub(super) aliases: Vec<HubName>,
     pub(super) devices: BTreeMap<DeviceId, SavedDevice>,
 }
 
@@ -60,8 +61,12 @@ pub(super) fn read(
             "the backup has no device {id}; nothing was restored"
         );
     }
-    let hub = backup.hub.unit.settings.configuration.name.clone();
-    Ok(Saved { hub, devices })
+    let configuration = &backup.hub.unit.settings.configuration;
+    Ok(Saved {
+        hub: configuration.name.clone(),
+        aliases: configuration.aliases.clone(),
+        devices,
+    })
 }
 
 struct Selection<'a> {
