@@ -43,6 +43,7 @@ pub(crate) fn start(
     call: &Call,
     payload: web::Payload,
     first_line: u64,
+    stop_on_disconnect: bool,
     shutdown: CancellationToken,
 ) -> Result<impl Stream<Item = Result<Bytes, Infallible>> + use<>, ApiError> {
     let hub = call.hub();
@@ -55,6 +56,7 @@ pub(crate) fn start(
         guard: LoginGuard::of_call(call),
         record: Record::take(&call.request),
         first_line,
+        stop_on_disconnect,
     };
     hub.spawn(work::run(chunks, importer, reports, hub.clone(), order));
     Ok(stream::unfold(receiver, |mut receiver| async move {

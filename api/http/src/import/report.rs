@@ -41,6 +41,11 @@ impl Reports {
         (reports, receiver)
     }
 
+    /// Returns whether the client has disconnected.
+    pub(super) fn is_closed(&self) -> bool {
+        self.lines.is_closed()
+    }
+
     /// Returns the hook that reports failed operations.
     pub(super) fn on_failure(&self) -> FailureHook {
         let reports = self.clone();

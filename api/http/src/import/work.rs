@@ -30,10 +30,13 @@ pub(super) struct Order {
     /// The audit record, written when the import ends.
     pub(super) record: Option<Record>,
     pub(super) first_line: u64,
+    /// Whether lines that were already received are dropped when the client disconnects.
+    pub(super) stop_on_disconnect: bool,
 }
 
 struct ImportTask {
-    guard: LoginGuard,
+    order: Order,
+    reported_at: Instant,
     importer: Importer,
     reports: Reports,
     hub: HubClient,
@@ -51,17 +54,18 @@ pub(super) async fn run(
     hub: HubClient,
     order: Order,
 ) {
-    let caller = order.caller;
+    let mut reader = Reader::new(order.first_line);
+    let has_twins = order.caller.allows(Action::WriteTwins);
     let mut work = ImportTask {
-        guard: order.guard,
+        order,
+        reported_at: Instant::now(),
         importer,
         reports,
         hub,
-        has_twins: caller.allows(Action::WriteTwins),
+        has_twins,
         slice: TimeSlice::default(),
         failed_logins: 0,
     };
-    let mut reader = Reader::new(order.first_line);
     let mut tick = tokio::time::interval(PROGRESS_INTERVAL);
     let broken = loop {
         tokio::select! {
@@ -72,33 +76,22 @@ pub(super) async fn run(
                     match read.await {
                         Ok((items, same)) => {
                             reader = same;
-                            work.take_all(items).await;
+                            if let Err(reason) = work.take_all(items).await {
+                                break Some(reason);
+                            }
                         }
                         Err(error) => break Some(error.to_string()),
                     }
                 }
                 Some(Err(end)) => break Some(end.to_string()),
                 None => match offload::always(move || Ok(reader.end())).await {
-                    Ok(items) => {
-                        work.take_all(items).await;
-                        break None;
-                    }
+                    Ok(items) => break work.take_all(items).await.err(),
                     Err(error) => break Some(error.to_string()),
                 },
             },
             _ = tick.tick() => {
-                if let Err(refusal) = caller.revalidate() {
-                    break Some(refusal.to_string());
-                }
-                let progress = work.importer.progress();
-                let progress = store_logins(&work.reports, &work.hub, progress, &mut work.failed_logins).await;
-                let items = work.reports.finished_items(progress.line);
-                if let Some(record) = &order.record {
-                    record.write_items(&items);
-                }
-                work.reports.progress(progress);
-                if check_room().is_err() {
-                    break Some("the audit log of this node cannot be written".to_owned());
+                if let Err(reason) = work.report_progress().await {
+                    break Some(reason);
                 }
             }
         }
@@ -110,7 +103,7 @@ pub(super) async fn run(
     let reason = broken.clone();
     let progress = reports.result(progress, broken).await;
     metrics::imported(progress.succeeded, progress.failed);
-    if let Some(record) = order.record {
+    if let Some(record) = work.order.record {
         record
             .with_items(items)
             .end(progress.succeeded, progress.failed, reason.as_deref());
@@ -192,12 +185,45 @@ pub(crate) fn operation(
 
 impl ImportTask {
     /// Imports the items. Yields explicitly, because empty and invalid lines never await anything.
-    async fn take_all(&mut self, items: Vec<Item>) {
+    ///
+    /// A throttled chunk can take minutes, so this also reports progress. Fails with the reason to end the import.
+    async fn take_all(&mut self, items: Vec<Item>) -> Result<(), String> {
+        let mut previous_line = None;
         for item in items {
+            // Progress counts whole lines, and a line can hold several documents.
+            if previous_line.replace(item.line) != Some(item.line) {
+                if self.order.stop_on_disconnect && self.reports.is_closed() {
+                    return Err("the client disconnected".to_owned());
+                }
+                if self.reported_at.elapsed() >= PROGRESS_INTERVAL {
+                    self.report_progress().await?;
+                }
+            }
             let began = Instant::now();
             self.import_item(item).await;
             self.slice.spend(began.elapsed()).await;
         }
+        Ok(())
+    }
+
+    /// Completes, audits and reports the finished lines. Fails with the reason to end the import.
+    async fn report_progress(&mut self) -> Result<(), String> {
+        if let Err(refusal) = self.order.caller.revalidate() {
+            return Err(refusal.to_string());
+        }
+        let progress = self.importer.progress();
+        let progress =
+            store_logins(&self.reports, &self.hub, progress, &mut self.failed_logins).await;
+        let items = self.reports.finished_items(progress.line);
+        if let Some(record) = &self.order.record {
+            record.write_items(&items);
+        }
+        self.reports.progress(progress);
+        self.reported_at = Instant::now();
+        if check_room().is_err() {
+            return Err("the audit log of this node cannot be written".to_owned());
+        }
+        Ok(())
     }
 
     async fn import_item(&mut self, item: Item) {
@@ -213,7 +239,7 @@ impl ImportTask {
         let read = offload::run(size, move || Ok(operation(&text, &limits, has_twins))).await;
         let (name, operation) = read.unwrap_or_else(|error| (LineName::default(), Err(error)));
         let operation = resolve_line(&self.hub, operation).await;
-        let operation = self.guard.check_line(&self.hub, operation).await;
+        let operation = self.order.guard.check_line(&self.hub, operation).await;
         match operation.and_then(|parsed| self.reports.logins.register(&self.hub, line, parsed)) {
             Ok(operation) => {
                 self.reports.items.register(line, &operation);

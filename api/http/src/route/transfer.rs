@@ -16,6 +16,8 @@ use crate::{body, export, import};
 const LINES: &str = "application/x-ndjson";
 /// Lists what an export omits because the caller lacks permission.
 const LEFT_OUT: HeaderName = HeaderName::from_static("roost-left-out");
+/// A header, because earlier releases refuse unknown query parameters.
+const STOP_ON_DISCONNECT: &str = "roost-stop-on-disconnect";
 
 /// Exports all devices and modules in the format of `devices.txt`, one per line. Roost's own.
 ///
@@ -58,7 +60,9 @@ pub(crate) async fn export(mut call: Call) -> Answer {
 /// ServiceConnect.
 #[cfg_attr(test, utoipa::path(post, path = "/admin/import", tag = "registry", operation_id = "importDevices",
     params(("firstLine" = Option<u64>, Query, minimum = 1,
-        description = "The number of the body's first line; 1 when absent")),
+        description = "The number of the body's first line; 1 when absent"),
+        ("roost-stop-on-disconnect" = Option<bool>, Header,
+        description = "Whether a disconnect also drops the lines that were received and have not started")),
     request_body(content = ImportRequest, content_type = LINES,
         description = "One document per line, as `devices.txt` has them"),
     responses(
@@ -73,10 +77,14 @@ pub(crate) async fn import(mut call: Call) -> Answer {
         Action::SendMessages,
     ]));
     let first = call.query.number("firstLine", 1..=u64::MAX, 1)?;
+    let stop_on_disconnect = call
+        .headers()
+        .get(STOP_ON_DISCONNECT)
+        .is_some_and(|value| value == "true");
     body::refuse_compressed(&call.request)?;
     let payload = call.take_payload()?;
     let shutdown = call.shutdown().clone();
-    let stream = import::start(&call, payload, first, shutdown)?;
+    let stream = import::start(&call, payload, first, stop_on_disconnect, shutdown)?;
     Ok(HttpResponse::Ok()
         .insert_header((CONTENT_TYPE, LINES))
         .streaming(stream))

@@ -277,6 +277,24 @@ impl ServiceClient {
         Ok(self.send(request).await?.response)
     }
 
+    /// Starts an import that stops when its connection closes, so that it does not compete with a retry.
+    ///
+    /// # Errors
+    /// The hub cannot be reached or refuses.
+    pub(crate) async fn start_import(
+        &self,
+        first_line: u64,
+        body: Body,
+    ) -> Result<Response, ServiceError> {
+        let first_line = first_line.to_string();
+        let query = [("firstLine", first_line.as_str())];
+        let request = self
+            .request(Method::POST, &["admin", "import"], &query)
+            .header("roost-stop-on-disconnect", "true")
+            .body(body);
+        Ok(self.send(request).await?.response)
+    }
+
     /// `POST` of a body of any length, whose response may begin before it has been sent.
     ///
     /// # Errors

@@ -206,10 +206,7 @@ impl Import {
 
     async fn attempt(&mut self, bar: &Bar) -> anyhow::Result<End> {
         let (first, body) = self.feed.body();
-        let first = first.to_string();
-        let path = ["admin", "import"];
-        let query = [("firstLine", first.as_str())];
-        let answer = self.client.upload(&path, &query, Body::wrap_stream(body));
+        let answer = self.client.start_import(first, Body::wrap_stream(body));
         let response = match answer.await {
             Ok(response) => response,
             Err(error) if error.is_transient() => return Ok(End::Broken(error.to_string())),

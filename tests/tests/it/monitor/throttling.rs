@@ -99,6 +99,44 @@ async fn a_device_above_its_rate_is_slowed_and_its_sdk_goes_on() {
 }
 
 #[tokio::test]
+async fn a_throttled_import_reports_progress_and_stops_with_its_client() {
+    let hub = OwnHub::start("throttle-import", 1, &[]).await;
+    roost(&hub, "hub set throttle.registry_per_second=1").await;
+    until_limited(&hub, "registry_per_second", 1).await;
+    let lines =
+        Vec::from_iter((0..200).map(|number| json!({"id": format!("d{number}")}).to_string()));
+    let request = hub
+        .owner()
+        .authorized(Method::POST, "/admin/import")
+        .header("roost-stop-on-disconnect", "true");
+    let mut response = request.body(lines.join("\n")).send().await.unwrap();
+    let mut received = Vec::new();
+    loop {
+        received.extend_from_slice(&response.chunk().await.unwrap().unwrap());
+        let reports = serde_json::Deserializer::from_slice(&received).into_iter::<Value>();
+        if reports
+            .map_while(Result::ok)
+            .any(|report| report["line"].as_u64() > Some(0))
+        {
+            break;
+        }
+    }
+    drop(response);
+
+    let imported = until("the end of the import", SOON, async || {
+        let count = hub
+            .metric(r#"roost_http_imported_lines_total{outcome="succeeded"}"#)
+            .await;
+        if count > 0.0 {
+            Ok(count)
+        } else {
+            Err("it still runs")
+        }
+    });
+    assert!(imported.await.unwrap() < 199.0);
+}
+
+#[tokio::test]
 async fn a_hubs_limits_hold_over_all_its_nodes() {
     let hub = OwnHub::start("throttle-hub", 3, &[]).await;
     let lamp = hub.device("lamp").await;
