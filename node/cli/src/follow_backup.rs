@@ -67,19 +67,25 @@ async fn run_sessions(
             .await;
         slot.with_context(|| format!("cannot use the slot {}", options.slot))
     };
+    let writer_for = |slot: &Slot| TimelineWriter {
+        archive: archive.clone(),
+        timeline: slot.timeline.clone(),
+        hub: hub.clone(),
+        recipients: options.recipients.clone(),
+    };
     let mut slot = retry_while_unavailable(&create_slot).await?;
+    let archived_slot = slot
+        .replicated_time
+        .is_some()
+        .then_some(options.slot.as_str());
+    writer_for(&slot).check_target(archived_slot).await?;
     loop {
         let session = Session {
             client,
             options,
             holder: &holder,
             stop,
-            writer: TimelineWriter {
-                archive: archive.clone(),
-                timeline: slot.timeline.clone(),
-                hub: hub.clone(),
-                recipients: options.recipients.clone(),
-            },
+            writer: writer_for(&slot),
             progress: watch::Sender::new(Progress::default()),
         };
         log(format!(

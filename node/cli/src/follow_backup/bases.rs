@@ -61,6 +61,8 @@ async fn maintain(session: &Session<'_>, stored: &Progress) -> anyhow::Result<Du
         )),
         Err(error) => log(format!("cannot prune: {}", reasons(&error))),
     }
+    // A new key can restore nothing until a base is encrypted to it.
+    let base = base.filter(|base| base.has_current_keys);
     let due_in = base.map_or(Duration::ZERO, |base| {
         options
             .base_every

@@ -5,6 +5,7 @@
 //! body   = the frames of a backup, compressed with LZ4, then optionally encrypted with age
 //! ```
 
+use std::collections::BTreeSet;
 use std::io::{self, Read, Write};
 use std::ops::Range;
 use std::path::Path;
@@ -35,6 +36,8 @@ pub(super) struct Footer {
     /// In Unix milliseconds: when a base ended, or the time up to which a segment completes the log.
     pub(super) time: u64,
     pub(super) encrypted: bool,
+    /// Identifies the public keys of an encrypted body.
+    pub(super) recipients_sha256: Option<String>,
     pub(super) body_sha256: String,
     /// The number of the first segment after the latest gap.
     pub(super) chain_start: u64,
@@ -86,6 +89,13 @@ pub(super) fn key(timeline: &str, kind: &str, number: u64) -> String {
 
 fn hex(bytes: impl AsRef<[u8]>) -> String {
     Vec::from_iter(bytes.as_ref().iter().map(|byte| format!("{byte:02x}"))).concat()
+}
+
+/// Returns the SHA-256 of the sorted public keys, or `None` if there are none.
+pub(super) fn hash_recipients(recipients: &[Recipient]) -> Option<String> {
+    let keys: BTreeSet<String> = recipients.iter().map(Recipient::encode).collect();
+    let text: String = keys.into_iter().collect();
+    (!text.is_empty()).then(|| hex(digest(&SHA256, text.as_bytes())))
 }
 
 /// Writes frames up to the end marker, and returns the body's SHA-256. Fails with `UnexpectedEof` without that marker.

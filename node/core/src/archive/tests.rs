@@ -6,7 +6,7 @@ use roost_model::{PartitionId, Timestamp};
 use roost_partition::{LogEntry, LogPage, Position};
 use tempfile::TempDir;
 
-use super::object::{BASE, Footer, LOG, key, write_body};
+use super::object::{BASE, Footer, LOG, hash_recipients, key, write_body};
 use super::*;
 use crate::backup::{Frame, Kind, Recipient, generate_key};
 
@@ -30,6 +30,11 @@ fn page(index: u64) -> LogPage {
 
 fn second(second: u64) -> RestoreTime {
     RestoreTime::At(Timestamp::from_secs(second))
+}
+
+fn new_recipient() -> Recipient {
+    let (_, public) = generate_key();
+    Recipient::parse(&public).unwrap()
 }
 
 impl Fixture {
@@ -66,6 +71,7 @@ impl Fixture {
                 key: name.clone(),
                 time: ended * 1000,
                 encrypted: true,
+                recipients_sha256: hash_recipients(&self.to.recipients),
                 body_sha256: write_body(out, &[], std::iter::once(end))?,
                 ..Footer::default()
             };
@@ -128,6 +134,45 @@ async fn a_writer_resumes_an_encrypted_archive_without_the_secret_key() {
         fixture.indexes(second(4), Some(&key)).await.unwrap(),
         [1, 2, 3, 4]
     );
+}
+
+#[tokio::test]
+async fn encryption_can_be_turned_on_but_not_off() {
+    let mut fixture = Fixture::new();
+    fixture.ship(0, 1).await;
+    fixture.to.recipients.push(new_recipient());
+    fixture.to.check_target(None).await.unwrap();
+    fixture.ship(1, 2).await;
+    fixture.to.recipients.clear();
+    for id in ["a", "b"] {
+        fixture.to.timeline = id.repeat(32);
+        let error = fixture.to.check_target(None).await.unwrap_err();
+        assert!(error.to_string().contains("--encrypt-to"), "{error}");
+    }
+}
+
+#[tokio::test]
+async fn a_change_of_keys_is_detected_regardless_of_their_order() {
+    let mut fixture = Fixture::new();
+    fixture.to.recipients = vec![new_recipient(), new_recipient()];
+    fixture.ship(0, 1).await;
+    fixture.add_base(1, 1);
+    fixture.to.recipients.reverse();
+    let base = fixture.to.newest_base().await.unwrap().unwrap();
+    assert!(base.has_current_keys);
+    fixture.to.recipients[0] = new_recipient();
+    let base = fixture.to.newest_base().await.unwrap().unwrap();
+    assert!(!base.has_current_keys);
+}
+
+#[tokio::test]
+async fn an_empty_folder_is_refused_if_the_slot_has_an_archive() {
+    let fixture = Fixture::new();
+    fixture.to.check_target(None).await.unwrap();
+    let error = fixture.to.check_target(Some("a")).await.unwrap_err();
+    assert!(error.to_string().contains("mounted"), "{error}");
+    fixture.ship(0, 1).await;
+    fixture.to.check_target(Some("a")).await.unwrap();
 }
 
 #[tokio::test]

@@ -61,7 +61,8 @@ impl Archive {
         let timelines = self.run(|archive| archive.scan(None)).await?;
         ensure!(
             !timelines.is_empty(),
-            "{self} holds no archive of `roost backup --follow`; for a single backup, name its file"
+            "{self} holds no archive of `roost backup --follow`; name the folder that contains `roost-archive`, or the \
+             file of a single backup"
         );
         Ok(timelines)
     }

@@ -8,7 +8,7 @@ use roost_model::Timestamp;
 use roost_model::file::FilePiece;
 use roost_partition::BackupRow;
 
-use super::object::{self, LOG, Object, decode};
+use super::object::{self, Damaged, LOG, Object, decode};
 use super::plan::{Shipped, read_segment};
 use super::store::Archive;
 use super::timeline::{Chain, Timeline, format_time};
@@ -85,7 +85,11 @@ impl Verifier<'_> {
             match self.check_segment(&name, size, previous.as_ref()) {
                 Ok(segment) => previous = Some(segment),
                 Err(error) => {
-                    let mut problem = format!("{name}: {}", reasons(&error));
+                    let mut problem = if error.is::<Damaged>() {
+                        error.to_string()
+                    } else {
+                        format!("{name}: {}", reasons(&error))
+                    };
                     if let Some((from, last)) = base_time.take().zip(previous.take())
                         && from <= last.footer.time
                     {

@@ -8,7 +8,7 @@ use roost_cluster::HubRecordReader;
 use roost_model::{PartitionId, Timestamp};
 use roost_partition::LogPage;
 
-use super::object::{BASE, Footer, LOG, Object, key, write_body};
+use super::object::{BASE, Footer, LOG, Object, hash_recipients, key, write_body};
 use super::plan::advance;
 use super::store::{Archive, is_timeline};
 use super::timeline::Timeline;
@@ -32,6 +32,8 @@ pub struct Base {
     /// The number of the segment from which it is replayed.
     pub number: u64,
     pub ended: Timestamp,
+    /// Whether it has the same recipients as the writer.
+    pub has_current_keys: bool,
 }
 
 /// Buffers the next segment, and stores it.
@@ -61,6 +63,35 @@ impl TimelineWriter {
         self.archive
             .run(move |archive| Ok(archive.scan(Some(&id))?.pop().unwrap_or_default()))
             .await
+    }
+
+    /// Checks the archive before the first write. `archived_slot` is the slot's name, if it has a restorable time.
+    ///
+    /// # Errors
+    /// The archive is unreadable, lacks that slot's timeline, or is encrypted while the writer has no recipients.
+    pub async fn check_target(&self, archived_slot: Option<&str>) -> anyhow::Result<()> {
+        let timelines = self.archive.run(|archive| archive.scan(None)).await?;
+        if let Some(slot) = archived_slot {
+            // Starting again would advance the slot, and so leave a gap in the real archive.
+            ensure!(
+                timelines
+                    .iter()
+                    .any(|timeline| timeline.id == self.timeline),
+                "{} lacks what was archived there before: check that it is mounted, or start a new archive after \
+                 `roost backup slot delete {slot}`",
+                self.archive
+            );
+        }
+        let is_encrypted = timelines
+            .last()
+            .and_then(|timeline| timeline.chains.last())
+            .is_some_and(|chain| chain.last.footer.encrypted);
+        ensure!(
+            !is_encrypted || !self.recipients.is_empty(),
+            "{} is encrypted: add --encrypt-to, or use another folder for an unencrypted archive",
+            self.archive
+        );
+        Ok(())
     }
 
     /// Continues the log, or starts a new chain if the slot's `positions` are past its end.
@@ -119,6 +150,7 @@ impl TimelineWriter {
         Ok(newest.map(|(&number, base)| Base {
             number,
             ended: Timestamp(base.footer.time),
+            has_current_keys: base.footer.recipients_sha256 == hash_recipients(&self.recipients),
         }))
     }
 
@@ -195,6 +227,7 @@ impl TimelineWriter {
         Footer {
             hub: self.hub.clone(),
             encrypted: !self.recipients.is_empty(),
+            recipients_sha256: hash_recipients(&self.recipients),
             ..Footer::default()
         }
     }

@@ -28,6 +28,11 @@ impl Recipient {
         let key = tidy(text).parse().ok().map(Self);
         key.context("--encrypt-to takes a public key of 62 characters (age1…), as `roost backup key` prints it")
     }
+
+    /// Returns the key in its `age1…` form.
+    pub(crate) fn encode(&self) -> String {
+        self.0.to_string()
+    }
 }
 
 /// Generates a key pair. Returns the contents of the secret key file, and the public key.
