@@ -4,6 +4,7 @@ use std::path::{Path, PathBuf};
 use std::process::Command;
 
 use anyhow::{Context, bail, ensure};
+use parking_lot::Mutex;
 
 use super::roost_binary;
 
@@ -13,6 +14,9 @@ const EARLIER: &str = "ROOST_OLD_BINARY";
 const RELEASED: &str = "ROOST_RELEASED";
 /// Beside the checkout.
 const RELEASED_BY_DEFAULT: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/../../shared/released");
+
+/// Held while unpacking, because the threads of a process share the temporary file's name.
+static UNPACKING: Mutex<()> = Mutex::new(());
 
 /// A release of the hub that nodes can run.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -51,6 +55,7 @@ impl Release {
         let cache = cache.or_else(|| Some(std::env::home_dir()?.join(".cache/roost")));
         let cache = cache.context("there is no home folder: set ROOST_CACHE")?;
         let binary = cache.join("released").join(format!("roost-{commit}"));
+        let _unpacking = UNPACKING.lock();
         if !binary.is_file() {
             fs::create_dir_all(cache.join("released"))?;
             unpack(&archive, &binary)
