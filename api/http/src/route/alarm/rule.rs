@@ -20,7 +20,8 @@ const READ_ONLY_FIELDS: [&str; 4] = ["name", "createdTime", "matchedDevices", "o
 /// Lists the alarm rules, ordered by name. Roost's own.
 #[cfg_attr(test, utoipa::path(get, path = "/alarms/rules", tag = "service", operation_id = "listAlarmRules",
     responses(
-        (status = 200, body = Vec<AlarmRule>), (status = 401, body = ErrorBody), (status = 503, body = ErrorBody))))]
+        (status = 200, body = Vec<AlarmRule>), (status = 400, body = ErrorBody),
+        (status = 401, body = ErrorBody), (status = 503, body = ErrorBody))))]
 pub(crate) async fn list(call: Call) -> Answer {
     let rules = call.hub().alarm_rules()?;
     let counts = call.hub().alarm_counts().await?;
@@ -34,8 +35,8 @@ pub(crate) async fn list(call: Call) -> Answer {
 #[cfg_attr(test, utoipa::path(get, path = "/alarms/rules/{name}", tag = "service", operation_id = "getAlarmRule",
     params(("name" = String, Path, description = "Name of the rule, case-sensitive")),
     responses(
-        (status = 200, body = AlarmRule), (status = 401, body = ErrorBody), (status = 404, body = ErrorBody),
-        (status = 503, body = ErrorBody))))]
+        (status = 200, body = AlarmRule), (status = 400, body = ErrorBody), (status = 401, body = ErrorBody),
+        (status = 404, body = ErrorBody), (status = 503, body = ErrorBody))))]
 pub(crate) async fn get(call: Call) -> Answer {
     let name = call.params.get("name");
     let rule = call.hub().alarm_rule(name)?;
@@ -77,8 +78,8 @@ pub(crate) async fn put(mut call: Call) -> Answer {
 #[cfg_attr(test, utoipa::path(delete, path = "/alarms/rules/{name}", tag = "service", operation_id = "deleteAlarmRule",
     params(("name" = String, Path, description = "Name of the rule, case-sensitive")),
     responses(
-        (status = 204), (status = 401, body = ErrorBody), (status = 404, body = ErrorBody),
-        (status = 503, body = ErrorBody))))]
+        (status = 204), (status = 400, body = ErrorBody), (status = 401, body = ErrorBody),
+        (status = 404, body = ErrorBody), (status = 503, body = ErrorBody))))]
 pub(crate) async fn delete(call: Call) -> Answer {
     Box::pin(call.hub().delete_alarm_rule(call.params.get("name"))).await?;
     respond::nothing()
