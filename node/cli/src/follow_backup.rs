@@ -73,12 +73,16 @@ async fn run_sessions(
         hub: hub.clone(),
         recipients: options.recipients.clone(),
     };
+    // Taking a slot over clears its restorable time, so the target is checked first.
+    let archived =
+        retry_while_unavailable(async || archived_slot(client, &options.slot).await).await?;
+    if let Some(slot) = &archived {
+        writer_for(slot).check_target(Some(&slot.name)).await?;
+    }
     let mut slot = retry_while_unavailable(&create_slot).await?;
-    let archived_slot = slot
-        .replicated_time
-        .is_some()
-        .then_some(options.slot.as_str());
-    writer_for(&slot).check_target(archived_slot).await?;
+    if archived.is_none() {
+        writer_for(&slot).check_target(None).await?;
+    }
     loop {
         let session = Session {
             client,
@@ -113,6 +117,17 @@ async fn run_sessions(
             }
         };
     }
+}
+
+/// Returns the slot, if it exists and has a restorable time.
+async fn archived_slot(client: &ServiceClient, name: &str) -> anyhow::Result<Option<Slot>> {
+    let slots = client
+        .slots()
+        .await
+        .with_context(|| format!("cannot use the slot {name}"))?;
+    Ok(slots
+        .into_iter()
+        .find(|slot| slot.name == name && slot.replicated_time.is_some()))
 }
 
 /// Retries while the hub responds with a server error. Any other failure at the start is likely a wrong option.

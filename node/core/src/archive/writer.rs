@@ -77,8 +77,8 @@ impl TimelineWriter {
                 timelines
                     .iter()
                     .any(|timeline| timeline.id == self.timeline),
-                "{} lacks what was archived there before: check that it is mounted, or start a new archive after \
-                 `roost backup slot delete {slot}`",
+                "{} lacks the archive of the slot {slot}: check the path, and that it is mounted; for a new archive, \
+                 use another --slot, or first run `roost backup slot delete {slot}`",
                 self.archive
             );
         }
