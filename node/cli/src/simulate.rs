@@ -165,7 +165,7 @@ impl Fleet {
         id: DeviceId,
         room: ColdRoom,
     ) -> Result<(), SimulationError> {
-        let (id, key) = registry::credential(service, id).await?;
+        let (id, key) = registry::find_or_create(service, id).await?;
         let device = SimulatedDevice::new(Arc::clone(&self.shared), id, key, self.devices.len());
         self.devices.spawn(device.with_room(room).run());
         Ok(())

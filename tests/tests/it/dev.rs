@@ -230,6 +230,8 @@ async fn the_demo_runs_again_after_a_restart_and_keeps_changes() {
             .await
             .contains(r#""status": "disabled""#)
     );
+    let errors = site.run("events --level error").await;
+    assert!(!errors.contains("exists already"), "{errors}");
     site.run("device enable cold-room-01").await;
     site.until_shown("device show cold-room-01", "Connected")
         .await;

@@ -4,7 +4,7 @@ use futures::{StreamExt, TryStreamExt, stream};
 use roost_model::{DeviceId, Identity, SymmetricKey};
 
 use super::{Plan, SimulationError, progress};
-use crate::service::{DeviceDraft, KeyKind, ServiceClient};
+use crate::service::{Device, DeviceDraft, KeyKind, ServiceClient};
 
 /// Calls to the registry that run at the same time.
 const CONCURRENCY: usize = 16;
@@ -53,7 +53,7 @@ fn names(plan: &Plan) -> Result<Vec<DeviceId>, SimulationError> {
 }
 
 /// Creates a device unless it exists, and returns its key.
-pub(super) async fn credential(
+async fn credential(
     service: &ServiceClient,
     id: DeviceId,
 ) -> Result<(DeviceId, SymmetricKey), SimulationError> {
@@ -68,6 +68,24 @@ pub(super) async fn credential(
         }
         created => created?,
     };
+    primary_key(id, &device)
+}
+
+/// Like [`credential`], but queries first: the hub records a refused creation or lookup as an error.
+pub(super) async fn find_or_create(
+    service: &ServiceClient,
+    id: DeviceId,
+) -> Result<(DeviceId, SymmetricKey), SimulationError> {
+    debug_assert!(!id.as_str().contains('\''));
+    let query = format!("SELECT deviceId FROM devices WHERE deviceId = '{id}'");
+    if service.query(&query, 1, None).await?.rows.is_empty() {
+        return credential(service, id).await;
+    }
+    let device = service.identity(&Identity::device(id.clone())).await?;
+    primary_key(id, &device)
+}
+
+fn primary_key(id: DeviceId, device: &Device) -> Result<(DeviceId, SymmetricKey), SimulationError> {
     match device.key(KeyKind::Primary) {
         Ok(Some(key)) => Ok((id, key)),
         Ok(None) | Err(_) => Err(SimulationError::NoKey(id)),
