@@ -7,6 +7,8 @@ mod registrations;
 mod settings;
 mod typed;
 
+pub use enrollments::MAX_BULK_CHANGES;
+
 use std::sync::atomic::{AtomicBool, Ordering};
 
 use roost_actors::HubClient;

@@ -40,7 +40,7 @@ mod store;
 mod webhook;
 
 pub use self::metrics::describe;
-pub use admin::{Administration, Page};
+pub use admin::{Administration, MAX_BULK_CHANGES, Page};
 pub use applicant::{Applicant, MAX_REQUEST_BYTES, RETRY_AFTER_SECONDS, SILENCE_TIMEOUT};
 pub use attest::derive_key;
 pub use enrollment::EnrollmentKind;

@@ -5,12 +5,15 @@ use std::collections::HashSet;
 use actix_web::http::StatusCode;
 use actix_web::http::header::{HeaderName, HeaderValue};
 use roost_actors::client::BulkOperation;
+use roost_model::twin::{check_object_count, count_objects};
 use roost_model::{Action, ErrorCode, Identity, Limits};
+use serde::Deserialize;
 use serde::de::IgnoredAny;
+use serde_json::value::RawValue;
 
 use crate::audit::{ChangedItem, Record};
 use crate::call::Call;
-use crate::dto::{BulkError, BulkResult, ErrorBody, ImportRequest, LineName};
+use crate::dto::{BulkError, BulkResult, ErrorBody, ImportMode, ImportRequest, LineName};
 use crate::error::ApiError;
 use crate::json::UnknownFields;
 use crate::login_guard::LoginGuard;
@@ -20,6 +23,9 @@ use crate::{json, offload, respond, throttle};
 
 /// Without this header, the C# SDK throws one exception instead of returning the individual errors.
 const READ_AS_RESULT: HeaderName = HeaderName::from_static("iothuberrorcode");
+
+/// A body with more objects is parsed one operation at a time, because each object takes hundreds of bytes.
+const MAX_OBJECTS_AT_ONCE: usize = 10_000;
 
 /// Runs up to 100 registry operations; each succeeds or fails by itself.
 ///
@@ -40,7 +46,7 @@ pub(crate) async fn post(mut call: Call) -> Answer {
     let read = move || {
         let text = json::text(&body)?;
         check_count(&text, limits.max_bulk_operations as usize)?;
-        Operations::read(unknown_fields.read("the body", &text)?, &limits, has_twins)
+        Operations::read(parse(&text, unknown_fields, &limits)?, has_twins)
     };
     let Operations {
         names,
@@ -63,6 +69,92 @@ pub(crate) async fn post(mut call: Call) -> Answer {
     let name = HeaderValue::from_static(code.name());
     response.headers_mut().insert(READ_AS_RESULT, name);
     Ok(response)
+}
+
+/// One validated or refused operation, with its twin encoded.
+struct Item {
+    name: LineName,
+    has_chosen_type: bool,
+    operation: Result<BulkOperation, ApiError>,
+}
+
+impl Item {
+    fn new(request: ImportRequest, limits: &Limits) -> Self {
+        Self {
+            name: request.name(),
+            has_chosen_type: request.has_chosen_type(),
+            operation: request.operation(limits),
+        }
+    }
+}
+
+/// An operation's name and its unparsed twin.
+#[derive(Deserialize)]
+#[serde(rename_all = "camelCase")]
+struct RawItem {
+    id: Option<String>,
+    module_id: Option<String>,
+    import_mode: Option<String>,
+    tags: Option<Box<RawValue>>,
+    properties: Option<Box<RawValue>>,
+}
+
+fn parse(
+    text: &str,
+    unknown_fields: UnknownFields,
+    limits: &Limits,
+) -> Result<Vec<Item>, ApiError> {
+    if count_objects(text) <= MAX_OBJECTS_AT_ONCE {
+        let requests: Vec<ImportRequest> = unknown_fields.read("the body", text)?;
+        return Ok(requests
+            .into_iter()
+            .map(|request| Item::new(request, limits))
+            .collect());
+    }
+    let texts: Vec<&RawValue> =
+        serde_json::from_str(text).map_err(|error| ApiError::unreadable("the body", &error))?;
+    let mut items = Vec::new();
+    for (index, raw) in texts.into_iter().enumerate() {
+        if let Some(refused) = refuse_oversized(raw.get(), limits) {
+            items.push(refused);
+        } else {
+            let request = unknown_fields.read(&format!("operation [{index}]"), raw.get())?;
+            items.push(Item::new(request, limits));
+        }
+    }
+    Ok(items)
+}
+
+/// Returns a refused item if the operation writes a twin that has too many objects to fit.
+fn refuse_oversized(text: &str, limits: &Limits) -> Option<Item> {
+    let raw: RawItem = UnknownFields::Ignore
+        .read_to_pass_on("the operation", text)
+        .ok()?;
+    let mode = raw
+        .import_mode
+        .unwrap_or_else(|| ImportMode::default().name().to_owned());
+    if mode.to_ascii_lowercase().starts_with("delete") {
+        return None;
+    }
+    let sections = [
+        (raw.tags, limits.max_tags_bytes),
+        (
+            raw.properties,
+            limits.max_desired_bytes + limits.max_reported_bytes,
+        ),
+    ];
+    let error = sections
+        .into_iter()
+        .find_map(|(section, max_bytes)| check_object_count(section?.get(), max_bytes).err())?;
+    Some(Item {
+        name: LineName {
+            device: raw.id.unwrap_or_default(),
+            module: raw.module_id.filter(|module| !module.is_empty()),
+            mode,
+        },
+        has_chosen_type: false,
+        operation: Err(ApiError::invalid(error.to_string())),
+    })
 }
 
 /// The operations of a bulk call.
@@ -101,22 +193,19 @@ impl Operations {
     }
 
     /// Errors: ArgumentNull or DeviceDefinedMultipleTimes when the call as a whole is wrong.
-    fn read(
-        requests: Vec<ImportRequest>,
-        limits: &Limits,
-        has_twins: bool,
-    ) -> Result<Self, ApiError> {
-        if requests.is_empty() {
+    fn read(items: Vec<Item>, has_twins: bool) -> Result<Self, ApiError> {
+        if items.is_empty() {
             return Err(ApiError::missing("the request has no operations"));
         }
         let mut names = Vec::new();
         let mut operations = Vec::new();
         let mut errors = Vec::new();
-        let chosen = requests.iter().filter(|request| request.has_chosen_type());
-        let with_chosen_type = chosen.map(ImportRequest::name).collect();
-        for request in requests {
-            let name = request.name();
-            let operation = request.operation(limits);
+        let chosen = items.iter().filter(|item| item.has_chosen_type);
+        let with_chosen_type = chosen.map(|item| item.name.clone()).collect();
+        for Item {
+            name, operation, ..
+        } in items
+        {
             let permitted = operation.and_then(|operation| {
                 check_twin(&operation, has_twins)?;
                 Ok(operation)
@@ -196,7 +285,23 @@ fn check_count(text: &str, limit: usize) -> Result<(), ApiError> {
 
 #[cfg(test)]
 mod tests {
-    use super::check_count;
+    use super::{Limits, UnknownFields, check_count, parse};
+
+    #[test]
+    fn an_operation_with_too_many_objects_fails_alone() {
+        let objects = r#"{"a":0},"#.repeat(100_000);
+        let text = r#"[{"id":"a","Tags":{"a":[+0]}},{"id":"b","tags":{"a":1},"ignored":[+0]}]"#
+            .replace('+', &objects);
+        let items = parse(&text, UnknownFields::Ignore, &Limits::default()).unwrap();
+        assert_eq!(items[0].name.device, "a");
+        assert!(
+            items[0]
+                .operation
+                .as_ref()
+                .is_err_and(|error| error.text().contains("100001 objects"))
+        );
+        assert!(items[1].operation.is_ok());
+    }
 
     #[test]
     fn operations_are_counted_whatever_they_hold() {

@@ -17,7 +17,8 @@ use crate::id::{Id, shortened};
 use crate::registration::Registration;
 use crate::store::{Cursor, Store, decode};
 
-const MAX_BULK_CHANGES: usize = 1000;
+/// The maximum number of enrollments in a bulk operation.
+pub const MAX_BULK_CHANGES: usize = 1000;
 
 impl Administration {
     /// An enrollment without its keys.

@@ -5,8 +5,9 @@ use actix_web::http::StatusCode;
 use roost_admin::provisioning::{Attestation, BulkEnrollmentResult, EnrollmentQuery};
 use roost_admin::provisioning::{BulkEnrollmentOperation, Enrollment};
 use roost_model::twin::check_object_count;
-use roost_provisioning::EnrollmentKind;
-use serde::de::DeserializeOwned;
+use roost_provisioning::{EnrollmentKind, MAX_BULK_CHANGES};
+use serde::Deserialize;
+use serde::de::{DeserializeOwned, IgnoredAny};
 use serde_json::Value;
 
 use super::{page, paging, precondition, query_text, service};
@@ -138,7 +139,8 @@ async fn query_page(mut call: Call, kind: EnrollmentKind) -> Answer {
 }
 
 pub(super) async fn serve_bulk(mut call: Call, kind: EnrollmentKind) -> Answer {
-    let operation: BulkEnrollmentOperation = read_body(&mut call, usize::MAX).await?;
+    let operation: BulkEnrollmentOperation =
+        read_body(&mut call, move |text| check_count(text, kind)).await?;
     let lists = operation
         .enrollments
         .iter()
@@ -177,6 +179,31 @@ pub(super) async fn serve_bulk(mut call: Call, kind: EnrollmentKind) -> Answer {
     respond::document(&result)
 }
 
+/// Counts the enrollments before they are parsed: an empty one has three bytes in the body, and hundreds in memory.
+fn check_count(text: &str, kind: EnrollmentKind) -> Result<(), ApiError> {
+    #[derive(Deserialize)]
+    #[serde(rename_all = "camelCase")]
+    struct Lists {
+        enrollments: Option<Vec<IgnoredAny>>,
+        enrollment_groups: Option<Vec<IgnoredAny>>,
+    }
+    let lists: Lists = UnknownFields::Ignore.read_to_pass_on("the body", text)?;
+    let (field, list) = match kind {
+        EnrollmentKind::Individual => ("enrollments", lists.enrollments),
+        EnrollmentKind::Group => (
+            "enrollmentGroups",
+            lists.enrollment_groups.or(lists.enrollments),
+        ),
+    };
+    let count = list.unwrap_or_default().len();
+    if count > MAX_BULK_CHANGES {
+        return Err(ApiError::invalid(format!(
+            "invalid {field}: has {count} items; it must have 1 to {MAX_BULK_CHANGES}"
+        )));
+    }
+    Ok(())
+}
+
 /// Returns the changes that a bulk operation asks for.
 fn requested_items(operation: &BulkEnrollmentOperation, kind: EnrollmentKind) -> Vec<ChangedItem> {
     let mode = operation.mode.as_deref().unwrap_or_default();
@@ -205,7 +232,11 @@ fn requested_items(operation: &BulkEnrollmentOperation, kind: EnrollmentKind) ->
 pub(super) async fn serve_put(mut call: Call, kind: EnrollmentKind) -> Answer {
     let limits = call.edge().limits();
     let max_twin_bytes = limits.max_tags_bytes + limits.max_desired_bytes;
-    let document: Enrollment = read_body(&mut call, max_twin_bytes).await?;
+    let document: Enrollment = read_body(&mut call, move |text| {
+        check_object_count(text, max_twin_bytes)
+            .map_err(|error| ApiError::invalid(format!("invalid initialTwin: {error}")))
+    })
+    .await?;
     let id = call.params.get("id");
     if let Err(throttled) = throttle::check(&call) {
         let service = service(&call);
@@ -223,17 +254,16 @@ pub(super) async fn serve_put(mut call: Call, kind: EnrollmentKind) -> Answer {
 }
 
 /// Parses the body. Unknown fields are ignored, as in DPS, but the first that has a value is logged as a warning.
-/// `max_twin_bytes` is the size limit of all its initial twins together.
+/// `check_size` sees the text before it is parsed.
 async fn read_body<T: DeserializeOwned + Send + 'static>(
     call: &mut Call,
-    max_twin_bytes: usize,
+    check_size: impl FnOnce(&str) -> Result<(), ApiError> + Send + 'static,
 ) -> Result<T, ApiError> {
     let body = call.json_body().await?;
     let size = body.len();
     let parse = move || -> Result<_, ApiError> {
         let text = json::text(&body)?;
-        check_object_count(&text, max_twin_bytes)
-            .map_err(|error| ApiError::invalid(format!("invalid initialTwin: {error}")))?;
+        check_size(&text)?;
         // The check comes first, so that only one parsed copy exists at a time.
         let checked = check_fields::<T>(&text);
         let document: T = UnknownFields::Ignore.read("the body", &text)?;
@@ -256,4 +286,21 @@ pub(super) fn tagged(enrollment: &Value) -> Answer {
         enrollment["etag"].as_str().unwrap_or_default(),
         enrollment,
     )
+}
+
+#[cfg(test)]
+mod tests {
+    use super::{EnrollmentKind, check_count};
+
+    #[test]
+    fn enrollments_are_counted_before_they_are_parsed() {
+        let body = |count: usize| {
+            r#"{"mode":"delete","Enrollments":[+{}]}"#.replace('+', &"{},".repeat(count - 1))
+        };
+        for kind in [EnrollmentKind::Individual, EnrollmentKind::Group] {
+            check_count(&body(1000), kind).unwrap();
+            let error = check_count(&body(1001), kind).unwrap_err();
+            assert!(error.text().contains("1001 items"), "{error}");
+        }
+    }
 }
