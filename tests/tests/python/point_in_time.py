@@ -239,7 +239,11 @@ def a_time_that_cannot_be_restored_is_refused(cluster):
     hub = new_hub(cluster, "gap")
     with follow(hub, "gap") as follower:
         follower.wait_for(0)
+        until("a restorable time", lambda: hub.rest("GET", "/admin/backup/slots/archive")["replicatedTime"])
         follower.kill()
+        with follow(hub, "mistyped") as mistyped:
+            until("a refusal", lambda: "lacks the archive of the slot" in mistyped.log.read_text())
+        assert hub.rest("GET", "/admin/backup/slots/archive")["replicatedTime"]
         hub.rest("DELETE", "/admin/backup/slots/archive", status=204)
         send(hub, "unshipped")
         follower.start()
