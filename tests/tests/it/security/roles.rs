@@ -44,6 +44,7 @@ const ROLES: &str = "
 /digitaltwins                                       rtgCo   tCo
 /devices/{id}/messages                              Co      Co
 /devices/{id}/commands                              -       Co
+/devices/{id}/telemetry                             rctgCo  -
 /devices/{id}/applyConfigurationContent             -       Co
 /devices                                            rtgCo   gCo
 /statistics                                         rtgCo   -
