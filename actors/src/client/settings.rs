@@ -88,7 +88,7 @@ impl<S: SettingsSection> Section for SectionOf<S> {
         }
         if is_changed && hub.context.meta.borrow().level < after.required_level() {
             let reason = format!(
-                "{}.* cannot be set before the cluster's upgrade is finished",
+                "{}.* cannot be set before the cluster's upgrade is finished with `roost cluster upgrade`",
                 S::NAME
             );
             return Err(HubError::new(ErrorCode::GenericConflict, reason));
