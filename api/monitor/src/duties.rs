@@ -8,10 +8,9 @@ use roost_model::PartitionId;
 use tokio::time::{Instant, sleep};
 
 use crate::audit::{AuditLog, LogKind};
-use crate::lag::{EventTimes, consumer_lag};
+use crate::lag::{EventTimes, consumer_lag, survey_with_gaps};
 use crate::metrics::LagSeries;
 use crate::overview::{self, LAG_TIMEOUT};
-use crate::survey::Survey;
 
 /// The interval between measurements of all hubs' consumer lag.
 const LAG_INTERVAL: Duration = Duration::from_secs(5);
@@ -45,7 +44,7 @@ async fn publish_lag(edge: &Edge, published: &mut BTreeSet<LagSeries>) {
     if !(0..hub.partition_count()).any(|id| hub.leads(PartitionId(id))) {
         return;
     }
-    let survey = Survey::of(hub, LAG_TIMEOUT).await;
+    let survey = survey_with_gaps(hub, LAG_TIMEOUT).await;
     hub.record_sample(overview::sample(hub, &survey));
     let mut times = EventTimes::new();
     let deadline = Instant::now() + LAG_TIMEOUT;

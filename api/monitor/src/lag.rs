@@ -4,6 +4,7 @@
 //! attached reader, or else to the reader that left last.
 
 use std::collections::{BTreeMap, BTreeSet};
+use std::ops::Range;
 use std::time::Duration;
 
 use futures::{StreamExt as _, stream};
@@ -12,13 +13,45 @@ use roost_admin::monitor::{ConsumerGroupLag, LagBasis, PartitionLag};
 use roost_model::{PartitionId, SequenceNumber, Timestamp};
 use tokio::time::{Instant, timeout_at};
 
+use crate::gaps;
 use crate::survey::Survey;
 
-/// The maximum number of concurrent reads of event timestamps.
+/// The maximum number of concurrent reads of events.
 const CONCURRENT_READS: usize = 8;
 
 /// The times of the oldest unread events, kept from one computation to the next.
 pub(crate) type EventTimes = BTreeMap<(PartitionId, u64), Timestamp>;
+
+/// Surveys the nodes, and then finds the gaps ahead of the consumer groups. Each step may take `timeout`. Gaps that are
+/// not found by then count as events.
+pub(crate) async fn survey_with_gaps(hub: &HubClient, timeout: Duration) -> Survey {
+    let mut survey = Survey::of(hub, timeout).await;
+    let deadline = Instant::now() + timeout;
+    let mut searches = Vec::new();
+    for (partition, range) in unread_ranges(hub, &survey) {
+        searches.push(gaps::find(hub.clone(), partition, range));
+    }
+    let mut searches = stream::iter(searches).buffer_unordered(CONCURRENT_READS);
+    while let Ok(Some(found)) = timeout_at(deadline, searches.next()).await {
+        survey.gaps.extend(found);
+    }
+    survey
+}
+
+/// Returns the sequence numbers that the slowest group of each partition has not passed.
+fn unread_ranges(hub: &HubClient, survey: &Survey) -> Vec<(PartitionId, Range<u64>)> {
+    let groups = hub.consumer_groups();
+    let mut ranges = Vec::new();
+    for replica in survey.partitions() {
+        let lags = groups
+            .iter()
+            .filter_map(|group| partition_lag(survey, replica, group));
+        if let Some(start) = lags.map(|lag| lag.next_sequence_number).min() {
+            ranges.push((replica.partition, start..replica.next_sequence.get()));
+        }
+    }
+    ranges
+}
 
 /// Computes all groups' lag in the partitions selected by `wants`. Ages not read by `deadline` stay unknown.
 pub(crate) async fn consumer_lag(
@@ -89,11 +122,13 @@ fn partition_lag(survey: &Survey, replica: &ReplicaReport, group: &str) -> Optio
         (LagBasis::Departed, last.next, last.left_at)
     };
     let kept = next.max(replica.begin_sequence).get();
+    let skipped = survey.gaps.get(&replica.partition);
+    let skipped = skipped.map(Vec::as_slice).unwrap_or_default();
     Some(PartitionLag {
         partition: replica.partition.get(),
         basis,
         next_sequence_number: kept,
-        events: replica.next_sequence.get().saturating_sub(kept),
+        events: gaps::count_events(kept..replica.next_sequence.get(), skipped),
         age_seconds: Some(0.0),
         expired_events: if basis == LagBasis::Checkpoint {
             kept - next.get()

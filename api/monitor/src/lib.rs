@@ -7,6 +7,7 @@
 //! | `merge` | the merging, sharing, pacing and resuming that both use |
 //! | `audit`, `request` | operators' changes and back ends' requests as records |
 //! | `lag`, `overview`, `refusals` | statistics from the reports of all nodes (`survey`) |
+//! | `gaps` | the sequence numbers that a restore skipped, which are not lag |
 //! | `problems` | the list of what needs attention |
 //! | `duties` | background work: gauges and expiry |
 
@@ -14,6 +15,7 @@ mod audit;
 mod duties;
 mod error;
 mod feed;
+mod gaps;
 mod lag;
 mod merge;
 mod metrics;

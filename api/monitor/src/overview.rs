@@ -13,7 +13,7 @@ use roost_model::{Level, NodeId, PartitionId};
 use tokio::sync::Mutex;
 use tokio::time::Instant;
 
-use crate::lag::{EventTimes, consumer_lag, unread_events};
+use crate::lag::{EventTimes, consumer_lag, survey_with_gaps, unread_events};
 use crate::refusals::RecentRefusals;
 use crate::survey::Survey;
 
@@ -47,7 +47,7 @@ impl Overviews {
         }
         let deadline = Instant::now() + OVERVIEW_TIMEOUT;
         let (survey, refusals) = tokio::join!(
-            Survey::of(hub, OVERVIEW_TIMEOUT),
+            survey_with_gaps(hub, OVERVIEW_TIMEOUT),
             state.refusals.count(hub, deadline)
         );
         let deadline = Instant::now() + AGES_TIMEOUT;
@@ -65,7 +65,7 @@ impl Overviews {
 
 /// The lag of all consumer groups, as of now.
 pub(crate) async fn lag(hub: &HubClient) -> ConsumerLag {
-    let survey = Survey::of(hub, LAG_TIMEOUT).await;
+    let survey = survey_with_gaps(hub, LAG_TIMEOUT).await;
     let mut times = EventTimes::new();
     let deadline = Instant::now() + LAG_TIMEOUT;
     ConsumerLag {

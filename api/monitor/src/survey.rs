@@ -1,6 +1,7 @@
 //! A snapshot of all nodes' reports about one hub.
 
 use std::collections::BTreeMap;
+use std::ops::Range;
 use std::time::Duration;
 
 use futures::future::join_all;
@@ -12,6 +13,8 @@ pub(crate) struct Survey {
     pub(crate) time: Timestamp,
     /// None for a node that did not answer.
     pub(crate) nodes: BTreeMap<NodeId, Option<NodeReport>>,
+    /// The skipped sequence numbers ahead of the consumer groups. Empty until they are searched for.
+    pub(crate) gaps: BTreeMap<PartitionId, Vec<Range<u64>>>,
     /// For each partition, the node with the most authoritative replica, and that replica's index in its report.
     best_replicas: BTreeMap<PartitionId, (NodeId, usize)>,
 }
@@ -45,6 +48,7 @@ impl Survey {
         Survey {
             time,
             nodes,
+            gaps: BTreeMap::new(),
             best_replicas,
         }
     }
