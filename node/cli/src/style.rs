@@ -35,10 +35,18 @@ pub(crate) fn event_time(time: &str, piped: &str) -> String {
 }
 
 /// Formats a number with its noun: `1 row`, `2 rows`.
-pub(crate) fn count(number: impl Display, singular: &str, plural: &str) -> String {
+pub(crate) fn quantity(number: impl Display, singular: &str, plural: &str) -> String {
     let number = number.to_string();
-    let is_singular = number == "1" && is_terminal();
-    format!("{number} {}", if is_singular { singular } else { plural })
+    format!("{number} {}", if number == "1" { singular } else { plural })
+}
+
+/// Like [`quantity`] on a terminal. Piped output keeps the plural that released commands print.
+pub(crate) fn count(number: impl Display, singular: &str, plural: &str) -> String {
+    quantity(
+        number,
+        if is_terminal() { singular } else { plural },
+        plural,
+    )
 }
 
 /// Formats the value of a setting: `500000000 B` becomes `500 MB`.

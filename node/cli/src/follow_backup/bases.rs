@@ -57,7 +57,7 @@ async fn maintain(session: &Session<'_>, stored: &Progress) -> anyhow::Result<Du
         Ok(0) => {}
         Ok(count) => log(format!(
             "pruned {}",
-            style::count(count, "object", "objects")
+            style::quantity(count, "object", "objects")
         )),
         Err(error) => log(format!("cannot prune: {}", reasons(&error))),
     }
@@ -94,7 +94,7 @@ async fn take_base(session: &Session<'_>, number: u64) -> anyhow::Result<()> {
     ));
     let (_, lacking) = backup.count_files();
     if lacking > 0 {
-        let files = style::count(lacking, "file", "files");
+        let files = style::quantity(lacking, "file", "files");
         log(format!(
             "base {number} lacks {files} that no node could read: see `roost files status`"
         ));

@@ -69,7 +69,7 @@ pub(super) async fn verify(archive: &Archive, key: Option<PathBuf>) -> anyhow::R
     ensure!(
         listed.is_empty(),
         "{archive} has {}: {}",
-        style::count(found.problems.len(), "problem", "problems"),
+        style::quantity(found.problems.len(), "problem", "problems"),
         one_line(&listed.join("; "))
     );
     ensure!(
@@ -78,7 +78,7 @@ pub(super) async fn verify(archive: &Archive, key: Option<PathBuf>) -> anyhow::R
     );
     let paint = Paint::stdout();
     if found.unreadable_files > 0 {
-        let files = style::count(found.unreadable_files, "file", "files");
+        let files = style::quantity(found.unreadable_files, "file", "files");
         say!(
             "{archive} is {}: it can be restored, but lacks {files}",
             paint.bad("partial")

@@ -173,10 +173,10 @@ impl Totals {
         );
         let summary = format!(
             "{} selected: {}, {}, {}",
-            style::count(saved.devices.len(), "device", "devices"),
-            style::count(self.creations, "creation", "creations"),
-            style::count(self.updates, "update", "updates"),
-            style::count(self.warnings, "warning", "warnings"),
+            style::quantity(saved.devices.len(), "device", "devices"),
+            style::quantity(self.creations, "creation", "creations"),
+            style::quantity(self.updates, "update", "updates"),
+            style::quantity(self.warnings, "warning", "warnings"),
         );
         let restored = Paint::stdout().good("restored");
         if policy.is_dry_run {
