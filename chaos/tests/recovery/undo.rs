@@ -105,7 +105,9 @@ async fn undo_file_changes(hub: &Hub) -> anyhow::Result<()> {
     restore(hub, "--file notes", "restored notes").await?;
     restore(hub, "--file notes", "is unchanged").await?;
     upload(hub, "second").await?;
-    let error = restore(hub, "--file notes", "").await.unwrap_err();
+    let error = restore(hub, "--file notes", "")
+        .await
+        .expect_err("a newer file needs --force");
     assert!(error.to_string().contains("another version"), "{error}");
     restore(hub, "--file notes --force", "restored notes").await?;
     assert_eq!(run(hub, "files get notes -").await?, before);
