@@ -45,7 +45,7 @@ const SENDERS = 100;
 const LIVE_PAGES = 10;
 // The page itself reports the end of the first frame with content. Polling for it would compete with the page's script.
 const REPORT_FIRST_CONTENT = `new MutationObserver((_, observer) => {
-  if (!document.querySelector("main tbody tr, main form, main .empty:not(.loading)")) return;
+  if (!document.querySelector("main tbody tr, main form, main .settings, main .empty:not(.loading)")) return;
   observer.disconnect();
   requestAnimationFrame(() => setTimeout(() => console.log("painted " + performance.now())));
 }).observe(document, { attributes: true, childList: true, subtree: true })`;
