@@ -286,10 +286,9 @@ impl Context {
             .unwrap_or_default()
     }
 
-    /// Returns the ceiling of `limits.max_identities`, or `u64::MAX`. Quotas that delete data follow it, not the setting.
-    pub(crate) fn identity_ceiling(&self) -> u64 {
-        let ceilings = self.stored::<Ceilings>();
-        ceilings.get("limits.max_identities").unwrap_or(u64::MAX)
+    /// Returns the operator's ceiling on `limits.max_identities`.
+    pub(crate) fn identity_ceiling(&self) -> Option<u64> {
+        self.stored::<Ceilings>().get("limits.max_identities")
     }
 
     /// Returns a section of the hub's settings. Ceilings are applied here too, because an upgrade can raise a default.

@@ -36,8 +36,11 @@ use std::time::Duration;
 
 use parking_lot::Mutex;
 use roost_model::job::{Job, JobShare, RolloutState, ShareReport};
-use roost_model::{Patch, codec};
-use roost_partition::{JobCommand, JobOutcome, PartitionError, Reader, StepTargets, TargetStep};
+use roost_model::quota::max_ended_jobs;
+use roost_model::{ErrorCode, Patch, codec};
+use roost_partition::{
+    CatalogCommand, JobCommand, JobOutcome, PartitionError, Reader, StepTargets, TargetStep,
+};
 use tokio::sync::{Notify, watch};
 
 use self::conflicts::Conflicts;
@@ -153,6 +156,9 @@ impl Leadership {
 
 impl ServeAtLeader for ChangeCatalog {
     async fn serve(self, leadership: &Leadership) -> Answer<Self> {
+        if matches!(self.0, CatalogCommand::Create { .. }) {
+            check_history_quota(leadership).await?;
+        }
         let outcome = leadership.propose(JobCommand::Catalog(self.0)).await?;
         leadership.state.jobs.catalog_changed.notify_one();
         match outcome {
@@ -162,6 +168,22 @@ impl ServeAtLeader for ChangeCatalog {
             _ => Ok(CatalogAnswer::Done),
         }
     }
+}
+
+/// Refuses a new job while the ended ones fill the quota that follows from the operator's ceiling.
+async fn check_history_quota(leadership: &Leadership) -> Result<(), Refused> {
+    let Some(limit) = leadership.context.identity_ceiling().map(max_ended_jobs) else {
+        return Ok(());
+    };
+    let is_full = leadership.read(move |reader| reader.has_ended_jobs(limit));
+    if is_full.await? {
+        let reason = format!(
+            "the hub has reached its limit of {limit} ended jobs; lower jobs.job_history_seconds, \
+             or ask the operator to raise the ceiling of limits.max_identities"
+        );
+        return Err(Refused::rejected(ErrorCode::IotHubQuotaExceeded, reason));
+    }
+    Ok(())
 }
 
 impl ServeAtLeader for ReadJob {

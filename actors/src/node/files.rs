@@ -15,7 +15,6 @@ use roost_cluster::rpc::Stream;
 use roost_files::{FileStore, HubFolder};
 use roost_model::document::FileStoreSettings;
 use roost_model::file::{FileOverhead, UploadId};
-use roost_model::quota::max_file_notifications;
 use roost_model::routing::{Endpoint, EndpointKind, Failure, FailureKind};
 use roost_model::{ETag, ErrorCode, NodeId, PartitionId, Timestamp, UnitId};
 use roost_partition::NotificationLimits;
@@ -33,6 +32,8 @@ use crate::wire::reply::ReplyPort;
 const MAX_HOLDS: usize = 64;
 /// The name of the files in health reports.
 pub(crate) const STORE_NAME: &str = "files";
+/// The maximum number of queued file notifications per partition.
+const MAX_WAITING_NOTIFICATIONS: u64 = 1_000_000;
 
 /// Where a node keeps the bytes of files.
 #[derive(Debug, Clone)]
@@ -202,14 +203,11 @@ impl Context {
     }
 }
 
-pub(crate) fn notification_limits(
-    context: &Context,
-    settings: &FileStoreSettings,
-) -> NotificationLimits {
+pub(crate) fn notification_limits(settings: &FileStoreSettings) -> NotificationLimits {
     NotificationLimits {
         ttl: settings.notification_ttl,
         max_deliveries: settings.max_notification_deliveries,
-        max_waiting: max_file_notifications(context.identity_ceiling()),
+        max_waiting: MAX_WAITING_NOTIFICATIONS,
     }
 }
 

@@ -46,17 +46,10 @@ pub enum Quota {
     Fixed,
 }
 
-/// Returns how many ended jobs a hub keeps, however recent they are.
+/// Returns the number of ended jobs at which a hub refuses new ones.
 pub fn max_ended_jobs(max_identities: u64) -> usize {
     let jobs = max_identities.saturating_mul(ROWS_PER_IDENTITY).max(100);
     usize::try_from(jobs).unwrap_or(usize::MAX)
-}
-
-/// Returns how many file notifications may wait in a partition before the oldest is dropped.
-pub fn max_file_notifications(max_identities: u64) -> u64 {
-    max_identities
-        .saturating_mul(ROWS_PER_IDENTITY)
-        .clamp(10_000, 1_000_000)
 }
 
 impl RowBounds {
@@ -154,14 +147,6 @@ mod tests {
         assert_eq!(
             [5, 1000, u64::MAX].map(max_ended_jobs),
             [100, 4000, usize::MAX]
-        );
-    }
-
-    #[test]
-    fn file_notifications_scale_with_identities_within_fixed_bounds() {
-        assert_eq!(
-            [1, 5000, u64::MAX].map(max_file_notifications),
-            [10_000, 20_000, 1_000_000]
         );
     }
 }

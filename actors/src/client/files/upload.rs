@@ -116,7 +116,7 @@ impl HubClient {
             is_success,
             notifications: settings
                 .notifications
-                .then(|| notification_limits(&self.context, &settings)),
+                .then(|| notification_limits(&settings)),
             awaits_copy: !settings.object_store.is_empty(),
         };
         let partition = self.home(&Identity::device(device.clone()))?;
@@ -427,7 +427,7 @@ impl OpenUpload {
             max_file_bytes: settings.max_file_size.bytes(),
             max_total_bytes: limit,
             bytes_elsewhere: usage.local_bytes(Some(self.partition)),
-            notifications: notification_limits(&self.hub.context, &settings),
+            notifications: notification_limits(&settings),
         };
         match self
             .hub

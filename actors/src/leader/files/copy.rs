@@ -127,7 +127,7 @@ async fn copy_and_mark(
         name: file.name,
         etag: file.etag,
         object,
-        notifications: notification_limits(&leadership.context, settings),
+        notifications: notification_limits(settings),
     };
     let marked = leadership.propose(FileCommand::MarkCopied(mark)).await;
     marked

@@ -7,7 +7,6 @@ use futures::future::{join_all, try_join_all};
 use roost_model::PartitionId;
 use roost_model::document::JobSettings;
 use roost_model::job::{Job, JobSpec, ShareReport};
-use roost_model::quota::max_ended_jobs;
 use roost_partition::{CatalogCommand, DirectShare, DropShare, JobCommand, Reader};
 use tokio::time::Instant;
 
@@ -22,7 +21,7 @@ use crate::wire::jobs::{RemoveShare, SyncShares};
 const ROUND_INTERVAL: Duration = Duration::from_millis(200);
 const HISTORY_INTERVAL: Duration = Duration::from_secs(5);
 const SYNC_TIMEOUT: Duration = Duration::from_secs(2);
-const FORGOTTEN_PER_ROUND: usize = 256;
+const FORGOTTEN_PER_ROUND: usize = 64;
 
 /// The coordinator's state. Its gauges are zeroed on drop, because the next coordinator reports the same jobs.
 struct Coordinator {
@@ -196,11 +195,8 @@ impl Coordinator {
         }
         let kept = Duration::from_secs(context.stored::<JobSettings>().job_history_seconds.into());
         let before = leadership.now().saturating_sub(kept);
-        let limit = max_ended_jobs(context.identity_ceiling());
-        let old = leadership.read(move |reader| {
-            let before = before.max(reader.job_history_start(limit)?);
-            Ok((expired_jobs(reader, before)?, reader.transfer_jobs()?))
-        });
+        let old = leadership
+            .read(move |reader| Ok((expired_jobs(reader, before)?, reader.transfer_jobs()?)));
         let (jobs, transfers) = old.await?;
         for Job { id, number, .. } in jobs.into_iter().take(FORGOTTEN_PER_ROUND) {
             if self.specs.values().any(|spec| retried(spec) == Some(&id)) {

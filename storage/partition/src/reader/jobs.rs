@@ -67,21 +67,10 @@ impl Reader {
         )
     }
 
-    /// Returns the time from which the last `count` jobs have ended, or zero if no more than those have.
-    pub fn job_history_start(&self, count: usize) -> Result<Timestamp, PartitionError> {
-        // Numbers are unique, so the newest one bounds the count without a scan.
-        let newest = self.jobs_before(u64::MAX, 1)?.pop();
-        if newest.is_none_or(|job| job.number < count as u64) {
-            return Ok(Timestamp(0));
-        }
-        let ends = self.job_rows(&Kind::Ended.all(), usize::MAX, |tail, _| {
-            let time = tail.get(2..).and_then(|rest| rest.first_chunk::<8>());
-            Ok(time.copied().map_or(0, u64::from_be_bytes))
-        })?;
-        let newest_excess = ends.iter().rev().nth(count);
-        Ok(Timestamp(
-            newest_excess.map_or(0, |end| end.saturating_add(1)),
-        ))
+    /// Returns whether at least `count` ended jobs are stored.
+    pub fn has_ended_jobs(&self, count: usize) -> Result<bool, PartitionError> {
+        let ended = self.job_rows(&Kind::Ended.all(), count, |_, _| Ok(()))?;
+        Ok(ended.len() >= count)
     }
 
     /// Returns all import and export jobs.

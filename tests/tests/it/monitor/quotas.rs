@@ -109,3 +109,31 @@ async fn above_the_rate_logins_and_enrollments_can_only_be_revoked() {
         assert_eq!(put(&hub, path, &revocation).await, 200, "{revocation}");
     }
 }
+
+#[tokio::test]
+async fn a_ceiling_refuses_new_jobs_and_keeps_the_ended_ones() {
+    let hub = OwnHub::start("job-quota", 1, &[]).await;
+    roost(&hub, "hub set jobs.max_active_jobs=20").await;
+    let mut job = json!({"type": "scheduleUpdateTwin", "queryCondition": "status = 'enabled'"});
+    job["updateTwin"]["tags"]["seen"] = true.into();
+    let paths = Vec::from_iter((0..101).map(|number| format!("/jobs/v2/job-{number}")));
+    for batch in paths.chunks(20) {
+        for path in batch {
+            hub.call(Method::PUT, path, Some(&job)).await;
+        }
+        for path in batch {
+            get_when(&hub.owner(), path, |job| job["status"] == "completed").await;
+        }
+    }
+    let caller = hub.call(Method::GET, "/admin/whoami", None).await;
+    let name = caller["hub"].as_str().unwrap();
+    roost(&hub, &format!("hub ceiling {name} limits.max_identities=5")).await;
+    assert_eq!(put(&hub, "/jobs/v2/next", &job).await, 403);
+    hub.call(Method::GET, &paths[0], None).await;
+    roost(
+        &hub,
+        &format!("hub ceiling {name} limits.max_identities=26"),
+    )
+    .await;
+    assert_eq!(put(&hub, "/jobs/v2/next", &job).await, 200);
+}
