@@ -135,3 +135,6 @@ pub use x509::{
     AuthorityGrant, CertificateAuthority, CertificateChain, CertificateError, CertificateFacts,
     RevocationList, TrustStore,
 };
+
+#[doc(hidden)]
+pub mod experiment;
