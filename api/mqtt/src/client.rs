@@ -27,11 +27,11 @@ use tokio::net::TcpStream;
 use tokio::sync::{Mutex, mpsc};
 use tokio_rustls::TlsConnector;
 
-use self::codec::{Packet, encode};
+use self::codec::encode;
 use self::link::Link;
 
-pub use self::codec::DecodeError;
 pub use self::codec::encode::{Version, connect as encode_connect, publish as encode_publish};
+pub use self::codec::{BrokerLimits, DecodeError, Packet, Publish, decode};
 pub use self::error::{ClientError, ConnectError, Ended};
 pub use self::link::Ack;
 pub use self::options::{ConnectOptions, QoS, Tls, Will};
@@ -112,10 +112,11 @@ impl Client {
         stream.flush().await?;
         buffer.clear();
         let session_present = loop {
-            match codec::decode(&mut buffer, options.max_packet)? {
+            match decode(&mut buffer, Version::Three, options.max_packet)? {
                 Some(Packet::ConnAck {
                     code: 0,
                     session_present,
+                    ..
                 }) => break session_present,
                 Some(Packet::ConnAck { code, .. }) => return Err(ConnectError::Refused(code)),
                 Some(_) => return Err(ConnectError::Decode(DecodeError::Unexpected)),

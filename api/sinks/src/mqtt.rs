@@ -11,8 +11,10 @@ use futures::future::BoxFuture;
 use roost_actors::sink::{Destination, Sink, Verdict};
 use roost_model::routing::{Encoding, Endpoint, Failure, FailureKind, RoutedMessage, Secret};
 use roost_model::{HubName, Timestamp};
-use roost_mqtt::client::{ConnectOptions, Version, encode_connect, encode_publish};
-use tokio::io::{AsyncWriteExt as _, BufReader};
+use roost_mqtt::client::{
+    BrokerLimits, ConnectOptions, Packet, Version, encode_connect, encode_publish,
+};
+use tokio::io::AsyncWriteExt as _;
 
 use crate::dial::{Dialer, Server};
 use crate::failure::{Deadline, transient};
@@ -21,7 +23,7 @@ use crate::invalid::{InvalidSetting, first_url, invalid, parameter};
 use crate::metered::{Meter, Metered};
 use crate::template::Template;
 use crate::tls::{self, Stream, Tls};
-use packet::{BrokerLimits, Packet, Reason};
+use packet::Reason;
 
 /// Maximum number of unacknowledged messages. Matches Mosquitto's default for outgoing messages.
 const WINDOW: usize = 20;
@@ -43,7 +45,8 @@ pub(crate) struct Settings {
 struct Broker {
     settings: Settings,
     hub: HubName,
-    stream: BufReader<Metered<Box<dyn Stream>>>,
+    stream: Metered<Box<dyn Stream>>,
+    incoming: BytesMut,
     meter: Meter,
     version: Version,
     limits: BrokerLimits,
@@ -121,46 +124,50 @@ impl Settings {
         let mut version = Version::Five;
         loop {
             let meter = Meter::default();
-            let mut stream = BufReader::new(
-                meter.attach(tls::open(dialer, &self.server, self.tls.as_ref()).await?),
-            );
+            let mut stream =
+                meter.attach(tls::open(dialer, &self.server, self.tls.as_ref()).await?);
+            let mut incoming = BytesMut::new();
             let answer = async {
                 let mut connect = BytesMut::new();
                 encode_connect(&mut connect, version, &options).map_err(std::io::Error::other)?;
                 stream.write_all(&connect).await?;
                 stream.flush().await?;
-                packet::read(&mut stream).await
+                packet::read(&mut stream, &mut incoming).await
             };
-            match answer.await {
-                Ok(Packet::ConnAck(Reason::SUCCESS, limits)) if limits.has_qos_1 => {
+            let connack = answer.await.map(|packet| match packet {
+                Some(Packet::ConnAck { code, limits, .. }) => Some((Reason(code), limits)),
+                _ => None,
+            });
+            match connack {
+                Ok(Some((Reason::SUCCESS, limits))) if limits.has_qos_1 => {
                     let settings = self;
                     let hub = to.hub.clone();
                     return Ok(Box::new(Broker {
                         settings,
                         hub,
                         stream,
+                        incoming,
                         meter,
                         version,
                         limits,
                     }));
                 }
                 // Some brokers just close the connection for a version that they do not know.
-                Ok(Packet::ConnAck(Reason::OLD_UNKNOWN_VERSION | Reason::UNKNOWN_VERSION, _))
-                | Err(_)
+                Ok(Some((Reason::OLD_UNKNOWN_VERSION | Reason::UNKNOWN_VERSION, _))) | Err(_)
                     if version == Version::Five =>
                 {
                     version = Version::Three;
                 }
-                Ok(Packet::ConnAck(Reason::SUCCESS, _)) => {
+                Ok(Some((Reason::SUCCESS, _))) => {
                     return Err(Failure::new(
                         FailureKind::InternalError,
                         "the broker does not support QoS 1",
                     ));
                 }
-                Ok(Packet::ConnAck(reason, _)) => {
+                Ok(Some((reason, _))) => {
                     return Err(failure("the broker refused the connection", reason));
                 }
-                Ok(_) => {
+                Ok(None) => {
                     return Err(Failure::new(
                         FailureKind::InternalError,
                         "the server does not answer as an MQTT broker",
@@ -195,7 +202,7 @@ impl Broker {
         let mut out = BytesMut::new();
         loop {
             while in_flight < window
-                && self.stream.buffer().is_empty()
+                && self.incoming.is_empty()
                 && let Some(message) = messages.get(verdicts.len())
             {
                 let id = verdicts.len() as u16 + 1;
@@ -234,19 +241,20 @@ impl Broker {
                 let _ = self.stream.flush().await;
             }
             out.clear();
-            match packet::read(&mut self.stream).await.map_err(transient)? {
-                Packet::PubAck(id, reason) => {
+            let received = packet::read(&mut self.stream, &mut self.incoming).await;
+            match received.map_err(transient)? {
+                Some(Packet::PubAck { id, code }) => {
                     if let Some(open @ Verdict::Unsent) =
                         verdicts.get_mut(usize::from(id).wrapping_sub(1))
                     {
-                        *open = verdict(reason);
+                        *open = verdict(Reason(code));
                         in_flight -= 1;
                     }
                 }
-                Packet::Disconnect(reason) => {
-                    return Err(failure("the broker closed the connection", reason));
+                Some(Packet::Disconnect { code }) => {
+                    return Err(failure("the broker closed the connection", Reason(code)));
                 }
-                Packet::ConnAck(..) | Packet::Other => {}
+                _ => {}
             }
         }
     }

@@ -1,4 +1,4 @@
-//! The packets of MQTT 3.1.1 that a client sends and receives.
+//! The packets of MQTT 3.1.1 that a client sends and receives, and those of MQTT 5 that a publisher needs.
 
 mod decode;
 pub(super) mod encode;
@@ -8,21 +8,52 @@ mod tests;
 use bytes::Bytes;
 use thiserror::Error;
 
-pub(super) use self::decode::decode;
+pub use self::decode::decode;
 
 /// A packet from the broker.
 #[derive(Debug, PartialEq, Eq)]
-pub(super) enum Packet {
-    ConnAck { session_present: bool, code: u8 },
+#[non_exhaustive]
+pub enum Packet {
+    ConnAck {
+        session_present: bool,
+        code: u8,
+        limits: BrokerLimits,
+    },
     Publish(Publish),
-    PubAck(u16),
-    SubAck { id: u16, codes: Bytes },
+    PubAck {
+        id: u16,
+        code: u8,
+    },
+    SubAck {
+        id: u16,
+        codes: Bytes,
+    },
     UnsubAck(u16),
     PingResp,
+    Disconnect {
+        code: u8,
+    },
 }
 
+/// The limits that a broker advertises in a CONNACK of MQTT 5.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+#[non_exhaustive]
+pub struct BrokerLimits {
+    pub receive_maximum: usize,
+    pub max_packet_bytes: usize,
+    pub has_qos_1: bool,
+}
+
+const NO_LIMITS: BrokerLimits = BrokerLimits {
+    receive_maximum: u16::MAX as usize,
+    max_packet_bytes: usize::MAX,
+    has_qos_1: true,
+};
+
+/// A PUBLISH from the broker.
 #[derive(Debug, PartialEq, Eq)]
-pub(super) struct Publish {
+#[non_exhaustive]
+pub struct Publish {
     pub topic: String,
     pub payload: Bytes,
     /// Present exactly for QoS 1.

@@ -9,6 +9,7 @@ use tokio::io::{AsyncRead, AsyncReadExt, AsyncWrite, AsyncWriteExt, ReadHalf, Wr
 use tokio::sync::mpsc;
 
 use super::ack::Answer;
+use super::codec::encode::Version;
 use super::codec::{self, DecodeError, Packet, Publish};
 use super::error::Ended;
 use super::link::{Link, WriterStep};
@@ -67,7 +68,7 @@ impl<S: AsyncRead + Send> Reader<S> {
 
     async fn read_all(&mut self) -> Ended {
         loop {
-            match codec::decode(&mut self.buffer, self.max) {
+            match codec::decode(&mut self.buffer, Version::Three, self.max) {
                 Ok(Some(packet)) => {
                     if let Err(reason) = self.handle(packet).await {
                         return reason;
@@ -90,7 +91,7 @@ impl<S: AsyncRead + Send> Reader<S> {
 
     async fn handle(&mut self, packet: Packet) -> Result<(), Ended> {
         let known = match packet {
-            Packet::PubAck(id) => self.link.answer(id, Answer::Publish),
+            Packet::PubAck { id, .. } => self.link.answer(id, Answer::Publish),
             Packet::SubAck { id, codes } => self.link.answer(id, Answer::Subscribe(codes)),
             Packet::UnsubAck(id) => self.link.answer(id, Answer::Unsubscribe),
             Packet::PingResp => {
@@ -101,7 +102,7 @@ impl<S: AsyncRead + Send> Reader<S> {
                 self.deliver(publish).await;
                 true
             }
-            Packet::ConnAck { .. } => false,
+            Packet::ConnAck { .. } | Packet::Disconnect { .. } => false,
         };
         if known {
             Ok(())

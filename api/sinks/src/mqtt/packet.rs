@@ -3,35 +3,19 @@
 //! Source: OASIS MQTT 5.0, sections 2 and 3, and MQTT 3.1.1.
 
 use std::fmt;
-use std::io::{self, ErrorKind};
+use std::io;
 
-use bytes::Buf as _;
+use bytes::BytesMut;
 use roost_model::routing::FailureKind;
+use roost_mqtt::client::{DecodeError, Packet, Version, decode};
 use tokio::io::{AsyncRead, AsyncReadExt as _};
 
-const CONNACK: u8 = 0x20;
-const PUBACK: u8 = 0x40;
-const DISCONNECT: u8 = 0xE0;
+const READ_BYTES: usize = 8 << 10;
 const MAX_INCOMING_BYTES: usize = 64 << 10;
 
 /// A reason code of version 5, or a return code of a CONNACK of 3.1.1.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(super) struct Reason(u8);
-
-#[derive(Debug, Clone, Copy)]
-pub(super) struct BrokerLimits {
-    pub(super) receive_maximum: usize,
-    pub(super) max_packet_bytes: usize,
-    pub(super) has_qos_1: bool,
-}
-
-#[derive(Debug)]
-pub(super) enum Packet {
-    ConnAck(Reason, BrokerLimits),
-    PubAck(u16, Reason),
-    Disconnect(Reason),
-    Other,
-}
+pub(super) struct Reason(pub(super) u8);
 
 impl Reason {
     pub(super) const SUCCESS: Self = Self(0);
@@ -71,75 +55,26 @@ impl fmt::Display for Reason {
     }
 }
 
-pub(super) async fn read(stream: &mut (impl AsyncRead + Unpin)) -> io::Result<Packet> {
-    let first = stream.read_u8().await.map_err(|error| match error.kind() {
-        ErrorKind::UnexpectedEof => io::Error::other("the broker closed the connection"),
-        _ => error,
-    })?;
-    let length = read_length(stream).await?;
-    if length > MAX_INCOMING_BYTES {
-        return Err(io::Error::other(format!(
-            "the broker's packet exceeds {MAX_INCOMING_BYTES} bytes"
-        )));
-    }
-    let mut body = vec![0; length];
-    stream.read_exact(&mut body).await?;
-    let reason = |index: usize| Reason(body.get(index).copied().unwrap_or(0));
-    Ok(match (first, &body[..]) {
-        (CONNACK, [_, _, properties @ ..]) => Packet::ConnAck(reason(1), limits(properties).await?),
-        (PUBACK, [high, low, ..]) => Packet::PubAck(u16::from_be_bytes([*high, *low]), reason(2)),
-        (DISCONNECT, _) => Packet::Disconnect(reason(0)),
-        _ => Packet::Other,
-    })
-}
-
-/// A variable byte integer [1.5.5].
-async fn read_length(stream: &mut (impl AsyncRead + Unpin)) -> io::Result<usize> {
-    let mut length = 0;
-    for shift in [0, 7, 14, 21] {
-        let byte = stream.read_u8().await?;
-        length |= usize::from(byte & 0x7F) << shift;
-        if byte < 0x80 {
-            return Ok(length);
+/// Reads the next packet. Returns `None` for one that does not concern a publisher.
+pub(super) async fn read(
+    stream: &mut (impl AsyncRead + Unpin),
+    buffer: &mut BytesMut,
+) -> io::Result<Option<Packet>> {
+    let problem = loop {
+        match decode(buffer, Version::Five, MAX_INCOMING_BYTES) {
+            Ok(None) => buffer.reserve(READ_BYTES),
+            Ok(packet) => return Ok(packet),
+            Err(DecodeError::Unexpected) => return Ok(None),
+            Err(DecodeError::TooLong(limit)) => {
+                break format!("the broker's packet exceeds {limit} bytes");
+            }
+            Err(DecodeError::Malformed) => break "the broker sent a malformed packet".to_owned(),
         }
-    }
-    Err(malformed())
-}
-
-/// Reads the properties of a CONNACK [3.2.2.3]; version 3.1.1 has none.
-async fn limits(mut rest: &[u8]) -> io::Result<BrokerLimits> {
-    let mut limits = BrokerLimits {
-        receive_maximum: u16::MAX.into(),
-        max_packet_bytes: usize::MAX,
-        has_qos_1: true,
+        match stream.read_buf(buffer).await {
+            Ok(1..) => {}
+            Err(error) if error.kind() != io::ErrorKind::UnexpectedEof => return Err(error),
+            _ => break "the broker closed the connection".to_owned(),
+        }
     };
-    if !rest.is_empty() {
-        read_length(&mut rest).await?;
-    }
-    while let Ok(id) = rest.try_get_u8() {
-        let (width, texts) = match id {
-            0x24 | 0x25 | 0x28..=0x2A => (1, 0),
-            0x13 | 0x21 | 0x22 => (2, 0),
-            0x11 | 0x27 => (4, 0),
-            0x12 | 0x15 | 0x16 | 0x1A | 0x1C | 0x1F => (0, 1),
-            0x26 => (0, 2),
-            _ => return Err(malformed()),
-        };
-        for _ in 0..texts {
-            let length = rest.try_get_u16().map_err(|_| malformed())?;
-            rest = rest.get(length.into()..).ok_or_else(malformed)?;
-        }
-        let number = rest.try_get_uint(width).map_err(|_| malformed())? as usize;
-        match id {
-            0x21 => limits.receive_maximum = number.max(1),
-            0x24 => limits.has_qos_1 = number > 0,
-            0x27 => limits.max_packet_bytes = number,
-            _ => {}
-        }
-    }
-    Ok(limits)
-}
-
-fn malformed() -> io::Error {
-    io::Error::other("the broker sent a malformed packet")
+    Err(io::Error::other(problem))
 }

@@ -2,16 +2,28 @@
 
 use bytes::{Buf, Bytes, BytesMut};
 
-use super::{DecodeError, Packet, Publish};
+use super::DecodeError::{self, Malformed, Unexpected};
+use super::encode::Version;
+use super::{BrokerLimits, NO_LIMITS, Packet, Publish};
 
-/// Takes one packet off the front of `source`; None while it is incomplete.
-pub(in crate::client) fn decode(
+/// Takes one packet off the front of `source`. Returns `None` while it is incomplete.
+///
+/// [`Version::Five`] reads only CONNACK, PUBACK and DISCONNECT, and also accepts their 3.1.1 forms.
+///
+/// # Errors
+/// The packet is too long, malformed or unexpected. An unexpected packet is consumed, so decoding can continue.
+pub fn decode(
     source: &mut BytesMut,
+    version: Version,
     max_packet: usize,
 ) -> Result<Option<Packet>, DecodeError> {
-    let Some((header, remaining)) = fixed_header(source)? else {
+    let Some((&first, mut rest)) = source.split_first() else {
         return Ok(None);
     };
+    let Some(remaining) = variable_integer(&mut rest)? else {
+        return Ok(None);
+    };
+    let header = source.len() - rest.len();
     let total = header + remaining;
     if total > max_packet {
         return Err(DecodeError::TooLong(max_packet));
@@ -19,68 +31,98 @@ pub(in crate::client) fn decode(
     if source.len() < total {
         return Ok(None);
     }
-    let first = source[0];
-    let mut packet = source.split_to(total);
-    packet.advance(header);
-    body(first, packet.freeze()).map(Some)
+    source.advance(header);
+    packet(first, source.split_to(remaining).freeze(), version).map(Some)
 }
 
-/// Length of the fixed header and the remaining length; None while the header is incomplete.
-fn fixed_header(source: &[u8]) -> Result<Option<(usize, usize)>, DecodeError> {
-    let mut remaining = 0;
-    for index in 0..4 {
-        let Some(&byte) = source.get(1 + index) else {
+/// Reads a variable byte integer (MQTT 5, 1.5.5). Returns `None` while it is incomplete.
+fn variable_integer(source: &mut &[u8]) -> Result<Option<usize>, DecodeError> {
+    let mut value = 0;
+    for shift in [0, 7, 14, 21] {
+        let Ok(byte) = source.try_get_u8() else {
             return Ok(None);
         };
-        remaining |= usize::from(byte & 0x7F) << (7 * index);
+        value |= usize::from(byte & 0x7F) << shift;
         if byte & 0x80 == 0 {
-            return Ok(Some((2 + index, remaining)));
+            return Ok(Some(value));
         }
     }
-    Err(DecodeError::Malformed)
+    Err(Malformed)
 }
 
-fn body(first: u8, mut body: Bytes) -> Result<Packet, DecodeError> {
-    let packet = match first {
-        0x20 => {
-            let flags = body.try_get_u8().map_err(|_| DecodeError::Malformed)?;
-            let code = body.try_get_u8().map_err(|_| DecodeError::Malformed)?;
-            Packet::ConnAck {
-                session_present: flags & 1 != 0,
-                code,
-            }
-        }
-        0x30..=0x3F => return publish(first, body).map(Packet::Publish),
-        0x40 => Packet::PubAck(number(&mut body)?),
-        0x90 => {
-            let id = number(&mut body)?;
-            return Ok(Packet::SubAck { id, codes: body });
-        }
-        0xB0 => Packet::UnsubAck(number(&mut body)?),
-        0xD0 => Packet::PingResp,
-        _ => return Err(DecodeError::Unexpected),
-    };
-    if body.is_empty() {
-        Ok(packet)
-    } else {
-        Err(DecodeError::Malformed)
+fn packet(first: u8, mut body: Bytes, version: Version) -> Result<Packet, DecodeError> {
+    let is_five = version == Version::Five;
+    let length = body.len();
+    Ok(match (first, length) {
+        (0x20, 2..) if is_five || length == 2 => Packet::ConnAck {
+            session_present: body[0] & 1 != 0,
+            code: body[1],
+            limits: limits(&body[2..])?,
+        },
+        (0x40, 2..) if is_five || length == 2 => Packet::PubAck {
+            id: body.get_u16(),
+            code: body.try_get_u8().unwrap_or(0),
+        },
+        (0xE0, _) if is_five => Packet::Disconnect {
+            code: body.try_get_u8().unwrap_or(0),
+        },
+        _ if is_five => return Err(Unexpected),
+        (0x30..=0x3F, _) => Packet::Publish(publish(first, body)?),
+        (0x90, 2..) => Packet::SubAck {
+            id: body.get_u16(),
+            codes: body,
+        },
+        (0xB0, 2) => Packet::UnsubAck(body.get_u16()),
+        (0xD0, 0) => Packet::PingResp,
+        (0x20 | 0x40 | 0x90 | 0xB0 | 0xD0, _) => return Err(Malformed),
+        _ => return Err(Unexpected),
+    })
+}
+
+/// Reads the properties of a CONNACK (MQTT 5, 3.2.2.3).
+fn limits(mut rest: &[u8]) -> Result<BrokerLimits, DecodeError> {
+    let mut limits = NO_LIMITS;
+    if !rest.is_empty() {
+        variable_integer(&mut rest)?.ok_or(Malformed)?;
     }
+    while let Ok(id) = rest.try_get_u8() {
+        let (width, texts) = match id {
+            0x24 | 0x25 | 0x28..=0x2A => (1, 0),
+            0x13 | 0x21 | 0x22 => (2, 0),
+            0x11 | 0x27 => (4, 0),
+            0x12 | 0x15 | 0x16 | 0x1A | 0x1C | 0x1F => (0, 1),
+            0x26 => (0, 2),
+            _ => return Err(Malformed),
+        };
+        for _ in 0..texts {
+            let length = rest.try_get_u16().map_err(|_| Malformed)?;
+            rest = rest.get(length.into()..).ok_or(Malformed)?;
+        }
+        let number = rest.try_get_uint(width).map_err(|_| Malformed)? as usize;
+        match id {
+            0x21 => limits.receive_maximum = number.max(1),
+            0x24 => limits.has_qos_1 = number > 0,
+            0x27 => limits.max_packet_bytes = number,
+            _ => {}
+        }
+    }
+    Ok(limits)
 }
 
 fn publish(first: u8, mut body: Bytes) -> Result<Publish, DecodeError> {
     let length = usize::from(number(&mut body)?);
     if body.len() < length {
-        return Err(DecodeError::Malformed);
+        return Err(Malformed);
     }
     let topic = body.split_to(length);
     let topic = std::str::from_utf8(&topic)
-        .map_err(|_| DecodeError::Malformed)?
+        .map_err(|_| Malformed)?
         .to_owned();
     let id = match first & 0x06 {
         0x00 => None,
         0x02 => Some(number(&mut body)?),
         // no subscription of this client asks for QoS 2
-        _ => return Err(DecodeError::Unexpected),
+        _ => return Err(Unexpected),
     };
     Ok(Publish {
         topic,
@@ -92,5 +134,5 @@ fn publish(first: u8, mut body: Bytes) -> Result<Publish, DecodeError> {
 }
 
 fn number(body: &mut Bytes) -> Result<u16, DecodeError> {
-    body.try_get_u16().map_err(|_| DecodeError::Malformed)
+    body.try_get_u16().map_err(|_| Malformed)
 }

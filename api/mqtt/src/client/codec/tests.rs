@@ -94,7 +94,7 @@ fn the_answers_of_the_server_are_read() {
     let id = std::num::NonZeroU16::new(513).unwrap();
     let read = |packet| {
         let mut bytes = written_by_peer(peer::Encoded::Packet(packet));
-        let packet = decode(&mut bytes, MAX).unwrap().unwrap();
+        let packet = decode(&mut bytes, Version::Three, MAX).unwrap().unwrap();
         assert!(bytes.is_empty());
         packet
     };
@@ -105,11 +105,12 @@ fn the_answers_of_the_server_are_read() {
     let expected = Packet::ConnAck {
         session_present: false,
         code: 5,
+        limits: NO_LIMITS,
     };
     assert_eq!(read(peer::Packet::ConnectAck(ack)), expected);
     assert_eq!(
         read(peer::Packet::PublishAck { packet_id: id }),
-        Packet::PubAck(513)
+        Packet::PubAck { id: 513, code: 0 }
     );
     assert_eq!(
         read(peer::Packet::UnsubscribeAck { packet_id: id }),
@@ -134,11 +135,28 @@ fn the_answers_of_the_server_are_read() {
 }
 
 #[test]
+fn only_version_5_has_properties() {
+    let bytes = b"\x20\x0A\0\0\x07\x1F\0\x01a\x21\0\x09";
+    let read = |version| decode(&mut BytesMut::from(&bytes[..]), version, MAX);
+    assert_eq!(read(Version::Three), Err(DecodeError::Malformed));
+    let Ok(Some(Packet::ConnAck { limits, .. })) = read(Version::Five) else {
+        panic!("not a CONNACK");
+    };
+    assert_eq!(limits.receive_maximum, 9);
+}
+
+#[test]
 fn a_packet_over_the_limit_is_refused_before_it_arrives() {
     let mut bytes = BytesMut::from(&[0x30, 0xFF, 0xFF, 0x7F][..]);
-    assert_eq!(decode(&mut bytes, 1000), Err(DecodeError::TooLong(1000)));
+    assert_eq!(
+        decode(&mut bytes, Version::Three, 1000),
+        Err(DecodeError::TooLong(1000))
+    );
     let mut bytes = BytesMut::from(&[0x30, 0xFF, 0xFF, 0xFF, 0xFF, 1][..]);
-    assert_eq!(decode(&mut bytes, 1000), Err(DecodeError::Malformed));
+    assert_eq!(
+        decode(&mut bytes, Version::Three, 1000),
+        Err(DecodeError::Malformed)
+    );
 }
 
 #[test]
@@ -153,8 +171,10 @@ fn a_text_that_is_too_long_is_refused_and_nothing_is_written() {
 proptest! {
     #[test]
     fn any_bytes_are_decoded_without_a_panic(bytes: Vec<u8>) {
-        let mut source = BytesMut::from(&bytes[..]);
-        while let Ok(Some(_)) = decode(&mut source, MAX) {}
+        for version in [Version::Three, Version::Five] {
+            let mut source = BytesMut::from(&bytes[..]);
+            while let Ok(Some(_)) = decode(&mut source, version, MAX) {}
+        }
     }
 
     #[test]
@@ -174,10 +194,10 @@ proptest! {
         // A truncated packet is incomplete, not an error.
         for cut in [0, 1, 2, out.len() - 1] {
             let mut part = BytesMut::from(&out[..cut]);
-            prop_assert_eq!(decode(&mut part, MAX), Ok(None));
+            prop_assert_eq!(decode(&mut part, Version::Three, MAX), Ok(None));
         }
         let expected =
             Packet::Publish(Publish { topic, payload: payload.into(), id, retain: false, dup: false });
-        prop_assert_eq!(decode(&mut out, MAX), Ok(Some(expected)));
+        prop_assert_eq!(decode(&mut out, Version::Three, MAX), Ok(Some(expected)));
     }
 }
