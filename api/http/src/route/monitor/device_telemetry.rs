@@ -29,17 +29,44 @@ pub(crate) struct PageSchema {
     position: roost_admin::telemetry::TelemetryPosition,
 }
 
+#[cfg(test)]
+#[derive(Debug, serde::Serialize, utoipa::IntoParams)]
+#[into_params(parameter_in = Query)]
+struct PageQuery {
+    /// Inclusive; ISO 8601 with a zone, or Unix milliseconds
+    from: Option<String>,
+    /// Exclusive; written like `from`
+    to: Option<String>,
+    /// `desc` (the default) or `asc`
+    order: Option<String>,
+    /// At most this many events, 1 to 1,000; 100 by default
+    max: Option<u64>,
+    /// `Telemetry` by default; may be repeated
+    source: Option<Vec<String>>,
+    /// From the previous page of the same query
+    cursor: Option<String>,
+}
+
+#[cfg(test)]
+#[derive(Debug, serde::Serialize, utoipa::IntoParams)]
+#[into_params(parameter_in = Query)]
+struct SeriesQuery {
+    /// A path such as `env.temp`; up to 16 times
+    field: Vec<String>,
+    /// Inclusive; ISO 8601 with a zone, or Unix milliseconds
+    from: Option<String>,
+    /// Exclusive; written like `from`
+    to: Option<String>,
+    /// From `1s` to `366days`; `1m` by default
+    step: Option<String>,
+    /// Some of `avg,min,max,sum,count,last`; `avg` by default
+    aggregate: Option<String>,
+}
+
 /// Reads a device's stored events. Roost's own.
 #[cfg_attr(test, utoipa::path(get, path = "/devices/{id}/telemetry", tag = "service",
     operation_id = "getDeviceTelemetry",
-    params(
-        ("id" = String, Path, description = "Device id, case-sensitive"),
-        ("from" = Option<String>, Query, description = "Inclusive; ISO 8601 with a zone, or Unix milliseconds"),
-        ("to" = Option<String>, Query, description = "Exclusive; written like `from`"),
-        ("order" = Option<String>, Query, description = "`desc` (the default) or `asc`"),
-        ("max" = Option<u64>, Query, description = "At most this many events, 1 to 1,000; 100 by default"),
-        ("source" = Option<Vec<String>>, Query, description = "`Telemetry` by default; may be repeated"),
-        ("cursor" = Option<String>, Query, description = "From the previous page of the same query")),
+    params(("id" = String, Path, description = "Device id, case-sensitive"), PageQuery),
     responses(
         (status = 200, body = PageSchema),
         (status = 400, body = ErrorBody), (status = 401, body = ErrorBody), (status = 404, body = ErrorBody),
@@ -51,15 +78,8 @@ pub(crate) async fn device_page(call: Call) -> Answer {
 /// Reads a module's stored events. Roost's own.
 #[cfg_attr(test, utoipa::path(get, path = "/devices/{id}/modules/{mid}/telemetry", tag = "service",
     operation_id = "getModuleTelemetry",
-    params(
-        ("id" = String, Path, description = "Device id, case-sensitive"),
-        ("mid" = String, Path, description = "Module id, case-sensitive"),
-        ("from" = Option<String>, Query, description = "Inclusive; ISO 8601 with a zone, or Unix milliseconds"),
-        ("to" = Option<String>, Query, description = "Exclusive; written like `from`"),
-        ("order" = Option<String>, Query, description = "`desc` (the default) or `asc`"),
-        ("max" = Option<u64>, Query, description = "At most this many events, 1 to 1,000; 100 by default"),
-        ("source" = Option<Vec<String>>, Query, description = "`Telemetry` by default; may be repeated"),
-        ("cursor" = Option<String>, Query, description = "From the previous page of the same query")),
+    params(("id" = String, Path, description = "Device id, case-sensitive"),
+        ("mid" = String, Path, description = "Module id, case-sensitive"), PageQuery),
     responses(
         (status = 200, body = PageSchema),
         (status = 400, body = ErrorBody), (status = 401, body = ErrorBody), (status = 404, body = ErrorBody),
@@ -71,8 +91,7 @@ pub(crate) async fn module_page(call: Call) -> Answer {
 /// Reads the newest value of each field in a device's last 100 messages. Roost's own.
 #[cfg_attr(test, utoipa::path(get, path = "/devices/{id}/telemetry/latest", tag = "service",
     operation_id = "getDeviceLatestTelemetry",
-    params(
-        ("id" = String, Path, description = "Device id, case-sensitive")),
+    params(("id" = String, Path, description = "Device id, case-sensitive")),
     responses(
         (status = 200, body = LatestTelemetry),
         (status = 400, body = ErrorBody), (status = 401, body = ErrorBody), (status = 404, body = ErrorBody),
@@ -84,8 +103,7 @@ pub(crate) async fn device_latest(call: Call) -> Answer {
 /// Reads the newest value of each field in a module's last 100 messages. Roost's own.
 #[cfg_attr(test, utoipa::path(get, path = "/devices/{id}/modules/{mid}/telemetry/latest", tag = "service",
     operation_id = "getModuleLatestTelemetry",
-    params(
-        ("id" = String, Path, description = "Device id, case-sensitive"),
+    params(("id" = String, Path, description = "Device id, case-sensitive"),
         ("mid" = String, Path, description = "Module id, case-sensitive")),
     responses(
         (status = 200, body = LatestTelemetry),
@@ -98,13 +116,7 @@ pub(crate) async fn module_latest(call: Call) -> Answer {
 /// Aggregates fields of a device's messages in steps of equal length. Roost's own.
 #[cfg_attr(test, utoipa::path(get, path = "/devices/{id}/telemetry/series", tag = "service",
     operation_id = "getDeviceTelemetrySeries",
-    params(
-        ("id" = String, Path, description = "Device id, case-sensitive"),
-        ("field" = Vec<String>, Query, description = "A path such as `env.temp`; up to 16 times"),
-        ("from" = Option<String>, Query, description = "Inclusive; ISO 8601 with a zone, or Unix milliseconds"),
-        ("to" = Option<String>, Query, description = "Exclusive; written like `from`"),
-        ("step" = Option<String>, Query, description = "From `1s` to `366days`; `1m` by default"),
-        ("aggregate" = Option<String>, Query, description = "Some of `avg,min,max,sum,count,last`; `avg` by default")),
+    params(("id" = String, Path, description = "Device id, case-sensitive"), SeriesQuery),
     responses(
         (status = 200, content((TelemetrySeries = "application/json"), (String = "text/csv"))),
         (status = 400, body = ErrorBody), (status = 401, body = ErrorBody), (status = 404, body = ErrorBody),
@@ -116,14 +128,8 @@ pub(crate) async fn device_series(call: Call) -> Answer {
 /// Aggregates fields of a module's messages in steps of equal length. Roost's own.
 #[cfg_attr(test, utoipa::path(get, path = "/devices/{id}/modules/{mid}/telemetry/series", tag = "service",
     operation_id = "getModuleTelemetrySeries",
-    params(
-        ("id" = String, Path, description = "Device id, case-sensitive"),
-        ("mid" = String, Path, description = "Module id, case-sensitive"),
-        ("field" = Vec<String>, Query, description = "A path such as `env.temp`; up to 16 times"),
-        ("from" = Option<String>, Query, description = "Inclusive; ISO 8601 with a zone, or Unix milliseconds"),
-        ("to" = Option<String>, Query, description = "Exclusive; written like `from`"),
-        ("step" = Option<String>, Query, description = "From `1s` to `366days`; `1m` by default"),
-        ("aggregate" = Option<String>, Query, description = "Some of `avg,min,max,sum,count,last`; `avg` by default")),
+    params(("id" = String, Path, description = "Device id, case-sensitive"),
+        ("mid" = String, Path, description = "Module id, case-sensitive"), SeriesQuery),
     responses(
         (status = 200, content((TelemetrySeries = "application/json"), (String = "text/csv"))),
         (status = 400, body = ErrorBody), (status = 401, body = ErrorBody), (status = 404, body = ErrorBody),
