@@ -54,10 +54,20 @@ With --device, a device gets its keys, status, twin and modules back. The comman
 enables it or replaces its keys. --where does neither without --force. An interrupted command
 can be run again.";
 
+/// Adds archives to the help of `<FILE>`. `mut_arg` would move that argument behind the other positional one.
+fn describe_input(arg: clap::Arg) -> clap::Arg {
+    if arg.get_id() == "file" {
+        arg.help("The backup, or with --at an archive's folder or bucket; `-` is standard input")
+    } else {
+        arg
+    }
+}
+
 /// Restore hubs, devices or files from backups
 #[derive(Debug, Args)]
 #[command(after_help = EXAMPLES, group(ArgGroup::new("what").required(true).multiple(true)))]
 #[command(group(ArgGroup::new("conversion").args(["at", "partitions"]).multiple(true)))]
+#[command(mut_args(describe_input))]
 pub(super) struct RestoreArgs {
     #[command(flatten)]
     input: InputArgs,
