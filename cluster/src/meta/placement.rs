@@ -27,6 +27,16 @@ pub(crate) struct Outage<'a> {
     pub(crate) no_room: &'a BTreeSet<NodeId>,
 }
 
+/// A node's suitability for a new replica. Fields are compared in order, and the lowest rank wins.
+#[derive(PartialEq, Eq, PartialOrd, Ord)]
+struct Rank {
+    is_avoided: bool,
+    is_full: bool,
+    replicas_in_zone: usize,
+    load: usize,
+    node: NodeId,
+}
+
 // === impl Load ===
 
 impl Load {
@@ -77,6 +87,7 @@ impl Load {
         load.spread_over_zones(&mut plan, weight);
         while load.even_out_once(&mut plan, weight) {}
         spread_leaders(&mut plan, self);
+        debug_assert!(plan.iter().all(|replicas| replicas.len() == wanted));
         plan
     }
 
@@ -98,21 +109,22 @@ impl Load {
     }
 
     /// Ranks `node` for a new replica of a partition that is on `others`. The lowest rank wins.
-    fn rank(&self, node: NodeId, others: &[NodeId]) -> (bool, bool, usize, usize, NodeId) {
-        (
-            self.topology.avoids(node),
-            self.full.contains(&node),
-            self.topology.neighbours(node, others),
-            self.replicas[&node],
+    fn rank(&self, node: NodeId, others: &[NodeId]) -> Rank {
+        Rank {
+            is_avoided: self.topology.avoids(node),
+            is_full: self.full.contains(&node),
+            replicas_in_zone: self.topology.neighbours(node, others),
+            load: self.replicas[&node],
             node,
-        )
+        }
     }
 
     fn fill(&mut self, plan: &mut [Vec<NodeId>], wanted: usize, weight: usize) {
         for replicas in plan {
             while replicas.len() < wanted {
                 let free = self.replicas.keys().filter(|node| !replicas.contains(node));
-                let Some((.., node)) = free.map(|node| self.rank(*node, replicas)).min() else {
+                let Some(Rank { node, .. }) = free.map(|node| self.rank(*node, replicas)).min()
+                else {
                     break;
                 };
                 replicas.push(node);
@@ -172,12 +184,13 @@ impl Load {
             let neighbours = self.topology.neighbours(*node, replicas);
             (neighbours, self.rank(*node, &[]))
         });
-        let (neighbours, (.., from)) = crowded.max().filter(|(neighbours, _)| *neighbours > 0)?;
+        let (neighbours, worst) = crowded.max().filter(|(neighbours, _)| *neighbours > 0)?;
+        let from = worst.node;
         let others = without(replicas, from);
         let better = self.spare_nodes(replicas).filter(|node| {
             self.topology.neighbours(*node, &others) < neighbours && !self.full.contains(node)
         });
-        let (.., to) = better.map(|node| self.rank(node, &others)).min()?;
+        let to = better.map(|node| self.rank(node, &others)).min()?.node;
         Some((from, to))
     }
 
@@ -227,6 +240,8 @@ impl Load {
     }
 
     fn shift(&mut self, replicas: &mut [NodeId], from: NodeId, to: NodeId, weight: usize) {
+        debug_assert!(replicas.contains(&from));
+        debug_assert!(!replicas.contains(&to), "two replicas on one node");
         let moved = replicas.iter_mut().filter(|node| **node == from);
         moved.for_each(|node| *node = to);
         self.replicas

@@ -120,6 +120,7 @@ impl Sessions {
         let gone = self.by_key.remove(key)?;
         self.modules.remove(key);
         self.devices -= usize::from(was_connected && !self.is_connected(device));
+        debug_assert!(self.devices <= self.by_key.len());
         Some(gone.state)
     }
 
@@ -233,6 +234,7 @@ impl Sessions {
 impl Entry {
     /// Records progress. Returns whether the entry was clean before.
     fn advance(&mut self, sequence: u64, at: Timestamp) -> bool {
+        debug_assert!(sequence > self.state.last_sequence);
         self.state.last_sequence = sequence;
         self.state.last_activity_at = self.state.last_activity_at.max(at);
         !std::mem::replace(&mut self.dirty, true)

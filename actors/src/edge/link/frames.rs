@@ -79,6 +79,7 @@ impl<R: LinkRecord> Frames<R> {
 
     pub(super) fn pop_answered(&mut self, exceptions: Exceptions) -> Option<AnsweredFrame<R>> {
         let records = self.0.pop_front()?;
+        debug_assert!(!records.is_empty());
         Some(AnsweredFrame {
             records,
             exceptions,

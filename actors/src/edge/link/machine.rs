@@ -111,6 +111,7 @@ impl<R: LinkRecord> LinkMachine<R> {
         event: LinkEvent<R>,
         now: Instant,
     ) -> (Drain<'_, LinkEffect<R>>, LinkAction) {
+        debug_assert!(self.effects.is_empty(), "effects would be applied late");
         let action = match event {
             LinkEvent::Ready { has_sessions } if !has_sessions && self.unanswered.is_empty() => {
                 LinkAction::Idle
@@ -199,6 +200,7 @@ impl<R: LinkRecord> LinkMachine<R> {
     }
 
     fn exchange_from(&self, send_from: usize) -> LinkAction {
+        debug_assert!(send_from <= self.unanswered.len());
         let has_room = self.unanswered.len() < FRAMES_IN_FLIGHT;
         LinkAction::Exchange {
             send_from,

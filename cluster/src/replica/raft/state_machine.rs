@@ -160,6 +160,7 @@ impl RaftStateMachine<TypeConfig> for StateMachine {
         } else {
             self.machine.apply(batch)
         }?;
+        debug_assert_eq!(replies.len(), responders.len());
         for (responder, reply) in responders.into_iter().zip(replies) {
             if let Some(responder) = responder {
                 responder.send(reply);

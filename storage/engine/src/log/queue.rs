@@ -126,6 +126,7 @@ impl Queue {
     }
 
     fn enqueue(&self, state: &mut State, operation: Operation, cost: usize) {
+        debug_assert!(!state.closed, "the operation would never complete");
         state.bytes += cost;
         state.waiting.push_back(operation);
         self.filled.notify_one();

@@ -207,6 +207,7 @@ impl Tail {
             entry: entry.clone(),
             append,
         }));
+        self.debug_assert_consistent();
         Ok(Change::Append {
             first,
             entries,
@@ -248,6 +249,7 @@ impl Tail {
             }
         }
         self.range.end = removed.start;
+        self.debug_assert_consistent();
         Ok(Change::Truncate(removed))
     }
 
@@ -274,6 +276,7 @@ impl Tail {
         self.range.end = self.range.end.max(self.range.start);
         let purged = Purged { upto, mark };
         self.purged = Some(purged.clone());
+        self.debug_assert_consistent();
         Ok(Change::Purge { removed, purged })
     }
 
@@ -294,6 +297,7 @@ impl Tail {
 
     /// Marks an append as durable, and evicts durable entries until no more than `keep` bytes are left.
     pub(super) fn durable(&mut self, append: u64, keep: usize) {
+        debug_assert!(self.destroyed || append <= self.appends);
         self.durable = self.durable.max(append);
         while self.newest_bytes > keep
             && self
@@ -304,6 +308,17 @@ impl Tail {
             if let Some(kept) = self.newest.pop_front() {
                 self.newest_bytes -= cost(&kept.entry);
             }
+        }
+    }
+
+    fn debug_assert_consistent(&self) {
+        debug_assert!(
+            self.range.start <= self.memory_start(),
+            "a removed entry is still in memory"
+        );
+        debug_assert_eq!(self.newest.is_empty(), self.newest_bytes == 0);
+        if let Some(purged) = &self.purged {
+            debug_assert!(self.range.is_empty() || purged.upto < self.range.start);
         }
     }
 

@@ -20,6 +20,7 @@ impl Context<'_> {
         count: u32,
         records: &[u8],
     ) -> Result<SequenceNumber, PartitionError> {
+        debug_assert!(count > 0, "two batches would have the same key");
         let base = self.row.next;
         let header = BatchHeader::new(base, self.enqueue_time(), count);
         let next = base

@@ -90,6 +90,7 @@ impl<'q> Queue<'q> {
         if header.depth == 0 || sequence < header.first {
             header.first = sequence;
         }
+        debug_assert!(sequence <= context.row.last_message);
         header.depth += 1;
         context.row.queued += 1;
         let due = queue_expiry::tail(message.expires_at, sequence, &self.key);
@@ -170,6 +171,7 @@ impl<'q> Queue<'q> {
         let tail = queue::dead_letter_tail(&self.key, sequence);
         context.tx.delete(QUEUE, &tail);
         let header = &mut self.header;
+        debug_assert!(sequence >= header.first_dead, "scans miss this dead letter");
         if sequence == header.first_dead {
             header.first_dead = sequence + 1;
         }
@@ -191,6 +193,8 @@ impl<'q> Queue<'q> {
 
     /// Writes the header, if it has changed.
     pub(crate) fn close(self, context: &mut Context<'_>) {
+        debug_assert!(u64::from(self.header.depth) <= context.row.queued);
+        debug_assert!(u64::from(self.header.dead) <= context.row.dead_letters);
         if self.header == self.before {
             return;
         }
@@ -208,6 +212,7 @@ impl<'q> Queue<'q> {
         let due = queue_expiry::tail(message.expires_at, sequence, &self.key);
         context.tx.delete(QUEUE_EXPIRY, &due);
         let header = &mut self.header;
+        debug_assert!(sequence >= header.first, "scans miss this message");
         if sequence == header.first {
             header.first = sequence + 1;
         }

@@ -84,6 +84,8 @@ impl AppendEvents {
         if index != self.count {
             return Err(PartitionError::Records(BatchError::CountMismatch).into());
         }
+        // Retained messages already refer to sequence numbers counted from `base`.
+        debug_assert_eq!(context.row.next, base);
         context.tally.refused(exceptions.len());
         if filter.stored > 0 {
             context.store_events(filter.stored, filter.records())?;

@@ -120,6 +120,10 @@ impl Attach {
         context.note_session(&self.identity);
         let replaced = context.sessions.write().insert(&key, state);
         if let Some(old) = &replaced {
+            debug_assert!(
+                old.epoch.get() < epoch.get(),
+                "the old session is not fenced"
+            );
             context.save_last_message(&key, old)?;
         }
         if let Some(old) = replaced.as_ref().filter(|old| is_plain(old.protocol)) {

@@ -49,6 +49,9 @@ impl ReportTwin {
         let updated = update.apply(&old, context.at, self.limits).map_err(stop)?;
         let twin = table::twin::decode(updated.bytes.into())?;
         let new = twin.view();
+        debug_assert_eq!(new.reported_version, old.reported_version.saturating_add(1));
+        debug_assert_eq!(new.desired_version, old.desired_version);
+        debug_assert_eq!(new.etag, old.etag, "a report must not fail an If-Match");
         let notice = ChangeNotice {
             version: new.version,
             tags: None,

@@ -66,6 +66,9 @@ impl UpdateTwin {
         let updated = update.apply(&old, context.at, self.limits).map_err(stop)?;
         let twin = table::twin::decode(updated.bytes.into())?;
         let new = twin.view();
+        debug_assert_eq!(new.version, old.version.saturating_add(1));
+        debug_assert!(new.desired_version >= old.desired_version);
+        debug_assert_eq!(new.reported_version, old.reported_version);
         let notice = ChangeNotice {
             version: new.version,
             tags: updated.tags.as_deref(),

@@ -141,6 +141,7 @@ impl Partition {
             // Every entry was applied before.
             return Ok(prepared.answers);
         }
+        prepared.row.debug_assert_follows(&self.row);
         {
             // Buffer the changes first, so that any twin version a reader sees is already here.
             let mut desired_changes = self.shared.desired_changes.write();

@@ -75,6 +75,21 @@ impl PartitionRow {
         }
     }
 
+    /// Asserts, in debug builds, that applying entries to `before` can result in this row.
+    pub(crate) fn debug_assert_follows(&self, before: &Self) {
+        let index = |row: &Self| row.position.map(|position| position.index);
+        debug_assert!(index(self) > index(before));
+        debug_assert!(self.next >= before.next);
+        debug_assert!((before.begin..=self.next).contains(&self.begin));
+        debug_assert!(self.sessions_written_at <= self.next);
+        debug_assert!(self.last_enqueued_at >= before.last_enqueued_at);
+        debug_assert!(self.last_epoch.get() >= before.last_epoch.get());
+        debug_assert!(self.last_generation.get() >= before.last_generation.get());
+        debug_assert!(self.last_message >= before.last_message);
+        debug_assert!(self.disabled_devices <= self.devices);
+        debug_assert!(self.feedback_begin <= self.feedback_next);
+    }
+
     pub(crate) fn encode(&self) -> Vec<u8> {
         codec::encode(VERSION, self)
     }

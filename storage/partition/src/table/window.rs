@@ -199,6 +199,7 @@ impl OpenWindow {
 
     /// Adds the postings of the next batch.
     pub(crate) fn add(&mut self, header: &BatchHeader, records: &[u8]) {
+        debug_assert_eq!(header.base_sequence, self.range.end, "a gap in the stream");
         let offset = header.base_sequence.get() - self.range.start.get();
         for (key, _) in Record::frames(records) {
             let hash = hash(identity::device_part(key));
