@@ -12,7 +12,7 @@ use roost::files;
 use roost::output::{Paint, Table, pretty_json, say, tell};
 use roost_admin::provisioning::{Attestation, Enrollment};
 use roost_model::text::tidy;
-use roost_model::{ErrorCode, SymmetricKey};
+use roost_model::{ErrorCode, SymmetricKey, exponential_backoff};
 use serde_json::json;
 
 use super::provisioning::Common;
@@ -202,14 +202,16 @@ impl Named {
     }
 
     async fn set_status(&self, status: &str) -> anyhow::Result<()> {
-        const MAX_READS: usize = 30;
+        const MAX_RETRIES: u32 = 30;
+        const MIN_BACKOFF: Duration = Duration::from_secs(1);
+        const MAX_BACKOFF: Duration = Duration::from_secs(2);
         // The update replaces the whole enrollment, so it cannot do without the read.
         let mut found = self.find().await;
-        for _ in 1..MAX_READS {
+        for failures in 0..MAX_RETRIES {
             if !found.as_ref().is_err_and(is_throttled) {
                 break;
             }
-            tokio::time::sleep(Duration::from_secs(2)).await;
+            tokio::time::sleep(exponential_backoff(MIN_BACKOFF, MAX_BACKOFF, failures)).await;
             found = self.find().await;
         }
         let (client, path, mut enrollment) = found?;

@@ -7,9 +7,11 @@ use std::ops::Range;
 use std::os::unix::fs::FileExt as _;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
+use std::time::Duration;
 
 use anyhow::{Context, bail, ensure};
 use bytes::Bytes;
+use roost_model::exponential_backoff;
 use roost_sinks::BlockingBucket;
 
 use super::options::StoreArgs;
@@ -20,6 +22,8 @@ const MARKER: &str = "roost-archive";
 /// The prefix of the files in a folder that are still being written.
 const STAGING_PREFIX: &str = ".roost-staging-";
 const MAX_READ_BYTES: u64 = 2 << 20;
+const MIN_BACKOFF: Duration = Duration::from_millis(750);
+const MAX_BACKOFF: Duration = Duration::from_secs(2);
 
 /// The location of an archive. Displays as the user wrote it.
 #[derive(Debug, Clone)]
@@ -176,9 +180,9 @@ impl Archive {
         if let Some(bucket) = &self.bucket {
             let mut read = bucket.read(key, range.clone());
             // A restore makes thousands of requests, and must survive the failure of one.
-            for millis in [250, 2000] {
+            for failures in 0..2 {
                 if read.is_err() {
-                    std::thread::sleep(std::time::Duration::from_millis(millis));
+                    std::thread::sleep(exponential_backoff(MIN_BACKOFF, MAX_BACKOFF, failures));
                     read = bucket.read(key, range.clone());
                 }
             }
