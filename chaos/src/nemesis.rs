@@ -138,9 +138,12 @@ async fn strike(
 }
 
 async fn end(scene: Scene, strikes: &[Strike]) -> anyhow::Result<Done> {
-    let (_ground, fleet, work, teller) = scene.end();
+    let node = scene.first_node();
     let excuses = strikes.iter().flat_map(Strike::excuses).collect();
-    work.finish(&fleet, teller, Vec::new(), excuses).await
+    scene
+        .work
+        .finish(&scene.fleet, node, Vec::new(), excuses)
+        .await
 }
 
 /// Makes networks, disks, clocks and keys.
@@ -168,10 +171,11 @@ async fn prepare(plan: &Plan) -> anyhow::Result<(Ground, Fleet)> {
             retention: (disk / 8 / u64::from(PARTITIONS)).max(MIN_RETENTION_BYTES),
             logs,
         };
-        let issuing = match sets_clocks {
+        let issuing = if sets_clocks {
             // A node whose clock is days behind must still accept the others' certificates.
-            true => Clocks::days_ago(CERTIFICATE_DAYS),
-            false => Vec::new(),
+            Clocks::days_ago(CERTIFICATE_DAYS)
+        } else {
+            Vec::new()
         };
         let mut fleet = Fleet::prepare_with(fleet, issuing)?;
         ground.lay_disks(nodes, disk)?;

@@ -434,7 +434,8 @@ impl ServeAtLeader for CountConfigurations {
 
 impl ServeAtLeader for ReadAppliedConfigurations {
     async fn serve(self, leadership: &Leadership) -> Answer<Self> {
-        let (Self(identity), reader) = (self, leadership.reader());
+        let Self(identity) = self;
+        let reader = leadership.reader();
         leadership.barrier().await?;
         let found = reader.map_twins(std::slice::from_ref(&identity), |_, row| {
             row.map(TwinRow::configurations)

@@ -284,7 +284,8 @@ impl Context {
     async fn wait_for_token(&self, demand: &Demand<'_>) {
         let class = demand.class as usize;
         let (queue, waiters) = &self.throttle.queues[class];
-        let (_waiting, _first) = (waiters.join(), queue.lock().await);
+        let _waiting = waiters.join();
+        let _first = queue.lock().await;
         let shortfall = || {
             let mut state = self.throttle.state.lock();
             let bucket = state.buckets[class]

@@ -34,7 +34,8 @@ pub(super) async fn catch_up(context: &Arc<Context>, replica: &PartitionHandle) 
 /// Answers `None` if the replica cannot tell yet.
 impl ServeAtNode for CheckFileReplica {
     fn serve(self, context: &Arc<Context>, reply: ReplyPort<Self::Answer>) {
-        let (Self(partition), node) = (self, Arc::clone(context));
+        let Self(partition) = self;
+        let node = Arc::clone(context);
         let check = async move {
             let replica = node.hub.partition(partition)?;
             catch_up(&node, &replica).await?;

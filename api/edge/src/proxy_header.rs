@@ -100,7 +100,8 @@ fn source(line: &str) -> Result<Option<SocketAddr>, InvalidHeader> {
             Err(InvalidHeader::Text)
         }
     };
-    let (client, _) = (address()?, address()?);
+    let client = address()?;
+    let _server = address()?;
     let mut port = || {
         let text = word()?;
         let port: u16 = text.parse().map_err(|_| InvalidHeader::Text)?;
@@ -111,9 +112,10 @@ fn source(line: &str) -> Result<Option<SocketAddr>, InvalidHeader> {
             Err(InvalidHeader::Text)
         }
     };
-    let (port, _) = (port()?, port()?);
+    let client_port = port()?;
+    let _server_port = port()?;
     match word() {
-        Err(_) => Ok(Some(SocketAddr::new(client, port))),
+        Err(_) => Ok(Some(SocketAddr::new(client, client_port))),
         Ok(_) => Err(InvalidHeader::Text),
     }
 }

@@ -21,8 +21,14 @@ pub(crate) struct RecentRefusals(BTreeMap<NodeId, NodeRefusals>);
 #[derive(Debug, Default)]
 struct NodeRefusals {
     position: FeedPosition,
-    /// The time, error code and device of each refusal.
-    recent: VecDeque<(Timestamp, u32, Option<String>)>,
+    recent: VecDeque<Refusal>,
+}
+
+#[derive(Debug)]
+struct Refusal {
+    time: Timestamp,
+    code: u32,
+    device: Option<String>,
 }
 
 impl RecentRefusals {
@@ -47,8 +53,8 @@ impl RecentRefusals {
             .saturating_sub(COUNTED_PERIOD);
         let mut by_code: BTreeMap<u32, (u64, BTreeSet<&str>)> = BTreeMap::new();
         for refusals in self.0.values_mut() {
-            refusals.recent.retain(|(time, ..)| *time > since);
-            for (_, code, device) in &refusals.recent {
+            refusals.recent.retain(|refusal| refusal.time > since);
+            for Refusal { code, device, .. } in &refusals.recent {
                 let (count, devices) = by_code.entry(*code).or_default();
                 *count += 1;
                 devices.extend(device.as_deref());
@@ -88,7 +94,7 @@ impl NodeRefusals {
     }
 }
 
-fn refusal(operation: Operation) -> Option<(Timestamp, u32, Option<String>)> {
+fn refusal(operation: Operation) -> Option<Refusal> {
     let is_of_device = matches!(
         operation.category,
         Category::Connections | Category::DeviceTelemetry
@@ -102,5 +108,9 @@ fn refusal(operation: Operation) -> Option<(Timestamp, u32, Option<String>)> {
     let code = operation
         .code
         .filter(|_| is_of_device && operation.level == Severity::Error)?;
-    Some((operation.time, code, operation.device_id))
+    Some(Refusal {
+        time: operation.time,
+        code,
+        device: operation.device_id,
+    })
 }

@@ -31,10 +31,8 @@ pub(crate) struct Cache(Mutex<BTreeMap<UnitId, Arc<Catalog>>>);
 impl Catalog {
     /// Returns the catalog as this node knows it; 401001 once the hub is deleted.
     pub(crate) fn of(edge: &Edge) -> Result<Arc<Catalog>, Error> {
-        let (id, meta) = (
-            edge.unit().id(),
-            edge.unit().cluster().meta().borrow().clone(),
-        );
+        let id = edge.unit().id();
+        let meta = edge.unit().cluster().meta().borrow().clone();
         let deleted = || Error::new(ErrorCode::IotHubNotFound, "the hub was deleted");
         let hub = &meta.units.get(&id).ok_or_else(deleted)?.settings;
         let cache: Arc<Cache> = edge.extension().unwrap_or_default();

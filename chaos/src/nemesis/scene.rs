@@ -54,10 +54,9 @@ impl Scene {
         }
     }
 
-    /// Returns the environment, the cluster, the workload and a node to query.
-    pub(super) fn end(self) -> (Ground, Fleet, Work, u64) {
-        let teller = self.nodes.values().next().copied().unwrap_or_default();
-        (self.ground, self.fleet, self.work, teller)
+    /// Returns the id of the node in the first place.
+    pub(super) fn first_node(&self) -> u64 {
+        self.nodes.values().next().copied().unwrap_or_default()
     }
 
     pub(super) fn places(&self) -> Vec<u64> {

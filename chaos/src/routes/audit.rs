@@ -60,7 +60,8 @@ impl Delivery {
         arrivals: &[Arrival],
         journals: &[Journal],
     ) -> anyhow::Result<Self> {
-        let (mut seen, mut runs) = (HashSet::new(), HashMap::<&str, Vec<Run>>::new());
+        let mut seen = HashSet::new();
+        let mut runs = HashMap::<&str, Vec<Run>>::new();
         for arrival in arrivals {
             let Body { n, c } = serde_json::from_str(&arrival.body)?;
             if seen.insert((&arrival.device, n, c)) {

@@ -95,10 +95,12 @@ impl Nemesis {
         let others: Vec<NodeId> = nodes.iter().copied().filter(|id| *id != node).collect();
         let other = *self.random.pick(&others);
         let leader = self.leader(world).unwrap_or(node);
-        let (node, other) = match self.random.chance(40) {
-            true if leader == other => (leader, node),
-            true => (leader, other),
-            false => (node, other),
+        let (node, other) = if !self.random.chance(40) {
+            (node, other)
+        } else if leader == other {
+            (leader, node)
+        } else {
+            (leader, other)
         };
         if world.conditions.clocks_together && self.random.chance(30) {
             return self.draw_clock(world, node);

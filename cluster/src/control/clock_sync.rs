@@ -44,6 +44,15 @@ struct Round {
     dates: Dates,
 }
 
+/// A peer's clock reading, with this node's uptime at the request and at the response.
+struct PeerReading {
+    node: NodeId,
+    incarnation: Incarnation,
+    reading: Reading,
+    asked: Duration,
+    answered: Duration,
+}
+
 /// The voters' clock offsets at one moment.
 struct Vote {
     voters: BTreeSet<NodeId>,
@@ -112,7 +121,14 @@ impl Round {
             .map(|(node, incarnation)| ask(shared, node, incarnation))
             .collect();
         while let Some(answer) = answers.next().await {
-            let Some((node, incarnation, reading, asked, answered)) = answer else {
+            let Some(PeerReading {
+                node,
+                incarnation,
+                reading,
+                asked,
+                answered,
+            }) = answer
+            else {
                 continue;
             };
             let peer = self.peers.entry(node);
@@ -223,17 +239,19 @@ impl Round {
     }
 }
 
-async fn ask(
-    shared: &Shared,
-    node: NodeId,
-    incarnation: Incarnation,
-) -> Option<(NodeId, Incarnation, Reading, Duration, Duration)> {
+async fn ask(shared: &Shared, node: NodeId, incarnation: Incarnation) -> Option<PeerReading> {
     let asked = shared.clock.uptime();
     let call = shared
         .network
         .call(node, message_kinds::CLOCK, Bytes::new(), QUERY_TIMEOUT);
     let reading = Reading::decode(call.await.ok()?).ok()?;
-    Some((node, incarnation, reading, asked, shared.clock.uptime()))
+    Some(PeerReading {
+        node,
+        incarnation,
+        reading,
+        asked,
+        answered: shared.clock.uptime(),
+    })
 }
 
 /// Adopts the peer's cluster time, if it has one, and its remaining settling period.

@@ -118,7 +118,8 @@ impl Shared {
         E: From<io::Error> + Send + 'static,
     {
         let permit = self.io_threads.clone().acquire_owned().await;
-        let (shared, (sender, result)) = (self.clone(), oneshot::channel());
+        let shared = self.clone();
+        let (sender, result) = oneshot::channel();
         let operation = Box::new(move || {
             let _permit = permit;
             let _ = sender.send(operation(&shared.disk));

@@ -57,7 +57,8 @@ impl IndexWaiters {
         let mut waiting = self.waiting.lock();
         let now = open_view()?;
         let applied = now.applied().position.map_or(0, |last| last.index);
-        let (alive, (sender, view)) = (Arc::new(()), sync_channel(1));
+        let alive = Arc::new(());
+        let (sender, view) = sync_channel(1);
         match applied.cmp(&index) {
             Ordering::Greater => return Ok(None),
             // The channel has room for it.

@@ -230,7 +230,8 @@ impl Rules {
         twin: &TwinRow<'_>,
         times: [Timestamp; 3],
     ) -> Decision {
-        let ([not_before, due, deadline], now) = (times, moment.now);
+        let [not_before, due, deadline] = times;
+        let now = moment.now;
         let start = match moment.share.directive.mode {
             ShareMode::Run => self.start(moment, target, twin),
             _ => Err(Obstacle::Until(now.saturating_add(MINUTE))),

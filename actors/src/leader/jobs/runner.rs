@@ -80,7 +80,8 @@ struct Pass {
 /// Duty: keeps one runner for each share with work left.
 pub(crate) async fn run_shares(leadership: Leadership) {
     let mut directives = leadership.state.jobs.directives.subscribe();
-    let (mut tasks, mut runners) = (JoinSet::new(), BTreeMap::<u64, AbortHandle>::new());
+    let mut tasks = JoinSet::new();
+    let mut runners = BTreeMap::<u64, AbortHandle>::new();
     loop {
         runners.retain(|_, task| !task.is_finished());
         let shares = leadership.read(Reader::open_job_shares).await;

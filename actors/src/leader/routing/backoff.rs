@@ -81,8 +81,9 @@ impl Lane {
 
     /// Returns whether the backlog has reached half of the retention limit, by age or size.
     fn is_near_retention(&self) -> impl Future<Output = bool> + use<> {
-        let (leadership, place, (waiting, half)) =
-            (self.leadership.clone(), self.place(), self.waiting_bytes());
+        let leadership = self.leadership.clone();
+        let place = self.place();
+        let (waiting, half) = self.waiting_bytes();
         async move {
             let (Some(settings), Ok(Some((_, oldest)))) =
                 (leadership.settings(), first_event(&leadership, place).await)

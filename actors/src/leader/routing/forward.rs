@@ -86,7 +86,8 @@ impl Lane {
         round: &mut Round,
     ) -> Result<(), Failure> {
         let is_blocked_before = round.first.is_some();
-        let (mut held, mut failure): (Vec<RoutedMessage>, _) = (Vec::new(), None);
+        let mut held: Vec<RoutedMessage> = Vec::new();
+        let mut failure = None;
         loop {
             let next = pending.first().map_or(end, |message| message.sequence);
             if !is_blocked_before {

@@ -27,6 +27,15 @@ pub(crate) struct Stored {
     pub(crate) extension: Option<Extension>,
 }
 
+/// The layout of [`Stored`] below level 7.
+#[derive(Encode, Decode)]
+struct StoredV1 {
+    fence: Fence,
+    expires_at: Timestamp,
+    subscriptions: Vec<KeptSubscription>,
+    cursors: Vec<u64>,
+}
+
 #[derive(Debug, Clone, Default, PartialEq, Eq, Encode, Decode)]
 pub(crate) struct Extension {
     /// The epoch of the session's first connection.
@@ -131,7 +140,12 @@ impl Stored {
         if codec::version(bytes) == Some(EXTENDED_VERSION) {
             return entry::decode_version(EXTENDED_VERSION, bytes);
         }
-        let (fence, expires_at, subscriptions, cursors) = entry::decode(bytes)?;
+        let StoredV1 {
+            fence,
+            expires_at,
+            subscriptions,
+            cursors,
+        } = entry::decode(bytes)?;
         let progress = Progress {
             cursors,
             ..Progress::default()
@@ -157,7 +171,12 @@ impl Stored {
                 *cursor = sequence.min(*cursor);
             }
         }
-        entry::encode(&(self.fence, self.expires_at, &self.subscriptions, cursors))
+        entry::encode(&StoredV1 {
+            fence: self.fence,
+            expires_at: self.expires_at,
+            subscriptions: self.subscriptions.clone(),
+            cursors,
+        })
     }
 }
 

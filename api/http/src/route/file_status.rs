@@ -15,7 +15,8 @@ use crate::respond::{self, Answer};
 pub(crate) async fn get(call: Call) -> Answer {
     let status = call.hub().file_status().await?;
     let settings = call.hub().file_settings();
-    let (totals, (since, failure)) = (status.totals, status.copy_failure.unzip());
+    let totals = status.totals;
+    let (since, failure) = status.copy_failure.unzip();
     let object_store = FileObjectStoreStatus {
         endpoint: settings.object_store,
         bytes: totals.object_bytes,

@@ -30,6 +30,24 @@ const MAX_LISTED_BYTES: usize = 1 << 20;
 const ERRORS_BLOB: &str = "importErrors.log";
 const WARNINGS_BLOB: &str = "importWarnings.log";
 
+struct RefusedLine {
+    line: u64,
+    name: LineName,
+    error: ApiError,
+    is_warning: bool,
+}
+
+impl RefusedLine {
+    fn new(line: u64, name: LineName, error: ApiError) -> Self {
+        Self {
+            line,
+            name,
+            error,
+            is_warning: false,
+        }
+    }
+}
+
 /// Stored as JSON; a later release may add fields.
 #[derive(Debug, Default, Serialize, Deserialize)]
 #[serde(default)]
@@ -178,7 +196,7 @@ impl Import<'_> {
                     items.register(line, &operation);
                     importer.push(line, operation, size).await;
                 }
-                Err(error) => refused.push((line, name, error, false)),
+                Err(error) => refused.push(RefusedLine::new(line, name, error)),
             }
         }
         let mut succeeded = importer.finish().await.succeeded;
@@ -203,23 +221,37 @@ impl Import<'_> {
             if !(is_repeated && may_be_own) {
                 logins.cancel(line, &identity);
             }
-            refused.push((line, name, error.into(), is_repeated && may_be_own));
+            refused.push(RefusedLine {
+                line,
+                name,
+                error: error.into(),
+                is_warning: is_repeated && may_be_own,
+            });
         }
         for (line, name, error) in logins.store(self.hub, u64::MAX).await {
             succeeded = succeeded.saturating_sub(1);
-            refused.push((line, name, error, false));
+            refused.push(RefusedLine::new(line, name, error));
         }
         metrics::imported(succeeded, refused.len() as u64);
-        refused.sort_by_key(|(line, ..)| *line);
-        for (line, name, error, is_warning) in refused {
-            let Checkpoint {
-                errors, warnings, ..
-            } = &mut self.checkpoint;
-            let findings = if is_warning { warnings } else { errors };
-            findings.add(&ImportReport::error(line, &name, &error));
-        }
+        self.record_refusals(refused);
         self.checkpoint.done = self.seen;
         Ok(())
+    }
+
+    fn record_refusals(&mut self, mut refused: Vec<RefusedLine>) {
+        refused.sort_by_key(|refusal| refusal.line);
+        for refusal in refused {
+            let findings = if refusal.is_warning {
+                &mut self.checkpoint.warnings
+            } else {
+                &mut self.checkpoint.errors
+            };
+            findings.add(&ImportReport::error(
+                refusal.line,
+                &refusal.name,
+                &refusal.error,
+            ));
+        }
     }
 
     /// Lists a batch in the audit log. An earlier runner may have applied the failed lines of a repeated batch.

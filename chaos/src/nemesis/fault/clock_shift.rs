@@ -84,10 +84,11 @@ async fn comes(scene: &mut Scene, place: u64, ahead: i32, since: Since) -> anyho
 async fn stands(scene: &Scene, place: u64, ahead: i32, stored: &Stored) -> anyhow::Result<()> {
     let begin = Instant::now();
     scene.gets_on(&[]).await?;
-    let stay = match ahead > 0 {
-        true => scene.holds_for().max(RETENTION_ROUND),
+    let stay = if ahead > 0 {
+        scene.holds_for().max(RETENTION_ROUND)
+    } else {
         // Nothing is too old for a clock that is behind.
-        false => scene.holds_for(),
+        scene.holds_for()
     };
     sleep_until(begin + stay).await;
     stored.is_untouched(scene).await?;

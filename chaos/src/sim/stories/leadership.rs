@@ -172,7 +172,8 @@ fn a_new_leader_does_not_search_for_the_end_of_a_long_log() {
         took.collect::<Vec<u64>>()
     });
     // To halve a log of a thousand entries until eight are left takes seven round trips.
-    let (before, now): (u64, u64) = (short.iter().sum(), long.iter().sum());
+    let before: u64 = short.iter().sum();
+    let now: u64 = long.iter().sum();
     let rounds = LONGEST_WAY * seeds.len() as u64;
     assert!(now < before + 3 * rounds, "{short:?}, and then {long:?}");
 }

@@ -134,7 +134,8 @@ pub(super) async fn audit(
 ) -> anyhow::Result<Vec<String>> {
     // A job that ended while the time was that far behind is rightly taken for old, and removed.
     let may_be_removed = time_error.as_secs() >= JobSettings::default().job_history_seconds.into();
-    let (fleets, mut breaches) = (shared.fleets.lock().clone(), Vec::new());
+    let fleets = shared.fleets.lock().clone();
+    let mut breaches = Vec::new();
     for (number, fleet) in fleets {
         let mut completed = Vec::new();
         let mut removed = Vec::new();

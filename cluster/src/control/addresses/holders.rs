@@ -73,7 +73,8 @@ impl Shared {
         nodes: &BTreeSet<NodeId>,
     ) -> Result<BTreeSet<NodeId>, HubAdminError> {
         let answers = join_all(nodes.iter().map(|node| self.ask_states(*node, vec![ip]))).await;
-        let (mut able, mut reasons) = (BTreeSet::new(), BTreeMap::<String, Vec<String>>::new());
+        let mut able = BTreeSet::new();
+        let mut reasons = BTreeMap::<String, Vec<String>>::new();
         for (node, mut answer) in nodes.iter().zip(answers) {
             let reason = match answer.remove(&ip) {
                 Some(AddressState::Unable(reason)) => reason,

@@ -14,6 +14,15 @@ use crate::meta::records::AddressRecord;
 /// Bounds the renewal load: each address is renewed twice a second.
 const MAX_ADDRESSES: usize = 256;
 
+/// A node's suitability to hold an address. Fields are compared in order, and the lowest rank wins.
+#[derive(PartialEq, Eq, PartialOrd, Ord)]
+struct HolderRank {
+    is_outside_hub: bool,
+    addresses_of_hub: usize,
+    addresses: usize,
+    is_new: bool,
+}
+
 impl MetaState {
     /// The addresses of one hub.
     pub(crate) fn addresses_of(
@@ -47,12 +56,12 @@ impl MetaState {
             let others = self.addresses.iter();
             let others = others.filter(|(other, record)| **other != ip && record.holder == *node);
             let of_hub = others.clone().filter(|(_, record)| record.unit == unit);
-            (
-                !home.contains(node),
-                of_hub.count(),
-                others.count(),
-                Some(*node) != present,
-            )
+            HolderRank {
+                is_outside_hub: !home.contains(node),
+                addresses_of_hub: of_hub.count(),
+                addresses: others.count(),
+                is_new: Some(*node) != present,
+            }
         })
     }
 

@@ -16,6 +16,16 @@ const MAX_META_VOTERS: usize = 5;
 /// The smallest voter count that tolerates one failure.
 const MIN_META_VOTERS: usize = 3;
 
+/// A node's suitability as a voter. Fields are compared in order, and the lowest rank wins.
+#[derive(PartialEq, Eq, PartialOrd, Ord)]
+struct VoterRank {
+    is_follower: bool,
+    is_avoided: bool,
+    voters_in_zone: usize,
+    is_new: bool,
+    node: NodeId,
+}
+
 impl MetaState {
     pub(super) fn change_topology(
         &mut self,
@@ -121,11 +131,12 @@ impl MetaState {
         let mut voters = Vec::new();
         while voters.len() < count {
             let others = self.nodes.keys().filter(|node| !voters.contains(*node));
-            let next = others.copied().min_by_key(|node| {
-                let is_avoided = topology.avoids(*node);
-                let is_new = !present.contains(node);
-                let neighbours = topology.neighbours(*node, &voters);
-                (*node != leader, is_avoided, neighbours, is_new, *node)
+            let next = others.copied().min_by_key(|node| VoterRank {
+                is_follower: *node != leader,
+                is_avoided: topology.avoids(*node),
+                voters_in_zone: topology.neighbours(*node, &voters),
+                is_new: !present.contains(node),
+                node: *node,
             });
             voters.extend(next);
         }

@@ -54,11 +54,11 @@ struct Enrichment {
 
 impl EnrichmentArgs {
     pub(super) async fn execute(self) -> anyhow::Result<()> {
-        let (done, key, target, new) = match &self.command {
+        let (done, key, target) = match &self.command {
             EnrichmentCommand::List(target) => return list(target).await,
-            EnrichmentCommand::Create(new) => ("created", &new.key, &new.target, Some(new)),
-            EnrichmentCommand::Update(new) => ("updated", &new.key, &new.target, Some(new)),
-            EnrichmentCommand::Delete { key, target } => ("deleted", key, target, None),
+            EnrichmentCommand::Create(new) => ("created", &new.key, &new.target),
+            EnrichmentCommand::Update(new) => ("updated", &new.key, &new.target),
+            EnrichmentCommand::Delete { key, target } => ("deleted", key, target),
         };
         let change = |all: &mut Routing| {
             if !matches!(self.command, EnrichmentCommand::Create(_)) {
@@ -66,9 +66,13 @@ impl EnrichmentArgs {
                 let position = position_of("enrichment", keys, key)?;
                 all.enrichments.remove(position);
             }
-            all.enrichments.extend(new.map(|new| {
-                roost_admin::Enrichment::new(key.clone(), new.value.clone(), new.endpoints.clone())
-            }));
+            if let EnrichmentCommand::Create(new) | EnrichmentCommand::Update(new) = &self.command {
+                all.enrichments.push(roost_admin::Enrichment::new(
+                    key.clone(),
+                    new.value.clone(),
+                    new.endpoints.clone(),
+                ));
+            }
             Ok(())
         };
         ServiceClient::new(&target.resolve()?)?

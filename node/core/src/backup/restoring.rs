@@ -47,12 +47,9 @@ pub fn expiry_warnings(backup: &Backup, until: Timestamp) -> Vec<String> {
         .and_then(|stored| stored.read::<FileStoreSettings>().ok())
         .map_or(Duration::ZERO, |settings| settings.max_age);
     let mut warnings = Vec::new();
-    for (count, kind, setting, age) in [
-        (counts.events, "events", "retention.age", event_age),
-        (backup.count_files().0, "files", "files.max_age", file_age),
-    ] {
+    let mut warn = |count: u64, kind: &str, setting: &str, age: Duration| {
         if count == 0 || age.is_zero() {
-            continue;
+            return;
         }
         let first = to_the_second(until);
         let last = hub.at.saturating_add(age);
@@ -65,7 +62,9 @@ pub fn expiry_warnings(backup: &Backup, until: Timestamp) -> Vec<String> {
         warnings.push(format!(
             "{count} {kind} expire {when}: raise {setting} ({age}) to keep them"
         ));
-    }
+    };
+    warn(counts.events, "events", "retention.age", event_age);
+    warn(backup.count_files().0, "files", "files.max_age", file_age);
     if counts.messages > 0 {
         let count = counts.messages;
         warnings.push(format!("{count} queued messages keep their expiry times: overdue ones are dead-lettered at once"));

@@ -1,5 +1,6 @@
 //! The section `files` of a hub's settings.
 
+use std::ops::RangeInclusive;
 use std::time::Duration;
 
 use bincode::{Decode, Encode};
@@ -70,43 +71,28 @@ impl SettingsSection for FileStoreSettings {
     const NAME: &'static str = "files";
 
     fn check(&self) -> Result<(), InvalidConfiguration> {
-        let deliveries = self.max_notification_deliveries.into();
-        let ranges = [
-            (
-                "max_uploads_per_device",
-                self.max_uploads_per_device.into(),
-                0..=1000,
-                "0 to 1000",
-            ),
-            ("upload_ttl", self.upload_ttl.as_secs(), 1..=DAY, "1s to 1d"),
-            (
-                "notification_ttl",
-                self.notification_ttl.as_secs(),
-                1..=2 * DAY,
-                "1s to 2d",
-            ),
-            (
-                "notification_lock",
-                self.notification_lock.as_secs(),
-                1..=5 * MINUTE,
-                "1s to 5m",
-            ),
-            (
-                "max_notification_deliveries",
-                deliveries,
-                1..=100,
-                "1 to 100",
-            ),
-        ];
-        match ranges
-            .iter()
-            .find(|(_, value, range, _)| !range.contains(value))
-        {
-            Some((name, _, _, range)) => Err(InvalidConfiguration::Setting {
+        let check = |name: &str, value: u64, range: RangeInclusive<u64>, expected: &str| {
+            if range.contains(&value) {
+                return Ok(());
+            }
+            Err(InvalidConfiguration::Setting {
                 key: format!("files.{name}"),
-                problem: format!("must be {range}"),
-            }),
-            None => Ok(()),
-        }
+                problem: format!("must be {expected}"),
+            })
+        };
+        let uploads = self.max_uploads_per_device.into();
+        check("max_uploads_per_device", uploads, 0..=1000, "0 to 1000")?;
+        check("upload_ttl", self.upload_ttl.as_secs(), 1..=DAY, "1s to 1d")?;
+        let ttl = self.notification_ttl.as_secs();
+        check("notification_ttl", ttl, 1..=2 * DAY, "1s to 2d")?;
+        let lock = self.notification_lock.as_secs();
+        check("notification_lock", lock, 1..=5 * MINUTE, "1s to 5m")?;
+        let deliveries = self.max_notification_deliveries.into();
+        check(
+            "max_notification_deliveries",
+            deliveries,
+            1..=100,
+            "1 to 100",
+        )
     }
 }

@@ -123,7 +123,8 @@ struct Method {
 
 impl CreateArgs {
     pub(super) async fn execute(self) -> anyhow::Result<()> {
-        let (body, Named { id, common }) = (self.body()?, &self.job);
+        let body = self.body()?;
+        let Named { id, common } = &self.job;
         let client = common.connect()?;
         let job = client
             .create_or_preview(&["jobs", "v2", id.as_str()], &body, self.dry_run)
