@@ -189,6 +189,7 @@ request::requests! {
         ReadAppliedConfigurations [28, 11]
             -> [0] (Vec<AppliedConfiguration>, Option<Vec<u8>>), AtLeader, Always, 6;
         ListHaltedJobs [28, 13] -> [0] Vec<Job>, AtLeader, Always, 7;
+        CheckJobQuota [28, 14] -> [0] (), AtLeader, Always, 7;
         RenewBoundLink [28, 20] -> [0] (LinkToken, JobFile), AtLeader, Always, 7;
         PreviewWindow [28, 12] -> [0] (jobs::Preview, Option<Vec<u8>>), AtLeader, Always, 7;
     }

@@ -22,8 +22,8 @@ use super::{HubClient, REQUEST_TIMEOUT};
 use crate::node::jobs::{CATALOG, share_spec};
 use crate::wire::error::{HubError, Refused};
 use crate::wire::jobs::{
-    CatalogAnswer, ChangeCatalog, JobView, ListHaltedJobs, ListJobs, Preview, PreviewTargets,
-    PreviewWindow, ReadJob, SyncShares,
+    CatalogAnswer, ChangeCatalog, CheckJobQuota, JobView, ListHaltedJobs, ListJobs, Preview,
+    PreviewTargets, PreviewWindow, ReadJob, SyncShares,
 };
 
 const RETRY_BACKOFF: Duration = Duration::from_millis(50);
@@ -59,7 +59,7 @@ impl HubClient {
     /// Performs a dry run of a job and returns the counts.
     ///
     /// # Errors
-    /// 400004 if the draft is invalid.
+    /// 400004 if the draft is invalid, 403002 if the quota of ended jobs is full.
     pub async fn preview_job(&self, draft: JobDraft) -> Result<Preview, HubError> {
         self.preview_job_with_spec(draft)
             .await
@@ -69,7 +69,7 @@ impl HubClient {
     /// Like [`HubClient::preview_job`], and also returns the spec that the job would have.
     ///
     /// # Errors
-    /// 400004 if the draft is invalid.
+    /// 400004 if the draft is invalid, 403002 if the quota of ended jobs is full.
     pub async fn preview_job_with_spec(
         &self,
         draft: JobDraft,
@@ -77,6 +77,9 @@ impl HubClient {
         self.context
             .require_documents("has jobs and configurations")?;
         let spec = self.specify(draft).await?;
+        if self.context.has_rollout_rules() {
+            self.ask(CATALOG, CheckJobQuota).await?;
+        }
         let patches = self.sample_patches(&spec)?;
         let rollout = spec.rollout.as_ref();
         let window = rollout

@@ -50,8 +50,8 @@ use super::{Leadership, ServeAtLeader};
 use crate::node::jobs::targets_ended;
 use crate::wire::error::{HubError, Refused, damaged};
 use crate::wire::jobs::{
-    CatalogAnswer, ChangeCatalog, JobView, ListHaltedJobs, ListJobFiles, ListJobs, ListTransfers,
-    ReadJob, RemoveShare, SyncShares,
+    CatalogAnswer, ChangeCatalog, CheckJobQuota, JobView, ListHaltedJobs, ListJobFiles, ListJobs,
+    ListTransfers, ReadJob, RemoveShare, SyncShares,
 };
 use crate::wire::request::Answer;
 
@@ -167,6 +167,13 @@ impl ServeAtLeader for ChangeCatalog {
             JobOutcome::Refused(code, reason) => Err(Refused::rejected(code, reason)),
             _ => Ok(CatalogAnswer::Done),
         }
+    }
+}
+
+impl ServeAtLeader for CheckJobQuota {
+    async fn serve(self, leadership: &Leadership) -> Answer<Self> {
+        leadership.barrier().await?;
+        check_history_quota(leadership).await
     }
 }
 

@@ -42,6 +42,10 @@ pub(crate) struct ListTransfers;
 #[derive(Debug, Clone, Encode, Decode)]
 pub(crate) struct ListHaltedJobs(pub(crate) Timestamp);
 
+/// Fails if the quota of ended jobs leaves no room for a new job.
+#[derive(Debug, Clone, Encode, Decode)]
+pub(crate) struct CheckJobQuota;
+
 /// The files to which unfinished jobs hand out links.
 #[derive(Debug, Clone, Encode, Decode)]
 pub(crate) struct ListJobFiles;
