@@ -226,8 +226,9 @@ impl HubClient {
             alias: Some("count".to_owned()),
         };
         let limit = query.top.take().unwrap_or(u64::MAX);
-        (query.select, query.group_by, query.order_by) =
-            (Select::Items(vec![item]), Vec::new(), Vec::new());
+        query.select = Select::Items(vec![item]);
+        query.group_by = Vec::new();
+        query.order_by = Vec::new();
         let page = self.query(&query.to_string(), 1, None).await?;
         let row = page
             .rows

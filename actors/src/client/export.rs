@@ -81,7 +81,8 @@ impl Exporter {
             };
             if page.rows.is_empty() {
                 self.left.pop_front();
-                (self.pages, self.last) = (None, None);
+                self.pages = None;
+                self.last = None;
                 continue;
             }
             let identities: Vec<ExportedIdentity> = page

@@ -49,7 +49,8 @@ impl Records {
             .entry((operation.category, operation.level))
             .or_default();
         if budget.second != operation.time.as_secs() {
-            (budget.second, budget.used) = (operation.time.as_secs(), 0);
+            budget.second = operation.time.as_secs();
+            budget.used = 0;
         }
         let limit = match operation.level {
             Severity::Information => INFORMATION_PER_SECOND,
@@ -92,7 +93,8 @@ impl Records {
 impl Context {
     /// Adds an operation to the feed, stamped with this node's id and time.
     pub(crate) fn record(&self, mut operation: Operation) {
-        (operation.time, operation.node) = (self.cluster.clock().now(), self.cluster.me().get());
+        operation.time = self.cluster.clock().now();
+        operation.node = self.cluster.me().get();
         self.feed.records.lock().push(operation);
         self.feed.appended.notify_waiters();
     }

@@ -60,6 +60,8 @@ impl Trouble {
         if other.last_at > self.last_at {
             *self = other;
         }
-        (self.count, self.last_minute, self.first_at) = (count, last_minute, first_at);
+        self.count = count;
+        self.last_minute = last_minute;
+        self.first_at = first_at;
     }
 }

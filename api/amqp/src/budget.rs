@@ -92,7 +92,8 @@ impl Share {
     pub(crate) fn update(&mut self, now: Instant) -> Option<Instant> {
         if now >= self.period_ends {
             self.previous = std::mem::take(&mut self.current);
-            (self.period, self.period_ends) = (Period(self.period.0 + 1), now + PERIOD);
+            self.period = Period(self.period.0 + 1);
+            self.period_ends = now + PERIOD;
         }
         self.report(self.current + self.previous);
         (self.reported > 0).then_some(self.period_ends)

@@ -295,7 +295,8 @@ impl<S: Source> Merge<S> {
         let mut left = self.buffered();
         let mut dropped = 0;
         while (left > count || self.is_crowded()) && self.pop_oldest().is_some() {
-            (left, dropped) = (left - 1, dropped + 1);
+            left = left - 1;
+            dropped = dropped + 1;
         }
         dropped
     }

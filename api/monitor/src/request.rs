@@ -60,12 +60,13 @@ impl Request<'_> {
                 operation = operation.with("name", id(name));
             }
             _ => {
-                (operation.device_id, operation.module_id) =
-                    (self.device.map(id), self.module.map(id))
+                operation.device_id = self.device.map(id);
+                operation.module_id = self.module.map(id);
             }
         }
         operation.duration_ms = u64::try_from(self.duration.as_millis()).ok();
-        (operation.code, operation.tracking_id) = (self.code, self.tracking_id);
+        operation.code = self.code;
+        operation.tracking_id = self.tracking_id;
         Some(operation)
     }
 }

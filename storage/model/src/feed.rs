@@ -166,7 +166,8 @@ impl Operation {
     /// Sets the severity and reason.
     #[must_use]
     pub fn because(mut self, level: Severity, reason: &str) -> Self {
-        (self.level, self.reason) = (level, Some(shortened(reason)));
+        self.level = level;
+        self.reason = Some(shortened(reason));
         self
     }
 

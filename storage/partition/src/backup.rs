@@ -122,7 +122,8 @@ impl PartitionBackup {
             let base = batch.header.base_sequence;
             let next = batch.header.next_sequence();
             if place == 0 && base > self.run.end {
-                (self.run, self.events) = (base..base, 0);
+                self.run = base..base;
+                self.events = 0;
             }
             if base != self.run.end || next > self.row.next {
                 return Err(PartitionError::EventMissing(self.run.end));
@@ -218,7 +219,8 @@ impl PartitionBackup {
             let mark = Mark::at_or_before(&rows, row.begin)?;
             row.trimmed_bytes = row.trimmed_bytes.max(mark.map_or(0, |mark| mark.bytes));
         } else {
-            (row.begin, row.trimmed_bytes) = (row.next, row.appended_bytes);
+            row.begin = row.next;
+            row.trimmed_bytes = row.appended_bytes;
         }
         if row.begin == self.row.begin {
             return Ok(());

@@ -85,7 +85,8 @@ impl ChangeFeeds {
                 }
             }
             if waiting.identities.len() > MAX_WAITING {
-                (waiting.identities, waiting.has_overflowed) = (BTreeMap::new(), true);
+                waiting.identities = BTreeMap::new();
+                waiting.has_overflowed = true;
             }
             true
         });

@@ -386,7 +386,8 @@ fn skip_event_numbers(
         bytes: row.appended_bytes,
     };
     if row.begin == row.next {
-        (row.begin, row.next) = (next, next);
+        row.begin = next;
+        row.next = next;
     } else {
         let key = |tail: &[u8]| rows.prefix.key(tail);
         while row.next < next {
@@ -398,7 +399,8 @@ fn skip_event_numbers(
         }
         batch.put(PARTITION, &key(&mark::tail(next)), &end.encode());
     }
-    (row.sessions_written_at, row.sessions_written_bytes) = (end.sequence, end.bytes);
+    row.sessions_written_at = end.sequence;
+    row.sessions_written_bytes = end.bytes;
 }
 
 #[cfg(test)]

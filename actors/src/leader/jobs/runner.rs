@@ -189,7 +189,8 @@ impl Runner {
         if share.directive.mode != self.share.directive.mode {
             self.running.is_wanted = true;
             if !share.directive.mode.is_open() {
-                (self.pending, self.ready) = (Pass::default(), VecDeque::new());
+                self.pending = Pass::default();
+                self.ready = VecDeque::new();
                 self.pending.is_wanted = true;
             }
         }
@@ -327,7 +328,8 @@ impl Runner {
     }
 
     fn want_all_passes(&mut self) {
-        (self.pending.is_wanted, self.running.is_wanted) = (true, true);
+        self.pending.is_wanted = true;
+        self.running.is_wanted = true;
         self.joining.is_wanted = self.share.is_continuous && self.share.cursor.is_none();
     }
 

@@ -68,7 +68,11 @@ impl Proposal for BulkCommand {
 impl ServeAtLeader for ApplyBulk {
     async fn serve(self, leadership: &Leadership) -> Answer<Self> {
         let operations = Arc::unwrap_or_clone(self.operations);
-        let (indexes, operations, mut failures) = without_refused_ids(leadership, operations)?;
+        let CheckedIds {
+            indexes,
+            operations,
+            mut failures,
+        } = without_refused_ids(leadership, operations)?;
         if operations.is_empty() {
             return Ok(failures);
         }
@@ -191,13 +195,18 @@ fn entry_lengths(costs: &[usize]) -> Vec<usize> {
     lengths
 }
 
-/// The indexes of the accepted operations, those operations, and the failures of those with an invalid new id.
-type Sorted = (Vec<u32>, Vec<BulkOperation>, Vec<(u32, ItemFailure)>);
+/// The operations whose ids are valid, and the failures of the others.
+struct CheckedIds {
+    /// The index of each of `operations` in the request.
+    indexes: Vec<u32>,
+    operations: Vec<BulkOperation>,
+    failures: Vec<(u32, ItemFailure)>,
+}
 
 fn without_refused_ids(
     leadership: &Leadership,
     operations: Vec<BulkOperation>,
-) -> Result<Sorted, Refused> {
+) -> Result<CheckedIds, Refused> {
     let mut indexes = Vec::new();
     let mut valid = Vec::new();
     let mut failures = Vec::new();
@@ -216,7 +225,11 @@ fn without_refused_ids(
             }
         }
     }
-    Ok((indexes, valid, failures))
+    Ok(CheckedIds {
+        indexes,
+        operations: valid,
+        failures,
+    })
 }
 
 fn refused_id(

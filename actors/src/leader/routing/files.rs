@@ -73,7 +73,8 @@ impl Lane {
                         other_name,
                         "the file name is in use; writing under another name"
                     );
-                    (names, span.may_shrink) = (names + 1, false);
+                    names = names + 1;
+                    span.may_shrink = false;
                     continue;
                 }
             }
@@ -109,10 +110,12 @@ impl Lane {
             while !rest.is_empty() {
                 rest = rest.get(self.send(rest).await?.len()..).unwrap_or_default();
             }
-            (at, count) = (page.covers.end, count + page.messages.len() as u64);
+            at = page.covers.end;
+            count = count + page.messages.len() as u64;
             let bytes = self.sink.as_ref().map_or(0, |sink| sink.file_bytes());
             if span.may_shrink && bytes >= settings.max_bytes {
-                (span.seal.end, span.open_until) = (at, None);
+                span.seal.end = at;
+                span.open_until = None;
             }
         }
         Ok(Some(count))

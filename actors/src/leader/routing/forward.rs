@@ -56,7 +56,8 @@ impl Lane {
             let Some(refusal) = self.retry_first_refused(doubt).await? else {
                 return Ok(());
             };
-            (round.first, from) = (Some(refusal), doubt.probed_to);
+            round.first = Some(refusal);
+            from = doubt.probed_to;
         }
         while from < end && round.count < MAX_PROBES {
             let page = self.select(from..SequenceNumber(u64::MAX)).await?;
@@ -154,7 +155,8 @@ impl Lane {
             return Ok(None);
         }
         if self.blames_messages(doubt).await {
-            (self.proven_to, self.doubt) = (doubt.probed_to, None);
+            self.proven_to = doubt.probed_to;
+            self.doubt = None;
             return Ok(None);
         }
         let sent = self.send_batch(&mut page.messages).await;
@@ -197,7 +199,8 @@ impl Lane {
             .send(&pending[..offered])
             .await
             .unwrap_or_else(|failure| {
-                (sent.failure, attempted) = (Some(failure), offered);
+                sent.failure = Some(failure);
+                attempted = offered;
                 Vec::new()
             });
         let answered = verdicts.len().min(offered);

@@ -303,7 +303,8 @@ impl Lane {
         let now = self.leadership.now();
         self.metrics.delivered.increment(count);
         self.update(|record| record.note_success(now));
-        (self.failures, self.doubt) = (0, None);
+        self.failures = 0;
+        self.doubt = None;
     }
 
     /// Adds an operation of the endpoint to the feed; with a reason it is an error.
@@ -322,7 +323,8 @@ impl Lane {
         if self.inspect(|record| record.failing_since.is_some()) {
             self.update(|record| record.failing_since = None);
         }
-        (self.failures, self.doubt) = (0, None);
+        self.failures = 0;
+        self.doubt = None;
     }
 
     pub(super) fn dead_letter(&mut self, message: &RoutedMessage, reason: &str) {

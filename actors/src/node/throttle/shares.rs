@@ -73,9 +73,10 @@ impl Context {
                 self.publish_bucket(class, bucket.as_ref(), 0);
             }
         }
-        (state.device_telemetry, state.device_twins) =
-            (limit(DEVICE_TELEMETRY), limit(DEVICE_TWINS));
-        (state.connections, state.daily_messages) = (limit(CONNECTIONS), limit(DAILY_MESSAGES));
+        state.device_telemetry = limit(DEVICE_TELEMETRY);
+        state.device_twins = limit(DEVICE_TWINS);
+        state.connections = limit(CONNECTIONS);
+        state.daily_messages = limit(DAILY_MESSAGES);
         self.throttle.is_on.store(is_on, Ordering::Relaxed);
         is_on
     }
@@ -112,7 +113,8 @@ impl Context {
         if usage.day != day {
             // Reset the count, except in the first round: messages counted before it belong to today.
             usage.own_messages *= u64::from(usage.day == 0);
-            (usage.day, usage.other_messages) = (day, BTreeMap::new());
+            usage.day = day;
+            usage.other_messages = BTreeMap::new();
         }
         let mut demand = [0; CLASSES];
         for (class, bucket) in OperationClass::ALL.into_iter().zip(&mut state.buckets) {

@@ -27,8 +27,14 @@ const RETRY_INTERVAL: Duration = Duration::from_millis(250);
 /// gateway's other devices are not blocked.
 pub(super) const MAX_WAITING_TOKENS: usize = 16;
 
-/// An identity that a token may be for, the session that it renews, and the signer that it must have.
-pub(super) type Candidate = (Identity, Option<Arc<Session>>, Option<Signer>);
+/// An identity that a token may be for.
+pub(super) struct Candidate {
+    identity: Identity,
+    /// The session that the token would renew.
+    session: Option<Arc<Session>>,
+    /// The signer that the token must have.
+    signer: Option<Signer>,
+}
 
 impl Connection {
     /// Handles a `put-token` request. It is settled before the response is sent, as uamqp requires.
@@ -124,7 +130,11 @@ impl Connection {
                 .filter(|device| self.renews_session(&identity, device, token));
             let session = device.and_then(|device| device.session.clone());
             let signer = self.link_signer(&identity).cloned();
-            (identity, session, signer)
+            Candidate {
+                identity,
+                session,
+                signer,
+            }
         };
         (candidate(first), second.map(candidate))
     }
@@ -236,7 +246,7 @@ pub(super) async fn proved(
     token: &str,
     until: Instant,
 ) -> (Identity, Result<Verified, Refusal>) {
-    let identity = first.0.clone();
+    let identity = first.identity.clone();
     let refusal = match verify(edge, first, token, until).await {
         Err(refusal) if !refusal.is_transient() => refusal,
         result => return (identity, result),
@@ -244,7 +254,7 @@ pub(super) async fn proved(
     let Some(second) = second else {
         return (identity, Err(refusal));
     };
-    let other = second.0.clone();
+    let other = second.identity.clone();
     match verify(edge, second, token, until).await {
         Ok(verified) => (other, Ok(verified)),
         // The signature matches only the second identity.
@@ -261,10 +271,15 @@ fn is_unauthorized(refusal: &Refusal) -> bool {
 /// Verifies a token for one identity, and renews its session unless that needs another signer.
 async fn verify(
     edge: &Edge,
-    (identity, session, required): Candidate,
+    candidate: Candidate,
     token: &str,
     until: Instant,
 ) -> Result<Verified, Refusal> {
+    let Candidate {
+        identity,
+        session,
+        signer: required,
+    } = candidate;
     if required.is_none() && !is_for_endpoint(token) {
         let expires_at = verify_with_retry(edge, &identity, session, token, until).await?;
         return Ok(Verified {

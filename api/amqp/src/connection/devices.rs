@@ -99,7 +99,8 @@ impl Connection {
             credential = longest_lived.credential();
             device.link_signer = Some(longest_lived.signer.clone());
         }
-        (device.turn, device.policy_token) = (None, policy_token);
+        device.turn = None;
+        device.policy_token = policy_token;
         let named = |name| {
             device
                 .waiting

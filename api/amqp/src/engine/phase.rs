@@ -171,7 +171,8 @@ impl Engine {
     fn forget_everything(&mut self) {
         self.sessions.clear();
         self.low_windows.clear();
-        (self.links, self.assembled) = (0, 0);
+        self.links = 0;
+        self.assembled = 0;
     }
 }
 

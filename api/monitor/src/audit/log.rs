@@ -230,7 +230,8 @@ mod tests {
             "operation":"put policy","level":"Information","properties":{"name":"reader"}}"#;
         let mut expected =
             Operation::new(Category::Administrative, "put policy").with("name", "reader");
-        (expected.time, expected.node) = (Timestamp::from_secs(1_767_225_600), 2);
+        expected.time = Timestamp::from_secs(1_767_225_600);
+        expected.node = 2;
         assert_eq!(
             serde_json::from_slice::<Operation>(stored).unwrap(),
             expected

@@ -98,7 +98,8 @@ impl<S: Source> Input<S> {
         let mut skipped = 0;
         let lag = self.tail.source.distance(self.scanned, first);
         if may_skip && lag > MAX_RATED_LAG {
-            (skipped, self.scanned) = (lag, first);
+            skipped = lag;
+            self.scanned = first;
         }
         if let Some((entries, next)) = self.read_tail() {
             self.accept(entries, next, filter);
@@ -158,7 +159,8 @@ impl<S: Source> Input<S> {
                 let Some(chunk) = chunk.filter(|chunk| chunk.next > from) else {
                     return 0;
                 };
-                (from, max_bytes) = (chunk.next, max_bytes.saturating_sub(chunk.bytes()));
+                from = chunk.next;
+                max_bytes = max_bytes.saturating_sub(chunk.bytes());
                 let entries = chunk.entries.into_iter();
                 found.extend(entries.filter(|entry| entry.position < before && filter(entry)));
             }

@@ -174,7 +174,8 @@ impl<T> Ring<T> {
             self.first = oldest.position + 1;
         }
         self.entries.extend(chunk.entries);
-        (self.next, self.error) = (chunk.next, None);
+        self.next = chunk.next;
+        self.error = None;
     }
 
     /// Returns the entries at or after `position`, which must not be before `first`.

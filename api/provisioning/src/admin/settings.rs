@@ -178,7 +178,8 @@ impl Administration {
                 .iter_mut()
                 .find(|known| other.is_hub(&known.hub))
             {
-                (known.policy, known.key) = (link.policy.clone(), link.key);
+                known.policy = link.policy.clone();
+                known.key = link.key;
             } else if settings.links.len() < MAX_LINKS {
                 settings.links.push(link.clone());
             } else {

@@ -193,7 +193,8 @@ impl Placement<'_> {
             ..before.clone()
         };
         if record.status_reason.as_deref() == Some(LEAVING) {
-            (draft.status, draft.status_reason) = (Status::Enabled, None);
+            draft.status = Status::Enabled;
+            draft.status_reason = None;
         }
         if draft == before && twin.is_none() {
             return Ok((placed, false));

@@ -103,7 +103,8 @@ impl Clients {
     pub(super) async fn connect_idle(&self, ip: IpAddr) -> anyhow::Result<IdleDevices> {
         let connect = |options: &ConnectOptions| {
             let mut options = options.clone();
-            (options.address, options.keep_alive) = (SocketAddr::new(ip, 8883).to_string(), 1000);
+            options.address = SocketAddr::new(ip, 8883).to_string();
+            options.keep_alive = 1000;
             Client::connect(options)
         };
         let clients = try_join_all(self.idle.iter().map(connect)).await?;

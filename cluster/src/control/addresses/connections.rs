@@ -39,7 +39,8 @@ pub(super) async fn publish(shared: &Shared, daemon: &dyn AddressKeeper, ip: IpA
         };
         connections.sort_unstable();
         if connections != listed {
-            (listed, delivered) = (connections, BTreeMap::new());
+            listed = connections;
+            delivered = BTreeMap::new();
         }
         let meta = shared.meta_state();
         let home = meta

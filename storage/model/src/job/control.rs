@@ -167,7 +167,8 @@ impl Job {
     pub fn pause(&mut self, reason: impl Into<String>) -> Result<(), InvalidJob> {
         self.require_open("paused")?;
         if !self.is_paused {
-            (self.is_paused, self.reason) = (true, Some(reason.into()));
+            self.is_paused = true;
+            self.reason = Some(reason.into());
             self.allowances.fill(0);
             self.revision += 1;
         }
@@ -181,7 +182,9 @@ impl Job {
     pub fn resume(&mut self, counts: JobCounts) -> Result<(), InvalidJob> {
         self.require_open("resumed")?;
         if self.is_paused {
-            (self.is_paused, self.reason, self.baseline) = (false, None, counts);
+            self.is_paused = false;
+            self.reason = None;
+            self.baseline = counts;
             self.revision += 1;
         }
         Ok(())
@@ -198,7 +201,9 @@ impl Job {
     }
 
     pub(super) fn end(&mut self, phase: JobPhase, at: Timestamp) {
-        (self.phase, self.is_paused, self.soak_until) = (phase, false, None);
+        self.phase = phase;
+        self.is_paused = false;
+        self.soak_until = None;
         self.reason.take_if(|_| {
             !matches!(
                 phase,

@@ -130,8 +130,11 @@ impl Container {
 impl TransferJob {
     /// Ends the job and discards its signed container URLs.
     pub fn end(&mut self, status: TransferStatus, at: Timestamp) {
-        (self.status, self.ended_at, self.checkpoint) = (status, Some(at), Vec::new());
-        (self.spec.input_container, self.spec.output_container) = (None, None);
+        self.status = status;
+        self.ended_at = Some(at);
+        self.checkpoint = Vec::new();
+        self.spec.input_container = None;
+        self.spec.output_container = None;
         if status == TransferStatus::Completed {
             self.progress = 100;
         }

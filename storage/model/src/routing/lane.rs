@@ -109,7 +109,8 @@ impl LaneRecord {
     }
 
     pub fn note_success(&mut self, now: Timestamp) {
-        (self.last_attempt_at, self.last_success_at) = (now, now);
+        self.last_attempt_at = now;
+        self.last_success_at = now;
         self.failing_since = None;
     }
 
@@ -144,7 +145,8 @@ impl LaneRecord {
     pub fn skip_to(&mut self, begin: SequenceNumber, now: Timestamp) {
         let lost = begin.get().saturating_sub(self.next.get());
         if lost > 0 {
-            (self.next, self.last_lost_at) = (begin, now);
+            self.next = begin;
+            self.last_lost_at = now;
             self.lost_count += lost;
             // The sealed file may already exist in full; a partial one must not overwrite it.
             self.seal = None;

@@ -216,7 +216,8 @@ impl Documents {
             };
             match (first, list) {
                 ('[', None) => {
-                    (self.begun, self.spread) = (true, true);
+                    self.begun = true;
+                    self.spread = true;
                     self.form = Form::List {
                         line: self.cursor.line(),
                     };
@@ -231,7 +232,8 @@ impl Documents {
                         match State::begins(self.cursor.rest()) {
                             None if !self.ended => return Ok(None),
                             Some(true) if self.subject == Subject::Devices => {
-                                (self.begun, self.spread) = (true, true);
+                                self.begun = true;
+                                self.spread = true;
                                 self.form = Form::State(State::default());
                                 self.cursor.advance(1);
                                 return Ok(self.next_entry());
@@ -367,7 +369,8 @@ impl Documents {
         })?;
         let bytes = header.len();
         self.cursor.advance(bytes);
-        (self.begun, self.spread) = (true, true);
+        self.begun = true;
+        self.spread = true;
         self.form = Form::Table(table);
         Ok(self.next_row())
     }

@@ -84,7 +84,8 @@ impl Context<'_> {
     ) -> Result<(), PartitionError> {
         let key = identity_key(identity);
         if let Some(before) = before {
-            (after.version, after.updated_at) = (before.version.wrapping_add(1), self.at);
+            after.version = before.version.wrapping_add(1);
+            after.updated_at = self.at;
             count(&mut share.counts, before, |counter| {
                 counter.saturating_sub(1)
             });

@@ -250,7 +250,8 @@ impl Runner {
             .await?;
         // A newer directive was applied first and invalidated some starts.
         if taken.contains(&false) {
-            (self.pending.is_wanted, self.running.is_wanted) = (true, true);
+            self.pending.is_wanted = true;
+            self.running.is_wanted = true;
         }
         self.refresh().map(|_| taken)
     }

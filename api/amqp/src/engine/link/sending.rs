@@ -114,7 +114,8 @@ impl Sending {
         if !front.started {
             self.credit = self.credit.checked_sub(1)?;
             self.delivery_count = self.delivery_count.plus(1);
-            (front.started, front.id) = (true, id);
+            front.started = true;
+            front.id = id;
         }
         Some(front)
     }

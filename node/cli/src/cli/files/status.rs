@@ -129,7 +129,8 @@ mod tests {
         assert_eq!(problems(&status).len(), 1);
         status.is_disk_full = true;
         let store = status.object_store.as_mut().unwrap();
-        (store.failing_since, store.failure) = (Some("noon".into()), Some("403".into()));
+        store.failing_since = Some("noon".into());
+        store.failure = Some("403".into());
         assert_eq!(problems(&status).len(), 3);
     }
 }

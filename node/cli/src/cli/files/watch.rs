@@ -51,7 +51,8 @@ impl WatchArgs {
                 }
                 Err(error) => return Err(error.into()),
             }
-            (has_reached_hub, is_failing) = (true, false);
+            has_reached_hub = true;
+            is_failing = false;
         }
         Ok(())
     }

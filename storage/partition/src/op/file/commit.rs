@@ -48,7 +48,8 @@ impl CommitFile {
         }
         self.check(before.as_ref(), rows.counters.totals.local_bytes)?;
 
-        (upload.content, upload.is_finished) = (Some(self.content), upload.uploader.is_none());
+        upload.content = Some(self.content);
+        upload.is_finished = upload.uploader.is_none();
         rows.put_upload(&upload)?;
         discard_blocks(&mut rows, &upload)?;
         // The object store will never get the file that is replaced.

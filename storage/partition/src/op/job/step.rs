@@ -86,7 +86,8 @@ impl StepTargets {
             let mut is_as_meant = true;
             match action {
                 StepAction::Undo(state) => {
-                    (record.state, record.attempts) = (state, record.attempts.saturating_sub(1));
+                    record.state = state;
+                    record.attempts = record.attempts.saturating_sub(1);
                     record.started_at = record.started_at.filter(|_| record.attempts > 0);
                 }
                 StepAction::Set {
@@ -94,7 +95,8 @@ impl StepTargets {
                     response,
                     error,
                 } => {
-                    (record.state, record.error) = (state, error);
+                    record.state = state;
+                    record.error = error;
                     record.response = response.or(record.response);
                     if state == TargetState::Completed && share.directive.wave > 0 {
                         // The twin may have changed since the leader read it, so the soak must check it again.
@@ -104,7 +106,8 @@ impl StepTargets {
                 start => match self.start(context, &share, &identity, &mut record, start)? {
                     Ok(change) => desired.extend(change.map(|change| (identity.clone(), change))),
                     Err(error) => {
-                        (record.state, record.error) = (TargetState::Failed, Some(error));
+                        record.state = TargetState::Failed;
+                        record.error = Some(error);
                         is_as_meant = false;
                     }
                 },
@@ -131,7 +134,8 @@ impl StepTargets {
             return Ok(Err(TargetError::not_found()));
         }
         if record.attempts == 0 {
-            (record.wave, record.started_at) = (share.directive.wave, Some(context.at));
+            record.wave = share.directive.wave;
+            record.started_at = Some(context.at);
         } else if context.level >= Level::V0_4 {
             record.started_at = Some(context.at);
         }

@@ -152,7 +152,8 @@ mod tests {
         assert_eq!(ending_line(&connection), "lost at node 3");
         connection.connection_state = "Disconnected".to_owned();
         connection.connection_state_updated_time = "0001-01-01T00:00:00".to_owned();
-        (connection.session, connection.last_disconnect) = (None, None);
+        connection.session = None;
+        connection.last_disconnect = None;
         assert_eq!(connection_line(&connection), "Disconnected");
         assert_eq!(ending_line(&connection), "");
     }
