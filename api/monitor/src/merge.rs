@@ -295,8 +295,8 @@ impl<S: Source> Merge<S> {
         let mut left = self.buffered();
         let mut dropped = 0;
         while (left > count || self.is_crowded()) && self.pop_oldest().is_some() {
-            left = left - 1;
-            dropped = dropped + 1;
+            left -= 1;
+            dropped += 1;
         }
         dropped
     }

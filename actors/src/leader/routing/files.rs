@@ -73,7 +73,7 @@ impl Lane {
                         other_name,
                         "the file name is in use; writing under another name"
                     );
-                    names = names + 1;
+                    names += 1;
                     span.may_shrink = false;
                     continue;
                 }
@@ -111,7 +111,7 @@ impl Lane {
                 rest = rest.get(self.send(rest).await?.len()..).unwrap_or_default();
             }
             at = page.covers.end;
-            count = count + page.messages.len() as u64;
+            count += page.messages.len() as u64;
             let bytes = self.sink.as_ref().map_or(0, |sink| sink.file_bytes());
             if span.may_shrink && bytes >= settings.max_bytes {
                 span.seal.end = at;

@@ -149,8 +149,8 @@ impl Job {
                 .saturating_mul(lack(report))
                 .div_ceil(lacking.max(1))
                 .min(lack(report));
-            grant = grant - part;
-            lacking = lacking - lack(report);
+            grant -= part;
+            lacking -= lack(report);
             if let Some(allowance) = self.allowances.get_mut(index) {
                 *allowance = bound(report).min(wanted(report)) + part;
             }

@@ -107,7 +107,7 @@ async fn copy(
     while written < size {
         if let Ok(Ok(Some(bytes))) = timeout(IDLE_TIMEOUT, response.chunk()).await {
             output.write_all(&bytes).map_err(cannot_write)?;
-            written = written + bytes.len() as u64;
+            written += bytes.len() as u64;
             progressed = Instant::now();
             bar.at(written);
             continue;
