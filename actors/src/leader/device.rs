@@ -7,7 +7,7 @@ use std::sync::Arc;
 
 use futures::FutureExt as _;
 use ractor::{Actor, ActorProcessingErr, ActorRef};
-use roost_model::{Identity, PartitionId};
+use roost_model::{Gcra, Identity, PartitionId};
 use tokio::sync::Notify;
 use tokio::sync::mpsc::error::TrySendError;
 
@@ -15,7 +15,6 @@ use super::Leadership;
 use super::activity::{Activity, ActivityGuard};
 use super::pump::PumpHandle;
 use super::pump::protocol::PumpCommand;
-use crate::node::throttle::bucket::DeviceRate;
 use crate::wire::error::Refused;
 use crate::wire::reply::ReplyPort;
 use crate::wire::request::{AtDeviceActor, Request};
@@ -54,7 +53,7 @@ pub(crate) struct Device {
     pub(super) subscribed: Arc<Notify>,
     pub(super) pump: Option<PumpHandle>,
     /// The rate limiter for the device's sessionless telemetry, across all nodes.
-    pub(super) telemetry_rate: Arc<DeviceRate>,
+    pub(super) telemetry_rate: Arc<Gcra>,
 }
 
 impl Actor for DeviceActor {

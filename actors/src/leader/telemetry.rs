@@ -9,7 +9,9 @@ use bytes::BytesMut;
 use roost_cluster::rpc::{Stream, StreamReceiver, StreamSender};
 use roost_cluster::{Exceptions, ProposeError, Role};
 use roost_model::throttle::OperationClass;
-use roost_model::{ConnectionEpoch, ErrorCode, Identity, MessageSource, Origin, encode_record};
+use roost_model::{
+    ConnectionEpoch, ErrorCode, Gcra, Identity, MessageSource, Origin, encode_record,
+};
 use roost_partition::{AppendEvents, AppendRejection};
 use tokio::sync::{mpsc, oneshot};
 
@@ -17,7 +19,6 @@ use super::Leadership;
 use super::admission::admit_to_endpoint;
 use super::device::{Device, ServeAtDevice};
 use crate::node::throttle::Demand;
-use crate::node::throttle::bucket::DeviceRate;
 use crate::wire::error::{HubError, Refused};
 use crate::wire::reply::ReplyPort;
 use crate::wire::request::Answer;
@@ -102,7 +103,7 @@ impl ServeAtDevice for SendEvents {
 async fn store_events(
     leadership: Leadership,
     request: SendEvents,
-    rate: Arc<DeviceRate>,
+    rate: Arc<Gcra>,
 ) -> Answer<SendEvents> {
     let SendEvents {
         identity,

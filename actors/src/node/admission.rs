@@ -14,13 +14,12 @@ use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 
 use dashmap::DashMap;
-use roost_model::PartitionId;
+use roost_model::{Gcra, PartitionId};
 use tokio::sync::{OwnedSemaphorePermit, Semaphore};
 use tokio::time::Instant;
 
 use super::Context;
 use super::metrics::{self, Population};
-use super::throttle::bucket::DeviceRate;
 use crate::wire::error::HubError;
 
 /// The window for new connections, divided among a hub's partitions.
@@ -40,7 +39,7 @@ const CLOSE_CAUSES_PER_SECOND: u64 = 200;
 pub(crate) struct Admission {
     windows: DashMap<PartitionId, Windows>,
     pub(crate) waiting: Population,
-    close_causes: DeviceRate,
+    close_causes: Gcra,
     first_close_at: OnceLock<Instant>,
 }
 

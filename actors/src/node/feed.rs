@@ -8,6 +8,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use parking_lot::Mutex;
+use roost_model::Gcra;
 use roost_model::feed::{Category, FeedPage, FeedPosition, Operation, Severity};
 use tokio::sync::Notify;
 
@@ -37,30 +38,25 @@ struct Records {
 
 #[derive(Debug, Default)]
 struct Budget {
-    second: u64,
-    used: u32,
+    rate: Gcra,
     suppressed: u64,
 }
 
 impl Records {
-    fn push(&mut self, mut operation: Operation) {
+    fn push(&mut self, mut operation: Operation, second: u64) {
         let budget = self
             .budgets
             .entry((operation.category, operation.level))
             .or_default();
-        if budget.second != operation.time.as_secs() {
-            budget.second = operation.time.as_secs();
-            budget.used = 0;
-        }
         let limit = match operation.level {
             Severity::Information => INFORMATION_PER_SECOND,
             _ => ERRORS_PER_SECOND,
         };
-        if budget.used >= limit {
+        let now = Duration::from_secs(second);
+        if budget.rate.take(1, limit.into(), now).is_err() {
             budget.suppressed += 1;
             return;
         }
-        budget.used += 1;
         operation.suppressed += std::mem::take(&mut budget.suppressed);
         if self.kept.len() >= KEPT_RECORDS {
             self.kept.pop_front();
@@ -95,7 +91,9 @@ impl Context {
     pub(crate) fn record(&self, mut operation: Operation) {
         operation.time = self.cluster.clock().now();
         operation.node = self.cluster.me().get();
-        self.feed.records.lock().push(operation);
+        let mut records = self.feed.records.lock();
+        records.push(operation, self.throttle.started_at.elapsed().as_secs());
+        drop(records);
         self.feed.appended.notify_waiters();
     }
 }
@@ -121,14 +119,9 @@ impl ServeAtNode for ReadFeed {
 
 #[cfg(test)]
 mod tests {
-    use roost_model::{ErrorCode, Timestamp};
+    use roost_model::ErrorCode;
 
     use super::*;
-
-    fn at(second: u64, mut operation: Operation) -> Operation {
-        operation.time = Timestamp::from_secs(second);
-        operation
-    }
 
     fn connect() -> Operation {
         Operation::new(Category::Connections, "deviceConnect")
@@ -138,9 +131,9 @@ mod tests {
     fn a_flood_of_refusals_is_counted_and_leaves_room_for_others() {
         let mut records = Records::default();
         let refusal = connect().failed(ErrorCode::IotHubUnauthorized, "wrong key");
-        (0..5000).for_each(|_| records.push(at(1, refusal.clone())));
-        records.push(at(1, connect()));
-        records.push(at(2, refusal));
+        (0..5000).for_each(|_| records.push(refusal.clone(), 1));
+        records.push(connect(), 1);
+        records.push(refusal, 2);
         let page = records.page(1, FeedPosition::default());
         assert_eq!(page.operations.len(), ERRORS_PER_SECOND as usize + 2);
         let suppressed = page.operations.last().unwrap().suppressed;
@@ -150,7 +143,7 @@ mod tests {
     #[test]
     fn a_reader_that_fell_behind_is_told_how_many_it_missed() {
         let mut records = Records::default();
-        (0..KEPT_RECORDS as u64 + 10).for_each(|second| records.push(at(second, connect())));
+        (0..KEPT_RECORDS as u64 + 10).for_each(|second| records.push(connect(), second));
         let page = records.page(
             1,
             FeedPosition {

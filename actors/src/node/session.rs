@@ -9,12 +9,12 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicU32, Ordering};
 
 use roost_model::{
-    AuthKind, AuthMethod, Channels, ConnectionEpoch, Generation, Identity, PartitionId, Timestamp,
+    AuthKind, AuthMethod, Channels, ConnectionEpoch, Gcra, Generation, Identity, PartitionId,
+    Timestamp,
 };
 use tokio::sync::{Mutex, Notify, watch};
 
 use super::Delivery;
-use super::throttle::bucket::DeviceRate;
 use super::twin::Reports;
 use super::twin::desired::DesiredFeed;
 use crate::wire::report::SubscriptionList;
@@ -47,8 +47,8 @@ pub struct EdgeSession {
     pub(crate) inbox: Inbox,
     pub(crate) desired: parking_lot::Mutex<DesiredFeed>,
 
-    pub(crate) telemetry_rate: DeviceRate,
-    pub(crate) twin_rate: DeviceRate,
+    pub(crate) telemetry_rate: Gcra,
+    pub(crate) twin_rate: Gcra,
     pub(crate) has_will: bool,
     /// `None` unless it is a plain MQTT session.
     subscriptions: parking_lot::Mutex<Option<Box<SubscriptionList>>>,
@@ -96,8 +96,8 @@ impl EdgeSession {
             inbox: Inbox::default(),
             desired: parking_lot::Mutex::new(DesiredFeed::new(attached.desired_version)),
 
-            telemetry_rate: DeviceRate::default(),
-            twin_rate: DeviceRate::default(),
+            telemetry_rate: Gcra::default(),
+            twin_rate: Gcra::default(),
             has_will: false,
             subscriptions: parking_lot::Mutex::new(None),
             open_records: AtomicU32::new(0),

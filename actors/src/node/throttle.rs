@@ -3,7 +3,7 @@
 //! A device's limit is exact, because one node sees the requests. A hub's limit is split into one [bucket](bucket) per
 //! node: four times a second the nodes exchange their demand, and each computes the same shares.
 
-pub(crate) mod bucket;
+mod bucket;
 pub(crate) mod shares;
 
 use std::sync::atomic::{AtomicBool, Ordering};
@@ -13,13 +13,13 @@ use metrics::{Unit, counter, describe_counter, describe_gauge};
 use parking_lot::Mutex;
 use roost_model::feed::{Category, Operation, Severity};
 use roost_model::throttle::OperationClass;
-use roost_model::{ErrorCode, Identity};
+use roost_model::{ErrorCode, Gcra, Identity};
 use tokio::time::{Instant, sleep, timeout};
 
 use super::Context;
 use super::metrics::Population;
 use crate::wire::error::HubError;
-use bucket::{Bucket, DeviceRate, Limit};
+use bucket::{Bucket, Limit};
 use shares::Usage;
 
 const CLASSES: usize = OperationClass::ALL.len();
@@ -37,7 +37,7 @@ pub(crate) struct Throttle {
     state: Mutex<State>,
     /// Callers that wait for a token, first come, first served.
     queues: [(tokio::sync::Mutex<()>, Population); CLASSES],
-    started_at: Instant,
+    pub(super) started_at: Instant,
 }
 
 #[derive(Debug, Default)]
@@ -57,7 +57,7 @@ pub(crate) struct Demand<'a> {
     pub(crate) count: u32,
     pub(crate) identity: Option<&'a Identity>,
     /// The device's own rate limiter, for its telemetry and twin operations.
-    pub(crate) device: Option<&'a DeviceRate>,
+    pub(crate) device: Option<&'a Gcra>,
 }
 
 /// The error for an exceeded limit.
@@ -199,7 +199,7 @@ impl Context {
             && let Some(bucket) =
                 &mut self.throttle.state.lock().buckets[OperationClass::Connect as usize]
         {
-            bucket.tokens += 1.0;
+            bucket.share.tokens += 1.0;
         }
     }
 

@@ -11,7 +11,6 @@
 
 mod cursor;
 mod input;
-mod rate;
 mod source;
 mod tail;
 
@@ -20,7 +19,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use roost_admin::monitor::StreamPosition;
-use roost_model::{ErrorCode, Timestamp};
+use roost_model::{ErrorCode, Timestamp, TokenBucket};
 use tokio::sync::watch;
 use tokio::time::{Instant, sleep_until, timeout_at};
 
@@ -28,7 +27,6 @@ use crate::error::MonitorError;
 pub use cursor::Cursor;
 pub(crate) use input::Filter;
 use input::Input;
-use rate::Rate;
 pub(crate) use source::{CHUNK_ENTRIES, Chunk, Entry, Search, Source};
 pub(crate) use tail::Tails;
 
@@ -87,7 +85,9 @@ pub(crate) struct Merge<S: Source> {
     news: watch::Receiver<()>,
     inputs: Vec<Input<S>>,
     filter: Box<Filter<S::Item>>,
-    rate: Option<Rate>,
+    rate: Option<TokenBucket>,
+    /// The remaining entries of [`Start::Last`], which are exempt from the rate.
+    exempt: usize,
     after: Option<Timestamp>,
     /// The input that is filled first, so that none starves when the buffers are full.
     turn: usize,
@@ -112,13 +112,15 @@ impl<S: Source> Merge<S> {
         filter: Box<Filter<S::Item>>,
         rate: Option<NonZeroU32>,
     ) -> Self {
+        let rate = rate.map(|rate| f64::from(rate.get()));
         Merge {
             news: tails.subscribe(),
             tails,
             tail_bytes,
             inputs: Vec::new(),
             filter,
-            rate: rate.map(Rate::new),
+            rate: rate.map(|rate| TokenBucket::new(rate, rate, Instant::now().into_std())),
+            exempt: 0,
             after: None,
             turn: 0,
             next_scan: Instant::now(),
@@ -141,10 +143,7 @@ impl<S: Source> Merge<S> {
                 self.keep_newest(*count);
             }
         }
-        let found = self.buffered();
-        if let Some(rate) = &mut self.rate {
-            rate.grant(found);
-        }
+        self.exempt = self.buffered();
     }
 
     pub(crate) fn add(&mut self, opening: Opening<S>) {
@@ -260,7 +259,8 @@ impl<S: Source> Merge<S> {
                 has_advanced |= input.scanned > before;
             }
         }
-        if let Some(limit) = self.rate.as_mut().map(Rate::refill) {
+        if let Some(rate) = &self.rate {
+            let limit = rate.capacity as usize + self.exempt;
             self.skipped += self.keep_newest(limit);
         }
         has_advanced
@@ -270,14 +270,17 @@ impl<S: Source> Merge<S> {
     fn pop_in_order(&mut self) -> Option<Shared<S>> {
         let is_awaited = |input: &Input<S>| input.buffer.is_empty() && input.is_behind();
         let must_wait = self.inputs.iter().any(is_awaited) && !self.is_crowded();
-        if must_wait || self.rate.as_ref().is_some_and(|rate| !rate.has_token()) {
+        if must_wait || self.buffered() == 0 {
             return None;
         }
-        let entry = self.pop_oldest()?;
-        if let Some(rate) = &mut self.rate {
-            rate.spend();
+        if self.exempt > 0 {
+            self.exempt -= 1;
+        } else if let Some(rate) = &mut self.rate
+            && !rate.take(1, Instant::now().into_std())
+        {
+            return None;
         }
-        Some(entry)
+        self.pop_oldest()
     }
 
     fn pop_oldest(&mut self) -> Option<Shared<S>> {

@@ -78,6 +78,7 @@ pub mod pool;
 pub mod query;
 pub mod queue;
 pub mod quota;
+mod rate;
 mod role;
 pub mod routing;
 pub mod sas;
@@ -125,6 +126,7 @@ pub use queue::{
     Acknowledge, DeadLetter, DeadLetterReason, FeedbackBatch, FeedbackRecord, FeedbackStatus,
     InvalidLockToken, LockToken, QueuedMessage, Settlement,
 };
+pub use rate::{Gcra, TokenBucket};
 pub use role::{InvalidRole, Role, Roles};
 pub use sas::{SasError, SasToken, encode_resource, sign};
 pub use sequence::SequenceNumber;

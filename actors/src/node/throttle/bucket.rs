@@ -1,8 +1,8 @@
-//! Rate limiters: a token bucket for a node's share of a hub's limit, and a single-integer GCRA for a device.
+//! A node's share of a hub's rate limit.
 
-use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Duration;
 
+use roost_model::TokenBucket;
 use roost_model::throttle::fair_share;
 use tokio::time::Instant;
 
@@ -10,7 +10,6 @@ use tokio::time::Instant;
 pub(super) const ROUNDS: usize = 4;
 /// How long back ends may overdraw after a device or job has used the bucket.
 const PRIORITY_PERIOD: Duration = Duration::from_secs(2);
-const NANOS_PER_SECOND: u64 = 1_000_000_000;
 
 /// A limit, and whether it is enforced or only counted.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -27,11 +26,7 @@ pub(super) struct Limit {
 #[derive(Debug)]
 pub(super) struct Bucket {
     pub(super) limit: Limit,
-    /// Tokens a second.
-    pub(super) rate: f64,
-    depth: f64,
-    pub(super) tokens: f64,
-    refilled_at: Instant,
+    pub(super) share: TokenBucket,
     /// When a device or job last asked for tokens.
     pub(super) contended_at: Option<Instant>,
     /// The number of operations requested in the current round.
@@ -39,19 +34,12 @@ pub(super) struct Bucket {
     rounds: [u32; ROUNDS],
 }
 
-/// The time up to which a device has used up its rate (GCRA), in nanoseconds since the node's start.
-#[derive(Debug, Default)]
-pub(crate) struct DeviceRate(AtomicU64);
-
 impl Bucket {
     pub(super) fn new(limit: Limit, nodes: usize, now: Instant) -> Bucket {
         let whole = limit.value as f64;
         Bucket {
             limit,
-            rate: whole / nodes.max(1) as f64,
-            depth: whole,
-            tokens: whole,
-            refilled_at: now,
+            share: TokenBucket::new(whole / nodes.max(1) as f64, whole, now.into_std()),
             contended_at: None,
             asked: 0,
             rounds: [0; ROUNDS],
@@ -67,14 +55,8 @@ impl Bucket {
         self.rounds.iter().copied().map(u64::from).sum()
     }
 
-    /// Takes `count` tokens if at least one is available. A batch may make the balance negative.
     pub(super) fn take(&mut self, count: u32, now: Instant) -> bool {
-        self.refill(now);
-        let has_one = self.tokens >= 1.0;
-        if has_one {
-            self.tokens -= f64::from(count);
-        }
-        has_one
+        self.share.take(count, now.into_std())
     }
 
     /// Lets a back end borrow up to one second of the limit while devices or jobs compete with it. They get no tokens
@@ -87,31 +69,19 @@ impl Bucket {
 
     /// Takes tokens unless the debt would exceed one second of the limit.
     pub(super) fn borrow_tokens(&mut self, count: u32, now: Instant) -> bool {
-        self.refill(now);
-        let fits = self.tokens + self.limit.value as f64 >= f64::from(count);
-        if fits {
-            self.tokens -= f64::from(count);
-        }
-        fits
+        let minimum = f64::from(count) - self.limit.value as f64;
+        self.share.take_if_at_least(minimum, count, now.into_std())
     }
 
     /// The seconds until there is a token, at the present rate.
     pub(super) fn shortfall(&self) -> f64 {
-        (1.0 - self.tokens) / self.rate
-    }
-
-    fn refill(&mut self, now: Instant) {
-        let passed = now
-            .saturating_duration_since(self.refilled_at)
-            .as_secs_f64();
-        self.tokens = (self.tokens + passed * self.rate).min(self.depth);
-        self.refilled_at = self.refilled_at.max(now);
+        (1.0 - self.share.tokens) / self.share.per_second
     }
 
     /// Ends a round: recomputes the share from the other nodes' demand, and returns this node's demand. Blocked callers
     /// hide their true demand, so it is assumed to exceed the limit.
     pub(super) fn end_round(&mut self, others: &[f64], has_waiters: bool, now: Instant) -> u32 {
-        self.refill(now);
+        self.share.refill(now.into_std());
         let earlier = self.demand() as f64;
         self.rounds.rotate_left(1);
         self.rounds[ROUNDS - 1] = std::mem::take(&mut self.asked);
@@ -122,33 +92,16 @@ impl Bucket {
         } else {
             asked
         };
-        self.rate = fair_share(whole, own, others);
+        self.share.per_second = fair_share(whole, own, others);
         // The other reports are up to a round old. Using this round's demand would count load that just moved here
         // twice.
         let settled = if has_waiters { own } else { own.min(earlier) };
-        self.depth = if settled + others.iter().sum::<f64>() > whole {
-            (self.rate / ROUNDS as f64).max(1.0)
+        self.share.capacity = if settled + others.iter().sum::<f64>() > whole {
+            (self.share.per_second / ROUNDS as f64).max(1.0)
         } else {
             whole
         };
         own as u32
-    }
-}
-
-impl DeviceRate {
-    /// Consumes `count` operations at `per_second`, with a burst of one second. The error is the time to wait.
-    pub(crate) fn take(&self, count: u32, per_second: u64, now: Duration) -> Result<(), Duration> {
-        let interval = NANOS_PER_SECOND / per_second.max(1);
-        let now = now.as_nanos() as u64;
-        let latest = now + NANOS_PER_SECOND - interval;
-        let next =
-            |used: u64| (used <= latest).then(|| used.max(now) + interval * u64::from(count));
-        let taken = self
-            .0
-            .fetch_update(Ordering::Relaxed, Ordering::Relaxed, next);
-        taken
-            .map(drop)
-            .map_err(|used| Duration::from_nanos(used - latest))
     }
 }
 
@@ -233,17 +186,5 @@ mod tests {
             }
         }
         assert!((10..=16).contains(&polls), "{polls}");
-    }
-
-    #[test]
-    fn a_device_has_a_burst_of_one_second_and_then_its_rate() {
-        let rate = DeviceRate::default();
-        let now = Duration::from_secs(5);
-        assert_eq!(
-            (0..20).filter(|_| rate.take(1, 10, now).is_ok()).count(),
-            10
-        );
-        assert_eq!(rate.take(1, 10, now), Err(Duration::from_millis(100)));
-        assert_eq!(rate.take(1, 10, now + Duration::from_millis(100)), Ok(()));
     }
 }

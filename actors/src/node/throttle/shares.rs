@@ -173,8 +173,9 @@ impl Context {
             ("hub", self.hub.label()),
             ("limit", class.setting().to_owned()),
         ];
-        gauge!("roost_throttle_share", &labels).set(bucket.map_or(0.0, |bucket| bucket.rate));
-        gauge!("roost_throttle_tokens", &labels).set(bucket.map_or(0.0, |bucket| bucket.tokens));
+        let share = bucket.map(|bucket| &bucket.share);
+        gauge!("roost_throttle_share", &labels).set(share.map_or(0.0, |share| share.per_second));
+        gauge!("roost_throttle_tokens", &labels).set(share.map_or(0.0, |share| share.tokens));
         gauge!("roost_throttle_demand", &labels).set(demand);
     }
 }

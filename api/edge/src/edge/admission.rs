@@ -6,6 +6,7 @@
 
 use std::time::Duration;
 
+use roost_model::Gcra;
 use tokio::runtime::Handle;
 use tokio::sync::{Mutex, MutexGuard};
 use tokio::time::{Instant, sleep_until, timeout};
@@ -34,11 +35,11 @@ pub(super) struct Admission {
     overflow: Mutex<()>,
 }
 
-/// A rate limiter (GCRA) whose interval follows the load.
+/// A rate limiter whose interval follows the load.
 #[derive(Debug)]
 struct Pace {
-    /// The theoretical arrival time of the next connection.
-    full: Instant,
+    origin: Instant,
+    rate: Gcra,
     interval: Duration,
 }
 
@@ -48,7 +49,8 @@ impl Admission {
     pub(super) fn new() -> Admission {
         Admission {
             line: Mutex::new(Pace {
-                full: Instant::now(),
+                origin: Instant::now(),
+                rate: Gcra::default(),
                 interval: MIN_INTERVAL,
             }),
             overflow: Mutex::default(),
@@ -65,7 +67,7 @@ impl Admission {
             let _ = runtime.spawn(sleep_until(due)).await;
             pace.adapt(due.elapsed());
         }
-        pace.count(Instant::now());
+        pace.rate.charge(pace.interval, pace.origin.elapsed());
     }
 
     async fn turn(&self) -> MutexGuard<'_, Pace> {
@@ -89,12 +91,7 @@ impl Pace {
     }
 
     fn due(&self) -> Instant {
-        let ahead = self.interval * (BURST - 1);
-        self.full.checked_sub(ahead).unwrap_or(self.full)
-    }
-
-    fn count(&mut self, now: Instant) {
-        self.full = self.full.max(now) + self.interval;
+        self.origin + self.rate.due().saturating_sub(self.interval * (BURST - 1))
     }
 }
 
@@ -138,19 +135,15 @@ mod tests {
 
     #[test]
     fn the_rate_drops_under_load_and_then_recovers() {
-        let begin = Instant::now();
-        let mut pace = Pace {
-            full: begin,
-            interval: MIN_INTERVAL,
-        };
+        let mut pace = Admission::new().line.into_inner();
         for _ in 0..5 {
             pace.adapt(2 * MAX_TIMER_DELAY);
         }
         assert_eq!(pace.interval, MAX_INTERVAL);
         for _ in 0..250 {
-            pace.count(begin);
+            pace.rate.charge(pace.interval, Duration::ZERO);
         }
-        assert_eq!(pace.full, begin + Duration::from_secs(1));
+        assert_eq!(pace.rate.due(), Duration::from_secs(1));
         for _ in 0..50 {
             pace.adapt(MAX_TIMER_DELAY / 5);
         }

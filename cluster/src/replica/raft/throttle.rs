@@ -3,25 +3,30 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use parking_lot::Mutex;
+use roost_model::Gcra;
 use tokio::time::{Instant, sleep_until};
 
 /// A shared rate limiter. Cheap to clone.
-#[derive(Debug, Clone, Default)]
+#[derive(Debug, Clone)]
 pub(super) struct Throttle {
-    /// The time at which all admitted bytes are within the rate.
-    due: Arc<Mutex<Option<Instant>>>,
+    origin: Instant,
+    limiter: Arc<Gcra>,
+}
+
+impl Default for Throttle {
+    fn default() -> Self {
+        Self {
+            origin: Instant::now(),
+            limiter: Arc::default(),
+        }
+    }
 }
 
 impl Throttle {
     /// Waits until `bytes`, which began to arrive at `since`, fit `rate` bytes per second. Idle time allows no burst.
     pub(super) async fn admit(&self, bytes: usize, rate: u64, since: Instant) {
-        let due = {
-            let mut due = self.due.lock();
-            let from = due.map_or(since, |due| due.max(since));
-            *due.insert(from + Duration::from_secs_f64(bytes as f64 / rate.max(1) as f64))
-        };
-        sleep_until(due).await;
+        let cost = Duration::from_secs_f64(bytes as f64 / rate.max(1) as f64);
+        sleep_until(self.origin + self.limiter.charge(cost, since - self.origin)).await;
     }
 }
 
