@@ -31,7 +31,7 @@ use self::codec::encode;
 use self::link::Link;
 
 pub use self::codec::encode::{Version, connect as encode_connect, publish as encode_publish};
-pub use self::codec::{BrokerLimits, DecodeError, Packet, Publish, decode};
+pub use self::codec::{BrokerLimits, DecodeError, Packet, decode};
 pub use self::error::{ClientError, ConnectError, Ended};
 pub use self::link::Ack;
 pub use self::options::{ConnectOptions, QoS, Tls, Will};

@@ -9,6 +9,7 @@ use bytes::Bytes;
 use thiserror::Error;
 
 pub use self::decode::decode;
+use super::Message;
 
 /// A packet from the broker.
 #[derive(Debug, PartialEq, Eq)]
@@ -19,7 +20,8 @@ pub enum Packet {
         code: u8,
         limits: BrokerLimits,
     },
-    Publish(Publish),
+    /// A message, with its packet id for QoS 1.
+    Publish(Message, Option<u16>),
     PubAck {
         id: u16,
         code: u8,
@@ -49,18 +51,6 @@ const NO_LIMITS: BrokerLimits = BrokerLimits {
     max_packet_bytes: usize::MAX,
     has_qos_1: true,
 };
-
-/// A PUBLISH from the broker.
-#[derive(Debug, PartialEq, Eq)]
-#[non_exhaustive]
-pub struct Publish {
-    pub topic: String,
-    pub payload: Bytes,
-    /// Present exactly for QoS 1.
-    pub id: Option<u16>,
-    pub retain: bool,
-    pub dup: bool,
-}
 
 /// An error in a packet from the broker.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Error)]

@@ -8,13 +8,13 @@ use bytes::BytesMut;
 use tokio::io::{AsyncRead, AsyncReadExt, AsyncWrite, AsyncWriteExt, ReadHalf, WriteHalf};
 use tokio::sync::mpsc;
 
+use super::Message;
 use super::ack::Answer;
 use super::codec::encode::Version;
-use super::codec::{self, DecodeError, Packet, Publish};
+use super::codec::{self, DecodeError, Packet};
 use super::error::Ended;
 use super::link::{Link, WriterStep};
 use super::options::ConnectOptions;
-use super::{Message, QoS};
 
 /// Free space of the read buffer, in bytes.
 const READ_SIZE: usize = 4096;
@@ -98,8 +98,8 @@ impl<S: AsyncRead + Send> Reader<S> {
                 self.link.pong();
                 true
             }
-            Packet::Publish(publish) => {
-                self.deliver(publish).await;
+            Packet::Publish(message, id) => {
+                self.deliver(message, id).await;
                 true
             }
             Packet::ConnAck { .. } | Packet::Disconnect { .. } => false,
@@ -111,30 +111,9 @@ impl<S: AsyncRead + Send> Reader<S> {
         }
     }
 
-    async fn deliver(&mut self, publish: Publish) {
-        let Publish {
-            topic,
-            payload,
-            id,
-            retain,
-            dup,
-        } = publish;
-        let qos = if id.is_some() {
-            QoS::AtLeastOnce
-        } else {
-            QoS::AtMostOnce
-        };
-        // the receiver lives as long as the handles; without them the link has ended
-        let _ = self
-            .messages
-            .send(Message {
-                topic,
-                payload,
-                qos,
-                retain,
-                dup,
-            })
-            .await;
+    async fn deliver(&mut self, message: Message, id: Option<u16>) {
+        // The receiver is dropped only with the last handle, which also ends the link.
+        let _ = self.messages.send(message).await;
         if let Some(id) = id {
             self.link.acknowledge(id);
         }

@@ -4,7 +4,8 @@ use bytes::{Buf, Bytes, BytesMut};
 
 use super::DecodeError::{self, Malformed, Unexpected};
 use super::encode::Version;
-use super::{BrokerLimits, NO_LIMITS, Packet, Publish};
+use super::{BrokerLimits, NO_LIMITS, Packet};
+use crate::client::{Message, QoS};
 
 /// Takes one packet off the front of `source`. Returns `None` while it is incomplete.
 ///
@@ -67,7 +68,7 @@ fn packet(first: u8, mut body: Bytes, version: Version) -> Result<Packet, Decode
             code: body.try_get_u8().unwrap_or(0),
         },
         _ if is_five => return Err(Unexpected),
-        (0x30..=0x3F, _) => Packet::Publish(publish(first, body)?),
+        (0x30..=0x3F, _) => publish(first, body)?,
         (0x90, 2..) => Packet::SubAck {
             id: body.get_u16(),
             codes: body,
@@ -109,30 +110,23 @@ fn limits(mut rest: &[u8]) -> Result<BrokerLimits, DecodeError> {
     Ok(limits)
 }
 
-fn publish(first: u8, mut body: Bytes) -> Result<Publish, DecodeError> {
-    let length = usize::from(number(&mut body)?);
-    if body.len() < length {
-        return Err(Malformed);
-    }
-    let topic = body.split_to(length);
-    let topic = std::str::from_utf8(&topic)
-        .map_err(|_| Malformed)?
-        .to_owned();
+fn publish(first: u8, mut body: Bytes) -> Result<Packet, DecodeError> {
+    let length = usize::from(body.try_get_u16().map_err(|_| Malformed)?);
+    let topic = body.get(..length).ok_or(Malformed)?.to_vec();
+    let topic = String::from_utf8(topic).map_err(|_| Malformed)?;
+    body.advance(length);
     let id = match first & 0x06 {
         0x00 => None,
-        0x02 => Some(number(&mut body)?),
-        // no subscription of this client asks for QoS 2
+        0x02 => Some(body.try_get_u16().map_err(|_| Malformed)?),
+        // No subscription of this client asks for QoS 2.
         _ => return Err(Unexpected),
     };
-    Ok(Publish {
+    let message = Message {
         topic,
         payload: body,
-        id,
+        qos: id.map_or(QoS::AtMostOnce, |_| QoS::AtLeastOnce),
         retain: first & 1 != 0,
         dup: first & 8 != 0,
-    })
-}
-
-fn number(body: &mut Bytes) -> Result<u16, DecodeError> {
-    body.try_get_u16().map_err(|_| Malformed)
+    };
+    Ok(Packet::Publish(message, id))
 }

@@ -196,8 +196,9 @@ proptest! {
             let mut part = BytesMut::from(&out[..cut]);
             prop_assert_eq!(decode(&mut part, Version::Three, MAX), Ok(None));
         }
-        let expected =
-            Packet::Publish(Publish { topic, payload: payload.into(), id, retain: false, dup: false });
+        let qos = if id.is_some() { QoS::AtLeastOnce } else { QoS::AtMostOnce };
+        let message = Message { topic, payload: payload.into(), qos, retain: false, dup: false };
+        let expected = Packet::Publish(message, id);
         prop_assert_eq!(decode(&mut out, Version::Three, MAX), Ok(Some(expected)));
     }
 }
