@@ -96,7 +96,7 @@ impl BackgroundBudget {
         if self.share() == FULL_SHARE {
             limit
         } else {
-            limit.div_ceil(BATCH_DIVISOR)
+            limit.div_ceil(roost_model::experiment!("DIVISOR", BATCH_DIVISOR as u64) as usize)
         }
     }
 
@@ -175,7 +175,9 @@ impl BackgroundBudget {
         let now = Instant::now();
         let begun = now.checked_sub(cost).unwrap_or(now);
         let from = state.due.map_or(begun, |due| due.max(begun));
-        let due = (from + cost * SERIAL_SHARE / share).min(now + MAX_DELAY);
+        let due = (from
+            + cost * roost_model::experiment!("SERIAL", SERIAL_SHARE as u64) as u32 / share)
+            .min(now + MAX_DELAY);
         state.due = Some(due);
         (due > now).then_some(due)
     }

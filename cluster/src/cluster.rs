@@ -372,6 +372,9 @@ impl Shared {
                 .clone()
                 .pace_replicas(self.config.raft.heartbeat, self.network.lateness().clone()),
         );
+        self.spawn(crate::hub::reading::announce::announce_readers(
+            self.clone(),
+        ));
         self.spawn(hosting::run(self.clone()));
         self.spawn(membership::run(self.clone()));
         self.spawn(membership::watch_expulsion(self.clone()));

@@ -186,6 +186,7 @@ async fn open(
         reader,
         proposer,
         appended,
+        was_read: false.into(),
         health: ReplicaHealth::default(),
         scrub: Default::default(),
         opened: tokio::time::Instant::now(),

@@ -13,6 +13,7 @@ use crate::replica::health::{LeaderContact, Progress};
 use crate::replica::partition::PartitionHandle;
 use crate::shared::Shared;
 
+pub(crate) mod announce;
 pub(crate) mod barrier;
 
 /// The condition that a replica must meet to serve reads.

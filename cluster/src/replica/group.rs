@@ -19,6 +19,7 @@ use crate::config::{ClusterSettings, RaftTimings};
 use crate::net::rpc::Network;
 use crate::replica::confirm::{Claim, Confirmer};
 use crate::replica::raft::Raft;
+use crate::replica::raft::deferral::Deferral;
 use crate::replica::raft::encoding::term_of;
 use crate::replica::raft::guard::HistoryGuard;
 use crate::replica::raft::log_store::LogStore;
@@ -56,6 +57,7 @@ pub(crate) struct Group {
     pub(crate) promised: Option<LogId>,
     pub(crate) log: LogStore,
     pub(crate) guard: Arc<HistoryGuard>,
+    pub(crate) deferral: Arc<Deferral>,
     /// Whether readers may use it: its history has been compared with those of its peers, and none contradicts it.
     pub(crate) is_trusted: Arc<AtomicBool>,
     /// The index up to which the log can be purged.
@@ -140,7 +142,9 @@ impl Group {
             log.clone(),
             host.config.newest_level,
         );
+        let deferral = Arc::<Deferral>::default();
         let peers = PeerFactory {
+            deferral: deferral.clone(),
             group: id,
             network: host.network.clone(),
             log: log.clone(),
@@ -169,6 +173,7 @@ impl Group {
             is_trusted: Arc::new(AtomicBool::new(log.is_empty())),
             log,
             guard,
+            deferral,
             flushed,
             handed_over: Arc::default(),
             me: host.config.me(),
@@ -247,6 +252,8 @@ impl Group {
         if let Role::Leader { term } = *self.role.borrow() {
             self.handed_over.fetch_max(term, Ordering::Relaxed);
         }
+        // The successor must have the whole log before it can win.
+        self.deferral.note_reader(to);
         self.raft.trigger().transfer_leader(to.get()).await
     }
 

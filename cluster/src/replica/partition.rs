@@ -1,6 +1,7 @@
 //! A partition as the layer above sees it on a node that hosts a replica.
 
 use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, Ordering};
 
 use parking_lot::Mutex;
 use roost_model::{NodeId, PartitionId, SequenceNumber, UnitId};
@@ -26,6 +27,8 @@ pub(crate) struct Hosted {
     pub(crate) reader: Reader,
     pub(crate) proposer: Proposer,
     pub(crate) appended: watch::Receiver<SequenceNumber>,
+    /// Whether a reader has subscribed to `appended` since the leader was last told.
+    pub(crate) was_read: AtomicBool,
     pub(crate) health: ReplicaHealth,
     pub(crate) scrub: Mutex<ScrubState>,
     pub(crate) opened: Instant,
@@ -67,6 +70,7 @@ impl PartitionHandle {
 
     /// The next sequence number, changing with every stored batch of events.
     pub fn appended(&self) -> watch::Receiver<SequenceNumber> {
+        self.inner.was_read.store(true, Ordering::Relaxed);
         self.inner.appended.clone()
     }
 

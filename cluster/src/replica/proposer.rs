@@ -6,12 +6,11 @@
 //!  appends  ─┘   (full: wait)     └─ …
 //! ```
 //!
-//! While entries are in flight the queue fills; the next entry takes all of it. So batches grow with load and an idle
-//! partition answers at once, without a timer. Slow commits indicate overload, so only one entry is then in flight:
-//! more would only shrink the batches.
+//! The next entry takes all that is queued, so batches grow with load. [`batching`] decides when it begins.
+
+mod batching;
 
 use std::sync::Arc;
-use std::time::Duration;
 
 use bytes::{Bytes, BytesMut};
 use futures::stream::FuturesUnordered;
@@ -22,8 +21,9 @@ use roost_engine::SeededBug;
 use roost_model::{Level, NodeId, UnitId};
 use roost_partition::{AppendEvents, AppendRejection, Command, Envelope, HubEvents, Outcome};
 use tokio::sync::{mpsc, oneshot, watch};
-use tokio::time::Instant;
+use tokio::time::{Instant, sleep_until};
 
+use self::batching::Batching;
 use crate::budget::{BackgroundBudget, LatencySource, has_device_write};
 use crate::clock::Clock;
 use crate::meta::{MetaState, UPGRADE_UNFINISHED};
@@ -34,10 +34,6 @@ use crate::replica::raft::types::{Proposal, Reply, TypeConfig};
 
 /// Callers wait when this many proposals are queued.
 const QUEUE: usize = 4096;
-/// Entries proposed and not yet applied, per partition.
-const IN_FLIGHT: usize = 4;
-/// If an entry takes longer than this from proposal to apply, only one is kept in flight.
-const SLOW_COMMIT_THRESHOLD: Duration = Duration::from_millis(30);
 /// An entry is closed once it reaches this size.
 const ENTRY_BYTES: usize = 512 << 10;
 /// The longest proposal to any group. An append request holds up to 4 MiB of entries and one more, and must fit a frame
@@ -103,6 +99,7 @@ struct Entry {
     count: u32,
     /// Approximate size of the commands, in bytes.
     size: usize,
+    writes: usize,
     waiting: Vec<Waiting>,
 }
 
@@ -159,6 +156,9 @@ impl Proposer {
         term: u64,
         commands: Vec<Command>,
     ) -> Result<Vec<Outcome>, ProposeError> {
+        if commands.is_empty() {
+            return Ok(Vec::new());
+        }
         let (done, outcomes) = oneshot::channel();
         let work = Proposed::Commands(commands, done);
         self.enqueue(Item { term, work }).await?;
@@ -173,6 +173,10 @@ impl Proposer {
         append: AppendEvents,
     ) -> Result<oneshot::Receiver<Result<Exceptions, ProposeError>>, ProposeError> {
         let (done, outcome) = oneshot::channel();
+        if append.count == 0 {
+            let _ = done.send(Ok(Exceptions::new()));
+            return Ok(outcome);
+        }
         self.enqueue(Item {
             term,
             work: Proposed::Append(append, done),
@@ -221,31 +225,49 @@ async fn run(
     mut queue: mpsc::Receiver<Item>,
 ) {
     let mut in_flight = FuturesUnordered::new();
-    let mut limit = IN_FLIGHT;
+    let mut batching = Batching::default();
     let mut items = Vec::new();
-    loop {
+    let mut is_open = true;
+    while is_open || !items.is_empty() {
+        let deadline = batching.deadline();
+        let known = items.len();
         tokio::select! {
             biased;
-            Some((took, is_for_device)) = in_flight.next(), if !in_flight.is_empty() => {
+            Some((writes, took, is_for_device)) = in_flight.next() => {
                 if is_for_device {
                     budget.record_latency(LatencySource::Leader, took);
                 }
-                limit = if took > SLOW_COMMIT_THRESHOLD { 1 } else { IN_FLIGHT };
+                batching.note_finished(writes, took, Instant::now());
             }
-            count = queue.recv_many(&mut items, QUEUE), if in_flight.len() < limit => {
-                if count == 0 {
-                    break;
+            count = queue.recv_many(&mut items, QUEUE - known), if is_open && known < QUEUE && batching.has_capacity() => {
+                is_open = count > 0;
+                let now = Instant::now();
+                for Item { work, .. } in &items[known..] {
+                    batching.note_queued(work.writes(), work.bytes(), now);
                 }
+            }
+            () = wait_until(deadline) => {
                 for entry in pack(items.drain(..)) {
                     let begun = Instant::now();
+                    let writes = entry.writes;
                     let is_for_device = has_device_write(&entry.commands);
+                    batching.note_proposed(writes);
                     let answered = submit(&raft, unit, clock.as_ref(), &meta, entry).await;
-                    in_flight.push(answered.map(move |()| (begun.elapsed(), is_for_device)));
+                    in_flight.push(answered.map(move |()| (writes, begun.elapsed(), is_for_device)));
                 }
             }
         }
     }
     while in_flight.next().await.is_some() {}
+}
+
+/// Waits until `deadline`, or forever without one. Unlike a timer, it does not round a past deadline up.
+async fn wait_until(deadline: Option<Instant>) {
+    match deadline {
+        Some(deadline) if deadline <= Instant::now() => {}
+        Some(deadline) => sleep_until(deadline).await,
+        None => std::future::pending().await,
+    }
 }
 
 /// Packs waiting work into as few entries as terms and sizes allow, keeping its order.
@@ -279,6 +301,7 @@ async fn submit(
     meta: &watch::Receiver<Arc<MetaState>>,
     entry: Entry,
 ) -> impl Future<Output = ()> + use<> {
+    debug_assert_eq!(entry.count, 0, "appends are missing from the entry");
     let envelope = Envelope {
         at: clock.now(),
         hub: hub_events(meta, unit, &entry.commands),
@@ -359,6 +382,7 @@ fn deliver_appends(
     appends: Vec<(u32, oneshot::Sender<Result<Exceptions, ProposeError>>)>,
     exceptions: Exceptions,
 ) {
+    debug_assert!(exceptions.is_sorted_by(|a, b| a.0 < b.0));
     let mut exceptions = exceptions.into_iter().peekable();
     let mut start = 0;
     for (count, done) in appends {
@@ -370,6 +394,7 @@ fn deliver_appends(
         let _ = done.send(Ok(own));
         start = end;
     }
+    debug_assert!(exceptions.next().is_none(), "a rejection has no caller");
 }
 
 fn fail(waiting: Vec<Waiting>, error: &ProposeError) {
@@ -386,6 +411,28 @@ fn fail(waiting: Vec<Waiting>, error: &ProposeError) {
     }
 }
 
+// === impl Proposed ===
+
+impl Proposed {
+    /// Returns the number of commands or events.
+    fn writes(&self) -> usize {
+        match self {
+            Proposed::Command(..) => 1,
+            Proposed::Commands(commands, _) => commands.len(),
+            Proposed::Append(append, _) => append.count as usize,
+        }
+    }
+
+    /// Returns the approximate encoded size.
+    fn bytes(&self) -> usize {
+        match self {
+            Proposed::Command(command, _) => command.size_hint(),
+            Proposed::Commands(commands, _) => commands.iter().map(Command::size_hint).sum(),
+            Proposed::Append(append, _) => append.records.len(),
+        }
+    }
+}
+
 // === impl Entry ===
 
 impl Entry {
@@ -396,30 +443,33 @@ impl Entry {
             records: BytesMut::new(),
             count: 0,
             size: 0,
+            writes: 0,
             waiting: vec![],
         }
     }
 
     fn push(&mut self, work: Proposed) {
+        self.size += work.bytes();
+        self.writes += work.writes();
         match work {
             Proposed::Command(command, done) => {
                 self.close_append();
-                self.size += command.size_hint();
                 self.commands.push(command);
                 self.waiting.push(Waiting::Command(done));
             }
             Proposed::Commands(commands, done) => {
+                // Outcomes are matched by position, so an empty proposal would take the next caller's.
+                debug_assert!(!commands.is_empty());
                 self.close_append();
-                self.size += commands.iter().map(Command::size_hint).sum::<usize>();
                 self.waiting.push(Waiting::Commands(commands.len(), done));
                 self.commands.extend(commands);
             }
             Proposed::Append(append, done) => {
+                debug_assert!(append.count > 0);
                 if self.count == 0 {
                     self.waiting.push(Waiting::Appends(Vec::new()));
                 }
                 self.count += append.count;
-                self.size += append.records.len();
                 self.records.extend_from_slice(&append.records);
                 if let Some(Waiting::Appends(appends)) = self.waiting.last_mut() {
                     appends.push((append.count, done));
@@ -447,6 +497,21 @@ mod tests {
     use roost_partition::DeleteLane;
 
     use super::*;
+
+    #[tokio::test]
+    async fn an_empty_proposal_succeeds_without_being_queued() {
+        let (queue, _) = mpsc::channel(1);
+        let (_, meta) = watch::channel(Arc::new(MetaState::default()));
+        let proposer = Proposer { queue, meta };
+        let outcomes = proposer.propose_many(1, Vec::new()).await.unwrap();
+        assert!(outcomes.is_empty());
+        let append = AppendEvents {
+            count: 0,
+            records: Bytes::new(),
+        };
+        let exceptions = proposer.append(1, append).await.unwrap();
+        assert_eq!(exceptions.await.unwrap(), Ok(Vec::new()));
+    }
 
     #[test]
     fn a_command_above_the_level_of_the_cluster_or_too_long_for_a_frame_is_refused() {

@@ -9,7 +9,9 @@
 //!
 //! No openraft type reaches the wire or the disk: [`encoding`] owns both formats.
 
+pub(crate) mod deferral;
 pub(crate) mod encoding;
+mod feeder;
 pub(crate) mod guard;
 mod history;
 pub(crate) mod log_store;

@@ -100,7 +100,12 @@ impl Shared {
     }
 
     /// Fetches the read indexes of `groups` from their common leader and waits until they are applied.
-    async fn catch_up(&self, leader: NodeId, groups: Vec<&Group>, deadline: Instant) -> Option<()> {
+    pub(super) async fn catch_up(
+        &self,
+        leader: NodeId,
+        groups: Vec<&Group>,
+        deadline: Instant,
+    ) -> Option<()> {
         let ids: Vec<u32> = groups.iter().map(|group| group.id.0).collect();
         let question = codec::encode(VERSION, &ids).into();
         let timeout = deadline.saturating_duration_since(Instant::now());
@@ -128,6 +133,7 @@ impl Shared {
 
     /// Returns the read index for `asker`, or `None` if this node does not lead or cannot confirm its leadership.
     async fn commit_index(&self, group: &Group, asker: NodeId) -> Option<CommitIndex> {
+        group.deferral.note_reader(asker);
         let view = group.leadership_view().await?;
         let both = BTreeSet::from([self.me.get(), asker.get()]);
         let index = view.position?;

@@ -19,25 +19,24 @@ use openraft::raft::{
 use openraft::{EmptyNode, OptionalSend};
 use roost_engine::GroupId;
 use roost_model::NodeId;
-use tokio::time::{Instant, timeout_at};
+use tokio::time::Instant;
 
+use super::deferral::Deferral;
 use super::encoding::{
     append_request_bytes, append_result_from, get_vote, put_snapshot_meta, put_vote,
     transfer_request_bytes, vote_request_bytes, vote_response_from,
 };
+use super::feeder::Feeder;
 use super::guard::{Excluded, HistoryGuard};
 use super::log_store::LogStore;
 use super::machine::Export;
 use super::snapshot::SnapshotData;
 use super::types::{LogId, TypeConfig, Vote};
 use crate::blocking;
+use crate::ids::META_GROUP;
 use crate::metrics;
 use crate::net::message_kinds;
 use crate::net::rpc::{CallError, Lane, Network, Stream as RpcStream, StreamReceiver};
-
-/// How long to delay a request that only advances the commit index. Under load, the next entries carry the index before
-/// then.
-const COMMIT_NOTICE_DELAY: Duration = Duration::from_millis(3);
 
 /// How long a peer's match position may be reused in place of a response. Bounded because responses also prove
 /// liveness.
@@ -53,6 +52,7 @@ pub(crate) struct PeerFactory {
     pub(crate) network: Network,
     pub(crate) log: LogStore,
     pub(crate) guard: Arc<HistoryGuard>,
+    pub(crate) deferral: Arc<Deferral>,
 }
 
 /// The Raft client for one group and one peer.
@@ -63,6 +63,7 @@ pub(crate) struct PeerClient {
     network: Network,
     log: LogStore,
     guard: Arc<HistoryGuard>,
+    deferral: Arc<Deferral>,
     /// Whether the peer's match position has been probed.
     has_probed: bool,
     matched: Option<MatchPosition>,
@@ -88,6 +89,7 @@ impl RaftNetworkFactory<TypeConfig> for PeerFactory {
             network: self.network.clone(),
             log: self.log.clone(),
             guard: self.guard.clone(),
+            deferral: self.deferral.clone(),
             has_probed: false,
             matched: None,
         }
@@ -254,22 +256,6 @@ fn malformed(error: super::encoding::Malformed) -> RPCError<TypeConfig> {
     RPCError::Network(NetworkError::new(&error))
 }
 
-/// Returns the next request to send. Skips an empty request that is soon followed by another, whose response covers
-/// both.
-async fn next_needed<S>(input: &mut S) -> Option<AppendEntriesRequest<TypeConfig>>
-where
-    S: Stream<Item = AppendEntriesRequest<TypeConfig>> + Unpin,
-{
-    let mut request = input.next().await?;
-    let deadline = Instant::now() + COMMIT_NOTICE_DELAY;
-    while request.entries.is_empty()
-        && let Ok(Some(later)) = timeout_at(deadline, input.next()).await
-    {
-        request = later;
-    }
-    Some(request)
-}
-
 /// Aborts the sending task when the response stream is dropped.
 struct AbortOnDrop(tokio::task::JoinHandle<()>);
 
@@ -321,10 +307,12 @@ impl RaftNetworkV2<TypeConfig> for PeerClient {
         S: Stream<Item = AppendEntriesRequest<TypeConfig>> + OptionalSend + Unpin + 'static,
     {
         Box::pin(async move {
-            let mut input = input.fuse();
+            // Every node acts on its replica of the meta group.
+            let deferral = (self.group != META_GROUP).then(|| self.deferral.clone());
+            let mut input = Feeder::new(input, self.target, deferral);
             // The input applies the back-off: a caller that opens the stream before asking for the first
             // request never waits, and spins for as long as the peer is down.
-            let Some(first) = next_needed(&mut input).await else {
+            let Some(first) = input.next().await else {
                 return Ok(futures::stream::empty().boxed());
             };
             self.admit(&first.vote).await?;
@@ -353,12 +341,17 @@ impl RaftNetworkV2<TypeConfig> for PeerClient {
                     if sender.send(append_request_bytes(&request)).await.is_err() {
                         return;
                     }
-                    next = next_needed(&mut input).await;
+                    next = input.next().await;
                 }
                 // The receiving half reports why a stream ended early.
                 let _ = sender.finish().await;
             });
-            Ok(answers(receiver, AbortOnDrop(feeder)))
+            let answers = answers(receiver, AbortOnDrop(feeder)).inspect(move |answer| {
+                if let Ok(Ok(Some(matched))) = answer {
+                    self.deferral.note_ack(self.target, matched.index);
+                }
+            });
+            Ok(answers.boxed())
         })
     }
 
