@@ -1,6 +1,7 @@
 //! The state and teardown of an attached session.
 
 pub(crate) mod feature;
+mod in_progress;
 pub(crate) mod middleware;
 mod pipelining;
 mod worker;
@@ -24,6 +25,7 @@ use crate::error::{Ending, PacketError};
 use crate::subscriptions::Subscriptions;
 use crate::username::is_node_sdk;
 use feature::FeatureState;
+use in_progress::InProgress;
 use pipelining::PendingSubscribes;
 pub(crate) use worker::{Served, Worker};
 
@@ -40,6 +42,7 @@ pub(crate) struct Connection {
     /// The client's subscriptions.
     pub subscriptions: Subscriptions,
     subscribes: PendingSubscribes,
+    in_progress: InProgress,
     features: FeatureState,
     /// Whether the user name identifies the Node.js SDK.
     is_node_sdk: bool,
@@ -72,6 +75,7 @@ impl Connection {
             active: Cell::new(true),
             subscriptions,
             subscribes: PendingSubscribes::default(),
+            in_progress: InProgress::default(),
             features: FeatureState::default(),
             is_node_sdk: is_node_sdk(username),
             order: Mutex::new(()),

@@ -3,6 +3,7 @@
 mod front;
 mod length_guard;
 mod listener;
+mod socket;
 mod worker_thread;
 
 use std::net::SocketAddr;

@@ -1,17 +1,22 @@
 //! Intercepts a session's packets in the order of their arrival, before the framework handles them.
+//!
+//! Short telemetry is handled here, because the framework's inner layers cost more than the handler. The framework
+//! still limits the number of such messages and orders their acknowledgements.
 
 use std::rc::Rc;
 
 use ntex::service::{Ctx, Middleware, Service};
-use ntex_mqtt::v3;
+use ntex_mqtt::error::{DispatcherError, SpecViolation};
 use ntex_mqtt::v3::codec::{Decoded, Packet};
+use ntex_mqtt::{QoS, v3};
 
 use crate::connection::Connection;
-use crate::connection::feature::devicebound;
+use crate::connection::feature::{devicebound, telemetry};
+use crate::error::PacketError;
 
 type Session = v3::Session<Rc<Connection>>;
 
-/// Middleware that consumes PUBACKs and counts pending SUBSCRIBE packets.
+/// Middleware that consumes PUBACKs and short telemetry, and counts pending SUBSCRIBE packets.
 #[derive(Debug, Clone, Copy)]
 pub(crate) struct Intercept;
 
@@ -28,7 +33,7 @@ impl<S> Middleware<S, Session> for Intercept {
 
 impl<S> Service<Session, Decoded> for Others<S>
 where
-    S: Service<Session, Decoded, Res = Option<Packet>>,
+    S: Service<Session, Decoded, Res = Option<Packet>, Error = DispatcherError<PacketError>>,
 {
     type Res = Option<Packet>;
     type Error = S::Error;
@@ -36,7 +41,8 @@ where
     ntex::forward_bind!(Session, 0);
 
     async fn ready(&self, context: Ctx<'_, Self, Session>) -> Result<(), S::Error> {
-        context.ready(&self.0).await
+        // Boxed, because it rarely runs but is part of every packet's future.
+        Box::pin(context.ready(&self.0)).await
     }
 
     async fn call(
@@ -45,6 +51,30 @@ where
         context: Ctx<'_, Self, Session>,
     ) -> Result<Option<Packet>, S::Error> {
         let connection = context.st();
+        let in_progress = &connection.in_progress;
+        if let Decoded::Publish(publish, payload, size) = &packet {
+            let id = publish.packet_id;
+            let is_complete = publish.payload_size as usize == payload.len();
+            if in_progress.is_direct(id) {
+                if !publish.dup || publish.qos != QoS::AtLeastOnce {
+                    return Err(SpecViolation::PacketId_2_2_1_3_Pub.into());
+                }
+                // The original's acknowledgement follows. The framework must see a packet whose chunks it will get.
+                if is_complete {
+                    return Ok(None);
+                }
+            } else if is_complete
+                && roost_model::experiment!("MQTT_DIRECT", 1) != 0
+                && let Some(_direct) = in_progress.begin_direct(id, *size)
+                && let Some(event) = telemetry::parse(publish, payload, connection.identity())
+            {
+                // Returns the page of the read buffer.
+                drop(packet);
+                let stored = telemetry::on_event(connection, event, id.is_some()).await;
+                stored.map_err(DispatcherError::Service)?;
+                return Ok(id.map(|packet_id| Packet::PublishAck { packet_id }));
+            }
+        }
         let _pending = match packet {
             Decoded::Packet(Packet::PublishAck { packet_id }, _) => {
                 devicebound::acknowledge(connection, packet_id);
@@ -53,7 +83,9 @@ where
             Decoded::Packet(Packet::Subscribe { .. }, _) => Some(connection.subscribes.begin()),
             _ => None,
         };
-        context.call(&self.0, packet).await
+        let _forwarded = in_progress.begin_forwarded();
+        // Boxed, so that the future of short telemetry stays small.
+        Box::pin(context.call(&self.0, packet)).await
     }
 
     async fn shutdown(&self, context: Ctx<'_, Self, Session>) {

@@ -7,7 +7,7 @@ use std::sync::Arc;
 
 use ntex::SharedCfg;
 use ntex::io::Io;
-use ntex::rt::{DefaultRuntime, System, from_tcp_stream, from_unix_stream, spawn_detached};
+use ntex::rt::{DefaultRuntime, System, from_unix_stream, spawn_detached};
 use ntex::service::Pipeline;
 use ntex::util::join_all;
 use roost_broker::Broker;
@@ -17,6 +17,7 @@ use tokio_util::sync::CancellationToken;
 
 use super::front::{PlaintextFront, TlsFront, TunnelFront};
 use super::listener::Listeners;
+use super::socket::open_tcp;
 use super::{Stopped, settings};
 use crate::MqttConfig;
 use crate::connection::Worker;
@@ -60,7 +61,7 @@ impl WorkerThread {
             let front = TlsFront::new(Arc::clone(&self.tls), worker(Transport::Tls));
             let front = Front {
                 service: Pipeline::new((), front),
-                open: |socket, settings| from_tcp_stream(socket.into(), settings),
+                open: open_tcp,
                 settings: settings("mqtt-tls", config),
             };
             fronts.push((listener.register()?, front));
@@ -68,7 +69,7 @@ impl WorkerThread {
         for listener in listeners.plaintext {
             let front = Front {
                 service: Pipeline::new((), PlaintextFront::new(worker(Transport::Plaintext))),
-                open: |socket, settings| from_tcp_stream(socket.into(), settings),
+                open: open_tcp,
                 settings: settings("mqtt-plaintext", config),
             };
             fronts.push((listener.register()?, front));

@@ -1,8 +1,9 @@
 //! Telemetry: `devices/{device}[/modules/{module}]/messages/events/{bag}` from the device.
 
+use bytes::Bytes;
 use ntex_mqtt::{QoS, v3};
 use roost_edge::Receipt;
-use roost_model::Identity;
+use roost_model::{Event, Identity};
 use tokio::task::{unconstrained, yield_now};
 
 use crate::connection::Connection;
@@ -30,6 +31,34 @@ pub(crate) fn properties(bag: &str, retain: bool) -> Bag {
     bag
 }
 
+/// Returns the event of a complete PUBLISH, or `None` if it is not valid telemetry of `identity`.
+pub(crate) fn parse(
+    packet: &v3::codec::Publish,
+    payload: &[u8],
+    identity: &Identity,
+) -> Option<Event> {
+    let bag = parse_topic(&packet.topic, identity)?;
+    if packet.qos == QoS::ExactlyOnce || packet.topic.contains(['#', '+']) {
+        return None;
+    }
+    Some(properties(bag, packet.retain).into_event(Bytes::copy_from_slice(payload)))
+}
+
+/// Like [`on_message`], for the result of [`parse`].
+pub(crate) async fn on_event(
+    connection: &Connection,
+    event: Event,
+    acknowledged: bool,
+) -> Result<(), PacketError> {
+    let size = event.body.len();
+    connection.touch();
+    connection.session.check_payload(size)?;
+    let turn = unconstrained(connection.order.lock()).await;
+    let receipt = unconstrained(connection.session.send(event)).await?;
+    drop(turn);
+    complete(connection, receipt, acknowledged, size).await
+}
+
 /// Stores a message. Resolves when it is durable for QoS 1, but as soon as it is queued for QoS 0, so that a burst does
 /// not fill the receive window.
 pub(super) async fn on_message(
@@ -43,11 +72,23 @@ pub(super) async fn on_message(
     // unconstrained: the framework handles everything in its read buffer at once, and tokio's budget of
     // 128 operations would make messages wait that the hub has room for
     let receipt = unconstrained(enqueue(connection, packet, bag)).await?;
+    complete(connection, receipt, acknowledged, size).await
+}
+
+/// Waits until a queued message may be acknowledged, and counts it.
+async fn complete(
+    connection: &Connection,
+    receipt: Receipt,
+    acknowledged: bool,
+    size: usize,
+) -> Result<(), PacketError> {
     if acknowledged {
         receipt.await?;
         // the hub completes messages in batches; letting the rest of the batch run first puts their
         // acknowledgements into one write
-        yield_now().await;
+        if connection.in_progress.count() as u64 > roost_model::experiment!("MQTT_YIELD_ABOVE", 1) {
+            yield_now().await;
+        }
     }
     connection.worker.metrics.accepted(acknowledged, size);
     Ok(())
