@@ -24,6 +24,7 @@ mod months;
 mod mqtt;
 mod problem;
 mod variables;
+mod workers;
 
 use std::path::{Path, PathBuf};
 

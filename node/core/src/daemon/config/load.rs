@@ -10,11 +10,12 @@ use figment::value::Value;
 use roost_model::text;
 
 use super::problem::Problem;
-use super::{ConfigError, LogFormat, NodeConfig, months, variables};
+use super::{ConfigError, LogFormat, NodeConfig, months, variables, workers};
 
 pub(super) fn load(file: &Path) -> Result<NodeConfig, ConfigError> {
     let (figment, mut config) = extract(sources(&read(file)?), file)?;
     months::refuse(&figment, &config, file)?;
+    workers::complete(&mut config, &figment);
     let file = std::path::absolute(file).unwrap_or_else(|_| file.to_owned());
     if let Some(folder) = file.parent() {
         config.complete(folder)?;
