@@ -1,20 +1,19 @@
 """Queries over many twins, beside a table with a JSONB column: one by an indexed tag, one over all."""
 
-import base64
-import hashlib
-import hmac
 import http.client
 import json
-import ssl
 import subprocess
+import sys
 import time
-import urllib.parse
 from collections.abc import Callable
 from dataclasses import dataclass
 from pathlib import Path
 
 import table
 from systems import DATA, HERE, Roost
+
+sys.path.append(str(Path(__file__).resolve().parents[1]))
+from dev_hub import DevHub
 
 # So many devices share a site, whatever their number.
 SHARE = 20
@@ -58,41 +57,24 @@ def write_devices(path: Path, devices: int) -> None:
             file.write(json.dumps(line) + "\n")
 
 
-class Hub:
-    """One connection to the query route of the first node."""
-
-    def __init__(self, system: Roost):
-        known = json.loads(system.file.read_text())
-        fields = dict(f.split("=", 1) for f in known["connection_strings"]["iothubowner"].split(";"))
-        context = ssl.create_default_context(cafile=known["ca"])
-        self.host = fields["HostName"]
-        self.connection = http.client.HTTPSConnection(self.host, 443, context=context, timeout=600)
-        resource = urllib.parse.quote(self.host, safe="")
-        expiry = int(time.time()) + 86_400
-        key = base64.b64decode(fields["SharedAccessKey"])
-        signed = hmac.new(key, f"{resource}\n{expiry}".encode(), hashlib.sha256).digest()
-        signature = urllib.parse.quote(base64.b64encode(signed), safe="")
-        policy = fields["SharedAccessKeyName"]
-        self.token = f"SharedAccessSignature sr={resource}&sig={signature}&se={expiry}&skn={policy}"
-
-    def rows(self, text: str) -> int:
-        """All pages of a query."""
-        count, continuation = 0, None
-        while True:
-            headers = {"Authorization": self.token, "Content-Type": "application/json"}
-            headers["x-ms-max-item-count"] = "1000"
-            if continuation:
-                headers["x-ms-continuation"] = continuation
-            body = json.dumps({"query": text})
-            self.connection.request("POST", "/devices/query?api-version=2021-04-12", body, headers)
-            answer = self.connection.getresponse()
-            found = json.loads(answer.read())
-            if answer.status != 200:
-                raise SystemExit(f"a query failed: {answer.status} {found}")
-            count += len(found)
-            continuation = answer.headers.get("x-ms-continuation")
-            if not continuation:
-                return count
+def count_rows(connection: http.client.HTTPSConnection, token: str, text: str) -> int:
+    """All pages of a query."""
+    count, continuation = 0, None
+    while True:
+        headers = {"Authorization": token, "Content-Type": "application/json"}
+        headers["x-ms-max-item-count"] = "1000"
+        if continuation:
+            headers["x-ms-continuation"] = continuation
+        body = json.dumps({"query": text})
+        connection.request("POST", "/devices/query?api-version=2021-04-12", body, headers)
+        answer = connection.getresponse()
+        found = json.loads(answer.read())
+        if answer.status != 200:
+            raise SystemExit(f"a query failed: {answer.status} {found}")
+        count += len(found)
+        continuation = answer.headers.get("x-ms-continuation")
+        if not continuation:
+            return count
 
 
 def timed(times: int, run: Callable[[int], int], expected: int) -> list[float]:
@@ -126,8 +108,11 @@ def roost(binary: Path, devices: int, note: Callable) -> tuple[list[Row], Fillin
         restarted = time.perf_counter() - begun
         note(f"  restarted in {restarted:.1f} s")
 
-        hub = Hub(system)
-        by_site = lambda n: hub.rows(f"SELECT * FROM devices WHERE tags.site = '{site(n * 37, devices)}'")
+        hub = DevHub(binary.parent, system)
+        connection = hub.connect()
+        connection.sock.settimeout(600)
+        query = lambda text: count_rows(connection, hub.owner_token, text)
+        by_site = lambda n: query(f"SELECT * FROM devices WHERE tags.site = '{site(n * 37, devices)}'")
         # The first one has the index built; the next ones use it once it is there.
         deadline = time.monotonic() + 600
         while timed(1, by_site, SHARE)[0] > 50 and time.monotonic() < deadline:
@@ -136,7 +121,7 @@ def roost(binary: Path, devices: int, note: Callable) -> tuple[list[Row], Fillin
         whole = "SELECT tags.floor AS floor, COUNT() AS n FROM devices GROUP BY tags.floor"
         rows.append(
             Row(devices, "count by floor, all twins", "Roost, 3 nodes",
-                timed(SLOW, lambda _: hub.rows(whole), FLOORS))
+                timed(SLOW, lambda _: query(whole), FLOORS))
         )
         return rows, Filling(devices, imported, restarted)
     finally:

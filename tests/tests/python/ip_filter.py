@@ -6,14 +6,13 @@ import contextlib
 import http.client
 import json
 import os
-import pathlib
 import re
 import socket
 import ssl
-import subprocess
 import urllib.parse
 
-from provisioning_client import TIMEOUT, Hub, token, until
+from dev_cluster import TIMEOUT, DevCluster, token, until
+from provisioning_client import Hub
 
 # The clients' own addresses.
 OFFICE, PLANT, ELSEWHERE = "127.0.107.101", "127.0.107.102", "127.0.107.103"
@@ -111,11 +110,10 @@ class Client:
 
 class Story:
     def __init__(self, folder, roost):
-        self.folder, self.binary = pathlib.Path(folder), roost
-        manifest = json.loads((self.folder / "dev.json").read_text())
-        self.hub = Hub(manifest["connection_strings"]["iothubowner"], roost=roost)
+        self.cluster = DevCluster(roost, folder)
+        self.hub = Hub(self.cluster.owner, roost=roost)
         # Settings change at the first node, and clients connect to the last.
-        self.host, self.node = self.hub.name, manifest["nodes"][-1]["address"]
+        self.host, self.node = self.hub.name, self.cluster.nodes[-1]
         self.owner = token(self.host, self.hub.parts["SharedAccessKey"], "iothubowner")
         self.service = token(self.host, self.hub.call("GET", "/admin/policies/service")["primaryKey"], "service")
         for device in ["pump", "fan", "valve"]:
@@ -132,13 +130,6 @@ class Story:
         self.link = urllib.parse.urlsplit(link["url"]).path
         upload = self.hub.call("POST", "/devices/pump/files", {"blobName": "log"})
         self.upload = f"/{upload['containerName']}/{upload['blobName']}{upload['sasToken']}"
-
-    def local(self, *arguments):
-        environment = {"ROOST_DATA": str(self.folder)}
-        return subprocess.check_output([self.binary, *arguments], cwd=self.folder, env=environment, text=True).strip()
-
-    def recover(self, *options):
-        return self.local("policy", "recover", "--config", "node-1.toml", *options)
 
     def token(self, device):
         return token(f"{self.host}/devices/{device}", KEY)
@@ -273,7 +264,7 @@ class Story:
         self.hub.roost("hub", "set", "access.service_policies=none", "--force")
         assert not any(self.owner_ways(OFFICE, cookie))
         assert all(self.device_ways(PLANT))
-        self.recover("--reset-access")
+        self.cluster.recover("--reset-access")
         assert all(self.service_ways(ELSEWHERE, self.service)) and self.allows(ELSEWHERE, self.link)
 
     def webhook_secret(self):
@@ -284,9 +275,9 @@ class Story:
         assert b"allocate.invalid" in shown and b"hidden" not in shown, shown
 
     def another_hub(self):
-        self.local("cluster", "key")
-        self.local("hub", "create", "b.test", "--partitions", "1")
-        other = Hub(self.recover("--hub", "b.test"), self.host)
+        self.cluster.run("cluster", "key")
+        self.cluster.run("hub", "create", "b.test", "--partitions", "1")
+        other = Hub(self.cluster.recover("--hub", "b.test"), self.host)
         add_login(self.hub, "lamp@home.test", "first")
         add_login(other, "lamp", "second")
         other.call("PATCH", "/admin/hub", {"name": "balancer.test", "aliases": ["b.test", "home.test"]})
@@ -299,7 +290,7 @@ class Story:
         assert self.allows(PLANT, "/twins/pump", self.owner, Host="balancer.test")
         assert Client(PLANT, self.node, 8883, "home.test").connack("lamp", "lamp", "first") == 0
         assert other.request("GET", "/devices").status_code == 401
-        self.recover("--hub", "b.test", "--reset-access")
+        self.cluster.recover("--hub", "b.test", "--reset-access")
         other.call("GET", "/devices")
 
 

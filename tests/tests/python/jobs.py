@@ -23,7 +23,7 @@ ACCOUNT = "roost"
 KEY = base64.b64encode(secrets.token_bytes(32)).decode()
 
 
-class Hub:
+class SdkClients:
     """The clients, and two devices that `condition` selects."""
 
     def __init__(self, owner, name):
@@ -233,7 +233,7 @@ def main():
     parser.add_argument("--owner", required=True, help="the connection string of iothubowner")
     parser.add_argument("--name", required=True, help="what the ids of devices, jobs and configurations begin with")
     arguments = parser.parse_args()
-    hub = Hub(arguments.owner, arguments.name)
+    hub = SdkClients(arguments.owner, arguments.name)
     for story in (twin_job, method_job, future_job, configurations, query_tests):
         story(hub)
     with azurite() as container:

@@ -1,35 +1,11 @@
 """What the stories of provisioning share: the service API and a device, over plain HTTPS."""
 
-import base64
-import hashlib
-import hmac
 import os
 import re
 import subprocess
-import time
-import urllib.parse
 
 import requests
-
-TIMEOUT = 90
-
-
-def sign(key, text):
-    return base64.b64encode(hmac.digest(base64.b64decode(key), text.encode(), hashlib.sha256)).decode()
-
-
-def token(resource, key, policy=None, seconds=3600):
-    resource, expiry = urllib.parse.quote(resource, safe=""), int(time.time()) + seconds
-    signature = urllib.parse.quote(sign(key, f"{resource}\n{expiry}"), safe="")
-    return f"SharedAccessSignature sr={resource}&sig={signature}&se={expiry}" + (f"&skn={policy}" if policy else "")
-
-
-def until(what, condition):
-    deadline = time.monotonic() + TIMEOUT
-    while not (result := condition()):
-        assert time.monotonic() < deadline, f"gave up waiting for {what}"
-        time.sleep(0.05)
-    return result
+from dev_cluster import TIMEOUT, token, until
 
 
 def certificates(path):

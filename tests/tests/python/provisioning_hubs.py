@@ -5,13 +5,12 @@ import argparse
 import http.server
 import json
 import os
-import pathlib
 import re
 import signal
-import subprocess
 import threading
 
-from provisioning_client import TIMEOUT, Device, Hub, sign, until
+from dev_cluster import TIMEOUT, DevCluster, sign, until
+from provisioning_client import Device, Hub
 
 SCOPE = "0ne0099C5CB"
 
@@ -44,29 +43,17 @@ class WebhookHandler(http.server.BaseHTTPRequestHandler):
 
 class Story:
     def __init__(self, given):
-        self.folder, self.binary = pathlib.Path(given.folder), given.roost
-        manifest = json.loads((self.folder / "dev.json").read_text())
-        self.nodes, self.restarted = {node["id"]: node for node in manifest["nodes"]}, []
-        self.first = Hub(manifest["connection_strings"]["iothubowner"], self.nodes[1]["address"], given.roost)
-        self.local("cluster", "key")
-        self.local("hub", "create", "north.test", "--partitions", "2")
+        self.cluster = DevCluster(given.roost, given.folder)
+        self.first = Hub(self.cluster.owner, self.cluster.nodes[0], given.roost)
+        self.cluster.run("cluster", "key")
+        self.cluster.run("hub", "create", "north.test", "--partitions", "2")
         self.north = self.hub("north.test")
         self.webhook = Webhook()
         self.first.roost("provisioning", "set", "--id-scope", SCOPE)
         self.home = self.first.call("GET", "/admin/provisioning")["hostName"]
 
-    def local(self, *arguments):
-        environment = {"ROOST_DATA": str(self.folder)}
-        done = subprocess.run(
-            [self.binary, *arguments], cwd=self.folder, env=environment, capture_output=True, text=True, check=False
-        )
-        assert done.returncode == 0, done
-        return done.stdout.strip()
-
     def hub(self, name):
-        return Hub(
-            self.local("policy", "recover", "--config", "node-1.toml", "--hub", name), self.first.via, self.binary
-        )
+        return Hub(self.cluster.recover("--hub", name), self.first.via, self.cluster.binary)
 
     def group(self, name, *options):
         created = json.loads(self.first.roost("enrollment", "create", name, "--group", "--json", *options))
@@ -263,19 +250,19 @@ class Story:
         )
         scope, calls = self.north.call("GET", "/admin/provisioning")["idScope"], len(self.webhook.calls)
         state = Device(
-            self.nodes[3]["address"], scope, "local", created["attestation"]["symmetricKey"]["primaryKey"]
+            self.cluster.nodes[2], scope, "local", created["attestation"]["symmetricKey"]["primaryKey"]
         ).register()
         assert (state["errorCode"], len(self.webhook.calls)) == (400207, calls), state
 
     def kill_during_moves(self, node, target, is_polled):
         """Kills the node that runs the moves of many devices, whose webhook calls have returned one after the other.
         It leads partitions, and the operations are at all kinds of steps."""
-        survivor = next(one["address"] for number, one in self.nodes.items() if number != node)
+        survivor = next(address for number, address in enumerate(self.cluster.nodes, 1) if number != node)
         self.first.via = self.north.via = survivor
         devices, gate = [self.member(f"mover-{number}") for number in range(16)], threading.Semaphore(0)
         self.webhook.answer = lambda _: gate.acquire(timeout=TIMEOUT) and {"iotHubHostName": target}
         for device in devices:
-            device.host = self.nodes[node]["address"]
+            device.host = self.cluster.nodes[node - 1]
         operations = [device.begin() for device in devices]
         assert devices[0].begin() == operations[0], "a second request joins the open operation"
         old = self.first if target == "north.test" else self.north
@@ -283,7 +270,7 @@ class Story:
             gate.release()
             if any(one["status"] == "disabled" for one in old.call("GET", "/devices")):
                 break
-        os.kill(self.nodes[node]["pid"], signal.SIGKILL)
+        os.kill(self.cluster.pids[node - 1], signal.SIGKILL)
         self.assign(target)
         for device, operation in zip(devices, operations, strict=True):
             device.host = survivor
@@ -297,13 +284,10 @@ class Story:
             assert self.status(device) == ([None, "enabled"] if target == "north.test" else ["enabled", None])
             twin = (self.north if target == "north.test" else self.first).call("GET", f"/twins/{device.name}")
             assert (twin["tags"], twin["properties"]["desired"]["own"]) == ({"from": "group"}, device.name), twin
-        config = self.folder / f"node-{node}.toml"
+        config = self.cluster.folder / f"node-{node}.toml"
         config.write_text(re.sub(r"denied_networks = \[.*?\]", "", config.read_text(), flags=re.S))
-        command = [self.binary, "node", "--config", f"node-{node}.toml"]
-        self.restarted.append(
-            subprocess.Popen(command, cwd=self.folder, stdout=subprocess.DEVNULL, stderr=subprocess.DEVNULL)
-        )
-        self.local("cluster", "status", "--wait", "90s")
+        self.cluster.start(node - 1)
+        self.cluster.run("cluster", "status", "--wait", "90s")
 
     def kills(self):
         self.assign(self.home)
@@ -318,8 +302,8 @@ class Story:
         device = self.group("kept", "--hubs", self.home)("kept-1")
         self.first.call("PUT", "/enrollments/single", {})
         state = device.register()
-        self.local("backup", "first.backup")
-        self.local("restore", "first.backup", "--cluster", "--name", "copy.test")
+        self.cluster.run("backup", self.cluster.folder / "first.backup")
+        self.cluster.run("restore", self.cluster.folder / "first.backup", "--cluster", "--name", "copy.test")
         copy = self.hub("copy.test")
         for path in ["/enrollmentGroups/kept/attestationmechanism", "/enrollments/single/attestationmechanism"]:
             assert copy.call("POST", path) == self.first.call("POST", path)
@@ -346,9 +330,7 @@ def main():
         story.confined_webhook()
         story.restored_copy()
     finally:
-        for process in story.restarted:
-            process.kill()
-            process.wait()
+        story.cluster.close()
 
 
 if __name__ == "__main__":

@@ -8,7 +8,8 @@ import pathlib
 import ssl
 
 import requests
-from provisioning_client import TIMEOUT, certificates, token, until, without_chain
+from dev_cluster import TIMEOUT, token, until
+from provisioning_client import certificates, without_chain
 from provisioning_rules import KEY, OTHER_KEY, Story, with_key
 
 # The fields of each object that the service SDK for C#, Java or Python requires.

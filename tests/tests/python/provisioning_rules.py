@@ -8,8 +8,9 @@ import os
 import pathlib
 import queue
 
+from dev_cluster import TIMEOUT, sign, token
 from paho.mqtt import client as mqtt
-from provisioning_client import TIMEOUT, Device, Hub, certificates, sign, token
+from provisioning_client import Device, Hub, certificates
 
 KEY = base64.b64encode(bytes(range(32))).decode()
 OTHER_KEY = base64.b64encode(bytes(range(1, 33))).decode()

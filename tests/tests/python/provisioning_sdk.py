@@ -9,7 +9,8 @@ from concurrent.futures import ThreadPoolExecutor
 from azure.core.exceptions import HttpResponseError, ResourceNotFoundError
 from azure.iot.device import X509, IoTHubDeviceClient, ProvisioningDeviceClient
 from azure.iot.deviceprovisioning import DeviceProvisioningClient
-from provisioning_client import Hub, certificates, sign, without_chain
+from dev_cluster import sign
+from provisioning_client import Hub, certificates, without_chain
 
 TWIN = {"tags": {"line": 1}, "properties": {"desired": {"interval": 30}}}
 

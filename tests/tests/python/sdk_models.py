@@ -13,7 +13,8 @@ from datetime import UTC, datetime, timedelta
 
 import requests
 from azure.iot.hub.protocol import models
-from provisioning_client import TIMEOUT, Hub, until
+from dev_cluster import TIMEOUT, until
+from provisioning_client import Hub
 
 # A rule is a type, a regular expression, a list with the rule for all items, or a dictionary of members. A member
 # whose name ends in `?` may be absent. No member may be null.

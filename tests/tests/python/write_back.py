@@ -7,7 +7,8 @@ import unittest
 from datetime import UTC, datetime, timedelta
 from pathlib import Path
 
-from provisioning_client import TIMEOUT, Hub, token, until
+from dev_cluster import TIMEOUT, token, until
+from provisioning_client import Hub
 
 hub = Hub(sys.argv[1])
 ROOT = Path(__file__).parents[3]

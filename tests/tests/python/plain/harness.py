@@ -1,14 +1,11 @@
 """A development cluster, its command line, and MQTT clients whose every step is awaited."""
 
-import base64
 import contextlib
+import functools
 import getpass
-import hmac
 import json
 import os
 import queue
-import shutil
-import signal
 import socket
 import ssl
 import subprocess
@@ -16,7 +13,6 @@ import sys
 import time
 import traceback
 import urllib.error
-import urllib.parse
 import urllib.request
 from concurrent.futures import ThreadPoolExecutor
 from pathlib import Path
@@ -25,16 +21,12 @@ import paho.mqtt.client as paho
 from paho.mqtt.packettypes import PacketTypes
 from paho.mqtt.properties import Properties
 
+sys.path.append(str(Path(__file__).resolve().parents[1]))
+import dev_cluster
+
 TIMEOUT = int(os.environ.get("PLAIN_TIMEOUT", "60"))
 REPOSITORY = Path(__file__).resolve().parents[4]
-
-
-def until(what, probe):
-    deadline = time.monotonic() + TIMEOUT
-    while not (found := probe()):
-        assert time.monotonic() < deadline, f"timed out waiting for {what}"
-        time.sleep(0.1)
-    return found
+until = functools.partial(dev_cluster.until, timeout=TIMEOUT)
 
 
 def equal(found, expected):
@@ -48,61 +40,16 @@ def properties(packet, **values):
     return result
 
 
-class Hub:
+class Hub(dev_cluster.DevCluster):
     port = 8883
 
     def __init__(self, binary, folder, first_address):
-        self.binary, self.folder = binary, Path(folder)
-        self.passwords, self.restarted = {}, []
-        shutil.rmtree(folder, ignore_errors=True)
-        command = [binary, "dev", "--plaintext", "--until-stdin-closes", "--data", folder]
-        self.process = subprocess.Popen(
-            [*command, "--first-address", first_address], stdin=subprocess.PIPE, stdout=subprocess.PIPE, text=True
-        )
-        assert any("Roost serves" in line for line in self.process.stdout), "roost dev has not started"
-        manifest = json.loads((self.folder / "dev.json").read_text())
-        self.ca, self.owner = manifest["ca"], manifest["connection_strings"]["iothubowner"]
-        self.nodes = [node["address"] for node in manifest["nodes"]]
-        self.pids = [node["pid"] for node in manifest["nodes"]]
-
-    def close(self):
-        for process in self.restarted:
-            process.kill()
-            process.wait()
-        self.process.communicate()
-
-    def kill(self, node, how=signal.SIGKILL):
-        os.kill(self.pids[node], how)
-        until("the node's exit", lambda: has_exited(self.pids[node]))
-
-    def start(self, node):
-        config = next(self.folder.glob(f"**/node-{node + 1}.toml"), None) or self.folder / f"node-{node + 1}/node.toml"
-        with open(self.folder / f"restarted-{node + 1}.log", "a") as log:
-            process = subprocess.Popen([self.binary, "node", "--config", config], stdout=log, stderr=log)
-        self.restarted.append(process)
-        self.pids[node] = process.pid
-
-    def await_ready(self, node):
-        def is_ready():
-            with contextlib.suppress(OSError):
-                return urllib.request.urlopen(f"http://{self.nodes[node]}:9600/readyz", timeout=5).status == 200
-
-        until("a ready node", is_ready)
-
-    def run(self, *arguments, stdin=None, fails=False):
-        environment = {**os.environ, "ROOST_DATA": str(self.folder)}
-        done = subprocess.run(
-            [self.binary, *map(str, arguments)], input=stdin, capture_output=True, text=True, env=environment
-        )
-        assert (done.returncode != 0) == fails, f"roost {arguments}: {done.stdout}{done.stderr}"
-        return done.stderr if fails else done.stdout
+        super().__init__(binary, folder, "--plaintext", "--first-address", first_address)
+        self.passwords = {}
 
     def rest(self, method, path, body=None, node=0, status=200, headers=None):
         parts = dict(part.split("=", 1) for part in self.owner.split(";"))
-        resource, expiry = urllib.parse.quote_plus(parts["HostName"]), int(time.time()) + 3600
-        digest = hmac.digest(base64.b64decode(parts["SharedAccessKey"]), f"{resource}\n{expiry}".encode(), "sha256")
-        signature = urllib.parse.quote_plus(base64.b64encode(digest))
-        token = f"SharedAccessSignature sr={resource}&sig={signature}&se={expiry}&skn=iothubowner"
+        token = dev_cluster.token(parts["HostName"], parts["SharedAccessKey"], "iothubowner")
         request = urllib.request.Request(
             f"https://{self.nodes[node]}{path}",
             None if body is None else json.dumps(body).encode(),
@@ -225,13 +172,6 @@ class Client:
     def close(self):
         self.paho.disconnect()
         self.closed()
-
-
-def has_exited(pid):
-    with contextlib.suppress(OSError):
-        status = Path(f"/proc/{pid}/status").read_text()
-        return "State:\tZ" in status and "Threads:\t1\n" in status
-    return True
 
 
 def accepts(address, port):
