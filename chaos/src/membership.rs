@@ -19,7 +19,7 @@ pub use phase::Phase;
 pub use plan::Plan;
 pub use report::Report;
 
-use crate::harness::{EVERYTHING, Fleet, FleetPlan, Logs};
+use crate::harness::FleetPlan;
 use crate::load::audit;
 use story::Story;
 
@@ -43,17 +43,12 @@ pub async fn run(plan: &Plan) -> anyhow::Result<Report> {
 /// As for [`run`], or the load stops making progress.
 pub async fn run_until(plan: &Plan, min_acked: u64) -> anyhow::Result<Report> {
     let fleet = FleetPlan {
-        folder: plan.folder.clone(),
         first_address: plan.first_address,
-        founders: FOUNDERS,
         most: MOST,
         partitions: plan.partitions,
-        events: &[],
-        limits: "",
-        retention: EVERYTHING,
-        logs: Logs::Short,
+        ..FleetPlan::new(&plan.folder, FOUNDERS)
     };
-    let fleet = tokio::task::spawn_blocking(move || Fleet::prepare(fleet)).await??;
+    let fleet = fleet.prepare().await?;
     let mut story = Story::start_in_any_order(fleet, plan).await?;
     story.a_fourth_node_joins().await?;
     story.a_living_node_is_removed().await?;

@@ -51,7 +51,7 @@ pub(crate) use work::{Done, Hands, Work};
 
 use anyhow::Context;
 
-use crate::harness::{EVERYTHING, Fleet, FleetPlan, Logs, Patience};
+use crate::harness::{Fleet, FleetPlan, Patience};
 use crate::load::Pace;
 use archive::Archive;
 use nemesis::Nemesis;
@@ -123,22 +123,13 @@ pub async fn run_until(plan: &Plan, minimum: &Evidence, min_acked: u64) -> anyho
 
 async fn start(plan: &Plan) -> anyhow::Result<Fleet> {
     let plan = FleetPlan {
-        folder: plan.folder.clone(),
         first_address: plan.first_address,
-        founders: NODES,
-        most: NODES,
         partitions: PARTITIONS,
         events: &["twinChangeEvents"],
         limits: LIMITS,
-        retention: EVERYTHING,
-        logs: Logs::Short,
+        ..FleetPlan::new(&plan.folder, NODES)
     };
-    let mut fleet = tokio::task::spawn_blocking(move || Fleet::prepare(plan)).await??;
-    for id in 1..=NODES {
-        fleet.start(id, 1..=NODES)?;
-    }
-    for id in 1..=NODES {
-        fleet.probes(id)?.until_ready(PATIENCE).await?;
-    }
+    let mut fleet = plan.prepare().await?;
+    fleet.start_all(1..=NODES).await?;
     Ok(fleet)
 }

@@ -159,10 +159,7 @@ async fn prepare(plan: &Plan) -> anyhow::Result<(Ground, Fleet)> {
         let mut ground = Ground::clear(&folder, tag)?;
         ground.lay_network(nodes)?;
         let fleet = FleetPlan {
-            folder,
             first_address: ground.first_address(),
-            founders: nodes,
-            most: nodes,
             partitions: PARTITIONS,
             events: &["twinChangeEvents"],
             limits: LIMITS,
@@ -170,6 +167,7 @@ async fn prepare(plan: &Plan) -> anyhow::Result<(Ground, Fleet)> {
             // rows are dead.
             retention: (disk / 8 / u64::from(PARTITIONS)).max(MIN_RETENTION_BYTES),
             logs,
+            ..FleetPlan::new(&folder, nodes)
         };
         let issuing = if sets_clocks {
             // A node whose clock is days behind must still accept the others' certificates.

@@ -10,7 +10,7 @@ use anyhow::{Context, ensure};
 use reqwest::Method;
 use serde_json::{Value, json};
 
-use crate::harness::{EVERYTHING, Fleet, FleetPlan, Logs, Patience, Place, Target, until};
+use crate::harness::{Fleet, FleetPlan, Patience, Target, until};
 use crate::load::{Load, Publisher};
 pub use audit::{Delivery, Report};
 
@@ -94,29 +94,18 @@ pub async fn run_until(plan: &Plan, min_acked: u64) -> anyhow::Result<Report> {
 impl Story {
     async fn start(plan: &Plan) -> anyhow::Result<Self> {
         let fleet = FleetPlan {
-            folder: plan.folder.clone(),
             first_address: plan.first_address,
-            founders: NODES.len() as u64,
-            most: NODES.len() as u64,
             partitions: PARTITIONS,
-            events: &[],
-            limits: "",
-            retention: EVERYTHING,
-            logs: Logs::Short,
+            ..FleetPlan::new(&plan.folder, NODES.len() as u64)
         };
-        let mut fleet = tokio::task::spawn_blocking(move || Fleet::prepare(fleet)).await??;
+        let mut fleet = fleet.prepare().await?;
         for id in NODES {
-            let place = Place {
-                address: Ipv4Addr::from(u32::from(plan.first_address) + id as u32 - 1),
-                data: fleet.data(id),
-                launcher: vec!["env".into(), "ROOST_ROUTING__FOLDER=routed".into()],
-            };
-            fleet.place(id, place);
+            fleet.set_launcher(id, ["env", "ROOST_ROUTING__FOLDER=routed"]);
             fleet.start(id, NODES)?;
         }
         let targets = Target::start_chosen(&plan.first_address.to_string(), fleet.folder()).await?;
         for id in NODES {
-            fleet.probes(id)?.until_ready(PATIENCE).await?;
+            fleet.until_ready(id).await?;
         }
         let owner = fleet.service(1)?;
         let trust = fleet.trust()?;

@@ -1,14 +1,13 @@
 //! Promises to operators, with three real nodes that have nothing else to do: wrong clocks cost nothing, and
 //! a node that has lost the others says so.
 
-use std::net::IpAddr;
 use std::path::Path;
 use std::time::Duration;
 
-use anyhow::{Context, bail, ensure};
+use anyhow::{Context, ensure};
 use roost_chaos::harness::{
-    Clocks, ClusterStatus, DeviceCredential, EVERYTHING, Fleet, FleetPlan, Logs, Patience, Place,
-    ServiceClient, Signal, from_now, loopback_network, until,
+    Clocks, ClusterStatus, DeviceCredential, Fleet, FleetPlan, Logs, Patience, ServiceClient,
+    Signal, from_now, until,
 };
 use roost_chaos::publish;
 use roost_model::{DeviceId, partition_of};
@@ -32,32 +31,11 @@ const LOST: &str = "the meta group has no leader";
 
 fn prepare(name: &str) -> anyhow::Result<Fleet> {
     let plan = FleetPlan {
-        folder: Path::new(env!("CARGO_TARGET_TMPDIR")).join(name),
-        first_address: loopback_network(name),
-        founders: NODES,
-        most: NODES,
         partitions: PARTITIONS,
-        events: &[],
-        limits: "",
-        retention: EVERYTHING,
         logs: Logs::Usual,
+        ..FleetPlan::new(&Path::new(env!("CARGO_TARGET_TMPDIR")).join(name), NODES)
     };
     Fleet::prepare(plan)
-}
-
-async fn start(fleet: &mut Fleet, nodes: u64) -> anyhow::Result<()> {
-    for id in 1..=nodes {
-        fleet.start(id, 1..=nodes)?;
-    }
-    for id in 1..=nodes {
-        until_ready(fleet, id).await?;
-    }
-    Ok(())
-}
-
-async fn until_ready(fleet: &Fleet, id: u64) -> anyhow::Result<()> {
-    let ready = fleet.probes(id)?.until_ready(PATIENCE).await;
-    ready.with_context(|| format!("node {id}:\n{}", fleet.log(id)))
 }
 
 async fn even_leaders(fleet: &Fleet, asked: u64) -> anyhow::Result<ClusterStatus> {
@@ -101,16 +79,8 @@ async fn waiting_messages(node: &ServiceClient, devices: &[DeviceId]) -> anyhow:
 fn set_up_clocks(fleet: &mut Fleet, variables: &[&str]) -> anyhow::Result<Clocks> {
     let clocks = Clocks::create(fleet.folder(), NODES)?;
     for id in 1..=NODES {
-        let IpAddr::V4(address) = fleet.mqtt_address(id).ip() else {
-            bail!("nodes of tests have addresses of IPv4");
-        };
         let set = ["env"].iter().chain(variables).map(ToString::to_string);
-        let place = Place {
-            address,
-            data: fleet.data(id),
-            launcher: set.chain(clocks.launcher(id)).collect(),
-        };
-        fleet.place(id, place);
+        fleet.set_launcher(id, set.chain(clocks.launcher(id)));
     }
     Ok(clocks)
 }
@@ -155,7 +125,7 @@ async fn a_clock_two_days_ahead_costs_no_event_and_no_message() -> anyhow::Resul
     let mut fleet = prepare("wrong-clock")?;
     let clocks = set_up_clocks(&mut fleet, &["ROOST_SESSIONS__RETENTION_INTERVAL=2s"])?;
     fleet.trim_at_once();
-    start(&mut fleet, NODES).await?;
+    fleet.start_all(1..=NODES).await?;
     let status = even_leaders(&fleet, 1).await?;
     let busiest = status.busiest().context("a cluster without nodes")?;
     let addressees = fill(&fleet, &status, busiest).await?;
@@ -164,7 +134,7 @@ async fn a_clock_two_days_ahead_costs_no_event_and_no_message() -> anyhow::Resul
     fleet.kill(busiest)?;
     clocks.set(busiest, TWO_DAYS)?;
     fleet.start(busiest, 1..=NODES)?;
-    until_ready(&fleet, busiest).await?;
+    fleet.until_ready(busiest).await?;
     let other = if busiest == 1 { 2 } else { 1 };
     until_told(&fleet, other, busiest).await?;
     let leaders = even_leaders(&fleet, other).await?.leaders();
@@ -226,7 +196,7 @@ async fn events_outlive_the_only_clock_or_all_clocks_jumping_ahead_and_back() ->
     for nodes in [1, NODES] {
         let mut fleet = prepare("all-clocks")?;
         let clocks = set_up_clocks(&mut fleet, &["ROOST_SESSIONS__RETENTION_INTERVAL=100ms"])?;
-        start(&mut fleet, nodes).await?;
+        fleet.start_all(1..=nodes).await?;
         let owner = fleet.service(1)?;
         let id: DeviceId = "clock".parse()?;
         let device = owner.create_device(&id).await?;
@@ -271,7 +241,7 @@ async fn until_alone(fleet: &Fleet, survivor: u64) -> anyhow::Result<()> {
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_node_without_a_majority_says_so() -> anyhow::Result<()> {
     let mut fleet = prepare("lost-majority")?;
-    start(&mut fleet, NODES).await?;
+    fleet.start_all(1..=NODES).await?;
     even_leaders(&fleet, 1).await?;
     // A killed node's connections are closed; those of a stopped one only fall silent.
     for (survivor, signal) in [(1, Signal::KILL), (2, Signal::STOP)] {
@@ -295,7 +265,7 @@ async fn a_node_without_a_majority_says_so() -> anyhow::Result<()> {
             }
         }
         for id in 1..=NODES {
-            until_ready(&fleet, id).await?;
+            fleet.until_ready(id).await?;
         }
         even_leaders(&fleet, survivor).await?;
     }

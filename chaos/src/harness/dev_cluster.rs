@@ -25,7 +25,7 @@ pub struct DevCluster {
     binary: PathBuf,
     file: DevFile,
     /// Stops every node, whoever started it.
-    _process: DevProcess,
+    process: Option<DevProcess>,
     /// Nodes that were killed and started again.
     restarted: Vec<(u64, Restarted)>,
 }
@@ -63,7 +63,7 @@ impl DevCluster {
             folder,
             binary,
             file,
-            _process: process,
+            process: Some(process),
             restarted: Vec::new(),
         })
     }
@@ -89,6 +89,12 @@ impl DevCluster {
         restarted
             .map(|(_, node)| node.0.id())
             .or(first.map(|node| node.pid))
+    }
+
+    /// Stops all nodes and waits until they have exited. Blocks the thread.
+    pub fn stop(&mut self) {
+        drop(self.process.take());
+        self.restarted.clear();
     }
 
     /// Ends node `id` with SIGKILL.
@@ -166,6 +172,9 @@ impl DevProcess {
                 "ROOST_HUB__EVENTS",
                 r#"["twinChangeEvents", "deviceLifecycleEvents"]"#,
             )
+            // Tests cover several workers on a machine of any size.
+            .env("ROOST_MQTT__WORKERS", "2")
+            .env("ROOST_HTTPS__WORKERS", "2")
             .args(plan)
             .arg("--until-stdin-closes")
             .arg("--data")

@@ -4,17 +4,20 @@ mod node_process;
 use std::collections::BTreeMap;
 use std::fs::{self, File};
 use std::net::{Ipv4Addr, SocketAddr};
+use std::ops::RangeInclusive;
 use std::path::{Path, PathBuf};
 use std::process::ExitStatus;
 
 use anyhow::{Context, bail};
 use rustix::process::{Pid, Signal};
 
-use super::{Operator, Probes, Release, ServiceClient, Trust};
+use super::{Operator, Patience, Probes, Release, ServiceClient, Trust, loopback_network};
 use node_config::NodeConfig;
 use node_process::{NodeProcess, launched};
 
 const HUB: &str = "fleet.example.com";
+/// Long enough for a machine that is also compiling.
+const START_TIMEOUT: Patience = Patience::seconds(180);
 
 /// More bytes of events than a short run makes.
 pub const EVERYTHING: u64 = 4 << 30;
@@ -38,6 +41,32 @@ pub struct FleetPlan {
     /// Bytes of events that a partition keeps.
     pub retention: u64,
     pub logs: Logs,
+}
+
+impl FleetPlan {
+    /// Returns the default plan for `nodes` nodes. Their addresses derive from the folder's name.
+    pub fn new(folder: &Path, nodes: u64) -> Self {
+        let name = folder.file_name().unwrap_or_default().to_string_lossy();
+        Self {
+            folder: folder.to_owned(),
+            first_address: loopback_network(&name),
+            founders: nodes,
+            most: nodes,
+            partitions: 4,
+            events: &[],
+            limits: "",
+            retention: EVERYTHING,
+            logs: Logs::Short,
+        }
+    }
+
+    /// Runs [`Fleet::prepare`] on a blocking thread.
+    ///
+    /// # Errors
+    /// As for [`Fleet::prepare`].
+    pub async fn prepare(self) -> anyhow::Result<Fleet> {
+        tokio::task::spawn_blocking(move || Fleet::prepare(self)).await?
+    }
 }
 
 /// How much of their Raft logs nodes keep.
@@ -166,6 +195,29 @@ impl Fleet {
         Ok(())
     }
 
+    /// Starts `nodes` as each other's peers, and waits until all are ready.
+    ///
+    /// # Errors
+    /// As for [`Fleet::start`] and [`Fleet::until_ready`].
+    pub async fn start_all(&mut self, nodes: RangeInclusive<u64>) -> anyhow::Result<()> {
+        for id in nodes.clone() {
+            self.start(id, nodes.clone())?;
+        }
+        for id in nodes {
+            self.until_ready(id).await?;
+        }
+        Ok(())
+    }
+
+    /// Waits until node `id` is ready.
+    ///
+    /// # Errors
+    /// The wait times out. The error contains the node's log.
+    pub async fn until_ready(&self, id: u64) -> anyhow::Result<()> {
+        let ready = self.probes(id)?.until_ready(START_TIMEOUT).await;
+        ready.with_context(|| format!("node {id}:\n{}", self.log(id)))
+    }
+
     /// Writes certificate and configuration of node `id`, as [`Fleet::start`] does; returns the latter's path.
     ///
     /// # Errors
@@ -234,6 +286,16 @@ impl Fleet {
         self.places.insert(id, place);
     }
 
+    /// Sets the command prefix that launches node `id` from its next start on.
+    pub fn set_launcher(&mut self, id: u64, launcher: impl IntoIterator<Item = impl Into<String>>) {
+        let place = Place {
+            address: self.address(id),
+            data: self.data(id),
+            launcher: launcher.into_iter().map(Into::into).collect(),
+        };
+        self.place(id, place);
+    }
+
     /// The zone that node `id` names from its next start on.
     pub fn set_zone(&mut self, id: u64, zone: &str) {
         self.zones.insert(id, zone.to_owned());
@@ -291,6 +353,11 @@ impl Fleet {
             service.operator = Some(Box::new(self.service_as(id, key)?));
         }
         Ok(service)
+    }
+
+    /// Returns the hub owner's connection string, with the hub's name as its host name.
+    pub fn connection_string(&self) -> &str {
+        &self.owner
     }
 
     /// The hub owner's connection string, with the address of node `id` as its host name.
@@ -362,7 +429,8 @@ impl Fleet {
         place.unwrap_or_else(|| data_of(&self.plan.folder, id))
     }
 
-    fn address(&self, id: u64) -> Ipv4Addr {
+    /// Returns the IP address of node `id`.
+    pub fn address(&self, id: u64) -> Ipv4Addr {
         let place = self.places.get(&id).map(|place| place.address);
         place.unwrap_or_else(|| address_of(&self.plan, id))
     }

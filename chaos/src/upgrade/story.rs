@@ -1,6 +1,5 @@
 use std::collections::BTreeMap;
 use std::future::ready;
-use std::net::Ipv4Addr;
 use std::process::ExitStatus;
 use std::time::Duration;
 
@@ -11,9 +10,7 @@ use tokio::time::Instant;
 use super::plan::{NODES, PATIENCE};
 use super::routed::Routed;
 use super::{Plan, Report, Step};
-use crate::harness::{
-    ClusterStatus, EVERYTHING, Fleet, FleetPlan, Logs, Place, Release, Signal, until,
-};
+use crate::harness::{ClusterStatus, Fleet, FleetPlan, Release, Signal, until};
 use crate::load::Pace;
 use crate::mixed::{Evidence, Excuse, Hands, LIMITS, Work, settled};
 
@@ -65,17 +62,13 @@ impl Story {
             Checks::Quick => 6,
         };
         let fleet = FleetPlan {
-            folder: plan.folder.clone(),
             first_address: plan.first_address,
-            founders: NODES,
-            most: NODES,
             partitions,
             events: &["twinChangeEvents"],
             limits: LIMITS,
-            retention: EVERYTHING,
-            logs: Logs::Short,
+            ..FleetPlan::new(&plan.folder, NODES)
         };
-        let mut fleet = tokio::task::spawn_blocking(move || Fleet::prepare(fleet)).await??;
+        let mut fleet = fleet.prepare().await?;
         let has_routes = !plan.earlier.is("0.1").await?;
         let mut launcher = vec!["env".to_owned(), "ROOST_ROUTING__FOLDER=routed".to_owned()];
         // The second hub's NATS server is on loopback. Only endpoints that 0.2 has stored may reach that by default.
@@ -84,19 +77,11 @@ impl Story {
         }
         for node in 1..=NODES {
             if has_routes {
-                let place = Place {
-                    address: Ipv4Addr::from(u32::from(plan.first_address) + node as u32 - 1),
-                    data: fleet.data(node),
-                    launcher: launcher.clone(),
-                };
-                fleet.place(node, place);
+                fleet.set_launcher(node, &launcher);
             }
             fleet.install(node, &plan.earlier);
-            fleet.start(node, 1..=NODES)?;
         }
-        for node in 1..=NODES {
-            fleet.probes(node)?.until_ready(PATIENCE).await?;
-        }
+        fleet.start_all(1..=NODES).await?;
         let routed = if has_routes {
             Some(Routed::start(&mut fleet).await?)
         } else {

@@ -54,7 +54,7 @@ async fn a_restore_keeps_aged_data_and_jobs_and_reapplies_configurations() -> an
     let config = hub.file("node-1.toml");
     let output = hub.roost(&["restore", &file, "--config", &config]).await?;
     assert!(output.contains("files expire at"), "{output}");
-    hub.set(1, &["CLUSTER__CLOCK_SETTLE=0s"])?;
+    hub.set(1, &["CLUSTER__CLOCK_SETTLE=0s"]);
     hub.start(1..=1).await?;
     until_logged(&hub, "grace period").await?;
     // While this job expires, the coordinator and the file sweep run several times.

@@ -44,7 +44,7 @@ async fn a_hub_that_was_lost_comes_back_from_its_backup_on_another_number_of_nod
     hub.roost(&["restore", &file, "--key", &key, "--config", &config])
         .await?;
     hub.fleet.start(1, 1..=4)?;
-    hub.until_ready(1).await?;
+    hub.fleet.until_ready(1).await?;
     for id in 2..=4 {
         hub.fleet.start(id, 1..=4)?;
     }
@@ -93,7 +93,7 @@ async fn two_hubs_come_back_in_another_order_under_a_new_cluster_key() -> anyhow
     let both = ["restore", &second, "-", "--config", &config];
     operator.pipe(&both, File::open(&first)?.into()).await?;
     hub.fleet.start(1, [1])?;
-    hub.until_ready(1).await?;
+    hub.fleet.until_ready(1).await?;
 
     // Neither the old cluster key nor an owner has rights over the cluster.
     let old = hub.cluster_operator(1);

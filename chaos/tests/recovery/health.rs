@@ -25,9 +25,9 @@ async fn until_refused(hub: &Hub, command: &str, cause: &str) -> anyhow::Result<
 
 async fn restart(hub: &mut Hub, node: u64, settings: &[&str]) -> anyhow::Result<()> {
     hub.fleet.kill(node)?;
-    hub.set(node, settings)?;
+    hub.set(node, settings);
     hub.fleet.start(node, 1..=3)?;
-    hub.until_ready(node).await
+    hub.fleet.until_ready(node).await
 }
 
 /// Overwrites one byte of each node's largest block.

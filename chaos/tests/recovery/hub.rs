@@ -1,7 +1,6 @@
 //! A hub that holds some of everything, and what clients see of it.
 
 use std::collections::BTreeMap;
-use std::net::IpAddr;
 use std::ops::RangeInclusive;
 use std::path::Path;
 
@@ -9,8 +8,7 @@ use anyhow::{Context, bail, ensure};
 use reqwest::Method;
 use reqwest::header::ETAG;
 use roost_chaos::harness::{
-    DeviceCredential, EVERYTHING, Fleet, FleetPlan, Logs, Operator, Patience, Place, ServiceClient,
-    loopback_network, until,
+    DeviceCredential, Fleet, FleetPlan, Logs, Operator, Patience, Place, ServiceClient, until,
 };
 use roost_model::DeviceId;
 use roost_mqtt::client::{Client, QoS};
@@ -33,15 +31,11 @@ impl Hub {
     /// A filled hub on the nodes 1 to `nodes`.
     pub(crate) async fn new(name: &str, nodes: u64) -> anyhow::Result<Hub> {
         let fleet = Fleet::prepare(FleetPlan {
-            folder: Path::new(env!("CARGO_TARGET_TMPDIR")).join(name),
-            first_address: loopback_network(name),
-            founders: nodes,
             most: 9,
             partitions: PARTITIONS,
-            events: &[],
             limits: "feedback_batch_seconds = 1",
-            retention: EVERYTHING,
             logs: Logs::Usual,
+            ..FleetPlan::new(&Path::new(env!("CARGO_TARGET_TMPDIR")).join(name), nodes)
         })?;
         let mut hub = Hub {
             fleet,
@@ -55,26 +49,19 @@ impl Hub {
 
     /// Starts nodes that list each other, the first one first, and waits until all have their copies.
     pub(crate) async fn start(&mut self, nodes: RangeInclusive<u64>) -> anyhow::Result<()> {
-        for id in nodes.clone() {
-            self.fleet.start(id, nodes.clone())?;
-        }
+        self.fleet.start_all(nodes.clone()).await?;
         self.until_whole(nodes).await
     }
 
     pub(crate) async fn until_whole(&self, nodes: RangeInclusive<u64>) -> anyhow::Result<()> {
         for id in nodes.clone() {
-            self.until_ready(id).await?;
+            self.fleet.until_ready(id).await?;
         }
         let operator = self.cluster_operator(*nodes.start());
         operator
             .run(&["cluster", "status", "--wait", "180s"])
             .await?;
         operator.verify().await.map(drop)
-    }
-
-    pub(crate) async fn until_ready(&self, id: u64) -> anyhow::Result<()> {
-        let ready = self.fleet.probes(id)?.until_ready(PATIENCE).await;
-        ready.with_context(|| format!("node {id}:\n{}", self.fleet.log(id)))
     }
 
     /// An operator with the rights for cluster commands.
@@ -97,29 +84,19 @@ impl Hub {
     }
 
     /// Where a node runs, without a launcher.
-    pub(crate) fn place(&self, id: u64) -> anyhow::Result<Place> {
-        let IpAddr::V4(address) = self.fleet.peer_address(id).ip() else {
-            bail!("nodes of tests have addresses of IPv4");
-        };
-        Ok(Place {
-            address,
+    pub(crate) fn place(&self, id: u64) -> Place {
+        Place {
+            address: self.fleet.address(id),
             data: self.fleet.data(id),
             launcher: Vec::new(),
-        })
+        }
     }
 
     /// Overrides settings for a node's next start, each as `SECTION__KEY=value`.
-    pub(crate) fn set(&mut self, id: u64, settings: &[&str]) -> anyhow::Result<()> {
+    pub(crate) fn set(&mut self, id: u64, settings: &[&str]) {
         let variables = settings.iter().map(|setting| format!("ROOST_{setting}"));
-        let launcher = ["env".to_owned()].into_iter().chain(variables).collect();
-        self.fleet.place(
-            id,
-            Place {
-                launcher,
-                ..self.place(id)?
-            },
-        );
-        Ok(())
+        let launcher = ["env".to_owned()].into_iter().chain(variables);
+        self.fleet.set_launcher(id, launcher);
     }
 
     /// Waits for a node to exit with an error that contains `cause`.

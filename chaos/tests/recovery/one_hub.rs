@@ -63,8 +63,8 @@ async fn two_hubs(hub: &mut Hub) -> anyhow::Result<String> {
         .await?;
     }
     let create = format!("hub create {SECOND_HUB} --partitions 2 --nodes 3,4,5 --json");
-    hub.until_ready(4).await?;
-    hub.until_ready(5).await?;
+    hub.fleet.until_ready(4).await?;
+    hub.fleet.until_ready(5).await?;
     let created: Value = serde_json::from_str(&run(&operator, &create).await?)?;
     let lone = "hub create lone.test --partitions 1 --replication 1 --nodes 5";
     run(&operator, lone).await?;

@@ -43,7 +43,7 @@ async fn files_survive_a_missing_data_mount_a_foreign_cluster_and_a_restore() ->
     println!("the data folder is rolled back to a snapshot of the running node");
     hub.fleet.erase(1)?;
     fs::rename(snapshot, &data)?;
-    hub.set(1, &[&on_disk])?;
+    hub.set(1, &[&on_disk]);
     hub.start(1..=1).await?;
     let has_warned = async || {
         hub.fleet
@@ -63,14 +63,14 @@ async fn files_survive_a_missing_data_mount_a_foreign_cluster_and_a_restore() ->
         (&on_disk, "hub 0 on node 1 of cluster"),
         (&format!("FILES__DIR={unmounted}"), "swapped"),
     ] {
-        hub.set(1, &[setting])?;
+        hub.set(1, &[setting]);
         hub.fleet.start(1, [1])?;
         hub.until_failed(1, cause).await?;
         assert!(!data.exists());
     }
 
     println!("the data folder is another program's");
-    hub.set(1, &[])?;
+    hub.set(1, &[]);
     for name in ["staging", "replacement", "log"] {
         fs::create_dir_all(data.join(name).join("precious"))?;
         hub.fleet.start(1, [1])?;
@@ -82,7 +82,7 @@ async fn files_survive_a_missing_data_mount_a_foreign_cluster_and_a_restore() ->
     println!("another cluster is pointed at the files");
     hub.start(1..=1).await?;
     hub.fleet.kill(1)?;
-    hub.set(1, &[&on_disk])?;
+    hub.set(1, &[&on_disk]);
     hub.fleet.start(1, [1])?;
     hub.until_failed(1, "not those of hub 0").await?;
     assert_eq!(blocks(&disk), stored);

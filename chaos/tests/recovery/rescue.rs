@@ -21,8 +21,8 @@ pub(crate) async fn fails_to_start(hub: &mut Hub, id: u64, cause: &str) -> anyho
 
 /// Tries the folder of the stopped node 3 as that of node 2, and with a clock from before the certificates.
 async fn mistakes_are_named(hub: &mut Hub) -> anyhow::Result<()> {
-    let second = hub.place(2)?;
-    let third = hub.place(3)?;
+    let second = hub.place(2);
+    let third = hub.place(3);
     let data = third.data.clone();
     let cause = "belongs to node 3, not to node 2";
     hub.fleet.place(

@@ -48,7 +48,7 @@ async fn a_node_with_the_replaced_history_exits_and_nothing_later_is_lost() -> a
     for id in [2, 3] {
         hub.fleet.start(id, 1..=3)?;
     }
-    hub.until_ready(2).await?;
+    hub.fleet.until_ready(2).await?;
     hub.send(2, b"of the second history").await?;
 
     // The second start goes by what the first one has noted on the disk.
@@ -79,7 +79,7 @@ async fn a_node_with_the_replaced_history_exits_and_nothing_later_is_lost() -> a
     ])
     .await?;
     hub.fleet.start(1, 1..=3)?;
-    hub.until_ready(1).await?;
+    hub.fleet.until_ready(1).await?;
     assert!(count(&hub, 1, b"only at nodes 1 and 3").await? >= hub.devices.len());
     Ok(())
 }

@@ -26,7 +26,7 @@ use roost_chaos::harness::roost_binary;
 use tokio::io::AsyncWriteExt as _;
 use tokio::process::Command;
 
-use crate::fixture::file;
+use crate::fixture::{file, scratch};
 
 /// Builds a `roost` command that finds the cluster through its folder, as it would through `roost-data`.
 fn command(words: &[&str]) -> Command {
@@ -76,7 +76,7 @@ async fn assert_refused(words: &[&str], why: &str) {
 
 /// An empty folder for the files of one test.
 fn folder(name: &str) -> PathBuf {
-    let folder = Path::new(env!("CARGO_TARGET_TMPDIR")).join(format!("cli-{name}"));
+    let folder = scratch(&format!("cli-{name}"));
     if folder.exists() {
         std::fs::remove_dir_all(&folder).unwrap();
     }

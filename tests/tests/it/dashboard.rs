@@ -6,6 +6,8 @@ use std::process::Command;
 
 use roost_chaos::harness::roost_binary;
 
+use crate::fixture::scratch;
+
 /// The folder of the npm packages that `package` lists; they are installed at the first use.
 fn node_modules(root: &Path, package: &str) -> String {
     let mut script = Command::new(root.join("scripts/node-env.sh"));
@@ -24,7 +26,7 @@ fn run_stories(script: &str, folder: &str, arguments: &[String], last: &str) {
         .args(["--no-deprecation", "--test-reporter=spec"])
         .arg(root.join("tests/tests/browser").join(script))
         .arg(roost_binary().unwrap())
-        .arg(Path::new(env!("CARGO_TARGET_TMPDIR")).join(folder))
+        .arg(scratch(folder))
         .args(arguments)
         .env("NODE_PATH", modules.join(":"))
         .output()

@@ -2,12 +2,14 @@
 
 use std::collections::BTreeSet;
 use std::net::TcpListener;
-use std::path::{Path, PathBuf};
+use std::path::PathBuf;
 use std::process::Stdio;
 
 use roost_chaos::harness::{DevFile, Patience, ServiceClient, roost_binary, until};
 use tokio::io::{AsyncBufReadExt as _, BufReader};
 use tokio::process::{Child, Command};
+
+use crate::fixture::scratch;
 
 const KEY: &str = "a2V5LWZvci10ZXN0cy1vbmx5";
 const OTHER_KEY: &str = "YW5vdGhlci1rZXktZm9yLXRlc3Rz";
@@ -30,15 +32,15 @@ fn scheduling_policies(process: u32) -> BTreeSet<u32> {
         .collect()
 }
 
-/// An empty folder, and the loopback address of the cluster that is started in it.
-struct Site {
+/// Runs `roost dev` with arbitrary options, in a folder and on a loopback address of its own.
+struct DevCommand {
     folder: PathBuf,
     address: String,
 }
 
-impl Site {
+impl DevCommand {
     fn new(number: u8) -> Self {
-        let folder = Path::new(env!("CARGO_TARGET_TMPDIR")).join(format!("dev-{number}"));
+        let folder = scratch(&format!("dev-{number}"));
         if folder.exists() {
             std::fs::remove_dir_all(&folder).unwrap();
         }
@@ -121,19 +123,19 @@ async fn stop(mut cluster: Child) {
 
 #[tokio::test]
 async fn a_connection_string_that_was_written_beforehand_works_at_every_start() {
-    let site = Site::new(10);
-    site.write(
+    let dev = DevCommand::new(10);
+    dev.write(
         "devices.csv",
         &format!("id,primaryKey,secondaryKey\nlamp,{OTHER_KEY},{KEY}\n"),
     );
-    site.write("faulty.csv", "id\nno/id\n");
+    dev.write("faulty.csv", "id\nno/id\n");
     let fixed = format!("HostName=hub.test;SharedAccessKeyName=iothubowner;SharedAccessKey={KEY}");
     let listen = "--listen 127.0.36.11";
     let options =
         format!("--nodes 1 --key {KEY} --hostname hub.test --devices devices.csv {listen}");
     let assert_serves = async |options: &str| {
-        let cluster = site.start(options).await.unwrap();
-        let file = DevFile::read(&site.folder.join("new/data")).unwrap();
+        let cluster = dev.start(options).await.unwrap();
+        let file = DevFile::read(&dev.folder.join("new/data")).unwrap();
         assert_eq!(file.connection_strings.iothubowner, fixed);
         let owner = ServiceClient::new(&file, &file.nodes[0], &fixed).unwrap();
         let address = "127.0.36.11:443".parse().unwrap();
@@ -160,23 +162,23 @@ async fn a_connection_string_that_was_written_beforehand_works_at_every_start() 
     assert_serves(&options).await;
 
     // Bad input must not destroy the existing cluster, even with --fresh.
-    site.assert_refused(&format!("--key {OTHER_KEY}"), "other keys than --key")
+    dev.assert_refused(&format!("--key {OTHER_KEY}"), "other keys than --key")
         .await;
-    site.assert_refused("--hostname other.test", "with --hostname hub.test")
+    dev.assert_refused("--hostname other.test", "with --hostname hub.test")
         .await;
-    site.assert_refused("--devices faulty.csv", "refused 1 of 1")
+    dev.assert_refused("--devices faulty.csv", "refused 1 of 1")
         .await;
-    site.assert_refused("--fresh --listen 192.0.2.1", "no such address")
+    dev.assert_refused("--fresh --listen 192.0.2.1", "no such address")
         .await;
     assert_serves(&format!("--key {KEY} {listen}")).await;
 }
 
 #[tokio::test]
 async fn bad_input_is_refused_with_its_cause_and_leaves_no_folder() {
-    let site = Site::new(20);
-    site.write("syntax.json", "{\"id\": \"a\"}\n{'id': 'b'}\n");
-    site.write("column.csv", "id,colour\nlamp,red\n");
-    site.write(
+    let dev = DevCommand::new(20);
+    dev.write("syntax.json", "{\"id\": \"a\"}\n{'id': 'b'}\n");
+    dev.write("column.csv", "id,colour\nlamp,red\n");
+    dev.write(
         "key.csv",
         &format!("id,primaryKey,secondaryKey\na,{KEY},{KEY}\nb,short,{KEY}\n"),
     );
@@ -193,15 +195,15 @@ async fn bad_input_is_refused_with_its_cause_and_leaves_no_folder() {
         ("--listen 0.0.0.0", "0.0.0.0:8883"),
         ("--listen 0.0.0.0 --nodes 3", "use --nodes 1"),
     ] {
-        site.assert_refused(options, cause).await;
-        assert!(!site.folder.join("new").exists(), "{options}");
+        dev.assert_refused(options, cause).await;
+        assert!(!dev.folder.join("new").exists(), "{options}");
     }
 
-    std::fs::create_dir_all(site.folder.join("new/data")).unwrap();
-    site.write("new/data/notes.txt", "mine");
-    site.assert_refused("--nodes 1 --devices key.csv", "(line 3)")
+    std::fs::create_dir_all(dev.folder.join("new/data")).unwrap();
+    dev.write("new/data/notes.txt", "mine");
+    dev.assert_refused("--nodes 1 --devices key.csv", "(line 3)")
         .await;
-    let left = std::fs::read_dir(site.folder.join("new/data")).unwrap();
+    let left = std::fs::read_dir(dev.folder.join("new/data")).unwrap();
     assert_eq!(
         Vec::from_iter(left.map(|entry| entry.unwrap().file_name())),
         ["notes.txt"]
@@ -210,38 +212,38 @@ async fn bad_input_is_refused_with_its_cause_and_leaves_no_folder() {
 
 #[tokio::test]
 async fn the_demo_runs_again_after_a_restart_and_keeps_changes() {
-    let site = Site::new(40);
-    let cluster = site.start("--nodes 1 --demo").await.unwrap();
-    site.until_shown("job show cold-room-fw-1.1", "2 succeeded")
+    let dev = DevCommand::new(40);
+    let cluster = dev.start("--nodes 1 --demo").await.unwrap();
+    dev.until_shown("job show cold-room-fw-1.1", "2 succeeded")
         .await;
-    assert!(site.run("route list").await.contains("open-doors"));
+    assert!(dev.run("route list").await.contains("open-doors"));
     assert!(
-        site.run("alarm rule list")
+        dev.run("alarm rule list")
             .await
             .contains("silent-cold-rooms")
     );
-    site.run("device disable cold-room-01").await;
-    site.run("device update cold-room-02 --x509-ca").await;
+    dev.run("device disable cold-room-01").await;
+    dev.run("device update cold-room-02 --x509-ca").await;
     stop(cluster).await;
 
-    let cluster = site.start("--demo").await.unwrap();
+    let cluster = dev.start("--demo").await.unwrap();
     assert!(
-        site.run("device show cold-room-01 --json")
+        dev.run("device show cold-room-01 --json")
             .await
             .contains(r#""status": "disabled""#)
     );
-    let errors = site.run("events --level error").await;
+    let errors = dev.run("events --level error").await;
     assert!(!errors.contains("exists already"), "{errors}");
-    site.run("device enable cold-room-01").await;
-    site.until_shown("device show cold-room-01", "Connected")
+    dev.run("device enable cold-room-01").await;
+    dev.until_shown("device show cold-room-01", "Connected")
         .await;
     assert!(
-        site.run("monitor-events --device cold-room-01 --source Telemetry --count 1")
+        dev.run("monitor-events --device cold-room-01 --source Telemetry --count 1")
             .await
             .contains("temperature")
     );
     assert!(
-        site.run("method invoke cold-room-01 ping")
+        dev.run("method invoke cold-room-01 ping")
             .await
             .contains("setpoint")
     );

@@ -8,12 +8,17 @@ use reqwest::Method;
 use roost_chaos::harness::{Patience, until};
 use serde_json::Value;
 
-use crate::fixture::{ACCEPTED, Connect, OwnHub, Publish, RawMqtt};
+use crate::fixture::{ACCEPTED, Connect, Publish, RawMqtt, TestCluster};
 
 const TIMEOUT: Patience = Patience::seconds(180);
 
 /// Reads a document until it has this value at this JSON pointer.
-async fn wait_for(hub: &OwnHub, path: &str, pointer: &str, expected: impl Into<Value>) -> Value {
+async fn wait_for(
+    hub: &TestCluster,
+    path: &str,
+    pointer: &str,
+    expected: impl Into<Value>,
+) -> Value {
     let expected = expected.into();
     let what = format!("{pointer} of {path}");
     let found = until(&what, TIMEOUT, async || {
@@ -42,7 +47,7 @@ fn report(session: &mut RawMqtt, patch: &Value) {
 }
 
 /// A session that gets the answers to its twin requests.
-fn connect(hub: &OwnHub, connect: &Connect) -> RawMqtt {
+fn connect(hub: &TestCluster, connect: &Connect) -> RawMqtt {
     let (mut session, code) = hub.connack_to(1, connect);
     assert_eq!(code, Some(ACCEPTED), "{}", connect.client_id);
     session.subscribed(&[("$iothub/twin/res/#", 0)]);

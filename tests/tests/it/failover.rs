@@ -3,7 +3,6 @@
 mod settlements;
 
 use std::fs;
-use std::path::Path;
 use std::time::Duration;
 
 use futures::StreamExt as _;
@@ -13,7 +12,8 @@ use roost_model::{SymmetricKey, encode_resource, sign};
 use serde_json::{Value, json};
 
 use crate::fixture::{
-    ACCEPTED, Connect, NOT_AUTHORIZED, OwnHub, RawAmqp, TestDevice, accepted, leader_of,
+    ACCEPTED, Connect, NOT_AUTHORIZED, RawAmqp, TestCluster, TestDevice, accepted, leader_of,
+    scratch,
 };
 use crate::sdk::python;
 
@@ -25,7 +25,7 @@ const PATIENCE: Patience = Patience::seconds(180);
 const HOUR: Duration = Duration::from_secs(3_600);
 
 /// The node that leads a partition, and one that does not.
-async fn leader_and_other(hub: &OwnHub, partition: u16) -> (u64, u64) {
+async fn leader_and_other(hub: &TestCluster, partition: u16) -> (u64, u64) {
     let leader = leader_of(&hub.owner(), partition).await;
     (leader, leader % 3 + 1)
 }
@@ -33,7 +33,7 @@ async fn leader_and_other(hub: &OwnHub, partition: u16) -> (u64, u64) {
 /// Sends numbered messages one at a time, kills the partition's leader halfway, and asserts that all are stored in
 /// order.
 async fn assert_kept(
-    hub: &mut OwnHub,
+    hub: &mut TestCluster,
     device: &TestDevice,
     (leader, other): (u64, u64),
     mut send: impl AsyncFnMut(String),
@@ -60,7 +60,7 @@ async fn assert_kept(
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn what_was_acknowledged_over_amqp_and_https_outlives_the_leader() {
-    let mut hub = OwnHub::start("kept-events", 3, &[]).await;
+    let mut hub = TestCluster::start("kept-events", 3, &[]).await;
 
     let device = hub.device("kept-amqp").await;
     let places = leader_and_other(&hub, device.partition).await;
@@ -89,12 +89,11 @@ async fn what_was_acknowledged_over_amqp_and_https_outlives_the_leader() {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn an_import_is_done_whole_though_a_leader_dies() {
-    let mut hub = OwnHub::start("kept-import", 3, &[]).await;
+    let mut hub = TestCluster::start("kept-import", 3, &[]).await;
     let first = hub.device("import-before").await;
     let (leader, other) = leader_and_other(&hub, first.partition).await;
 
-    let folder = Path::new(env!("CARGO_TARGET_TMPDIR"));
-    let within = |name: &str| folder.join(name).display().to_string();
+    let within = |name: &str| scratch(name).display().to_string();
     let devices = within("kept-in.txt");
     let export = within("kept-out.txt");
     let lines = (0..LINES).map(|number| format!("{{\"id\":\"import-{number}\"}}\n"));
@@ -134,7 +133,7 @@ async fn answer(client: &ServiceClient, method: Method, path: &str, body: Option
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_reader_finds_its_place_after_the_leader_has_died() {
-    let mut hub = OwnHub::start("kept-place", 3, &[]).await;
+    let mut hub = TestCluster::start("kept-place", 3, &[]).await;
     let device = hub.device("kept-place").await;
     let (leader, other) = leader_and_other(&hub, device.partition).await;
     let mut peer = RawAmqp::device_with(&hub.node(other), &device, hub.trust().config());
@@ -159,7 +158,7 @@ async fn a_reader_finds_its_place_after_the_leader_has_died() {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_policy_that_is_deleted_while_a_leader_is_dead_opens_nothing_any_more() {
-    let mut hub = OwnHub::start("kept-out", 3, &[]).await;
+    let mut hub = TestCluster::start("kept-out", 3, &[]).await;
     let device = hub.device("kept-out").await;
     let (leader, other) = leader_and_other(&hub, device.partition).await;
     let client = hub.owner_at(other);
@@ -203,7 +202,7 @@ async fn messages_acknowledged_out_of_order_are_not_redelivered_after_failover()
     const ABANDON_EACH: usize = 100;
     let room = MANY.to_string();
     let settings = [("LIMITS__MAX_DEVICEBOUND_MESSAGES", room.as_str())];
-    let mut hub = OwnHub::start("kept-acks", 3, &settings).await;
+    let mut hub = TestCluster::start("kept-acks", 3, &settings).await;
     let device = hub.device("kept-acks").await;
     let (leader, other) = leader_and_other(&hub, device.partition).await;
     let client = hub.owner_at(other);
@@ -218,7 +217,7 @@ async fn messages_acknowledged_out_of_order_are_not_redelivered_after_failover()
     });
     assert_eq!(refused.count().await, 0);
 
-    let authority = Path::new(env!("CARGO_TARGET_TMPDIR")).join("it-kept-acks/ca.pem");
+    let authority = hub.folder().join("ca.pem");
     let arguments = [
         ("--host", hub.node(other).address.to_string()),
         ("--ca", authority.display().to_string()),

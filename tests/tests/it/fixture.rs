@@ -1,7 +1,7 @@
 //! The cluster that the tests of this binary share, and a device for each of them.
 
+mod dev_cluster;
 mod device;
-mod own_hub;
 mod packet;
 mod pki;
 mod places;
@@ -9,9 +9,10 @@ mod raw_amqp;
 mod raw_mqtt;
 mod refusal;
 mod snapshot;
+mod test_cluster;
 
 use std::net::Ipv4Addr;
-use std::path::Path;
+use std::path::{Path, PathBuf};
 use std::process::Command;
 use std::sync::LazyLock;
 
@@ -19,8 +20,8 @@ use roost_chaos::harness::{
     DevCluster, DevFile, DevNode, Patience, ServiceClient, Trust, roost_binary,
 };
 
+pub(crate) use dev_cluster::TestHub;
 pub(crate) use device::{ACCEPTED, NOT_AUTHORIZED, TestDevice, ask, ask_with, connack};
-pub(crate) use own_hub::OwnHub;
 pub(crate) use packet::{Connect, Publish};
 pub(crate) use pki::{TestAuthority, TestCertificate};
 pub(crate) use places::{Places, leader_of};
@@ -31,6 +32,7 @@ pub(crate) use raw_amqp::{
 pub(crate) use raw_mqtt::{Packet, RawMqtt};
 pub(crate) use refusal::{assert_error, assert_error_body, assert_refusal, refused};
 pub(crate) use snapshot::Snapshot;
+pub(crate) use test_cluster::TestCluster;
 
 /// Avoids the addresses of a developer's own cluster, which may run at the same time.
 const FIRST_ADDRESS: Ipv4Addr = Ipv4Addr::new(127, 0, 10, 1);
@@ -53,7 +55,7 @@ pub(crate) static AUTHORITIES: tokio::sync::Mutex<()> = tokio::sync::Mutex::cons
 
 /// Never dropped: the cluster exits with this process.
 static CLUSTER: LazyLock<DevCluster> = LazyLock::new(|| {
-    let folder = Path::new(env!("CARGO_TARGET_TMPDIR")).join("it");
+    let folder = scratch("it");
     let cluster = DevCluster::start(&folder, NODES, FIRST_ADDRESS)
         .unwrap_or_else(|error| panic!("no cluster to test: {error:#}"));
     // Tests read feedback one at a time, and each would wait for the default of 15 s.
@@ -66,6 +68,15 @@ static CLUSTER: LazyLock<DevCluster> = LazyLock::new(|| {
     assert!(output.status.success(), "{output:?}");
     cluster
 });
+
+/// Returns the path of `name` in the tests' temporary folder.
+///
+/// Creates that folder, because Cargo does so only when it compiles.
+pub(crate) fn scratch(name: &str) -> PathBuf {
+    let folder = Path::new(env!("CARGO_TARGET_TMPDIR"));
+    std::fs::create_dir_all(folder).unwrap();
+    folder.join(name)
+}
 
 pub(crate) fn cluster() -> &'static DevCluster {
     &CLUSTER

@@ -1,16 +1,16 @@
 //! Zones and self-healing, with nodes of their own.
 
 use std::collections::BTreeSet;
-use std::net::IpAddr;
 use std::path::Path;
 
 use reqwest::Method;
 use roost_chaos::harness::{
-    DeviceCredential, EVERYTHING, Fleet, FleetPlan, Logs, Patience, Place, ServiceClient,
-    loopback_network, until,
+    DeviceCredential, Fleet, FleetPlan, Logs, Patience, ServiceClient, until,
 };
 use roost_model::{DeviceId, partition_of};
 use serde_json::{Value, json};
+
+use crate::fixture::scratch;
 
 const PARTITIONS: u16 = 4;
 const PATIENCE: Patience = Patience::seconds(180);
@@ -20,36 +20,17 @@ const ZONES: [&str; 6] = ["north", "north", "east", "east", "west", "west"];
 async fn start(name: &str, zones: &[&str]) -> Fleet {
     let nodes = zones.len() as u64;
     let mut fleet = Fleet::prepare(FleetPlan {
-        folder: Path::new(env!("CARGO_TARGET_TMPDIR")).join(format!("it-{name}")),
-        first_address: loopback_network(&format!("it-{name}")),
-        founders: nodes,
-        most: nodes,
         partitions: PARTITIONS,
-        events: &[],
-        limits: "",
-        retention: EVERYTHING,
         logs: Logs::Usual,
+        ..FleetPlan::new(&scratch(&format!("it-{name}")), nodes)
     })
     .unwrap();
     for (node, zone) in (1..).zip(zones) {
-        let IpAddr::V4(address) = fleet.mqtt_address(node).ip() else {
-            panic!("test nodes have IPv4 addresses");
-        };
         // Healing must not depend on the free disk space of the test machine.
-        let launcher = ["env", "ROOST_NODE__PLACEMENT_RESERVE_BYTES=0"];
-        let place = Place {
-            address,
-            data: fleet.data(node),
-            launcher: launcher.map(String::from).into(),
-        };
-        fleet.place(node, place);
+        fleet.set_launcher(node, ["env", "ROOST_NODE__PLACEMENT_RESERVE_BYTES=0"]);
         fleet.set_zone(node, zone);
-        fleet.start(node, 1..=nodes).unwrap();
     }
-    for node in 1..=nodes {
-        let probes = fleet.probes(node).unwrap();
-        probes.until_ready(PATIENCE).await.unwrap();
-    }
+    fleet.start_all(1..=nodes).await.unwrap();
     fleet
 }
 

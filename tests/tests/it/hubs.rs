@@ -11,20 +11,21 @@ mod life;
 mod rights;
 mod settings;
 mod share;
-mod site;
 mod streams;
 
 use std::sync::LazyLock;
 
-use site::{Site, TestHub};
+use roost_chaos::harness::DevCluster;
+
+use crate::fixture::{TestCluster, TestHub};
 
 const FIRST: &str = "roost.local";
 const SECOND: &str = "second.test";
 /// The address of node 3 and an alias of the second hub: service SDKs dial the host that they sign for.
 const SECOND_ALIAS: &str = "127.0.77.3";
 
-static SITE: LazyLock<Site> = LazyLock::new(|| {
-    let site = Site::start("hubs", 1, 3);
+static SITE: LazyLock<TestCluster<DevCluster>> = LazyLock::new(|| {
+    let site = TestCluster::dev("hubs", 3, [127, 0, 77, 1]);
     site.roost("cluster key");
     site.roost("hub set aliases=127.0.77.1,127.0.77.2 events=");
     site.roost(&format!("hub create {SECOND} --alias {SECOND_ALIAS}"));

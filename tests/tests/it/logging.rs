@@ -1,21 +1,17 @@
 //! A node's log under floods, and with a pipe that nobody reads.
 
 use std::io::{BufRead as _, BufReader, PipeReader};
-use std::path::Path;
 use std::process::{Child, Command, Stdio};
 use std::sync::{Arc, Mutex};
 use std::thread::JoinHandle;
 
 use futures::StreamExt as _;
 use reqwest::{Method, StatusCode};
-use roost_chaos::harness::{
-    EVERYTHING, Fleet, FleetPlan, Logs, Patience, ServiceClient, loopback_network, roost_binary,
-    until,
-};
+use roost_chaos::harness::{Fleet, FleetPlan, Logs, Patience, ServiceClient, roost_binary, until};
 use roost_mqtt::client::{Client, QoS};
 use serde_json::Value;
 
-use crate::fixture::SOON;
+use crate::fixture::{SOON, scratch};
 
 /// A node whose standard output and standard error are one pipe, with lines of JSON.
 struct PipedNode {
@@ -29,15 +25,9 @@ struct PipedNode {
 impl PipedNode {
     async fn start(name: &str) -> Self {
         let fleet = Fleet::prepare(FleetPlan {
-            folder: Path::new(env!("CARGO_TARGET_TMPDIR")).join(format!("it-{name}")),
-            first_address: loopback_network(&format!("it-{name}")),
-            founders: 1,
-            most: 1,
             partitions: 1,
-            events: &[],
-            limits: "",
-            retention: EVERYTHING,
             logs: Logs::Usual,
+            ..FleetPlan::new(&scratch(&format!("it-{name}")), 1)
         })
         .unwrap();
         let (pipe, output) = std::io::pipe().unwrap();
@@ -58,8 +48,7 @@ impl PipedNode {
             pipe: Some(pipe),
             lines: Arc::default(),
         };
-        let probes = node.fleet.probes(1).unwrap();
-        probes.until_ready(Patience::seconds(180)).await.unwrap();
+        node.fleet.until_ready(1).await.unwrap();
         node
     }
 

@@ -16,7 +16,7 @@ use reqwest::{Method, Response};
 use roost_chaos::harness::{ServiceClient, until};
 use serde_json::{Value, json};
 
-use crate::fixture::{ACCEPTED, OwnHub, RawMqtt, SOON, TestDevice};
+use crate::fixture::{ACCEPTED, RawMqtt, SOON, TestCluster, TestDevice};
 
 async fn get(client: &ServiceClient, path: &str) -> Value {
     let answer = client.call(Method::GET, path, None).await;
@@ -46,12 +46,12 @@ fn column(list: &Value, field: &str) -> Vec<String> {
     objects.map(|object| text(&object[field])).collect()
 }
 
-async fn roost(hub: &OwnHub, line: &str) -> String {
+async fn roost(hub: &TestCluster, line: &str) -> String {
     let arguments: Vec<_> = line.split(' ').collect();
     hub.operator(1).run(&arguments).await.unwrap()
 }
 
-fn attach(hub: &OwnHub, node: u64, device: &TestDevice) -> RawMqtt {
+fn attach(hub: &TestCluster, node: u64, device: &TestDevice) -> RawMqtt {
     let (connection, code) = hub.connack(node, device);
     assert_eq!(code, Some(ACCEPTED), "{} at node {node}", device.id);
     connection
@@ -71,13 +71,13 @@ async fn send(client: &ServiceClient, device: &TestDevice, body: &str) {
 }
 
 /// A client of node 1 with a connection string.
-fn client_with(hub: &OwnHub, connection_string: &str) -> ServiceClient {
+fn client_with(hub: &TestCluster, connection_string: &str) -> ServiceClient {
     let ca = std::fs::read_to_string(hub.folder().join("ca.pem")).unwrap();
     ServiceClient::at((hub.node(1).address, 443).into(), &ca, connection_string).unwrap()
 }
 
 /// Creates a policy and returns its connection string.
-async fn policy(hub: &OwnHub, name: &str, rights: &str) -> String {
+async fn policy(hub: &TestCluster, name: &str, rights: &str) -> String {
     let path = format!("/admin/policies/{name}");
     let body = json!({"rights": rights});
     let policy = hub.call(Method::PUT, &path, Some(&body)).await;

@@ -5,7 +5,7 @@ use std::time::{Duration, Instant};
 use roost_chaos::harness::{Patience, until};
 use roost_mqtt::client::{Client, QoS};
 
-use crate::fixture::{OwnHub, file, node, owner};
+use crate::fixture::{TestCluster, file, node, owner};
 
 /// Long enough for the log to be purged many times, were it not retained for the absent node.
 const AWAY: Duration = Duration::from_secs(6);
@@ -52,7 +52,7 @@ async fn every_node_knows_the_roster_and_a_leader_for_every_partition() {
 }
 
 /// Returns the last and the purged index of a partition's log on a node.
-async fn log(hub: &OwnHub, id: u64, partition: u16) -> Result<(u64, u64), String> {
+async fn log(hub: &TestCluster, id: u64, partition: u16) -> Result<(u64, u64), String> {
     let status = hub.owner_at(id).cluster().await;
     let status = status.map_err(|error| format!("{error:#}"))?;
     let replica = &status.partitions[usize::from(partition)];
@@ -63,7 +63,7 @@ async fn log(hub: &OwnHub, id: u64, partition: u16) -> Result<(u64, u64), String
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_returning_node_catches_up_from_the_log() {
     let settings = [("CLUSTER__RAFT__LOG_BYTES_FOR_ABSENT", "1000000000")];
-    let mut hub = OwnHub::start("absent", 3, &settings).await;
+    let mut hub = TestCluster::start("absent", 3, &settings).await;
     let device = hub.device("absent").await;
     let options = hub
         .trust()

@@ -7,14 +7,14 @@ use roost_chaos::harness::amqp::Peer;
 use roost_chaos::harness::{Patience, until};
 
 use crate::amqp::gateway::{attach_all, bulk, send_all};
-use crate::fixture::OwnHub;
+use crate::fixture::TestCluster;
 
 /// On each gateway: more than 256 in each of the four partitions.
 const DEVICES: usize = 1400;
 
 #[tokio::test]
 async fn a_dead_nodes_sessions_end_in_few_lines_and_nobody_elses_do() {
-    let mut hub = OwnHub::start("overload", 3, &[("SESSIONS__SESSION_GRACE", "2s")]).await;
+    let mut hub = TestCluster::start("overload", 3, &[("SESSIONS__SESSION_GRACE", "2s")]).await;
     let host = hub.device("first").await.credential.host.to_string();
     let [mut staying, mut lost] = [1, 3].map(|node| {
         let names = Vec::from_iter((0..DEVICES).map(|number| format!("at-{node}-{number}")));

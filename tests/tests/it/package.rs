@@ -2,12 +2,12 @@
 
 use std::collections::BTreeSet;
 use std::fs;
-use std::path::Path;
 use std::process::Command;
 
 use roost_chaos::harness::roost_binary;
 use serde_json::Value;
 
+use crate::fixture::scratch;
 use crate::house::tree;
 
 const RULES: &str = "node/package/roost.rules.yml";
@@ -78,7 +78,7 @@ fn the_alerts_pass_their_tests_in_prometheus() {
 
 #[test]
 fn a_package_has_all_that_a_server_needs() {
-    let to = Path::new(env!("CARGO_TARGET_TMPDIR")).join("package");
+    let to = scratch("package");
     let output = Command::new(tree::root().join("scripts/package.sh"))
         .arg(roost_binary().unwrap())
         .arg(&to)

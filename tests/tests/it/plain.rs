@@ -4,10 +4,11 @@
 
 use roost_chaos::harness::roost_binary;
 
+use crate::fixture::scratch;
 use crate::sdk::python;
 
 async fn stories(script: &str, first_address: &str) {
-    let folder = format!("{}/it-plain-{script}", env!("CARGO_TARGET_TMPDIR"));
+    let folder = scratch(&format!("it-plain-{script}")).display().to_string();
     let binary = roost_binary().unwrap().display().to_string();
     let ca = std::path::Path::new(&folder).join("ca.pem");
     let arguments = [binary, folder, first_address.to_owned()];

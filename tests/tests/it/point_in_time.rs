@@ -4,11 +4,12 @@ use std::path::Path;
 
 use roost_chaos::harness::roost_binary;
 
+use crate::fixture::scratch;
 use crate::sdk::python;
 
 #[tokio::test]
 async fn an_archive_restores_any_time_despite_kills_and_a_hung_store() {
-    let folder = format!("{}/it-point-in-time", env!("CARGO_TARGET_TMPDIR"));
+    let folder = scratch("it-point-in-time").display().to_string();
     let ca = Path::new(&folder).join("ca.pem");
     let binary = roost_binary().unwrap().display().to_string();
     let arguments = [binary.clone(), binary, folder, "127.0.57.1".to_owned()];

@@ -1,16 +1,15 @@
 //! The Device Provisioning Service. The stories are scripts, so that they use the SDKs as their users do.
 
-use std::net::Ipv4Addr;
-use std::path::{Path, PathBuf};
+use std::path::PathBuf;
 
-use roost_chaos::harness::{DevCluster, roost_binary};
+use roost_chaos::harness::roost_binary;
 
-use crate::fixture::{TestAuthority, TestCertificate, cluster, file};
+use crate::fixture::{TestAuthority, TestCertificate, TestCluster, cluster, file, scratch};
 use crate::sdk::{node_js, python};
 use crate::security::authorities::with_authority;
 
 fn folder(name: &str) -> PathBuf {
-    let folder = Path::new(env!("CARGO_TARGET_TMPDIR")).join(format!("it-provisioning-{name}"));
+    let folder = scratch(&format!("it-provisioning-{name}"));
     std::fs::create_dir_all(&folder).unwrap();
     folder
 }
@@ -93,11 +92,10 @@ async fn unauthenticated_clients_learn_nothing_and_the_log_has_the_cause() {
 
 #[tokio::test]
 async fn devices_change_hubs_by_a_webhook_while_leaders_are_killed() {
-    let folder = folder("hubs");
     let roost = roost_binary().unwrap();
-    let cluster = DevCluster::start(&folder, 3, Ipv4Addr::new(127, 0, 43, 1)).unwrap();
+    let cluster = TestCluster::dev("provisioning-hubs", 3, [127, 0, 43, 1]);
     let arguments = [
-        format!("--folder={}", folder.display()),
+        format!("--folder={}", cluster.folder().display()),
         format!("--roost={}", roost.display()),
     ];
     python::run_with(&cluster.file().ca, "provisioning_hubs.py", &arguments)
@@ -107,8 +105,7 @@ async fn devices_change_hubs_by_a_webhook_while_leaders_are_killed() {
 
 #[tokio::test]
 async fn a_gateway_serves_a_thousand_children_on_one_amqp_connection() {
-    let folder = folder("children");
-    let cluster = DevCluster::start(&folder, 1, Ipv4Addr::new(127, 0, 43, 11)).unwrap();
+    let cluster = TestCluster::dev("provisioning-children", 1, [127, 0, 43, 11]);
     let own = cluster.file();
     let arguments = [
         ("owner", own.connection_strings.iothubowner.as_str()),

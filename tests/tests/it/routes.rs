@@ -22,23 +22,23 @@ use roost_chaos::harness::{Patience, Target, until};
 use roost_mqtt::client::{Client, QoS};
 use serde_json::{Value, json};
 
-use crate::fixture::{OwnHub, TestDevice};
+use crate::fixture::{TestCluster, TestDevice};
 
 const PATIENCE: Patience = Patience::seconds(180);
 
 /// One node whose `folder://` endpoints write to `routed` in its folder.
-async fn hub(name: &str) -> OwnHub {
+async fn hub(name: &str) -> TestCluster {
     let settings = [
         ("ROUTING__FOLDER", "routed"),
         ("SESSIONS__RETENTION_INTERVAL", "1s"),
     ];
-    let hub = OwnHub::start(name, 1, &settings).await;
+    let hub = TestCluster::start(name, 1, &settings).await;
     fs::create_dir_all(hub.folder().join("routed")).unwrap();
     hub
 }
 
 /// Starts a server beside the hub's node.
-async fn target(hub: &OwnHub, name: &str) -> Target {
+async fn target(hub: &TestCluster, name: &str) -> Target {
     let started = Target::start(name, &hub.host(), hub.folder()).await;
     started.unwrap().unwrap_or_else(|program| {
         panic!("{program} is missing; scripts/setup.sh servers installs it")
@@ -51,7 +51,7 @@ fn has_all_servers() -> bool {
 }
 
 /// Routes everything to each target, as the endpoint of its name.
-async fn route_all_to(hub: &OwnHub, targets: &[&Target]) {
+async fn route_all_to(hub: &TestCluster, targets: &[&Target]) {
     let mut document = json!({});
     for target in targets {
         target.add_to(&mut document, &target.name, "true")["startAt"] = json!("earliest");
@@ -77,12 +77,12 @@ async fn numbers_at(target: &mut Target) -> Vec<u64> {
     bodies.map(|body| body["n"].as_u64().unwrap()).collect()
 }
 
-async fn until_caught_up(hub: &OwnHub, endpoint: &str) -> Value {
+async fn until_caught_up(hub: &TestCluster, endpoint: &str) -> Value {
     until_health(hub, endpoint, |health| sum(health, "backlog") == 0).await
 }
 
 /// Replaces the node's data by a backup, and starts it again.
-async fn restore(hub: &mut OwnHub, backup: &Path) {
+async fn restore(hub: &mut TestCluster, backup: &Path) {
     hub.kill(1);
     fs::remove_dir_all(hub.folder().join("node-1")).unwrap();
     let config = hub.folder().join("node-1.toml");
@@ -98,7 +98,12 @@ async fn restore(hub: &mut OwnHub, backup: &Path) {
 }
 
 /// Sends bodies that are declared to be JSON, and waits for each acknowledgement.
-async fn send(hub: &OwnHub, device: &TestDevice, properties: &[(&str, &str)], bodies: &[String]) {
+async fn send(
+    hub: &TestCluster,
+    device: &TestDevice,
+    properties: &[(&str, &str)],
+    bodies: &[String],
+) {
     let options = hub
         .trust()
         .options(hub.node(1).mqtt_address(), &device.credential);
@@ -114,7 +119,7 @@ async fn send(hub: &OwnHub, device: &TestDevice, properties: &[(&str, &str)], bo
 }
 
 /// Polls an endpoint's health until it satisfies `is_so`, and returns it.
-async fn until_health(hub: &OwnHub, endpoint: &str, is_so: impl Fn(&Value) -> bool) -> Value {
+async fn until_health(hub: &TestCluster, endpoint: &str, is_so: impl Fn(&Value) -> bool) -> Value {
     let found = until(endpoint, PATIENCE, async || {
         let all = hub.call(Method::GET, "/admin/routing/health", None).await;
         let mut all = all["value"].as_array().unwrap().iter();
@@ -135,7 +140,7 @@ fn sum(health: &Value, member: &str) -> u64 {
 }
 
 /// Waits until `folder://{endpoint}` has no backlog and returns its records.
-async fn records(hub: &OwnHub, endpoint: &str) -> Vec<Value> {
+async fn records(hub: &TestCluster, endpoint: &str) -> Vec<Value> {
     until_health(hub, endpoint, |health| sum(health, "backlog") == 0).await;
     let mut files = files_below(&hub.folder().join("routed"));
     files.retain(|file| file.iter().any(|part| part == endpoint));

@@ -47,19 +47,16 @@ impl Site {
             return Ok(None);
         };
         let fleet = Fleet::prepare(FleetPlan {
-            folder: plan.folder.clone(),
             first_address: network.address(1),
-            founders: NODES,
             most: ADDRESS,
             partitions: PARTITIONS,
-            events: &[],
-            limits: "",
             retention: 1 << 40,
             logs: if plan.event_bytes < 1 << 30 {
                 Logs::Short
             } else {
                 Logs::Usual
             },
+            ..FleetPlan::new(&plan.folder, NODES)
         })?;
         if plan.steps.contains(&Step::Pause) {
             ground.lay_disks(NODES, SPARE_DISK_BYTES + 3 * plan.event_bytes)?;

@@ -10,7 +10,7 @@ use roost_amqp::codec::{Encode as _, Role};
 use roost_chaos::harness::amqp::{Peer, frames};
 use roost_model::{DeviceId, PartitionId, partition_of};
 
-use crate::fixture::{OwnHub, TestDevice, telemetry_of};
+use crate::fixture::{TestCluster, TestDevice, telemetry_of};
 
 /// Maximum number of messages in flight per link.
 const CREDIT: u32 = 256;
@@ -18,12 +18,12 @@ const CREDIT: u32 = 256;
 const DEVICES: u32 = 50;
 /// The first device's link; the others follow.
 const FIRST: u32 = 10;
-/// The partition count of an `OwnHub`.
+/// The partition count of a `TestCluster`.
 const PARTITIONS: u16 = 4;
 const PATIENCE: Duration = Duration::from_secs(60);
 
 /// Devices that live in one partition.
-async fn neighbours(hub: &OwnHub) -> Vec<TestDevice> {
+async fn neighbours(hub: &TestCluster) -> Vec<TestDevice> {
     let names = (0..).map(|number| format!("neighbour-{number}"));
     let home = |name: &String| {
         let id: DeviceId = name.parse().unwrap();
@@ -65,7 +65,7 @@ fn assert_alive_and_strict(peer: &mut Peer, unsettled: &mut BTreeSet<u32>) {
 
 #[tokio::test]
 async fn a_stalled_partition_withholds_credit_only_from_its_own_devices() {
-    let hub = OwnHub::start("backlog", 3, &[]).await;
+    let hub = TestCluster::start("backlog", 3, &[]).await;
     let devices = neighbours(&hub).await;
     let trust = hub.trust().config();
     let mut peer = Peer::open(hub.node(1).amqp_address(), trust, PATIENCE).unwrap();

@@ -5,7 +5,7 @@ use roost_amqp::codec::performative::Performative;
 use roost_chaos::harness::amqp::{Peer, frames};
 use roost_chaos::harness::from_now;
 
-use crate::fixture::{OwnHub, RawAmqp, TestDevice, accepted};
+use crate::fixture::{RawAmqp, TestCluster, TestDevice, accepted};
 
 const LINK: u32 = 20;
 const PATIENCE: Duration = Duration::from_secs(60);
@@ -15,7 +15,7 @@ const BYTES: usize = 250_000;
 const PAGES: &str = "roost_event_pages_read_total{role=\"leader\",reader=\"here\"}";
 
 /// A back end with credit for every event of the device's partition.
-fn reader(hub: &OwnHub, device: &TestDevice) -> Peer {
+fn reader(hub: &TestCluster, device: &TestDevice) -> Peer {
     let trust = hub.trust().config();
     let mut peer = Peer::open(hub.node(1).amqp_address(), trust, PATIENCE).unwrap();
     let token = hub.owner().token(&[], from_now(PATIENCE));
@@ -53,7 +53,7 @@ fn read(mut peer: Peer) {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn nothing_is_read_from_disk_for_a_reader_who_does_not_listen() {
-    let hub = OwnHub::start("deaf", 1, &[]).await;
+    let hub = TestCluster::start("deaf", 1, &[]).await;
     let device = hub.device("deaf").await;
     let mut sender = RawAmqp::device_with(&hub.node(1), &device, hub.trust().config());
     for number in 0..EVENTS {

@@ -15,8 +15,8 @@ use serde_json::{Value, json};
 use super::Witness;
 use crate::c2d::back_end::{complete, enqueue, wait_until_empty};
 use crate::fixture::{
-    OwnHub, RawAmqp, SOON, TestDevice, accepted, assert_farewell, event_stream, group_at, node,
-    owner, rejection,
+    RawAmqp, SOON, TestCluster, TestDevice, accepted, assert_farewell, event_stream, group_at,
+    node, owner, rejection,
 };
 
 const LINK: u32 = 20;
@@ -129,7 +129,7 @@ async fn a_message_whose_lock_expired_while_waiting_for_credit_can_be_completed(
         devicebound_lock_seconds: 3,
         ..Limits::default()
     };
-    let hub = OwnHub::limited("credit", &limits).await;
+    let hub = TestCluster::limited("credit", &limits).await;
     let device = hub.device("credit").await;
     let mut peer = RawAmqp::device_with(&hub.node(1), &device, hub.trust().config());
     peer.attached(&devicebound(&device)).unwrap();

@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use roost_chaos::harness::amqp::Peer;
 
-use crate::fixture::OwnHub;
+use crate::fixture::TestCluster;
 
 const PATIENCE: Duration = Duration::from_secs(30);
 
@@ -12,7 +12,7 @@ const PATIENCE: Duration = Duration::from_secs(30);
 /// amqp/rhea, `lib/connection.js` (`non_fatal_errors`).
 #[tokio::test]
 async fn an_idle_client_is_dropped_without_a_fatal_error() {
-    let hub = OwnHub::start("silence", 1, &[("AMQP__IDLE_TIMEOUT", "2s")]).await;
+    let hub = TestCluster::start("silence", 1, &[("AMQP__IDLE_TIMEOUT", "2s")]).await;
     let device = hub.device("sleeper").await;
     let address = hub.node(1).amqp_address();
     let mut peer = Peer::open(address, hub.trust().config(), PATIENCE).unwrap();

@@ -6,7 +6,7 @@ use roost_model::{ErrorCode, HubName, SymmetricKey};
 use serde_json::{Value, json};
 
 use super::{connect, report, wait_for};
-use crate::fixture::{Connect, OwnHub, refused};
+use crate::fixture::{Connect, TestCluster, refused};
 use crate::house::tree;
 
 const AGENT: &str = "/twins/gateway/modules/$edgeAgent";
@@ -18,12 +18,12 @@ fn manifest(name: &str) -> String {
     path.display().to_string()
 }
 
-async fn roost(hub: &OwnHub, line: &[&str]) -> Result<String, String> {
+async fn roost(hub: &TestCluster, line: &[&str]) -> Result<String, String> {
     let printed = hub.operator(1).run(line).await;
     printed.map_err(|error| format!("{error:#}"))
 }
 
-async fn create(hub: &OwnHub, id: &str, priority: &str, content: &str) {
+async fn create(hub: &TestCluster, id: &str, priority: &str, content: &str) {
     let line = [
         "configuration",
         "create",
@@ -38,8 +38,8 @@ async fn create(hub: &OwnHub, id: &str, priority: &str, content: &str) {
     roost(hub, &line).await.unwrap();
 }
 
-async fn hub_with_gateway(name: &str) -> OwnHub {
-    let hub = OwnHub::start(name, 1, &[]).await;
+async fn hub_with_gateway(name: &str) -> TestCluster {
+    let hub = TestCluster::start(name, 1, &[]).await;
     roost(&hub, &["device", "create", "gateway", "--edge"])
         .await
         .unwrap();
@@ -50,7 +50,7 @@ async fn hub_with_gateway(name: &str) -> OwnHub {
 }
 
 /// Gives the agent keys, and reports as it does once it has tried a deployment.
-async fn report_status(hub: &OwnHub, code: u16) {
+async fn report_status(hub: &TestCluster, code: u16) {
     let key = SymmetricKey::from_bytes(vec![7; 32]).unwrap();
     let keys = json!({"primaryKey": key.to_base64(), "secondaryKey": key.to_base64()});
     let put = hub.request(Method::PUT, "/devices/gateway/modules/$edgeAgent");

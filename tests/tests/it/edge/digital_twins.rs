@@ -8,7 +8,7 @@ use roost_chaos::harness::until;
 use serde_json::{Value, json};
 
 use super::{TIMEOUT, connect, report};
-use crate::fixture::{OwnHub, TestDevice, file};
+use crate::fixture::{TestCluster, TestDevice, file};
 use crate::sdk::{node_js, python};
 
 #[tokio::test]
@@ -68,7 +68,7 @@ fn routed(path: &Path) -> Vec<Value> {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn change_events_applied_in_order_give_the_digital_twin_also_through_a_route() {
-    let hub = OwnHub::start("pnp-events", 1, &[("ROUTING__FOLDER", "routed")]).await;
+    let hub = TestCluster::start("pnp-events", 1, &[("ROUTING__FOLDER", "routed")]).await;
     fs::create_dir_all(hub.folder().join("routed")).unwrap();
     for line in [
         "hub set events=digitalTwinChangeEvents",

@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use roost_chaos::harness::{ServiceClient, from_now};
 
-use crate::fixture::{OwnHub, file, owner};
+use crate::fixture::{TestCluster, file, owner};
 use crate::sdk::node_js;
 
 async fn run_at(story: &str, nodes: &str, owner: &ServiceClient, ca: &Path) {
@@ -52,7 +52,7 @@ async fn revoking_a_gateway_cuts_all_below_it_before_the_answer() {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn a_thousand_children_share_one_connection() {
-    let hub = OwnHub::start("edge-many", 1, &[]).await;
+    let hub = TestCluster::start("edge-many", 1, &[]).await;
     let node = hub.node(1).address.to_string();
     run_at("many", &node, &hub.owner(), &hub.folder().join("ca.pem")).await;
 }

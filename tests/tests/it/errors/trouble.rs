@@ -8,7 +8,7 @@ use roost_chaos::harness::{Patience, ServiceClient, until};
 use roost_model::ErrorCode;
 use serde_json::json;
 
-use crate::fixture::{ACCEPTED, OwnHub, TestDevice, assert_refusal, refused};
+use crate::fixture::{ACCEPTED, TestCluster, TestDevice, assert_refusal, refused};
 
 /// CONNACK: the server is unavailable (MQTT 3.1.1, 3.2.2.3).
 const UNAVAILABLE: u8 = 3;
@@ -18,7 +18,7 @@ const BURST: usize = 500;
 
 #[tokio::test]
 async fn the_hub_is_unavailable_until_a_majority_returns() {
-    let hub = OwnHub::start("trouble", 3, &[]).await;
+    let hub = TestCluster::start("trouble", 3, &[]).await;
     let device = hub.device("before").await;
     let code = ErrorCode::ServiceUnavailable;
 
@@ -61,7 +61,7 @@ async fn the_hub_is_unavailable_until_a_majority_returns() {
 }
 
 /// Waits until the device's partition has a leader, and returns it.
-async fn leader_of(hub: &OwnHub, device: &TestDevice) -> u64 {
+async fn leader_of(hub: &TestCluster, device: &TestDevice) -> u64 {
     let leader = until("a leader", RECOVERY, async || {
         let status = hub
             .owner()
@@ -101,7 +101,7 @@ async fn too_many_in_flight_messages_for_a_device_are_refused_as_busy() {
         // The leader's lease, which has to outlast the burst on a busy machine.
         ("CLUSTER__RAFT__ELECTION_MAX", "8s"),
     ];
-    let hub = OwnHub::start("busy", 3, &settings).await;
+    let hub = TestCluster::start("busy", 3, &settings).await;
     let device = hub.device("busy").await;
     for attempt in 1.. {
         let leader = leader_of(&hub, &device).await;
@@ -124,7 +124,7 @@ async fn too_many_in_flight_messages_for_a_device_are_refused_as_busy() {
     }
 }
 
-async fn until_it_serves(hub: &OwnHub, path: &str) {
+async fn until_it_serves(hub: &TestCluster, path: &str) {
     let serves = until("a hub that serves", RECOVERY, async || {
         let answer = hub.request(Method::GET, path).send().await;
         let status = answer.map_err(|error| error.to_string())?.status();

@@ -13,7 +13,7 @@ use roost_model::Settlement;
 use serde_json::Value;
 
 use super::{PATIENCE, leader_and_other};
-use crate::fixture::{OwnHub, RawAmqp, TestDevice};
+use crate::fixture::{RawAmqp, TestCluster, TestDevice};
 
 const MANY: usize = 1_000;
 /// The device receives this many messages, then settles them in reverse order.
@@ -22,7 +22,7 @@ const LINK: u32 = 20;
 
 /// A hub, a device with a full queue, and the settlements so far. Each message's body is its number.
 struct Story {
-    hub: OwnHub,
+    hub: TestCluster,
     device: TestDevice,
     /// The leader of the device's partition, while it lives.
     leader: Option<u64>,
@@ -38,7 +38,7 @@ impl Story {
     async fn begin(name: &str) -> Self {
         let room = MANY.to_string();
         let settings = [("LIMITS__MAX_DEVICEBOUND_MESSAGES", room.as_str())];
-        let hub = OwnHub::start(name, 3, &settings).await;
+        let hub = TestCluster::start(name, 3, &settings).await;
         let device = hub.device(name).await;
         let owner = hub.owner();
         let path = format!("/devices/{}/messages/devicebound", device.id);

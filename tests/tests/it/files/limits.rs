@@ -7,9 +7,9 @@ use roost_chaos::harness::until;
 use roost_model::ErrorCode;
 
 use super::*;
-use crate::fixture::{OwnHub, SOON, refused};
+use crate::fixture::{SOON, TestCluster, refused};
 
-async fn set(hub: &OwnHub, files: Value) {
+async fn set(hub: &TestCluster, files: Value) {
     hub.call(
         Method::PATCH,
         "/admin/hub",
@@ -20,7 +20,7 @@ async fn set(hub: &OwnHub, files: Value) {
 
 #[tokio::test]
 async fn sizes_and_times_are_limited_by_the_settings() {
-    let hub = OwnHub::start("file-limits", 1, &[]).await;
+    let hub = TestCluster::start("file-limits", 1, &[]).await;
     set(
         &hub,
         json!({ "max_file_size": "1 MB", "max_total_size": "1500 KB" }),
@@ -86,7 +86,7 @@ async fn sizes_and_times_are_limited_by_the_settings() {
 
 #[tokio::test]
 async fn uncommitted_blocks_count_toward_the_total_size() {
-    let hub = OwnHub::start("file-blocks", 1, &[]).await;
+    let hub = TestCluster::start("file-blocks", 1, &[]).await;
     set(&hub, json!({ "max_total_size": "1 MB" })).await;
     let device = hub.device("camera").await;
     let first = Upload::start(hub.owner(), &device, "a").await;
@@ -111,7 +111,7 @@ async fn uncommitted_blocks_count_toward_the_total_size() {
 }
 
 /// Writes a file in one request that takes longer than a URL's lifetime of a second.
-async fn outlast_url(hub: &OwnHub, device: &TestDevice) -> Result<Upload, reqwest::Error> {
+async fn outlast_url(hub: &TestCluster, device: &TestDevice) -> Result<Upload, reqwest::Error> {
     let upload = Upload::start(hub.owner(), device, "slow").await;
     let pieces = futures::stream::iter([(0, b"begun,".to_vec()), (3, b" ended".to_vec())]);
     let body = pieces.then(|(seconds, piece)| async move {
@@ -128,7 +128,7 @@ async fn outlast_url(hub: &OwnHub, device: &TestDevice) -> Result<Upload, reqwes
 
 #[tokio::test]
 async fn a_full_disk_refuses_uploads_at_their_start_and_shows_in_the_status() {
-    let hub = OwnHub::start("file-disk", 1, &[("FILES__MIN_FREE_SPACE", "1000000GiB")]).await;
+    let hub = TestCluster::start("file-disk", 1, &[("FILES__MIN_FREE_SPACE", "1000000GiB")]).await;
     let device = hub.device("camera").await;
     let start = post(&hub.owner(), &device, "", &json!({ "blobName": "a" }));
     refused("a device's upload", start, ErrorCode::IotHubQuotaExceeded).await;

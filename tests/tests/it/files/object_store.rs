@@ -3,11 +3,11 @@
 use roost_chaos::harness::{Patience, Target, until};
 
 use super::*;
-use crate::fixture::OwnHub;
+use crate::fixture::TestCluster;
 
 const TIMEOUT: Patience = Patience::seconds(180);
 
-async fn status_until(hub: &OwnHub, what: &str, holds: impl Fn(&Value) -> bool) {
+async fn status_until(hub: &TestCluster, what: &str, holds: impl Fn(&Value) -> bool) {
     let reached = until(what, TIMEOUT, async || {
         let status = hub.call(Method::GET, "/admin/files-status", None).await;
         holds(&status).then_some(()).ok_or(status)
@@ -17,7 +17,7 @@ async fn status_until(hub: &OwnHub, what: &str, holds: impl Fn(&Value) -> bool) 
 
 #[tokio::test(flavor = "multi_thread")]
 async fn a_file_waits_for_its_object_store_and_then_leaves_the_nodes() {
-    let hub = OwnHub::start("file-objects", 1, &[]).await;
+    let hub = TestCluster::start("file-objects", 1, &[]).await;
     let device = hub.device("camera").await;
     let host = hub.node(1).address.to_string();
     let mut stores = Target::start_chosen_among(|name| name == "minio", &host, hub.folder())
@@ -56,7 +56,7 @@ async fn a_file_waits_for_its_object_store_and_then_leaves_the_nodes() {
 
 #[tokio::test]
 async fn a_route_writes_to_the_hubs_own_files() {
-    let hub = OwnHub::start("file-routes", 1, &[]).await;
+    let hub = TestCluster::start("file-routes", 1, &[]).await;
     let endpoint = json!({"name": "own", "url": "hub://archive", "encoding": "JSON", "batchFrequencyInSeconds": 1});
     let routing = json!({"endpoints": {"objects": [endpoint]}, "routes": [{"name": "all", "endpointNames": ["own"]}]});
     hub.call(Method::PUT, "/admin/routing", Some(&routing))

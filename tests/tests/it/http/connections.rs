@@ -7,7 +7,7 @@ use reqwest::Method;
 use roost_chaos::harness::{Probes, until};
 use rustls::{ClientConnection, StreamOwned};
 
-use crate::fixture::{OwnHub, SOON, cluster, node, trust};
+use crate::fixture::{SOON, TestCluster, cluster, node, trust};
 
 /// The request head limit in bytes. Sending more would reset the connection before the response is read.
 const LONGEST_HEAD: usize = 128 * 1024;
@@ -42,7 +42,7 @@ const USUAL_HANDSHAKES: usize = 256;
 #[tokio::test]
 async fn idle_connections_do_not_block_other_clients() {
     // The silent connections never time out, so a response proves that the request did not wait for them.
-    let hub = OwnHub::start(
+    let hub = TestCluster::start(
         "silent-connections",
         1,
         &[("HTTPS__HANDSHAKE_TIMEOUT", "1h")],

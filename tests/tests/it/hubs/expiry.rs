@@ -2,16 +2,15 @@
 
 use std::fs;
 
-use roost_chaos::harness::until;
+use roost_chaos::harness::{DevCluster, until};
 
-use super::site::Site;
-use crate::fixture::SOON;
+use crate::fixture::{SOON, TestCluster};
 
 /// Waits until the status through node 1 has this warning of a certificate, and no other.
-async fn until_warned(site: &Site, warning: &str) {
+async fn until_warned(site: &TestCluster<DevCluster>, warning: &str) {
     let line = format!(
         "cluster status --wait 1m --via {}",
-        site.file.nodes[0].address
+        site.file().nodes[0].address
     );
     let warned = async || {
         let status = site.roost(&line);
@@ -25,10 +24,10 @@ async fn until_warned(site: &Site, warning: &str) {
 
 #[tokio::test]
 async fn a_renewal_that_was_forgotten_at_one_node_is_seen_through_another() {
-    let mut site = Site::start("expiry", 91, 3);
+    let mut site = TestCluster::dev("expiry", 3, [127, 0, 77, 91]);
     let issue = format!(
         "pki issue server --pki . --dns localhost --ip {}",
-        site.file.nodes[0].address
+        site.file().nodes[0].address
     );
 
     println!("all nodes reload a certificate with ten days left");
@@ -36,16 +35,16 @@ async fn a_renewal_that_was_forgotten_at_one_node_is_seen_through_another() {
     until_warned(&site, "at nodes 1, 2, 3 expires in").await;
 
     println!("node 3 keeps it while the others get a new one");
-    let path = site.folder.join("node-3.toml");
+    let path = site.folder().join("node-3.toml");
     let mut config = fs::read_to_string(&path).unwrap();
     for name in ["server.pem", "server-key.pem"] {
         let old = format!("old-{name}");
-        fs::copy(site.folder.join(name), site.folder.join(&old)).unwrap();
+        fs::copy(site.folder().join(name), site.folder().join(&old)).unwrap();
         config = config.replace(name, &old);
     }
     fs::write(path, config).unwrap();
-    site.cluster().kill(3).unwrap();
-    site.cluster().restart(3).unwrap();
+    site.processes().kill(3).unwrap();
+    site.processes().restart(3).unwrap();
     site.roost(&issue);
     until_warned(&site, "at node 3 expires in").await;
 }

@@ -26,7 +26,7 @@ async fn events_of_every_protocol_stay_in_their_hub() {
         mqtt.send(&Publish::new(&device.topic(), format!("mqtt {}", hub.name)).bytes());
         mqtt.expect_ack(1).unwrap();
         // It takes over the session in its own hub only.
-        let mut amqp = RawAmqp::device_with(&SITE.file.nodes[0], device, SITE.tls());
+        let mut amqp = RawAmqp::device_with(&SITE.file().nodes[0], device, SITE.tls());
         mqtt.expect_close().unwrap();
         accepted(&mut amqp, format!("amqp {}", hub.name).as_bytes());
         hub.send(device, format!("https {}", hub.name)).await;
@@ -114,13 +114,13 @@ async fn unmodified_sdks_use_the_second_hub() {
     let namesake = first.create_device("sdk").await;
     first.send(&namesake, "of the first hub").await;
     let device = second.create_device("sdk").await;
-    let ca = &SITE.file.ca;
+    let ca = &SITE.file().ca;
     let common = [
         format!("--ca={}", ca.display()),
         format!(
             "--device={};GatewayHostName={}",
             device.credential.connection_string(),
-            SITE.file.hostname
+            SITE.file().hostname
         ),
     ];
     let service = second.key.replace(SECOND, SECOND_ALIAS);

@@ -5,12 +5,12 @@ use std::path::Path;
 use std::process::Stdio;
 
 use reqwest::Method;
-use roost_chaos::harness::{Patience, Probes, ServiceClient, until};
+use roost_chaos::harness::{DevCluster, Patience, ServiceClient, until};
 use roost_model::ErrorCode;
 use serde_json::Value;
 
-use super::{FIRST, SECOND, Site};
-use crate::fixture::{NOT_AUTHORIZED, Publish, RawAmqp, SOON, TestDevice, refused};
+use super::{FIRST, SECOND};
+use crate::fixture::{NOT_AUTHORIZED, Publish, RawAmqp, SOON, TestCluster, TestDevice, refused};
 
 const MIB: u64 = 1 << 20;
 /// Timeout for a node start or a retention pass.
@@ -18,7 +18,7 @@ const SLOWLY: Patience = Patience::seconds(180);
 
 #[tokio::test]
 async fn a_hub_is_created_backed_up_deleted_restored_and_rescued() {
-    let mut site = Site::start("hubs-life", 11, 3);
+    let mut site = TestCluster::dev("hubs-life", 3, [127, 0, 77, 11]);
     println!("a second hub needs the cluster key");
     site.assert_refused("hub create second.test", "roost cluster key");
     let replaced = site.roost("cluster key");
@@ -55,9 +55,9 @@ async fn a_hub_is_created_backed_up_deleted_restored_and_rescued() {
     rescue(&mut site, &later).await;
 
     println!("two backups become one cluster, in either order");
-    let mut site = Site::start("hubs-restored", 21, 1);
-    site.stop();
-    std::fs::remove_dir_all(site.folder.join("node-1")).unwrap();
+    let mut site = TestCluster::dev("hubs-restored", 1, [127, 0, 77, 21]);
+    site.processes().stop();
+    std::fs::remove_dir_all(site.folder().join("node-1")).unwrap();
     let restore = "restore --config node-1.toml ../it-hubs-life/second.backup ../it-hubs-life";
     site.assert_refused(&format!("{restore}/second.backup"), SECOND);
     site.roost(&format!("{restore}/first.backup"));
@@ -70,7 +70,7 @@ async fn a_hub_is_created_backed_up_deleted_restored_and_rescued() {
 }
 
 /// Creates the device `lamp`, which sends its hub's name.
-async fn create_lamp(site: &Site, hub: &str) -> TestDevice {
+async fn create_lamp(site: &TestCluster<DevCluster>, hub: &str) -> TestDevice {
     let hub = site.hub(hub);
     let lamp = hub.create_device("lamp").await;
     hub.send(&lamp, hub.name.clone()).await;
@@ -78,7 +78,7 @@ async fn create_lamp(site: &Site, hub: &str) -> TestDevice {
 }
 
 /// Each lamp can connect, and its hub has its one event.
-async fn assert_lamps(site: &Site, lamps: &[TestDevice]) {
+async fn assert_lamps(site: &TestCluster<DevCluster>, lamps: &[TestDevice]) {
     for lamp in lamps {
         let name = lamp.credential.host.as_str();
         site.mqtt(0, lamp).disconnect();
@@ -87,7 +87,7 @@ async fn assert_lamps(site: &Site, lamps: &[TestDevice]) {
 }
 
 /// Writes 20 MiB that cannot be compressed to one partition, and returns its number.
-async fn fill(site: &Site, hub: &str) -> u16 {
+async fn fill(site: &TestCluster<DevCluster>, hub: &str) -> u16 {
     let hub = site.hub(hub);
     let camera = hub.create_device("camera").await;
     for _ in 0..160 {
@@ -98,10 +98,10 @@ async fn fill(site: &Site, hub: &str) -> u16 {
     camera.partition
 }
 
-async fn delete_second(site: &mut Site, lamp: &TestDevice) {
-    let states = [1, 2, 3].map(|id| site.folder.join(format!("node-{id}/state")));
+async fn delete_second(site: &mut TestCluster<DevCluster>, lamp: &TestDevice) {
+    let states = [1, 2, 3].map(|id| site.folder().join(format!("node-{id}/state")));
     assert!(states.iter().all(|state| bytes_in(state) > 20 * MIB));
-    site.cluster().kill(3).unwrap();
+    site.processes().kill(3).unwrap();
     let first = site.hub(FIRST);
     let second = site.hub(SECOND);
     for hub in [&first, &second] {
@@ -116,7 +116,7 @@ async fn delete_second(site: &mut Site, lamp: &TestDevice) {
     let goes = second.create_device("meter").await;
     let mut bystander = site.mqtt(1, &stays);
     let mut mqtt = site.mqtt(1, lamp);
-    let mut amqp = RawAmqp::device_with(&site.file.nodes[1], &goes, site.tls());
+    let mut amqp = RawAmqp::device_with(&site.file().nodes[1], &goes, site.tls());
     let stream = second
         .owner
         .authorized(Method::GET, "/messages/events/partitions/0?from=latest");
@@ -142,7 +142,7 @@ async fn delete_second(site: &mut Site, lamp: &TestDevice) {
     bystander.send(&Publish::new(&stays.topic(), "still here").bytes());
     bystander.expect_ack(1).unwrap();
 
-    site.cluster().restart(3).unwrap();
+    site.processes().restart(3).unwrap();
     for state in &states {
         let freed = async || match bytes_in(state) {
             bytes if bytes < 5 * MIB => Ok(()),
@@ -158,8 +158,8 @@ async fn delete_second(site: &mut Site, lamp: &TestDevice) {
     site.roost("cluster status --wait 1m");
 }
 
-async fn rescue(site: &mut Site, lamps: &[TestDevice]) {
-    site.stop();
+async fn rescue(site: &mut TestCluster<DevCluster>, lamps: &[TestDevice]) {
+    site.processes().stop();
     site.assert_refused(
         "rescue --config node-1.toml --with node-1",
         "own data folder",
@@ -174,18 +174,18 @@ async fn rescue(site: &mut Site, lamps: &[TestDevice]) {
         .unwrap();
     // The command begins before the node can tell it the cluster key.
     site.roost("cluster status --wait 1m");
-    let probes = Probes::at(site.file.nodes[0].metrics_address()).unwrap();
+    let probes = site.probes(1);
     probes.until_ready(SLOWLY).await.unwrap();
     assert_lamps(site, lamps).await;
     site.roost("hub list --connection-string cluster.key");
     node.kill().await.unwrap();
 }
 
-async fn trim_second(site: &Site) {
+async fn trim_second(site: &TestCluster<DevCluster>) {
     // Devices send over HTTPS to an address that the backups did not know.
     site.roost(&format!(
         "hub set aliases={} --hub {FIRST}",
-        site.file.hostname
+        site.file().hostname
     ));
     let kept = fill(site, FIRST).await;
     let trimmed = fill(site, SECOND).await;

@@ -126,7 +126,7 @@ async fn an_unknown_host_name_means_no_hub() {
     )
     .await;
     let key = first.key.replace(FIRST, "unknown.test");
-    let node = &SITE.file.hostname;
+    let node = &SITE.file().hostname;
     let line = format!("device delete astray --connection-string {key} --via {node} --ca ca.pem");
     SITE.assert_refused(&line, "unknown.test");
     assert!(first.owner.device(&device.id).await.is_ok());

@@ -36,7 +36,7 @@ async fn until_covered(name: &'static str, expected: bool) {
         tls.complete_io(&mut TcpStream::connect(address).unwrap())
             .is_ok()
     };
-    for node in &SITE.file.nodes {
+    for node in &SITE.file().nodes {
         for address in [
             node.mqtt_address(),
             node.amqp_address(),

@@ -3,7 +3,7 @@
 use rcgen::{BasicConstraints, CertificateParams, CustomExtension, IsCa, KeyPair};
 use roost_model::limits::MAX_HUB_SETTINGS_BYTES;
 
-use super::Site;
+use crate::fixture::TestCluster;
 
 /// Returns a CA certificate with a one-megabyte comment.
 fn large_authority() -> Vec<u8> {
@@ -21,13 +21,13 @@ fn large_authority() -> Vec<u8> {
 
 #[tokio::test]
 async fn hubs_have_budgets_ceilings_and_names_of_their_own() {
-    let mut site = Site::start("hubs-share", 31, 1);
+    let mut site = TestCluster::dev("hubs-share", 1, [127, 0, 77, 31]);
     site.roost("cluster key");
     site.roost("hub create b.test --partitions 1");
     site.roost("hub create c.test --partitions 1");
 
     // Together the three hubs store more than the releases before could read.
-    std::fs::write(site.folder.join("large.der"), large_authority()).unwrap();
+    std::fs::write(site.folder().join("large.der"), large_authority()).unwrap();
     for hub in ["roost.local", "b.test", "c.test"] {
         for number in 0..8 {
             site.roost(&format!("ca add a{number} large.der --hub {hub}"));

@@ -4,28 +4,35 @@ use std::time::{Duration, Instant};
 
 use futures::SinkExt as _;
 use futures::future::join_all;
-use roost_chaos::harness::{Probes, ServiceClient, Trust, until};
+use roost_chaos::harness::{DevCluster, ServiceClient, Trust, until};
 use roost_model::ErrorCode;
 use roost_model::limits::STREAM_HANDSHAKE_SECONDS;
 use serde_json::Value;
 use tokio_tungstenite::tungstenite::Message;
 
-use super::{FIRST, SECOND, Site, TestHub};
-use crate::fixture::{SOON, TestDevice, refused};
+use super::{FIRST, SECOND, TestHub};
+use crate::fixture::{SOON, TestCluster, TestDevice, refused};
 use crate::streams::ends::{Running, assert_echoes, assert_reset, echo_server, echoing, roost};
 use crate::streams::raw::{StreamDevice, assert_carries, assert_closed, receive};
 
 /// A hub's owner at each node, and its device `lamp` at the last.
-async fn lamp_of(site: &Site, hub: &TestHub) -> (Vec<ServiceClient>, TestDevice, StreamDevice) {
-    let owner = |node| ServiceClient::new(&site.file, node, &hub.key).unwrap();
+async fn lamp_of(
+    site: &TestCluster<DevCluster>,
+    hub: &TestHub,
+) -> (Vec<ServiceClient>, TestDevice, StreamDevice) {
+    let owner = |node| ServiceClient::new(site.file(), node, &hub.key).unwrap();
     let device = hub.create_device("lamp").await;
-    let trust = site.file.trust().unwrap();
-    let address = site.file.nodes[2].mqtt_address();
+    let trust = site.file().trust().unwrap();
+    let address = site.file().nodes[2].mqtt_address();
     let options = Trust::from_pem(&trust)
         .unwrap()
         .options(address, &device.credential);
     let online = StreamDevice::connect(options).await;
-    (site.file.nodes.iter().map(owner).collect(), device, online)
+    (
+        site.file().nodes.iter().map(owner).collect(),
+        device,
+        online,
+    )
 }
 
 async fn assert_throttled(device: &StreamDevice, service: &ServiceClient, setting: &str) {
@@ -43,7 +50,7 @@ async fn assert_throttled(device: &StreamDevice, service: &ServiceClient, settin
 /// Takes a minute, in which the tokens of the first hub expire while the second hub is tested.
 #[tokio::test(flavor = "multi_thread", worker_threads = 1)]
 async fn each_hub_has_its_own_streams_and_limits() {
-    let site = Site::start("hubs-streams", 41, 3);
+    let site = TestCluster::dev("hubs-streams", 3, [127, 0, 77, 41]);
     site.roost("cluster key");
     site.roost(&format!("hub create {SECOND} --nodes 1 --replication 1"));
     let first = site.hub(FIRST);
@@ -124,7 +131,11 @@ async fn each_hub_has_its_own_streams_and_limits() {
 }
 
 /// Requests for a device that is offline count too.
-async fn assert_rate_is_limited(site: &Site, hub: &TestHub, at: &[ServiceClient]) {
+async fn assert_rate_is_limited(
+    site: &TestCluster<DevCluster>,
+    hub: &TestHub,
+    at: &[ServiceClient],
+) {
     let set = |value: &str| {
         site.roost(&format!(
             "hub set --hub {SECOND} tunnels.max_new_per_second={value}"
@@ -168,7 +179,7 @@ async fn assert_events(hub: &TestHub, device: &TestDevice) {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 1)]
 async fn a_stream_needs_the_nodes_of_its_ends_and_no_other() {
-    let mut site = Site::start("hubs-streams-killed", 51, 3);
+    let mut site = TestCluster::dev("hubs-streams-killed", 3, [127, 0, 77, 51]);
     let hub = site.hub(FIRST);
     let (at, device, lamp) = lamp_of(&site, &hub).await;
     let (near, far) = lamp.tickets(&at[0]).await;
@@ -176,32 +187,32 @@ async fn a_stream_needs_the_nodes_of_its_ends_and_no_other() {
         near.open(&at[1]).await.unwrap(),
         far.open(&at[2]).await.unwrap(),
     ];
-    let [one, two, three] = [0, 1, 2].map(|index| site.file.nodes[index].address);
+    let [one, two, three] = [0, 1, 2].map(|index| site.file().nodes[index].address);
     let line = format!(
         "agent --allow echo={} --via {two},{one}",
         echo_server().await
     );
-    let mut agent = roost(&site.folder, &line);
+    let mut agent = roost(site.folder(), &line);
     agent.env(
         "ROOST_CONNECTION_STRING",
         device.credential.connection_string(),
     );
-    let _agent = Running::agent(agent.env("ROOST_CA", &site.file.ca)).await;
+    let _agent = Running::agent(agent.env("ROOST_CA", &site.file().ca)).await;
     let line = format!("tunnel lamp --port 0:echo --via {three} --connect-timeout 20s");
-    let tunnel = Running::start(&mut roost(&site.folder, &line));
+    let tunnel = Running::start(&mut roost(site.folder(), &line));
     let port = tunnel.port_to("echo").await;
     let mut connection = echoing(port).await;
 
     println!("the node that took the request dies");
-    site.cluster().kill(1).unwrap();
+    site.processes().kill(1).unwrap();
     assert_carries(&mut ends).await;
     assert_echoes(&mut connection).await;
-    site.cluster().restart(1).unwrap();
-    let probes = Probes::at(site.file.nodes[0].metrics_address()).unwrap();
+    site.processes().restart(1).unwrap();
+    let probes = site.probes(1);
     probes.until_ready(SOON).await.unwrap();
 
     println!("the node of one end dies");
-    site.cluster().kill(2).unwrap();
+    site.processes().kill(2).unwrap();
     let killed = Instant::now();
     assert_closed(&mut ends[1], 1011, "the node of the other end was lost").await;
     assert_reset(&mut connection).await;
@@ -219,7 +230,7 @@ async fn a_stream_needs_the_nodes_of_its_ends_and_no_other() {
 
     println!("a node that stops says so");
     let mut ends = lamp.stream(&at[2], &at[0]).await;
-    let pid = site.cluster().pid(1).unwrap().to_string();
+    let pid = site.processes().pid(1).unwrap().to_string();
     assert!(
         std::process::Command::new("kill")
             .arg(pid)

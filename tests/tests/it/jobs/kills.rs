@@ -9,11 +9,11 @@ use serde_json::{Value, json};
 
 use super::{TIMEOUT, twin_job};
 use crate::amqp::gateway::{attach_all, bulk};
-use crate::fixture::OwnHub;
+use crate::fixture::TestCluster;
 
 #[tokio::test]
 async fn a_first_wave_of_ten_that_fails_touches_ten_of_a_thousand_under_kills() {
-    let mut hub = OwnHub::start("rollout-kills", 3, &[]).await;
+    let mut hub = TestCluster::start("rollout-kills", 3, &[]).await;
     let host = hub.device("first").await.credential.host.to_string();
     let names = Vec::from_iter((0..1000).map(|number| format!("d{number}")));
     bulk(&hub.owner(), &names, "create").await;

@@ -6,9 +6,9 @@ use roost_mqtt::client::{Client, ConnectOptions, QoS};
 use serde_json::{Value, json};
 
 use super::TIMEOUT;
-use crate::fixture::OwnHub;
+use crate::fixture::TestCluster;
 
-async fn wait_for(hub: &OwnHub, path: &str, pointer: &str, expected: Value) {
+async fn wait_for(hub: &TestCluster, path: &str, pointer: &str, expected: Value) {
     let found = until(path, TIMEOUT, async || {
         let document = hub.call(Method::GET, path, None).await;
         match document.pointer(pointer) {
@@ -21,13 +21,13 @@ async fn wait_for(hub: &OwnHub, path: &str, pointer: &str, expected: Value) {
 
 #[tokio::test]
 async fn oversized_work_is_refused_and_blocks_nothing_else() {
-    let hub = OwnHub::start("oversized", 1, &[]).await;
+    let hub = TestCluster::start("oversized", 1, &[]).await;
     Box::pin(an_import_reports_huge_lines(&hub)).await;
     Box::pin(filters_are_charged_for_each_template(&hub)).await;
     Box::pin(a_twin_refuses_configurations_beyond_a_log_entry(&hub)).await;
 }
 
-async fn an_import_reports_huge_lines(hub: &OwnHub) {
+async fn an_import_reports_huge_lines(hub: &TestCluster) {
     let devices = format!("{}\n", json!({"id": "a".repeat(1_000_000)})).repeat(12);
     let configuration = |count: usize| {
         let objects = r#"{"a":0},"#.repeat(count);
@@ -63,7 +63,7 @@ async fn an_import_reports_huge_lines(hub: &OwnHub) {
     hub.call(Method::GET, "/configurations/c", None).await;
 }
 
-async fn filters_are_charged_for_each_template(hub: &OwnHub) {
+async fn filters_are_charged_for_each_template(hub: &TestCluster) {
     let device = hub.device("subscriber").await;
     let profile =
         json!({"subscribe": Value::from_iter((0..50).map(|number| format!("t{number}/#")))});
@@ -87,7 +87,7 @@ async fn filters_are_charged_for_each_template(hub: &OwnHub) {
     assert!(granted[255].is_none());
 }
 
-async fn a_twin_refuses_configurations_beyond_a_log_entry(hub: &OwnHub) {
+async fn a_twin_refuses_configurations_beyond_a_log_entry(hub: &TestCluster) {
     for number in 0..11 {
         let paths = (0..1000).map(|name| {
             (

@@ -4,7 +4,7 @@ use roost_model::limits::{MAX_CONFIGURATION_METRICS, MAX_JOB_DEVICE_IDS, MAX_JOB
 use serde_json::{Map, Value, json};
 
 use super::twin_job;
-use crate::fixture::{OwnHub, owner, refused};
+use crate::fixture::{TestCluster, owner, refused};
 
 async fn assert_invalid(method: Method, path: &str, mut body: Value, change: Value, cause: &str) {
     for (field, value) in change.as_object().unwrap() {
@@ -123,7 +123,7 @@ async fn a_faulty_configuration_or_export_is_refused_with_its_cause() {
 
 #[tokio::test]
 async fn taken_and_unknown_ids_and_the_limit_of_jobs_have_their_codes() {
-    let hub = OwnHub::start("job-limits", 1, &[]).await;
+    let hub = TestCluster::start("job-limits", 1, &[]).await;
     let mut job = twin_job("*", json!({"a": 1}));
     job["startTime"] = "2999-01-01T00:00:00Z".into();
     let configuration = json!({"content": {"deviceContent": {"properties.desired.a": 1}}});

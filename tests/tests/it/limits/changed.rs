@@ -6,12 +6,12 @@ use roost_model::{ErrorCode, Limits};
 use serde_json::{Value, json};
 
 use super::taken;
-use crate::fixture::{ACCEPTED, OwnHub, Publish, SOON, TestDevice, refused};
+use crate::fixture::{ACCEPTED, Publish, SOON, TestCluster, TestDevice, refused};
 
 const HUB: &str = "/admin/hub";
 
 /// Asserts that every node limits tag nesting to exactly `depth`.
-async fn assert_depth(hub: &OwnHub, depth: usize) {
+async fn assert_depth(hub: &TestCluster, depth: usize) {
     let nested = |depth: usize| (0..depth).fold(json!(1), |inner, _| json!({ "o": inner }));
     for node in 1..=3 {
         let put = |depth: usize| {
@@ -28,7 +28,7 @@ async fn assert_depth(hub: &OwnHub, depth: usize) {
 #[tokio::test]
 async fn a_changed_limit_applies_at_every_node_immediately_and_survives_restarts() {
     let of_the_files = [("LIMITS__MAX_TWIN_DEPTH", "11")];
-    let mut hub = OwnHub::start("changed", 3, &of_the_files).await;
+    let mut hub = TestCluster::start("changed", 3, &of_the_files).await;
     hub.device("d").await;
     assert_depth(&hub, 11).await;
 
@@ -54,13 +54,13 @@ async fn a_changed_limit_applies_at_every_node_immediately_and_survives_restarts
     }
 }
 
-fn patch(hub: &OwnHub, changes: &Value) -> RequestBuilder {
+fn patch(hub: &TestCluster, changes: &Value) -> RequestBuilder {
     hub.request(Method::PATCH, HUB).json(changes)
 }
 
 #[tokio::test]
 async fn open_connections_use_the_current_limit() {
-    let hub = OwnHub::start("moment", 1, &[]).await;
+    let hub = TestCluster::start("moment", 1, &[]).await;
     let device = hub.device("d").await;
     let (mut connection, code) = hub.connack(1, &device);
     assert_eq!(code, Some(ACCEPTED));
@@ -78,7 +78,7 @@ async fn open_connections_use_the_current_limit() {
     assert!(send(1001).is_err(), "the connection is closed");
 }
 
-fn telemetry(hub: &OwnHub, device: &TestDevice, bytes: usize) -> RequestBuilder {
+fn telemetry(hub: &TestCluster, device: &TestDevice, bytes: usize) -> RequestBuilder {
     let path = format!("/devices/{}/messages/events", device.id);
     let request = hub.owner().request(Method::POST, &path);
     let request = request.header("Authorization", device.credential.token());
@@ -88,7 +88,7 @@ fn telemetry(hub: &OwnHub, device: &TestDevice, bytes: usize) -> RequestBuilder 
 #[tokio::test]
 async fn partitions_follow_changed_retention_and_event_settings() {
     let often = [("SESSIONS__RETENTION_INTERVAL", "200ms")];
-    let hub = OwnHub::start("kept", 1, &often).await;
+    let hub = TestCluster::start("kept", 1, &often).await;
 
     println!("events of the registry");
     hub.device("before").await;
@@ -137,7 +137,7 @@ async fn partitions_follow_changed_retention_and_event_settings() {
 
 #[tokio::test]
 async fn a_hub_answers_to_its_new_name_and_to_the_old_one_while_that_is_an_alias() {
-    let hub = OwnHub::start("renamed", 1, &[]).await;
+    let hub = TestCluster::start("renamed", 1, &[]).await;
     let device = hub.device("d").await;
     let before = hub.call(Method::GET, HUB, None).await;
     let renamed = taken("a name", patch(&hub, &json!({ "name": "new.example.com" }))).await;
@@ -155,7 +155,7 @@ async fn a_hub_answers_to_its_new_name_and_to_the_old_one_while_that_is_an_alias
 #[tokio::test]
 async fn invalid_settings_are_refused_at_every_node_and_change_nothing() {
     // The shared hub does not have the default limits.
-    let hub = OwnHub::start("invalid-settings", 3, &[]).await;
+    let hub = TestCluster::start("invalid-settings", 3, &[]).await;
     let owner = |index: u64| hub.owner_at(index + 1);
     let read = async |node: u64| {
         let answer = owner(node)

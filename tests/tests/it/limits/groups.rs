@@ -9,7 +9,7 @@ use roost_model::{ErrorCode, Limits};
 use serde_json::Value;
 
 use super::{ask, taken};
-use crate::fixture::{OwnHub, RawAmqp, group_at, node, owner, refused};
+use crate::fixture::{RawAmqp, TestCluster, group_at, node, owner, refused};
 
 fn path(group: &str) -> String {
     format!("/messages/events/consumerGroups/{group}")
@@ -31,7 +31,7 @@ async fn the_configured_consumer_group_limit_is_exact() {
         max_consumer_groups: 3,
         ..Limits::default()
     };
-    let hub = OwnHub::limited("groups", &limits).await;
+    let hub = TestCluster::limited("groups", &limits).await;
     let on = |method: Method, group: &str| hub.request(method, &path(group));
     let status = async |request: RequestBuilder| request.send().await.unwrap().status();
     // The default one is the third.

@@ -5,10 +5,10 @@ use roost_chaos::harness::until;
 use roost_model::Limits;
 use serde_json::json;
 
-use crate::fixture::{OwnHub, SOON};
+use crate::fixture::{SOON, TestCluster};
 
 /// Returns the plan of a query on `path`.
-async fn plan(hub: &OwnHub, path: &str) -> String {
+async fn plan(hub: &TestCluster, path: &str) -> String {
     let text = format!("SELECT * FROM devices WHERE {path} = 1");
     let query = hub.request(Method::POST, "/devices/query");
     let answer = query.json(&json!({ "query": text })).send().await.unwrap();
@@ -17,7 +17,7 @@ async fn plan(hub: &OwnHub, path: &str) -> String {
     plan.split(';').next().unwrap().to_owned()
 }
 
-async fn until_indexed(hub: &OwnHub, path: &str) {
+async fn until_indexed(hub: &TestCluster, path: &str) {
     let built = until("an index", SOON, async || {
         let plan = plan(hub, path).await;
         if plan == format!("index {path}") {
@@ -35,7 +35,7 @@ async fn indexes_are_limited_and_those_in_use_are_kept() {
         max_indexed_paths: 2,
         ..Limits::default()
     };
-    let hub = OwnHub::limited("indexes", &limits).await;
+    let hub = TestCluster::limited("indexes", &limits).await;
     until_indexed(&hub, "tags.a").await;
     until_indexed(&hub, "tags.b").await;
     for _ in 0..20 {

@@ -7,7 +7,7 @@ use roost_chaos::harness::{DevNode, until};
 use roost_mqtt::client::{Client, QoS};
 use rustls::{ClientConnection, StreamOwned};
 
-use crate::fixture::{OwnHub, SOON, TestDevice};
+use crate::fixture::{SOON, TestCluster, TestDevice};
 
 const LIMIT: usize = 300;
 const KNOCKING: usize = 1_000;
@@ -18,7 +18,7 @@ const REJECTED: &str = "roost_edge_connections_rejected_total";
 
 type Tls = StreamOwned<ClientConnection, TcpStream>;
 
-async fn wait_for_metric(hub: &OwnHub, name: &str, holds: impl Fn(f64) -> bool) {
+async fn wait_for_metric(hub: &TestCluster, name: &str, holds: impl Fn(f64) -> bool) {
     let reached = until(name, SOON, async || {
         let value = hub.metric(name).await;
         holds(value).then_some(()).ok_or(value)
@@ -27,7 +27,7 @@ async fn wait_for_metric(hub: &OwnHub, name: &str, holds: impl Fn(f64) -> bool) 
 }
 
 /// A connection that has asked for a WebSocket, and the answer's status.
-fn web_socket(hub: &OwnHub, node: &DevNode) -> (Tls, String) {
+fn web_socket(hub: &TestCluster, node: &DevNode) -> (Tls, String) {
     let socket = TcpStream::connect(node.https_address()).unwrap();
     socket.set_read_timeout(Some(SOON.limit)).unwrap();
     let name = IpAddr::from(node.address).into();
@@ -56,7 +56,7 @@ fn knock(node: &DevNode, ports: &[u16], count: usize) -> Vec<TcpStream> {
     open
 }
 
-async fn connect(hub: &OwnHub, device: &TestDevice) -> Option<Client> {
+async fn connect(hub: &TestCluster, device: &TestDevice) -> Option<Client> {
     let options = hub
         .trust()
         .options(hub.node(1).mqtt_address(), &device.credential);
@@ -70,10 +70,11 @@ async fn devices_stay_connected_and_operators_connect_during_a_connection_flood(
         &format!("--nofile={LIMIT}"),
         "env",
         "ROOST_MQTT__WORKERS=2",
+        "ROOST_HTTPS__WORKERS=2",
         "ROOST_MQTT__HANDSHAKE_TIMEOUT=5m",
         "ROOST_AMQP__HANDSHAKE_TIMEOUT=5m",
     ];
-    let hub = OwnHub::launched("open-files", 3, launcher.map(str::to_owned).into()).await;
+    let hub = TestCluster::launched("open-files", 3, launcher.map(str::to_owned).into()).await;
     let node = hub.node(1);
     let late = hub.device("late").await;
     let mut connected = Vec::new();

@@ -8,14 +8,14 @@ use roost_model::{ErrorCode, Limits};
 use serde_json::Value;
 
 use crate::c2d::back_end::expiry;
-use crate::fixture::{OwnHub, SOON, TestDevice, refused};
+use crate::fixture::{SOON, TestCluster, TestDevice, refused};
 
 /// A lifetime long enough that a message does not expire during a test.
 const HOUR: Duration = Duration::from_secs(3600);
 const FEEDBACK: &str = "/messages/serviceBound/feedback";
 
 /// Sends a message that expires after `wait`, or after the hub's default if `None`.
-async fn send(hub: &OwnHub, device: &TestDevice, id: &str, wait: Option<Duration>) {
+async fn send(hub: &TestCluster, device: &TestDevice, id: &str, wait: Option<Duration>) {
     let path = format!("/devices/{}/messages/devicebound", device.id);
     let mut request = hub.request(Method::POST, &path).body("x");
     for (name, value) in [("iothub-messageid", id), ("iothub-ack", "full")] {
@@ -28,7 +28,7 @@ async fn send(hub: &OwnHub, device: &TestDevice, id: &str, wait: Option<Duration
 }
 
 /// The id and the lock of the device's next message.
-async fn receive(hub: &OwnHub, device: &TestDevice, query: &str) -> Option<(String, String)> {
+async fn receive(hub: &TestCluster, device: &TestDevice, query: &str) -> Option<(String, String)> {
     let path = format!("/devices/{}/messages/devicebound{query}", device.id);
     let request = hub.owner().request(Method::GET, &path);
     let request = request.header("Authorization", device.credential.token());
@@ -45,7 +45,7 @@ fn lock_of(answer: &Response) -> String {
     tag.trim_matches('"').to_owned()
 }
 
-async fn settle(hub: &OwnHub, device: &TestDevice, method: Method, lock: &str, end: &str) {
+async fn settle(hub: &TestCluster, device: &TestDevice, method: Method, lock: &str, end: &str) {
     let path = format!("/devices/{}/messages/devicebound/{lock}{end}", device.id);
     let request = hub.owner().request(method, &path);
     let request = request.header("Authorization", device.credential.token());
@@ -53,7 +53,11 @@ async fn settle(hub: &OwnHub, device: &TestDevice, method: Method, lock: &str, e
 }
 
 /// Waits for `count` dead letters and returns the id and reason of each.
-async fn dead_letters(hub: &OwnHub, device: &TestDevice, count: usize) -> Vec<(String, String)> {
+async fn dead_letters(
+    hub: &TestCluster,
+    device: &TestDevice,
+    count: usize,
+) -> Vec<(String, String)> {
     let path = format!("/devices/{}/messages/deadletters", device.id);
     let found = until("dead letters", SOON, async || {
         let letters = hub.call(Method::GET, &path, None).await;
@@ -84,7 +88,7 @@ async fn expiry_locks_and_redelivery_follow_the_hub_settings() {
         max_dead_letters: 2,
         ..Limits::default()
     };
-    let hub = OwnHub::limited("queues", &limits).await;
+    let hub = TestCluster::limited("queues", &limits).await;
     let device = hub.device("queues").await;
 
     println!("what does not say how long it waits goes after devicebound_ttl_seconds");
@@ -132,7 +136,7 @@ async fn expiry_locks_and_redelivery_follow_the_hub_settings() {
 }
 
 /// The next batch of feedback: its lock and the ids of its records.
-async fn feedback(hub: &OwnHub) -> (String, Vec<String>) {
+async fn feedback(hub: &TestCluster) -> (String, Vec<String>) {
     let found = until("feedback", SOON, async || {
         let answer = hub.request(Method::GET, FEEDBACK).send().await.unwrap();
         if answer.status() == 200 {
@@ -152,7 +156,7 @@ async fn feedback(hub: &OwnHub) -> (String, Vec<String>) {
 }
 
 /// Sends a message and completes it as the device.
-async fn complete(hub: &OwnHub, device: &TestDevice, id: &str) {
+async fn complete(hub: &TestCluster, device: &TestDevice, id: &str) {
     send(hub, device, id, Some(HOUR)).await;
     let (_, lock) = receive(hub, device, "").await.unwrap();
     settle(hub, device, Method::DELETE, &lock, "").await;
@@ -166,7 +170,7 @@ async fn feedback_retention_and_delivery_follow_the_hub_settings() {
         max_feedback_records: 2,
         ..Limits::default()
     };
-    let hub = OwnHub::limited("feedback", &limits).await;
+    let hub = TestCluster::limited("feedback", &limits).await;
     let device = hub.device("feedback").await;
     let begun = std::time::Instant::now();
     for id in ["one", "two", "three"] {
@@ -196,7 +200,7 @@ async fn unread_feedback_expires_after_the_configured_time() {
         feedback_ttl_seconds: 1,
         ..Limits::default()
     };
-    let hub = OwnHub::limited("unread", &limits).await;
+    let hub = TestCluster::limited("unread", &limits).await;
     let device = hub.device("unread").await;
     complete(&hub, &device, "one").await;
     let gone = until("the end of the feedback", SOON, async || {

@@ -5,7 +5,7 @@ use roost_model::{ErrorCode, Limits};
 use serde_json::{Value, json};
 
 use super::taken;
-use crate::fixture::{OwnHub, refused};
+use crate::fixture::{TestCluster, refused};
 
 #[tokio::test]
 async fn the_identity_limit_applies_across_partitions() {
@@ -13,7 +13,7 @@ async fn the_identity_limit_applies_across_partitions() {
         max_identities: 12,
         ..Limits::default()
     };
-    let hub = OwnHub::limited("identities", &limits).await;
+    let hub = TestCluster::limited("identities", &limits).await;
     let put = |path: &str| hub.request(Method::PUT, path).json(&json!({}));
     for number in 0..11 {
         taken("a device", put(&format!("/devices/d{number}"))).await;
@@ -48,7 +48,7 @@ async fn lists_and_pages_are_capped_at_the_hubs_row_limit() {
         max_query_page: 3,
         ..Limits::default()
     };
-    let hub = OwnHub::limited("pages", &limits).await;
+    let hub = TestCluster::limited("pages", &limits).await;
     for number in 0..4 {
         hub.device(&format!("d{number}")).await;
     }

@@ -11,7 +11,7 @@ use roost_model::ErrorCode;
 use rustls::{ClientConnection, StreamOwned};
 
 use crate::fixture::{
-    OwnHub, RawMqtt, SOON, ask_without_listening, assert_closed, assert_error_body,
+    RawMqtt, SOON, TestCluster, ask_without_listening, assert_closed, assert_error_body,
 };
 
 const PATIENCE: Duration = Duration::from_secs(30);
@@ -24,7 +24,7 @@ async fn slow_clients_time_out() {
         ("AMQP__MAX_TOKENS", "2"),
         ("AMQP__PROOF_TIMEOUT", "5s"),
     ];
-    let hub = OwnHub::start("timeouts", 1, &settings).await;
+    let hub = TestCluster::start("timeouts", 1, &settings).await;
     let node = hub.node(1);
     let token = hub.owner().token(&[], from_now(PATIENCE * 10));
 
@@ -105,7 +105,7 @@ async fn slow_clients_time_out() {
 }
 
 /// A connection to the HTTPS side.
-fn dial(hub: &OwnHub, node: &DevNode) -> StreamOwned<ClientConnection, TcpStream> {
+fn dial(hub: &TestCluster, node: &DevNode) -> StreamOwned<ClientConnection, TcpStream> {
     let socket = TcpStream::connect(node.https_address()).unwrap();
     socket.set_read_timeout(Some(PATIENCE)).unwrap();
     let name = std::net::IpAddr::from(node.address).into();
@@ -114,7 +114,7 @@ fn dial(hub: &OwnHub, node: &DevNode) -> StreamOwned<ClientConnection, TcpStream
 }
 
 /// Sends exactly `request` to the HTTPS port and returns the response.
-fn said(hub: &OwnHub, node: &DevNode, request: &str) -> String {
+fn said(hub: &TestCluster, node: &DevNode, request: &str) -> String {
     let mut stream = dial(hub, node);
     stream.write_all(request.as_bytes()).unwrap();
     stream.flush().unwrap();

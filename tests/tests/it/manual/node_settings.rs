@@ -1,11 +1,11 @@
 //! The page of node settings: the defaults that `roost config print` shows, and the doc comments of their fields.
 
 use std::fmt::Write as _;
-use std::path::Path;
 
 use toml::{Table, Value};
 
 use super::roost;
+use crate::fixture::scratch;
 use crate::house::tree;
 
 const INTRODUCTION: &str = "\
@@ -37,7 +37,11 @@ const DERIVED: &[(&str, &str)] = &[
     ("cluster.advertise", "its entry in `peers`"),
     ("mqtt.tunnel_socket", "`mqtt.sock` in `storage.dir`"),
     ("amqp.tunnel_socket", "`amqp.sock` in `storage.dir`"),
+    ("mqtt.workers", WORKERS),
+    ("https.workers", WORKERS),
 ];
+const WORKERS: &str =
+    "half of the cores, 1 to 16; `1` if `max_connections` or `max_handshakes` is set";
 
 /// A field of a struct that is read from the file.
 struct Field {
@@ -54,7 +58,7 @@ struct Page {
 }
 
 pub(super) fn page() -> String {
-    let file = Path::new(env!("CARGO_TARGET_TMPDIR")).join("required.toml");
+    let file = scratch("required.toml");
     std::fs::write(&file, REQUIRED).unwrap();
     let printed = roost(&["config", "print", "--config", file.to_str().unwrap()]);
     let mut files = tree::rust_files();

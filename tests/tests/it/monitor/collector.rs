@@ -8,7 +8,7 @@ use roost_chaos::harness::until;
 use serde_json::{Value, json};
 
 use super::attach;
-use crate::fixture::{OwnHub, SOON};
+use crate::fixture::{SOON, TestCluster};
 
 /// The head and the body of a request.
 fn read_request(socket: &TcpStream) -> (String, Value) {
@@ -45,7 +45,7 @@ async fn a_collector_that_is_busy_at_first_gets_each_record_once() {
         ("OTLP__ENDPOINT", endpoint.as_str()),
         ("OTLP__HEADERS__AUTHORIZATION", "Bearer t0ken"),
     ];
-    let hub = OwnHub::start("monitor-otlp", 1, &settings).await;
+    let hub = TestCluster::start("monitor-otlp", 1, &settings).await;
     let _connection = attach(&hub, 1, &hub.device("lamp").await);
 
     let records = until("the records", SOON, async || {

@@ -5,11 +5,11 @@ use roost_chaos::harness::amqp::frames;
 use serde_json::json;
 
 use super::{attach, column, get, get_when, roost};
-use crate::fixture::{ACCEPTED, Connect, OwnHub, Publish, RawAmqp};
+use crate::fixture::{ACCEPTED, Connect, Publish, RawAmqp, TestCluster};
 
 #[tokio::test]
 async fn any_node_explains_the_state_of_devices_and_of_the_hub() {
-    let mut hub = OwnHub::start("monitor-diagnostics", 3, &[]).await;
+    let mut hub = TestCluster::start("monitor-diagnostics", 3, &[]).await;
     a_close_names_its_cause(&hub).await;
     an_amqp_close_names_its_cause(&hub).await;
     labels_and_metrics_can_be_removed(&hub).await;
@@ -43,7 +43,7 @@ async fn any_node_explains_the_state_of_devices_and_of_the_hub() {
     );
 }
 
-async fn a_close_names_its_cause(hub: &OwnHub) {
+async fn a_close_names_its_cause(hub: &TestCluster) {
     let lamp = hub.device("lamp").await;
     let mut connection = attach(hub, 2, &lamp);
     connection.send(&Publish::new("sensors/t", "1").bytes());
@@ -66,7 +66,7 @@ async fn a_close_names_its_cause(hub: &OwnHub) {
     }
 }
 
-async fn an_amqp_close_names_its_cause(hub: &OwnHub) {
+async fn an_amqp_close_names_its_cause(hub: &TestCluster) {
     let pump = hub.device("pump").await;
     let mut peer = RawAmqp::device_with(&hub.node(1), &pump, hub.trust().config());
     peer.say(&frames::open()).unwrap();
@@ -79,7 +79,7 @@ async fn an_amqp_close_names_its_cause(hub: &OwnHub) {
     .await;
 }
 
-async fn labels_and_metrics_can_be_removed(hub: &OwnHub) {
+async fn labels_and_metrics_can_be_removed(hub: &TestCluster) {
     let path = "/configurations/base";
     let configuration = json!({"id": "base", "targetCondition": "tags.site = 'north'",
         "content": {"deviceContent": {"properties.desired.interval": 1}},
@@ -97,7 +97,7 @@ async fn labels_and_metrics_can_be_removed(hub: &OwnHub) {
     .await;
 }
 
-async fn a_backend_shows_its_connection_and_subscriptions(hub: &OwnHub) {
+async fn a_backend_shows_its_connection_and_subscriptions(hub: &TestCluster) {
     let app = hub.device("app").await;
     let password = "a-long-enough-password";
     let login = json!({"profile": "backend", "primaryPassword": password});
@@ -145,7 +145,7 @@ async fn a_backend_shows_its_connection_and_subscriptions(hub: &OwnHub) {
     get_when(&owner, path, |now| now["history"][0]["cause"].is_string()).await;
 }
 
-async fn a_rejected_message_reaches_the_feed(hub: &OwnHub) {
+async fn a_rejected_message_reaches_the_feed(hub: &TestCluster) {
     hub.device("valve").await;
     let path = "/devices/valve/messages/devicebound";
     hub.call(Method::POST, path, Some(&json!("open"))).await;

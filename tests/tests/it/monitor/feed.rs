@@ -10,7 +10,7 @@ use super::events::EventStream;
 use super::{
     attach, client_with, column, connection_string_in, get, get_when, policy, post, roost,
 };
-use crate::fixture::{NOT_AUTHORIZED, OwnHub, SOON};
+use crate::fixture::{NOT_AUTHORIZED, SOON, TestCluster};
 
 const CHANGES: &str = "/admin/events?category=Administrative&from=earliest";
 
@@ -31,7 +31,7 @@ async fn refusal(client: &ServiceClient, path: &str) -> (u32, String) {
 
 #[tokio::test]
 async fn the_feed_is_merged_over_nodes_and_changes_outlive_them() {
-    let mut hub = OwnHub::start("monitor-feed", 3, &[]).await;
+    let mut hub = TestCluster::start("monitor-feed", 3, &[]).await;
     let lamp = hub.device("lamp").await;
     let press = hub.device("press").await;
     let path = "/admin/events?device=lamp&category=Connections&category=C2DTwinOperations";
@@ -91,7 +91,7 @@ async fn the_feed_is_merged_over_nodes_and_changes_outlive_them() {
     a_reader_that_begins_without_a_quorum_gets_no_old_changes(&mut hub).await;
 }
 
-async fn changes_are_durable_and_strangers_are_not(hub: &mut OwnHub) {
+async fn changes_are_durable_and_strangers_are_not(hub: &mut TestCluster) {
     println!("changes at all nodes at once are each stored once");
     let creations = (0..30).map(|number| {
         let owner = hub.owner_at(1 + number % 3);
@@ -140,7 +140,7 @@ async fn changes_are_durable_and_strangers_are_not(hub: &mut OwnHub) {
     );
 }
 
-async fn a_reader_that_begins_without_a_quorum_gets_no_old_changes(hub: &mut OwnHub) {
+async fn a_reader_that_begins_without_a_quorum_gets_no_old_changes(hub: &mut TestCluster) {
     hub.kill(2);
     hub.kill(3);
     let is_leaderless = |now: &Value| column(&now["partitions"], "leader") == ["null"; 4];
@@ -161,7 +161,7 @@ async fn a_reader_that_begins_without_a_quorum_gets_no_old_changes(hub: &mut Own
 
 #[tokio::test]
 async fn a_reader_sees_what_its_rights_allow_and_nothing_of_another_hub() {
-    let hub = OwnHub::start("monitor-rights", 1, &[]).await;
+    let hub = TestCluster::start("monitor-rights", 1, &[]).await;
     let _connection = attach(&hub, 1, &hub.device("lamp").await);
     get(&hub.owner(), "/twins/lamp").await;
     let all = "/admin/events?from=earliest&device=lamp";
@@ -271,7 +271,7 @@ async fn a_reader_sees_what_its_rights_allow_and_nothing_of_another_hub() {
     a_wrong_key_is_recorded_with_protocol_and_address(&hub).await;
 }
 
-async fn a_wrong_key_is_recorded_with_protocol_and_address(hub: &OwnHub) {
+async fn a_wrong_key_is_recorded_with_protocol_and_address(hub: &TestCluster) {
     let mut forged = hub.device("forged").await;
     forged.credential.key = hub.device("genuine").await.credential.key;
     let owner = hub.owner();

@@ -3,19 +3,19 @@
 use serde_json::{Value, json};
 
 use super::{attach, column, get, get_when, roost};
-use crate::fixture::OwnHub;
+use crate::fixture::TestCluster;
 
 const PATH: &str = "/devices/lamp/connection";
 
 /// Waits until the newest connection has this reason and returns the history.
-async fn history(hub: &OwnHub, reason: Value) -> Value {
+async fn history(hub: &TestCluster, reason: Value) -> Value {
     let is_there = |connection: &Value| connection["history"][0]["reason"] == reason;
     get_when(&hub.owner(), PATH, is_there).await["history"].take()
 }
 
 #[tokio::test]
 async fn the_last_twenty_connections_are_kept_with_their_ends() {
-    let mut hub = OwnHub::start("monitor-history", 3, &[]).await;
+    let mut hub = TestCluster::start("monitor-history", 3, &[]).await;
     let lamp = hub.device("lamp").await;
     assert_eq!(get(&hub.owner(), PATH).await["history"], json!([]));
 

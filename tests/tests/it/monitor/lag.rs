@@ -6,18 +6,18 @@ use serde_json::{Value, json};
 
 use super::events::EventStream;
 use super::{get, get_when, policy, roost, send};
-use crate::fixture::{OwnHub, SOON, TestDevice};
+use crate::fixture::{SOON, TestCluster, TestDevice};
 use crate::sdk::python;
 
 /// Polls a group's lag in the first partition that reports one, until it has this basis and unread event count.
-async fn lag(hub: &OwnHub, group: &str, basis: &str, events: u64) -> Value {
+async fn lag(hub: &TestCluster, group: &str, basis: &str, events: u64) -> Value {
     let first = |all: &Value| all["consumerGroups"][0]["partitions"][0].clone();
     let is_there = |all: &Value| first(all)["basis"] == basis && first(all)["events"] == events;
     let path = format!("/messages/events/lag?consumerGroup={group}");
     first(&get_when(&hub.owner(), &path, is_there).await)
 }
 
-async fn until_metric(hub: &OwnHub, series: &str, expected: f64) {
+async fn until_metric(hub: &TestCluster, series: &str, expected: f64) {
     let found = until(series, SOON, async || match hub.metric(series).await {
         value if value == expected => Ok(()),
         value => Err(value),
@@ -27,7 +27,7 @@ async fn until_metric(hub: &OwnHub, series: &str, expected: f64) {
 
 #[tokio::test]
 async fn lag_follows_checkpoints_and_live_readers() {
-    let hub = OwnHub::start("monitor-lag", 1, &[]).await;
+    let hub = TestCluster::start("monitor-lag", 1, &[]).await;
     let owner = hub.owner();
     let lamp = hub.device("lamp").await;
     for group in ["billing", "live"] {
@@ -113,7 +113,7 @@ async fn lag_follows_checkpoints_and_live_readers() {
     an_event_hubs_client_has_a_position(&hub, &lamp).await;
 }
 
-async fn an_event_hubs_client_has_a_position(hub: &OwnHub, lamp: &TestDevice) {
+async fn an_event_hubs_client_has_a_position(hub: &TestCluster, lamp: &TestDevice) {
     let service = policy(hub, "backend", "ServiceConnect").await;
     let (_, key) = service.split_once(';').unwrap();
     let address = hub.node(1).address;

@@ -7,14 +7,14 @@ use roost_chaos::harness::until;
 use serde_json::{Value, json};
 
 use super::{get_when, roost};
-use crate::fixture::{OwnHub, SOON};
+use crate::fixture::{SOON, TestCluster};
 
-async fn put(hub: &OwnHub, path: &str, body: &Value) -> u16 {
+async fn put(hub: &TestCluster, path: &str, body: &Value) -> u16 {
     let request = hub.request(Method::PUT, path).json(body);
     request.send().await.unwrap().status().as_u16()
 }
 
-async fn enroll(hub: &OwnHub, number: u32) -> u16 {
+async fn enroll(hub: &TestCluster, number: u32) -> u16 {
     let id = format!("sensor-{number}");
     let body = json!({"registrationId": id, "attestation": {"type": "symmetricKey"}});
     put(hub, &format!("/enrollments/{id}"), &body).await
@@ -22,7 +22,7 @@ async fn enroll(hub: &OwnHub, number: u32) -> u16 {
 
 #[tokio::test]
 async fn enrollments_imports_and_jobs_are_limited_and_revocations_are_not() {
-    let hub = OwnHub::start("quotas", 1, &[]).await;
+    let hub = TestCluster::start("quotas", 1, &[]).await;
     roost(&hub, "hub set limits.max_identities=4").await;
 
     println!("enrollments are limited by a multiple of the identities");
@@ -85,7 +85,7 @@ async fn enrollments_imports_and_jobs_are_limited_and_revocations_are_not() {
 
 #[tokio::test]
 async fn above_the_rate_logins_and_enrollments_can_only_be_revoked() {
-    let hub = OwnHub::start("revocation-rate", 1, &[]).await;
+    let hub = TestCluster::start("revocation-rate", 1, &[]).await;
     hub.device("lamp").await;
     let login = "/devices/lamp/mqtt";
     let enrollment = "/enrollments/sensor-0";
@@ -112,7 +112,7 @@ async fn above_the_rate_logins_and_enrollments_can_only_be_revoked() {
 
 #[tokio::test]
 async fn a_ceiling_refuses_new_jobs_and_keeps_the_ended_ones() {
-    let hub = OwnHub::start("job-quota", 1, &[]).await;
+    let hub = TestCluster::start("job-quota", 1, &[]).await;
     roost(&hub, "hub set jobs.max_active_jobs=20").await;
     let mut job = json!({"type": "scheduleUpdateTwin", "queryCondition": "status = 'enabled'"});
     job["updateTwin"]["tags"]["seen"] = true.into();
@@ -129,6 +129,7 @@ async fn a_ceiling_refuses_new_jobs_and_keeps_the_ended_ones() {
     let name = caller["hub"].as_str().unwrap();
     roost(&hub, &format!("hub ceiling {name} limits.max_identities=5")).await;
     assert_eq!(put(&hub, "/jobs/v2/next", &job).await, 403);
+    assert_eq!(put(&hub, "/jobs/v2/next?dryRun=true", &job).await, 403);
     hub.call(Method::GET, &paths[0], None).await;
     roost(
         &hub,

@@ -5,7 +5,7 @@ use roost_chaos::harness::ServiceClient;
 
 use super::events::EventStream;
 use super::{attach, column, get, roost, send};
-use crate::fixture::{OwnHub, Publish, TestDevice};
+use crate::fixture::{Publish, TestCluster, TestDevice};
 
 const PATH: &str = "/messages/events/merged";
 
@@ -17,7 +17,7 @@ async fn bodies(client: &ServiceClient, query: &str) -> Vec<String> {
 }
 
 /// Sends the numbers below `count` without waiting for each.
-fn burst(hub: &OwnHub, device: &TestDevice, count: u16) {
+fn burst(hub: &TestCluster, device: &TestDevice, count: u16) {
     let mut connection = attach(hub, 1, device);
     for number in 0..count {
         let mut publish = Publish::new(&device.topic(), number.to_string());
@@ -29,7 +29,7 @@ fn burst(hub: &OwnHub, device: &TestDevice, count: u16) {
 
 #[tokio::test]
 async fn all_partitions_are_one_stream_that_is_filtered_and_resumed() {
-    let mut hub = OwnHub::start("monitor-telemetry", 3, &[]).await;
+    let mut hub = TestCluster::start("monitor-telemetry", 3, &[]).await;
     let owner = hub.owner();
     let mut devices = Vec::new();
     for number in 0..6 {
@@ -116,7 +116,10 @@ async fn all_partitions_are_one_stream_that_is_filtered_and_resumed() {
     the_command_works_when_the_node_has_no_room_for_it(&hub).await;
 }
 
-async fn a_viewer_with_a_rate_skips_and_another_misses_nothing(hub: &OwnHub, device: &TestDevice) {
+async fn a_viewer_with_a_rate_skips_and_another_misses_nothing(
+    hub: &TestCluster,
+    device: &TestDevice,
+) {
     let mut exact = EventStream::open(&hub.owner(), PATH, None).await;
     let mut rated = EventStream::open(&hub.owner(), &format!("{PATH}?rate=1"), None).await;
     burst(hub, device, 300);
@@ -140,7 +143,7 @@ async fn a_viewer_with_a_rate_skips_and_another_misses_nothing(hub: &OwnHub, dev
     assert_eq!(shown.last().unwrap(), "299");
 }
 
-async fn the_command_works_when_the_node_has_no_room_for_it(hub: &OwnHub) {
+async fn the_command_works_when_the_node_has_no_room_for_it(hub: &TestCluster) {
     let owner = hub.owner();
     let mut open = Vec::new();
     loop {

@@ -12,7 +12,7 @@ use serde_json::{Value, json};
 use super::{
     attach, client_with, column, connection_string_in, get, get_when, policy, post, roost, send,
 };
-use crate::fixture::{OwnHub, SOON, TestDevice};
+use crate::fixture::{SOON, TestCluster, TestDevice};
 use crate::sdk::{node_js, python};
 
 /// CONNACK 3 (MQTT 3.1.1, 3.2.2.3), after which SDKs try again.
@@ -38,7 +38,7 @@ async fn error_code(answer: Response) -> u64 {
 }
 
 /// Waits until the nodes have applied a configured limit.
-async fn until_limited(hub: &OwnHub, setting: &str, limit: u64) {
+async fn until_limited(hub: &TestCluster, setting: &str, limit: u64) {
     let path = "/admin/overview";
     let has_it = |now: &Value| {
         let throttles = now["throttles"].as_array().unwrap();
@@ -51,7 +51,7 @@ async fn until_limited(hub: &OwnHub, setting: &str, limit: u64) {
 
 #[tokio::test]
 async fn a_device_above_its_rate_is_slowed_and_its_sdk_goes_on() {
-    let hub = OwnHub::start("throttle-sdks", 1, &[]).await;
+    let hub = TestCluster::start("throttle-sdks", 1, &[]).await;
     let lamp = hub.device("lamp").await;
     let press = hub.device("press").await;
     let address = hub.node(1).address.to_string();
@@ -100,7 +100,7 @@ async fn a_device_above_its_rate_is_slowed_and_its_sdk_goes_on() {
 
 #[tokio::test]
 async fn a_throttled_import_reports_progress_and_stops_with_its_client() {
-    let hub = OwnHub::start("throttle-import", 1, &[]).await;
+    let hub = TestCluster::start("throttle-import", 1, &[]).await;
     roost(&hub, "hub set throttle.registry_per_second=1").await;
     until_limited(&hub, "registry_per_second", 1).await;
     let lines =
@@ -138,7 +138,7 @@ async fn a_throttled_import_reports_progress_and_stops_with_its_client() {
 
 #[tokio::test]
 async fn a_hubs_limits_hold_over_all_its_nodes() {
-    let hub = OwnHub::start("throttle-hub", 3, &[]).await;
+    let hub = TestCluster::start("throttle-hub", 3, &[]).await;
     let lamp = hub.device("lamp").await;
     let press = hub.device("press").await;
     let owners = [1, 2, 3].map(|node| hub.owner_at(node));
@@ -214,7 +214,7 @@ async fn a_hubs_limits_hold_over_all_its_nodes() {
 
 #[tokio::test]
 async fn an_owner_cannot_raise_or_switch_off_the_operators_ceiling() {
-    let hub = OwnHub::start("throttle-ceiling", 1, &[]).await;
+    let hub = TestCluster::start("throttle-ceiling", 1, &[]).await;
     let lamp = hub.device("lamp").await;
     let key = roost(&hub, "cluster key").await;
     let operator = hub

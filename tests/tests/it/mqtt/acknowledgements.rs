@@ -8,7 +8,7 @@ use roost_model::Limits;
 use serde_json::Value;
 
 use crate::c2d::back_end::{blocking, enqueue, filter, list, wait_until_empty};
-use crate::fixture::{ACCEPTED, OwnHub, Places, SOON, TestDevice, file, node};
+use crate::fixture::{ACCEPTED, Places, SOON, TestCluster, TestDevice, file, node};
 use crate::sdk::python;
 
 /// Messages for the device on paho, and which of them it abandons.
@@ -96,7 +96,7 @@ async fn a_message_is_redelivered_on_the_same_connection_when_its_lock_expires()
         devicebound_lock_seconds: 3,
         ..Limits::default()
     };
-    let hub = OwnHub::limited("lapse", &limits).await;
+    let hub = TestCluster::limited("lapse", &limits).await;
     let device = hub.device("lapse").await;
     let (mut connection, code) = hub.connack(1, &device);
     assert_eq!(code, Some(ACCEPTED));

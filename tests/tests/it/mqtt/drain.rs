@@ -6,7 +6,7 @@ use futures::future::join_all;
 use roost_chaos::harness::{DeviceCredential, until};
 use roost_mqtt::client::{Client, QoS};
 
-use crate::fixture::{ACCEPTED, Connect, OwnHub, RawMqtt, SOON, TestDevice};
+use crate::fixture::{ACCEPTED, Connect, RawMqtt, SOON, TestCluster, TestDevice};
 
 const DEVICES: u32 = 100;
 /// The interval between disconnects during a drain.
@@ -31,7 +31,7 @@ async fn send_on(client: &Client, device: &DeviceCredential) -> (Instant, Instan
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn devices_are_disconnected_gradually_and_served_until_then() {
-    let hub = OwnHub::start("drain", 1, &[]).await;
+    let hub = TestCluster::start("drain", 1, &[]).await;
     let address = hub.node(1).mqtt_address();
     let devices = (0..DEVICES).map(async |number| {
         let device = hub.device(&format!("drain-{number}")).await.credential;
@@ -59,7 +59,7 @@ async fn devices_are_disconnected_gradually_and_served_until_then() {
 }
 
 /// Connects with a will.
-fn attach(hub: &OwnHub, node: u64, device: &TestDevice) -> RawMqtt {
+fn attach(hub: &TestCluster, node: u64, device: &TestDevice) -> RawMqtt {
     let connect = Connect {
         will: Some((device.topic(), b"last words".to_vec())),
         ..device.connect_packet()
@@ -72,7 +72,7 @@ fn attach(hub: &OwnHub, node: u64, device: &TestDevice) -> RawMqtt {
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_device_whose_node_dies_leaves_its_will() {
     let grace = [("SESSIONS__SESSION_GRACE", "2s")];
-    let mut hub = OwnHub::start("heirs", 3, &grace).await;
+    let mut hub = TestCluster::start("heirs", 3, &grace).await;
     let lost = hub.device("heirs-lost").await;
     let safe = hub.device("heirs-safe").await;
     let _gone = attach(&hub, 3, &lost);

@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use roost_mqtt::MqttConfig;
 
-use crate::fixture::{OwnHub, Publish};
+use crate::fixture::{Publish, TestCluster};
 
 const BODY: usize = 16 * 1024;
 /// Far more than the sockets' buffers hold, let alone the node: 512 MiB.
@@ -22,7 +22,7 @@ fn body(id: u16) -> Vec<u8> {
 
 #[tokio::test]
 async fn a_full_queue_stops_the_reading_and_loses_nothing() {
-    let hub = OwnHub::start("flood", 3, &[]).await;
+    let hub = TestCluster::start("flood", 3, &[]).await;
     let device = hub.device("flood").await;
     let (mut connection, _) = hub.connack(1, &device);
     let resident = "process_resident_memory_bytes";

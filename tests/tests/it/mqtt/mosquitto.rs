@@ -6,7 +6,7 @@ use std::process::{Child, Command, Output, Stdio};
 use roost_chaos::harness::until;
 
 use crate::c2d::back_end::{enqueue, wait_until_empty};
-use crate::fixture::{SOON, TestDevice, file, node};
+use crate::fixture::{SOON, TestDevice, file, node, scratch};
 
 /// A broker of the tests, beside the nodes of the shared cluster.
 const BROKER: &str = "127.0.10.250";
@@ -104,7 +104,7 @@ fn configuration(device: &TestDevice) -> String {
 #[tokio::test]
 async fn a_bridge_brings_telemetry_up_and_messages_down() {
     let device = TestDevice::create("mosquitto-bridge").await;
-    let path = Path::new(env!("CARGO_TARGET_TMPDIR")).join("mosquitto.conf");
+    let path = scratch("mosquitto.conf");
     std::fs::write(&path, configuration(&device)).unwrap();
     let broker = Command::new(find("mosquitto"))
         .arg("-c")

@@ -9,6 +9,7 @@ use roost_chaos::harness::{DevCluster, ServiceClient, ServiceRefusal, roost_bina
 use serde_json::{Map, Value, json};
 
 use super::{RELEASES, fleet, folder, jobs};
+use crate::fixture::scratch;
 
 /// The entry for the devices of a second hub, in releases that have several.
 const SECOND_HUB: &str = "hub b.local";
@@ -89,7 +90,7 @@ async fn assert_history_has_the_oldest_message(hub: &ServiceClient) {
 
 /// Waits until no other test listens on the address that a release's data names.
 pub(super) fn lock_address(release: &str) -> fs::File {
-    let path = Path::new(env!("CARGO_TARGET_TMPDIR")).join(format!("released-{release}.lock"));
+    let path = scratch(&format!("released-{release}.lock"));
     let file = fs::File::create(path).unwrap();
     file.lock().unwrap();
     file
@@ -101,7 +102,7 @@ pub(super) struct Copy(PathBuf);
 impl Copy {
     pub(super) fn of(release: &str, purpose: &str) -> Self {
         let name = format!("released-{release}-{purpose}");
-        let to = Path::new(env!("CARGO_TARGET_TMPDIR")).join(name);
+        let to = scratch(&name);
         if let Err(error) = fs::remove_dir_all(&to) {
             assert_eq!(error.kind(), io::ErrorKind::NotFound, "{error}");
         }

@@ -6,7 +6,7 @@ use roost_model::Timestamp;
 use serde_json::{Value, json};
 
 use super::{PATIENCE, target};
-use crate::fixture::{OwnHub, TestDevice, leader_of};
+use crate::fixture::{TestCluster, TestDevice, leader_of};
 
 async fn post(device: &TestDevice, client: &ServiceClient) -> Result<(), String> {
     let response = device.post(client).body("{}").send().await;
@@ -20,7 +20,7 @@ fn time(value: &Value) -> Timestamp {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn a_route_delivers_alarms_and_a_failover_raises_no_false_one() {
-    let mut hub = OwnHub::start("routes-alarms", 3, &[]).await;
+    let mut hub = TestCluster::start("routes-alarms", 3, &[]).await;
     let webhook = target(&hub, "webhook-batches").await;
     let mut routing = json!({});
     webhook.add_to(&mut routing, "alarms", "$body.deviceId = 'silent'")["startAt"] =

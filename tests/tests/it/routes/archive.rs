@@ -8,10 +8,10 @@ use serde_json::json;
 
 use super::commands::run;
 use super::{hub, numbered, numbers_at, restore, send, until_caught_up};
-use crate::fixture::OwnHub;
+use crate::fixture::TestCluster;
 
 /// Routes to each target twice, as the endpoints `{name}-a` and `{name}-b`.
-async fn route(hub: &OwnHub, targets: &[Target], conditions: [&str; 2], start: Option<&str>) {
+async fn route(hub: &TestCluster, targets: &[Target], conditions: [&str; 2], start: Option<&str>) {
     let mut document = json!({});
     for target in targets {
         for (suffix, condition) in ["a", "b"].into_iter().zip(conditions) {
@@ -30,7 +30,7 @@ async fn route(hub: &OwnHub, targets: &[Target], conditions: [&str; 2], start: O
         .await;
 }
 
-async fn all_have(hub: &OwnHub, targets: &mut [Target], count: u64) {
+async fn all_have(hub: &TestCluster, targets: &mut [Target], count: u64) {
     for target in targets {
         for suffix in ["a", "b"] {
             until_caught_up(hub, &format!("{}-{suffix}", target.name)).await;

@@ -3,10 +3,10 @@
 use std::fs;
 
 use super::{hub, records, restore, send, sum, until_health};
-use crate::fixture::OwnHub;
+use crate::fixture::TestCluster;
 
 /// Words are split at `|` if there is one.
-pub(super) async fn run(hub: &OwnHub, line: &str) -> Result<String, String> {
+pub(super) async fn run(hub: &TestCluster, line: &str) -> Result<String, String> {
     let words: Vec<_> = line
         .split(if line.contains('|') { '|' } else { ' ' })
         .collect();
@@ -23,21 +23,21 @@ pub(super) async fn run(hub: &OwnHub, line: &str) -> Result<String, String> {
     printed
 }
 
-pub(super) async fn says(hub: &OwnHub, line: &str, part: &str) {
+pub(super) async fn says(hub: &TestCluster, line: &str, part: &str) {
     assert!(
         run(hub, line).await.unwrap().contains(part),
         "{line}: no {part}"
     );
 }
 
-pub(super) async fn refuses(hub: &OwnHub, line: &str, cause: &str) {
+pub(super) async fn refuses(hub: &TestCluster, line: &str, cause: &str) {
     assert!(
         run(hub, line).await.unwrap_err().contains(cause),
         "{line}: no {cause}"
     );
 }
 
-async fn temperatures(hub: &OwnHub) -> Vec<u64> {
+async fn temperatures(hub: &TestCluster) -> Vec<u64> {
     let records = records(hub, "archive").await.into_iter();
     records
         .map(|record| record["Body"]["t"].as_u64().unwrap())

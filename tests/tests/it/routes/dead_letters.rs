@@ -9,9 +9,9 @@ use super::{
     PATIENCE, hub, numbered, numbers_at, records, restore, route_all_to, send, sum, target,
     until_caught_up, until_health,
 };
-use crate::fixture::OwnHub;
+use crate::fixture::TestCluster;
 
-async fn until_dead_letters(hub: &OwnHub, endpoint: &str, count: usize) -> Vec<Value> {
+async fn until_dead_letters(hub: &TestCluster, endpoint: &str, count: usize) -> Vec<Value> {
     let listed = until("the dead letters", PATIENCE, async || {
         let printed = hub
             .operator(1)

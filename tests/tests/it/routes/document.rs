@@ -4,10 +4,10 @@ use reqwest::Method;
 use serde_json::{Value, json};
 
 use super::{hub, records, send};
-use crate::fixture::OwnHub;
+use crate::fixture::TestCluster;
 
 /// Writes the routing document and returns the status, entity tag and body.
-async fn put(hub: &OwnHub, document: &Value, etag: &str) -> (u16, String, String) {
+async fn put(hub: &TestCluster, document: &Value, etag: &str) -> (u16, String, String) {
     let request = hub
         .request(Method::PUT, "/admin/routing")
         .header("If-Match", etag);
@@ -23,7 +23,7 @@ async fn put(hub: &OwnHub, document: &Value, etag: &str) -> (u16, String, String
     )
 }
 
-fn document(hub: &OwnHub) -> Value {
+fn document(hub: &TestCluster) -> Value {
     let folder = |name: &str| json!({"name": name, "url": format!("folder://{name}"), "encoding": "json", "batchFrequencyInSeconds": 1});
     json!({
         "endpoints": {
@@ -129,7 +129,7 @@ async fn routes_are_written_as_a_whole_and_select_from_all_sources() {
     try_routes(&hub).await;
 }
 
-async fn try_routes(hub: &OwnHub) {
+async fn try_routes(hub: &TestCluster) {
     let post = async |verb: &str, request: Value| {
         hub.call(
             Method::POST,

@@ -5,7 +5,7 @@ use roost_chaos::harness::{Target, until};
 use serde_json::{Value, json};
 
 use super::{PATIENCE, has_all_servers, hub, send, sum, target, until_health};
-use crate::fixture::OwnHub;
+use crate::fixture::TestCluster;
 
 /// Characters that are special in SQL, JSON, headers and the line protocol.
 const AWKWARD: &str = "O'Neil said \"a,b=c\" \\ -- ü";
@@ -66,7 +66,7 @@ async fn endpoints_work_without_tls_self_signed_or_behind_a_proxy() {
     check_all(&hub, targets).await;
 }
 
-async fn check_all(hub: &OwnHub, mut targets: Vec<Target>) {
+async fn check_all(hub: &TestCluster, mut targets: Vec<Target>) {
     hub.call(Method::PUT, "/admin/routing", Some(&routing(&targets)))
         .await;
 
@@ -117,7 +117,7 @@ async fn check_all(hub: &OwnHub, mut targets: Vec<Target>) {
     }
 }
 
-async fn check_delivery(hub: &OwnHub, target: &mut Target) {
+async fn check_delivery(hub: &TestCluster, target: &mut Target) {
     let name = target.name.clone();
     let refuses_large = target.facts.refuses_large;
     let health = until_health(hub, &name, |health| sum(health, "backlog") == 0).await;
@@ -175,7 +175,7 @@ async fn check_delivery(hub: &OwnHub, target: &mut Target) {
     );
 }
 
-async fn check_faults(hub: &OwnHub, target: &Target) {
+async fn check_faults(hub: &TestCluster, target: &Target) {
     for (number, fault) in target.facts.faults.iter().enumerate() {
         let name = format!("{}-{number}", target.name);
         let health = until_health(hub, &name, |health| {

@@ -5,7 +5,7 @@ use roost_chaos::harness::{Target, until};
 use serde_json::{Value, json};
 
 use super::{PATIENCE, hub, route_all_to, send, target, until_caught_up};
-use crate::fixture::{OwnHub, Publish, TestDevice};
+use crate::fixture::{Publish, TestCluster, TestDevice};
 
 const PATH: &str = "/devices/pump/telemetry";
 const SERIES: &str = "/series?field=env.t&step=1s&aggregate=avg,min,max,sum,count,last";
@@ -15,23 +15,23 @@ const SQL: &str = "sql SELECT json_agg(points ORDER BY time) FROM (\
     FROM (SELECT *, (body #>> '{env,t}')::float8 AS t FROM events) AS numbers \
     WHERE t IS NOT NULL GROUP BY 1) AS points";
 
-async fn get(hub: &OwnHub, rest: &str) -> Value {
+async fn get(hub: &TestCluster, rest: &str) -> Value {
     hub.call(Method::GET, &format!("{PATH}{rest}"), None).await
 }
 
-async fn refusal(hub: &OwnHub, path: &str, status: u16) -> String {
+async fn refusal(hub: &TestCluster, path: &str, status: u16) -> String {
     let response = hub.request(Method::GET, path).send().await.unwrap();
     assert_eq!(response.status(), status, "{path}");
     response.text().await.unwrap()
 }
 
-async fn roost(hub: &OwnHub, line: &str) -> String {
+async fn roost(hub: &TestCluster, line: &str) -> String {
     let arguments: Vec<_> = line.split(' ').collect();
     hub.operator(1).run(&arguments).await.unwrap()
 }
 
 /// Sends readings until they span three steps, and compares their aggregates.
-async fn compare_with_date_bin(hub: &OwnHub, device: &TestDevice, table: &mut Target) {
+async fn compare_with_date_bin(hub: &TestCluster, device: &TestDevice, table: &mut Target) {
     let readings = [1.25, -7.5, 40.0, 3.0].map(|t| json!({"env": {"t": t}}).to_string());
     let series = until("three steps", PATIENCE, async || {
         send(hub, device, &[], &readings).await;
@@ -64,7 +64,7 @@ async fn compare_with_date_bin(hub: &OwnHub, device: &TestDevice, table: &mut Ta
 }
 
 /// Sends more events than one window of the index holds, from another device of the same partition.
-async fn fill_partition_of(hub: &OwnHub, device: &TestDevice) {
+async fn fill_partition_of(hub: &TestCluster, device: &TestDevice) {
     let mut neighbour = hub.device("n").await;
     let mut number = 0;
     while neighbour.partition != device.partition {
@@ -82,7 +82,7 @@ async fn fill_partition_of(hub: &OwnHub, device: &TestDevice) {
     }
 }
 
-async fn check_commands(hub: &OwnHub, newest: &Value) {
+async fn check_commands(hub: &TestCluster, newest: &Value) {
     let csv = roost(hub, "telemetry pump --last 2 --csv").await;
     assert_eq!(csv.lines().count(), 3, "{csv}");
     assert!(csv.ends_with(",'=1+1,\n"), "{csv}");

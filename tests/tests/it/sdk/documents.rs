@@ -1,10 +1,10 @@
 //! The documents of the service API, as typed clients read and write them.
 
 use super::python;
-use crate::fixture::OwnHub;
+use crate::fixture::TestCluster;
 
 async fn run_on_own_hub(name: &str, script: &str) {
-    let hub = OwnHub::start(name, 1, &[]).await;
+    let hub = TestCluster::start(name, 1, &[]).await;
     let ca = hub.folder().join("ca.pem");
     let arguments = [hub.owner_connection_string()];
     python::run_with(&ca, script, &arguments).await.unwrap();

@@ -1,6 +1,6 @@
 use super::method::service_string;
 use super::{node_js, python};
-use crate::fixture::{OwnHub, Places, TestDevice, file, node};
+use crate::fixture::{Places, TestCluster, TestDevice, file, node};
 
 /// The device that is cut off, its partition's leader and the back end are on three nodes.
 #[tokio::test]
@@ -26,7 +26,7 @@ async fn the_service_sdk_manages_identities_with_etags_and_errors_as_documented(
 /// A list has at most 1,000 devices, and the shared hub may have more.
 #[tokio::test]
 async fn the_service_sdk_lists_and_counts_devices() {
-    let hub = OwnHub::start("sdk-list", 1, &[]).await;
+    let hub = TestCluster::start("sdk-list", 1, &[]).await;
     let ca = hub.folder().join("ca.pem");
     let arguments = [hub.owner_connection_string()];
     let output = python::run_with(&ca, "registry_list.py", &arguments).await;

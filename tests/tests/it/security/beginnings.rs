@@ -11,7 +11,7 @@ use rustls::pki_types::CertificateDer;
 use rustls::pki_types::pem::PemObject as _;
 use rustls::{ClientConfig, ClientConnection, RootCertStore};
 
-use crate::fixture::{OwnHub, SOON, cluster, file};
+use crate::fixture::{SOON, TestCluster, cluster, file};
 
 /// Returns the TLS configuration of a device without ECDSA support.
 fn rsa_only() -> Arc<ClientConfig> {
@@ -93,7 +93,7 @@ async fn an_unexpected_proxy_header_is_reported_with_the_setting_name() {
 
 #[tokio::test]
 async fn the_client_behind_a_load_balancer_is_logged() {
-    let hub = OwnHub::start("balanced", 1, &[("PROXY__FROM", "127.0.0.1")]).await;
+    let hub = TestCluster::start("balanced", 1, &[("PROXY__FROM", "127.0.0.1")]).await;
     let node = hub.node(1);
     for port in ports(&node) {
         let client = format!("192.0.2.7:{port}");

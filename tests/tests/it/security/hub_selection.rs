@@ -14,7 +14,7 @@ use serde_json::{Value, json};
 
 use super::tools::self_signed;
 use crate::fixture::{
-    Connect, NOT_AUTHORIZED, OwnHub, SOON, TELEMETRY, TestCertificate, accepted, refused,
+    Connect, NOT_AUTHORIZED, SOON, TELEMETRY, TestCertificate, TestCluster, accepted, refused,
 };
 
 const B: &str = "b.test";
@@ -23,7 +23,7 @@ const LAMP: &str = "/devices/lamp/messages/events";
 
 /// One node with the hubs B and C beside its first one, and the connection strings of operator and owners.
 struct Tenants {
-    node: OwnHub,
+    node: TestCluster,
     operator: ConnectionString,
     b: ConnectionString,
     c: ConnectionString,
@@ -31,7 +31,7 @@ struct Tenants {
 
 #[tokio::test]
 async fn a_connection_belongs_to_one_hub_and_ends_with_it() {
-    let node = OwnHub::start("hub-selection", 1, &[]).await;
+    let node = TestCluster::start("hub-selection", 1, &[]).await;
     let key = node.call(Method::POST, "/admin/cluster/key", None).await;
     let operator = key["connectionString"].as_str().unwrap().parse().unwrap();
     let b = create_hub(&node, &operator, B).await;
@@ -254,14 +254,23 @@ fn token(key: &ConnectionString) -> String {
     )
 }
 
-fn request(node: &OwnHub, key: &ConnectionString, method: Method, path: &str) -> RequestBuilder {
+fn request(
+    node: &TestCluster,
+    key: &ConnectionString,
+    method: Method,
+    path: &str,
+) -> RequestBuilder {
     node.owner()
         .request(method, path)
         .header("Authorization", token(key))
 }
 
 /// Creates a hub and returns its owner's connection string.
-async fn create_hub(node: &OwnHub, operator: &ConnectionString, name: &str) -> ConnectionString {
+async fn create_hub(
+    node: &TestCluster,
+    operator: &ConnectionString,
+    name: &str,
+) -> ConnectionString {
     let create = request(node, operator, Method::POST, "/admin/hubs");
     let answer = create
         .json(&json!({ "name": name, "partitions": 1 }))

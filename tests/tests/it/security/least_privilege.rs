@@ -7,23 +7,23 @@ use roost_chaos::harness::until;
 use roost_model::{SymmetricKey, Timestamp, sign};
 use serde_json::{Value, json};
 
-use crate::fixture::{OwnHub, SOON};
+use crate::fixture::{SOON, TestCluster};
 
 const EXPIRY: Timestamp = Timestamp(4_000_000_000_000);
 
 /// A caller with one token.
 struct Client<'a> {
-    hub: &'a OwnHub,
+    hub: &'a TestCluster,
     token: String,
 }
 
 impl<'a> Client<'a> {
-    fn owner(hub: &'a OwnHub, resource: &[&str]) -> Self {
+    fn owner(hub: &'a TestCluster, resource: &[&str]) -> Self {
         let token = hub.owner().token(resource, EXPIRY);
         Self { hub, token }
     }
 
-    async fn with_new_policy(hub: &'a OwnHub, name: &str, rights: &str) -> Self {
+    async fn with_new_policy(hub: &'a TestCluster, name: &str, rights: &str) -> Self {
         let path = format!("/admin/policies/{name}");
         let policy = hub
             .call(Method::PUT, &path, Some(&json!({"rights": rights})))
@@ -57,7 +57,7 @@ async fn expect(request: RequestBuilder, status: u16) -> String {
     text
 }
 
-async fn hub_name(hub: &OwnHub) -> String {
+async fn hub_name(hub: &TestCluster) -> String {
     hub.call(Method::GET, "/admin/hub", None).await["name"]
         .as_str()
         .unwrap()
@@ -65,7 +65,7 @@ async fn hub_name(hub: &OwnHub) -> String {
 }
 
 /// Waits for a job's end, and checks that its document contains `expected`.
-async fn assert_ends_with(hub: &OwnHub, path: &str, expected: &str) {
+async fn assert_ends_with(hub: &TestCluster, path: &str, expected: &str) {
     let ended = until("the job's end", SOON, async || {
         let job = hub.call(Method::GET, path, None).await.to_string();
         if job.contains("endTimeUtc") {
@@ -90,7 +90,7 @@ fn silent_container() -> (TcpListener, String) {
 
 #[tokio::test]
 async fn a_queued_job_is_bound_to_its_policy_and_its_input() {
-    let hub = OwnHub::start("job-origins", 1, &[]).await;
+    let hub = TestCluster::start("job-origins", 1, &[]).await;
     let (_listener, silent) = silent_container();
     let exporter = Client::with_new_policy(&hub, "exporter", "RegistryRead").await;
     let running = exporter.create_job("export", &silent).await;
@@ -118,7 +118,7 @@ async fn a_queued_job_is_bound_to_its_policy_and_its_input() {
 
 #[tokio::test]
 async fn least_privilege_removes_the_indirect_access_of_policies() {
-    let hub = OwnHub::start("least-privilege", 1, &[]).await;
+    let hub = TestCluster::start("least-privilege", 1, &[]).await;
     let writer = Client::with_new_policy(&hub, "writer", "RegistryRead, RegistryWrite").await;
     let service = Client::with_new_policy(&hub, "consumer", "ServiceConnect").await;
     hub.device("app").await;
@@ -151,7 +151,7 @@ async fn least_privilege_removes_the_indirect_access_of_policies() {
 }
 
 /// `app` has the profile `backend`, and `lamp` has none.
-async fn check_logins(hub: &OwnHub, writer: &Client<'_>) {
+async fn check_logins(hub: &TestCluster, writer: &Client<'_>) {
     let owner = Client::owner(hub, &[]);
     let scoped = Client::owner(hub, &["devices", "lamp"]);
     for (client, device, change, status) in [
@@ -190,7 +190,7 @@ async fn check_logins(hub: &OwnHub, writer: &Client<'_>) {
 }
 
 /// `app` has the profile `backend`. No device registers, so `webhook` is never called.
-async fn check_enrollments(hub: &OwnHub, writer: &Client<'_>, webhook: &str) {
+async fn check_enrollments(hub: &TestCluster, writer: &Client<'_>, webhook: &str) {
     let owner = Client::owner(hub, &[]);
     for (client, device, digit, status) in [
         (writer, "lamp", "A", 200),

@@ -13,7 +13,7 @@ use serde_json::{Value, json};
 use super::callers::{fill, rows};
 use super::permissions::{NO_VERSION, RIGHTS, routes};
 use super::tools::{expect, expect_error};
-use crate::fixture::{OwnHub, SOON};
+use crate::fixture::{SOON, TestCluster};
 
 /// The roles that may read, and those that may change, what is below a path. The first row that matches counts.
 ///
@@ -84,14 +84,14 @@ fn key() -> SymmetricKey {
 }
 
 struct Hub {
-    own: OwnHub,
+    own: TestCluster,
     name: HubName,
 }
 
 impl Hub {
     /// Starts a hub that has a policy for each role, and one of everything that has keys.
     async fn start() -> Hub {
-        let own = OwnHub::start("roles", 1, &[]).await;
+        let own = TestCluster::start("roles", 1, &[]).await;
         let caller = own.call(Method::GET, "/admin/whoami", None).await;
         let name = HubName::parse(caller["hub"].as_str().unwrap()).unwrap();
         let hub = Hub { own, name };

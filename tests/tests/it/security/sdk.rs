@@ -6,14 +6,14 @@ use serde_json::json;
 
 use super::authorities::with_authority;
 use super::tools::{create, self_signed};
-use crate::fixture::{TestCertificate, file, node, owner};
+use crate::fixture::{TestCertificate, file, node, owner, scratch};
 use crate::sdk::{node_js, python};
 
 const COUNT: usize = 50;
 
 /// Writes a certificate and its key where the SDK finds them.
 fn write(run: &str, certificate: &TestCertificate) -> PathBuf {
-    let path = Path::new(env!("CARGO_TARGET_TMPDIR")).join(format!("{run}.pem"));
+    let path = scratch(&format!("{run}.pem"));
     std::fs::write(&path, &certificate.pem).unwrap();
     path
 }

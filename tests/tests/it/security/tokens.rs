@@ -10,7 +10,7 @@ use roost_model::{Timestamp, encode_resource, sign};
 use serde_json::json;
 
 use crate::fixture::{
-    Connect, NOT_AUTHORIZED, OwnHub, RawAmqp, TELEMETRY, TestDevice, accepted, connack, node,
+    Connect, NOT_AUTHORIZED, RawAmqp, TELEMETRY, TestCluster, TestDevice, accepted, connack, node,
     owner, telemetry_of,
 };
 
@@ -78,7 +78,7 @@ async fn each_amqp_link_needs_a_token_that_covers_its_address() {
 
 #[tokio::test]
 async fn an_expired_token_is_accepted_within_the_clock_skew() {
-    let hub = OwnHub::start("clock-skew", 1, &[]).await;
+    let hub = TestCluster::start("clock-skew", 1, &[]).await;
     let device = hub.device("slow").await;
     let client = hub.owner();
     let expiry = now().saturating_sub(HOUR / 60);

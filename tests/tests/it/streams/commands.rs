@@ -19,7 +19,7 @@ use super::ends::{self, Running, assert_echoes, assert_reset, echo_server, echoi
 use super::protocol::online;
 use super::raw::{Ticket, assert_closed, receive};
 use crate::cli::roost as output_of;
-use crate::fixture::{Publish, SOON, TestCertificate, TestDevice, file, node, owner};
+use crate::fixture::{Publish, SOON, TestCertificate, TestDevice, file, node, owner, scratch};
 use crate::security::authorities::with_authority;
 
 pub(super) fn roost(line: &str) -> Command {
@@ -292,7 +292,7 @@ async fn the_stream_of_an_azure_service_goes_to_the_named_target_or_the_first() 
 
 /// An agent with the device's certificate, and a connection through it.
 async fn with_certificate(id: &str, certificate: &TestCertificate) -> ([Running; 2], TcpStream) {
-    let pem = std::path::Path::new(env!("CARGO_TARGET_TMPDIR")).join(format!("{id}.pem"));
+    let pem = scratch(&format!("{id}.pem"));
     std::fs::write(&pem, &certificate.pem).unwrap();
     let echo = echo_server().await;
     let host = &file().hostname;

@@ -9,7 +9,7 @@ use tokio::process::Command;
 
 use super::commands::{agent_of, roost};
 use super::ends::Running;
-use crate::fixture::{SOON, TestDevice, file};
+use crate::fixture::{SOON, TestDevice, file, scratch};
 
 /// An address that no other test listens on.
 const SSHD: &str = "127.0.12.22:2222";
@@ -33,7 +33,7 @@ async fn shell(folder: &Path, line: &str) -> String {
 
 /// Starts a server for this user, and writes the client's configuration beside its keys.
 async fn sshd() -> (PathBuf, Running) {
-    let folder = Path::new(env!("CARGO_TARGET_TMPDIR")).join("it-ssh");
+    let folder = scratch("it-ssh");
     let _ = std::fs::remove_dir_all(&folder);
     std::fs::create_dir_all(&folder).unwrap();
     // Only a server that runs as root needs this folder, and only root can create it.
