@@ -70,7 +70,7 @@ async fn devices_stay_connected_and_operators_connect_during_a_connection_flood(
         &format!("--nofile={LIMIT}"),
         "env",
         "ROOST_MQTT__WORKERS=2",
-        "ROOST_HTTPS__WORKERS=2",
+        "ROOST_HTTPS__WORKERS=1",
         "ROOST_MQTT__HANDSHAKE_TIMEOUT=5m",
         "ROOST_AMQP__HANDSHAKE_TIMEOUT=5m",
     ];
