@@ -13,7 +13,7 @@ const TLS_PORT: u16 = 5671;
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields, default)]
 pub struct AmqpConfig {
-    /// Addresses of AMQP 1.0 over TLS. May be empty where only the tunnel is wanted.
+    /// Addresses of AMQP 1.0 over TLS. May be empty if clients use only WebSocket.
     pub listen: Vec<SocketAddr>,
     /// Unix domain socket on which the HTTPS listener hands over WebSocket byte streams.
     /// None: AMQP over WebSocket is off.

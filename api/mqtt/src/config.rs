@@ -14,7 +14,7 @@ const TLS_PORT: u16 = 8883;
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields, default)]
 pub struct MqttConfig {
-    /// Addresses of MQTT 3.1.1 over TLS. May be empty where only the tunnel is wanted.
+    /// Addresses of MQTT 3.1.1 over TLS. May be empty if clients use only WebSocket.
     pub listen: Vec<SocketAddr>,
     /// Unix domain socket on which the HTTPS listener hands over WebSocket byte streams.
     /// None: MQTT over WebSocket is off.

@@ -10,7 +10,7 @@ use serde::{Deserialize, Serialize};
 #[derive(Debug, Clone, Serialize, Deserialize)]
 #[serde(default, deny_unknown_fields)]
 pub struct MqttSection {
-    /// Addresses of MQTT over TLS. May be empty where only the tunnel is wanted.
+    /// Addresses of MQTT over TLS. May be empty if clients use only WebSocket.
     pub listen: Vec<SocketAddr>,
     /// Addresses of MQTT without TLS, for plain devices of hubs that allow it with `mqtt.plaintext`.
     pub plaintext_listen: Vec<SocketAddr>,
