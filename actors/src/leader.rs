@@ -90,6 +90,11 @@ struct TermState {
 /// Serves a request at the leader without going through an actor.
 pub(crate) trait ServeAtLeader: Request<Server = AtLeader, Address = PartitionId> {
     fn serve(self, leadership: &Leadership) -> impl Future<Output = Answer<Self>> + Send;
+
+    /// Returns whether serving only proposes and reads no table, so that it can run on the consensus runtime.
+    fn is_short(_leadership: &Leadership) -> bool {
+        false
+    }
 }
 
 // === impl Leadership ===

@@ -29,6 +29,7 @@ pub(crate) mod revocation;
 pub(crate) mod routing;
 pub(crate) mod session;
 pub(crate) mod settings;
+mod short_tasks;
 pub mod sink;
 pub(crate) mod throttle;
 pub(crate) mod timings;
@@ -36,12 +37,12 @@ pub(crate) mod trouble;
 pub(crate) mod twin;
 
 use std::net::SocketAddr;
-use std::sync::Arc;
 use std::sync::atomic::{AtomicU16, AtomicUsize, Ordering};
+use std::sync::{Arc, OnceLock};
 
 use bytes::Bytes;
 use dashmap::DashMap;
-use roost_cluster::{Cluster, Hub, MetaState, PartitionHandle, Role};
+use roost_cluster::{Cluster, Handoff, Hub, MetaState, PartitionHandle, Role};
 use roost_model::document::{Ceilings, Document, DocumentKey, SettingsSection};
 use roost_model::pool::SharedPool;
 use roost_model::routing::HubRouting;
@@ -68,6 +69,7 @@ use readers::ReaderTable;
 use session::EdgeSession;
 use session::table::Sessions;
 use settings::{Settings, TrustCache};
+use short_tasks::ShortTasks;
 use sink::Connector;
 use timings::Timings;
 use trouble::Troubles;
@@ -82,6 +84,7 @@ pub(crate) struct Context {
     pub(crate) pumps: Population,
     /// The runtime for all tasks; callers may be on an edge's threads.
     pub(crate) runtime: tokio::runtime::Handle,
+    pub(crate) handoff: Handoff,
     pub(crate) meta: watch::Receiver<Arc<MetaState>>,
     pub(crate) timings: Timings,
     pub(crate) dispatcher: Arc<dyn Dispatch>,
@@ -120,6 +123,7 @@ pub(crate) struct Context {
 pub(crate) struct NodeResources {
     /// One permit for each query that may run at once.
     pub(crate) query_permits: SharedPool,
+    short_tasks: OnceLock<ShortTasks>,
     pub(crate) drain: DrainPacer,
     pub(crate) passwords: passwords::PasswordHasher,
     /// Sessions of all hubs, counted once a second.
@@ -139,6 +143,7 @@ impl NodeResources {
         let processors = std::thread::available_parallelism().map_or(2, |count| count.get().max(2));
         NodeResources {
             query_permits: SharedPool::new(processors),
+            short_tasks: OnceLock::new(),
             drain: DrainPacer::default(),
             passwords: passwords::PasswordHasher::new(processors),
             sessions: AtomicUsize::new(0),
@@ -204,6 +209,7 @@ impl Context {
             entry_credits: Default::default(),
             files: Files::open(&hub, node.file_storage.as_ref()),
             runtime: tokio::runtime::Handle::current(),
+            handoff: Handoff::new(&cluster),
             cluster,
             hub,
             node,
@@ -331,6 +337,13 @@ impl Context {
     pub(crate) fn spawn(&self, task: impl Future<Output = ()> + Send + 'static) {
         let _entered = self.runtime.enter();
         self.hub.spawn(task);
+    }
+
+    /// Returns the node's executor for short tasks, starting it if needed.
+    pub(crate) fn short_tasks(&self) -> &ShortTasks {
+        self.node
+            .short_tasks
+            .get_or_init(|| ShortTasks::start(self.handoff.clone(), self.runtime.clone()))
     }
 
     /// Returns the error for a hub that is not in the meta state, because it is starting or deleted.

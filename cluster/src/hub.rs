@@ -3,6 +3,7 @@
 //! Messages of the first hub keep the format of release 0.1. Those of other hubs are wrapped in an envelope,
 //! `[unit u16][kind u8][message]`, so the layer above needs no hub id in its messages and cannot confuse hubs.
 
+pub(crate) mod handoff;
 mod leaders;
 pub(crate) mod reading;
 

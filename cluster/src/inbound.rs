@@ -10,7 +10,7 @@ use roost_engine::GroupId;
 use roost_model::{Level, NodeId};
 use tokio::runtime::Handle;
 
-use self::hub_queue::HubQueue;
+use self::hub_queue::{HubQueue, catch_panic};
 use crate::backup;
 use crate::control::{
     addresses, bootstrap, clock_sync, divergence, failover, hosting, hub_admin, membership, moves,
@@ -68,6 +68,9 @@ impl Inbound {
         let Some(hubs) = &self.hubs else {
             return message.dispatch(&self.shared);
         };
+        if message.is_inline(&self.shared) {
+            return catch_panic(|| message.dispatch(&self.shared));
+        }
         // If the queue is full, a stream is dropped, which resets it.
         if let Some(Channel::Call(reply)) = hubs.push(message).map(|message| message.channel) {
             let refusal = Refused::new(Refused::OVERLOADED, "too many calls wait");
@@ -134,6 +137,22 @@ impl Acceptor for Inbound {
 // === impl HubMessage ===
 
 impl HubMessage {
+    /// Returns whether this is a call that its hub handles on the link's task.
+    fn is_inline(&self, node: &Weak<Shared>) -> bool {
+        let (Channel::Call(_), Some(shared)) = (&self.channel, node.upgrade()) else {
+            return false;
+        };
+        let cluster = Cluster { shared };
+        let Ok((hub, message_kinds::SERVICE_CALL, payload)) =
+            cluster.open_envelope(self.kind, self.bytes.clone())
+        else {
+            return false;
+        };
+        hub.local
+            .service()
+            .is_some_and(|service| service.is_inline_call(&payload))
+    }
+
     fn dispatch(self, node: &Weak<Shared>) {
         let Some(shared) = node.upgrade() else {
             return;

@@ -10,7 +10,8 @@
 //! record with its old sequence number and [confirms](confirm) its sessions. The partition drops duplicates. The
 //! devices' sockets stay open.
 //!
-//! [`LinkMachine`] holds the rules as a pure state machine. The task in this file performs its actions.
+//! [`LinkMachine`] holds the rules as a pure state machine. The task in this file performs its actions. It exchanges
+//! frames on the consensus runtime, and does everything that reads the session table on the runtime of the actors.
 
 mod confirm;
 mod frames;
@@ -21,6 +22,7 @@ mod tests;
 
 use std::collections::VecDeque;
 use std::collections::vec_deque::Iter;
+use std::future::poll_fn;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -56,6 +58,7 @@ struct LinkTask {
     partition: PartitionId,
     queue: mpsc::Receiver<LinkMessage>,
     confirming: Population,
+    connected: Population,
     pipe: Option<Pipe>,
     /// When each unanswered frame was sent through the current pipe.
     sent_at: VecDeque<Instant>,
@@ -74,17 +77,23 @@ impl LinkHandle {
             .or_insert_with(|| {
                 let (queue, waiting) = mpsc::channel(QUEUE_CAPACITY);
                 let confirming = Population::default();
+                let connected = Population::default();
                 let link = LinkTask {
                     context: Arc::clone(context),
                     partition,
                     queue: waiting,
                     confirming: confirming.clone(),
+                    connected: connected.clone(),
                     pipe: None,
                     sent_at: VecDeque::new(),
                     pass: None,
                 };
                 context.spawn(link.run());
-                LinkHandle { queue, confirming }
+                LinkHandle {
+                    queue,
+                    confirming,
+                    connected,
+                }
             })
             .clone()
     }
@@ -93,24 +102,58 @@ impl LinkHandle {
 // === impl LinkTask ===
 
 impl LinkTask {
-    /// Runs until the queue is closed.
+    /// Runs until the queue is closed or the cluster stops.
     async fn run(mut self) {
         let mut machine = LinkMachine::new();
         let mut next = Some(self.ready_event());
         while let Some(event) = next {
-            let (effects, action) = machine.on(event, Instant::now());
-            effects.for_each(|effect| self.apply_effect(effect));
+            let mut action = self.handle_event(event, &mut machine);
+            if matches!(action, LinkAction::Exchange { .. }) {
+                let _connected = self.connected.join();
+                let handoff = self.context.handoff.clone();
+                let exchanging = Box::pin(self.run_connected(machine, action));
+                let Some(ended) = handoff.run(exchanging).await.flatten() else {
+                    return;
+                };
+                (self, machine, action) = ended;
+            }
             next = self.perform_action(action, &machine).await;
         }
+    }
+
+    /// Exchanges frames until the machine asks for another action. Returns `None` if the queue is closed.
+    async fn run_connected(
+        mut self,
+        mut machine: LinkMachine<Submission>,
+        mut action: LinkAction,
+    ) -> Option<(Self, LinkMachine<Submission>, LinkAction)> {
+        while matches!(action, LinkAction::Exchange { .. }) {
+            let event = self.perform_action(action, &machine).await?;
+            action = self.handle_event(event, &mut machine);
+        }
+        Some((self, machine, action))
+    }
+
+    fn handle_event(
+        &self,
+        event: LinkEvent<Submission>,
+        machine: &mut LinkMachine<Submission>,
+    ) -> LinkAction {
+        let (effects, action) = machine.on(event, Instant::now());
+        effects.for_each(|effect| self.apply_effect(effect));
+        action
     }
 
     fn apply_effect(&self, effect: LinkEffect<Submission>) {
         let partition = self.partition;
         match effect {
             LinkEffect::Complete(frame) => {
-                frame
-                    .outcomes()
-                    .for_each(|(submission, rejection)| submission.complete(rejection));
+                let outcomes: Vec<(Submission, _)> = frame.outcomes().collect();
+                self.context.handoff.complete_all(
+                    outcomes,
+                    |(submission, _)| &submission.caller,
+                    |(submission, rejection)| submission.complete(rejection),
+                );
             }
             LinkEffect::Cancel(submission) => {
                 let reason = submission.session.close_reason();
@@ -185,6 +228,9 @@ impl LinkTask {
             pipe.send(frame.len() as u32, encoded).await?;
         }
         let mut messages = Vec::new();
+        let handoff = &self.context.handoff;
+        let queue = &mut self.queue;
+        let queued = poll_fn(|cx| handoff.poll_recv_many(cx, queue, &mut messages, FRAME_RECORDS));
         Ok(tokio::select! {
             biased;
             answer = pipe.next() => {
@@ -195,7 +241,7 @@ impl LinkTask {
                 }
                 Some(LinkEvent::Answered(exceptions))
             }
-            count = self.queue.recv_many(&mut messages, FRAME_RECORDS), if has_room => {
+            count = queued, if has_room => {
                 (count > 0).then_some(LinkEvent::Queued(messages))
             }
         })

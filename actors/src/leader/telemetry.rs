@@ -3,9 +3,11 @@
 //! Frames go directly to the partition's proposer, in order and without passing through an actor: the session is
 //! already granted, and the log checks every record against it.
 
+use std::collections::VecDeque;
+use std::pin::pin;
 use std::sync::Arc;
 
-use bytes::BytesMut;
+use bytes::{Bytes, BytesMut};
 use roost_cluster::rpc::{Stream, StreamReceiver, StreamSender};
 use roost_cluster::{Exceptions, ProposeError, Role};
 use roost_model::throttle::OperationClass;
@@ -13,7 +15,7 @@ use roost_model::{
     ConnectionEpoch, ErrorCode, Gcra, Identity, MessageSource, Origin, encode_record,
 };
 use roost_partition::{AppendEvents, AppendRejection};
-use tokio::sync::{mpsc, oneshot};
+use tokio::sync::oneshot;
 
 use super::Leadership;
 use super::admission::admit_to_endpoint;
@@ -37,56 +39,70 @@ pub(crate) async fn serve_append_stream(leadership: Option<Leadership>, stream: 
         let _ = sender.send(AppendAnswer::Stop.encode()).await;
         return;
     };
-    let (queue, pending) = mpsc::channel(IN_FLIGHT);
-    let answering = answer_frames(sender, pending);
-    let taking = propose_frames(leadership, receiver, queue);
-    tokio::join!(answering, taking);
+    let handoff = leadership.context.handoff.clone();
+    let serving = Box::pin(async move {
+        exchange_frames(&leadership, receiver, &mut sender).await;
+        let _ = sender.send(AppendAnswer::Stop.encode()).await;
+    });
+    handoff.run(serving).await;
 }
 
-async fn propose_frames(
-    leadership: Leadership,
+/// Proposes frames and responds to them in order, until a proposal fails or no more can follow.
+async fn exchange_frames(
+    leadership: &Leadership,
     mut receiver: StreamReceiver,
-    queue: mpsc::Sender<Pending>,
+    sender: &mut StreamSender,
 ) {
     let mut role = leadership.handle.role();
     let led = Role::Leader {
         term: leadership.term,
     };
-    loop {
-        // An idle edge, too, must learn that the term is over, so that it confirms its sessions
-        // again.
-        let frame = tokio::select! {
-            frame = receiver.recv() => frame,
-            _ = role.wait_for(|role| *role != led) => return,
-        };
-        let Ok(Some(frame)) = frame else { return };
-        let Some((count, records)) = append_frame_from(frame) else {
-            tracing::error!(partition = %leadership.partition(), "a malformed append frame");
-            return;
-        };
-        let append = AppendEvents { count, records };
-        let Ok(pending) = leadership.handle.append(leadership.term, append).await else {
-            return;
-        };
-        if queue.send(pending).await.is_err() {
-            return;
+    let mut term_ended = pin!(async move {
+        let _ = role.wait_for(|role| *role != led).await;
+    });
+    let mut pending = VecDeque::new();
+    let mut is_open = true;
+    while is_open || !pending.is_empty() {
+        let has_room = pending.len() < IN_FLIGHT;
+        tokio::select! {
+            biased;
+            outcome = next_outcome(&mut pending) => {
+                let Some(exceptions) = outcome else { return };
+                if sender.send(AppendAnswer::Taken(exceptions).encode()).await.is_err() {
+                    return;
+                }
+            }
+            frame = receiver.recv(), if is_open && has_room => {
+                let proposed = match frame {
+                    Ok(Some(frame)) => propose_frame(leadership, frame).await,
+                    _ => None,
+                };
+                is_open = proposed.is_some();
+                pending.extend(proposed);
+            }
+            // An idle edge, too, must learn that the term is over, so that it confirms its sessions again.
+            () = &mut term_ended, if is_open => is_open = false,
         }
     }
 }
 
-/// Responds to frames in order. The first failed proposal ends the stream.
-async fn answer_frames(mut sender: StreamSender, mut pending: mpsc::Receiver<Pending>) {
-    while let Some(next) = pending.recv().await {
-        let answer = match next.await {
-            Ok(Ok(exceptions)) => AppendAnswer::Taken(exceptions),
-            _ => AppendAnswer::Stop,
-        };
-        let stop = answer == AppendAnswer::Stop;
-        if sender.send(answer.encode()).await.is_err() || stop {
-            return;
-        }
-    }
-    let _ = sender.send(AppendAnswer::Stop.encode()).await;
+async fn propose_frame(leadership: &Leadership, frame: Bytes) -> Option<Pending> {
+    let Some((count, records)) = append_frame_from(frame) else {
+        tracing::error!(partition = %leadership.partition(), "a malformed append frame");
+        return None;
+    };
+    let append = AppendEvents { count, records };
+    leadership.handle.append(leadership.term, append).await.ok()
+}
+
+/// Waits for the oldest proposal, and returns `None` if it has failed. Cancel-safe.
+async fn next_outcome(pending: &mut VecDeque<Pending>) -> Option<Exceptions> {
+    let Some(oldest) = pending.front_mut() else {
+        return std::future::pending().await;
+    };
+    let outcome = oldest.await;
+    pending.pop_front();
+    outcome.ok()?.ok()
 }
 
 impl ServeAtDevice for SendEvents {

@@ -1,6 +1,7 @@
 //! The queue between a node's sessions and their link to a partition's leader.
 
 use bytes::Bytes;
+use roost_cluster::Caller;
 use roost_partition::AppendRejection;
 use tokio::sync::{mpsc, oneshot};
 
@@ -25,6 +26,7 @@ pub enum SendFailure {
 pub(crate) struct Submission {
     pub(crate) session: OpenRecord,
     pub(crate) record: Bytes,
+    pub(crate) caller: Caller,
     pub(crate) done: oneshot::Sender<Result<(), SendFailure>>,
 }
 
@@ -45,9 +47,19 @@ pub(crate) struct LinkHandle {
     pub(crate) queue: mpsc::Sender<LinkMessage>,
     /// Counts the session confirmation passes in progress.
     pub(crate) confirming: Population,
+    /// Has one member while the link has a pipe.
+    pub(crate) connected: Population,
 }
 
 impl LinkHandle {
+    /// Makes an idle link connect. The new session must already be in the table, which a link checks before it idles.
+    pub(crate) fn connect(&self) {
+        if self.connected.count() == 0 {
+            // If the queue is full, the link needs no wake-up.
+            let _ = self.queue.try_send(LinkMessage::Attached);
+        }
+    }
+
     /// Makes the link reattach its sessions, unless it is doing so.
     pub(crate) async fn confirm(&self) {
         if self.confirming.count() == 0 {

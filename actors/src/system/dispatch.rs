@@ -20,14 +20,18 @@ use crate::node::files::serve_stream;
 use crate::node::{Context, Dispatch, ServeAtNode};
 use crate::replica::describe_incomplete;
 use crate::wire::Call;
+use crate::wire::encoding::has_tags_of;
 use crate::wire::error::Refused;
 use crate::wire::reply::ReplyPort;
 use crate::wire::request::{AtDeviceActor, AtLeader, AtNode, AtPartitionActor, Route};
 use crate::wire::session::{CloseReason, ConfirmSessions};
 use crate::wire::stream::StreamPurpose;
+use crate::wire::twin::ReportProperties;
 
 /// How long a request waits at a node that was elected and does not lead yet.
 const TERM_START_WAIT: Duration = Duration::from_millis(200);
+/// The largest call that is decoded on the task that reads the link.
+const MAX_INLINE_BYTES: usize = 4 << 10;
 
 /// Receives the calls and streams of other nodes.
 pub(super) struct NodeService {
@@ -52,6 +56,16 @@ impl Service for NodeService {
         {
             context.dispatcher.dispatch(&context, call);
         }
+    }
+
+    fn is_inline_call(&self, payload: &[u8]) -> bool {
+        roost_model::experiment!("TWIN_SHORT", 1) != 0
+            && payload.len() <= MAX_INLINE_BYTES
+            && has_tags_of::<ReportProperties>(payload)
+            && self
+                .context
+                .upgrade()
+                .is_some_and(|context| context.short_tasks().has_room())
     }
 
     fn stream(&self, from: NodeId, header: Bytes, stream: Stream) {
@@ -106,8 +120,15 @@ impl<R: ServeAtNode> Route<R, AtNode> for Router<'_> {
 impl<R: ServeAtLeader> Route<R, AtLeader> for Router<'_> {
     fn route(&self, partition: PartitionId, request: R, reply: ReplyPort<R::Answer>) {
         self.with_leadership(partition, reply, |leadership, reply| {
-            let runtime = leadership.context.runtime.clone();
-            runtime.spawn(async move { reply.send_result(request.serve(&leadership).await) });
+            let context = Arc::clone(&leadership.context);
+            let is_short = R::is_short(&leadership);
+            let task: BoxFuture<'static, ()> =
+                Box::pin(async move { reply.send_result(request.serve(&leadership).await) });
+            if is_short {
+                context.short_tasks().spawn(task);
+            } else {
+                context.runtime.spawn(task);
+            }
         });
     }
 }

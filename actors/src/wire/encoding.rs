@@ -54,9 +54,15 @@ pub(crate) fn encode_request<R: Request>(address: R::Address, request: &R) -> By
     ))
 }
 
+/// Returns whether the bytes begin with the address and tags of `R`.
+pub(crate) fn has_tags_of<R: Request>(bytes: &[u8]) -> bool {
+    let tags = bytes.get(1..).and_then(R::Address::skip);
+    tags.is_some_and(|tags| tags.starts_with(R::TAGS))
+}
+
 /// `None` if the bytes are another request, or malformed.
 pub(super) fn decode_request<R: Request>(bytes: &[u8]) -> Option<Addressed<R>> {
-    if !R::Address::skip(bytes.get(1..)?)?.starts_with(R::TAGS) {
+    if !has_tags_of::<R>(bytes) {
         return None;
     }
     decode_versioned(bytes).ok()

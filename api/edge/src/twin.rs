@@ -68,7 +68,7 @@ impl Session {
         expected: Option<u64>,
     ) -> impl Future<Output = Result<u64, Refusal>> + use<> {
         let (devices, slot) = self.parts();
-        let reporting = self.runtime().spawn(devices.report(&slot, patch, expected));
+        let reporting = devices.spawn_report(&slot, patch, expected);
         async move { Ok(reporting.await.map_err(|_| Refusal::stopping())??) }
     }
 

@@ -14,6 +14,13 @@ const BATCH: usize = 1024;
 /// A bounded queue with one task that empties it. The task ends with the queue.
 pub(super) struct HubQueue<T>(mpsc::Sender<T>);
 
+/// Dispatches one message, and logs a panic instead of ending the calling task.
+pub(super) fn catch_panic(dispatch: impl FnOnce()) {
+    if catch_unwind(AssertUnwindSafe(dispatch)).is_err() {
+        tracing::error!("dispatching a message of another node has panicked");
+    }
+}
+
 impl<T: Send + 'static> HubQueue<T> {
     pub(super) fn start(runtime: &Handle, dispatch: impl Fn(T) + Send + 'static) -> HubQueue<T> {
         let (queue, mut waiting) = mpsc::channel(CAPACITY);
@@ -22,9 +29,7 @@ impl<T: Send + 'static> HubQueue<T> {
             while waiting.recv_many(&mut batch, BATCH).await > 0 {
                 let is_full = batch.len() == BATCH;
                 for message in batch.drain(..) {
-                    if catch_unwind(AssertUnwindSafe(|| dispatch(message))).is_err() {
-                        tracing::error!("dispatching a message of another node has panicked");
-                    }
+                    catch_panic(|| dispatch(message));
                 }
                 if is_full {
                     tokio::task::yield_now().await;

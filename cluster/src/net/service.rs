@@ -15,6 +15,12 @@ pub trait Service: Send + Sync + 'static {
     /// queue or spawn.
     fn call(&self, from: NodeId, payload: Bytes, reply: Reply);
 
+    /// Returns whether [`Service::call`] may instead run on the task that reads the link, ahead of earlier calls. It
+    /// must then take only microseconds, because Raft's messages wait for it.
+    fn is_inline_call(&self, _payload: &[u8]) -> bool {
+        false
+    }
+
     /// Handles a stream that the peer has opened. Must not block.
     fn stream(&self, from: NodeId, header: Bytes, stream: Stream);
 

@@ -48,6 +48,24 @@ impl DeviceClient {
         }
     }
 
+    /// Runs [`DeviceClient::report`] in the background. The receiver fails if the node stops.
+    pub fn spawn_report(
+        &self,
+        session: &Arc<EdgeSession>,
+        patch: Patch,
+        expected: Option<u64>,
+    ) -> oneshot::Receiver<Result<u64, HubError>> {
+        let reporting = self.report(session, patch, expected);
+        if roost_model::experiment!("TWIN_SHORT", 1) == 0 {
+            let (done, answer) = oneshot::channel();
+            self.context
+                .runtime
+                .spawn(async move { drop(done.send(reporting.await)) });
+            return answer;
+        }
+        self.context.short_tasks().spawn_with_output(reporting)
+    }
+
     async fn report_next(&self, session: &EdgeSession) {
         let (reports, callers) = session.reports.next_batch();
         let request = ReportProperties {

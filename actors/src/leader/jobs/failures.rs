@@ -149,6 +149,11 @@ impl FailureCheck {
 }
 
 impl<'a> Watched<'a> {
+    /// Returns whether any rollout checks the reports of this partition.
+    pub(in crate::leader) fn has_rollouts(leadership: &Leadership) -> bool {
+        !leadership.state.jobs.failure_checks.lock().is_empty()
+    }
+
     /// Returns `None` if no rollout watches the identity. Reads nothing in a partition without rollouts.
     pub(in crate::leader) fn find(
         leadership: &'a Leadership,

@@ -1,7 +1,7 @@
 //! Changes a twin's reported properties.
 
 use roost_model::twin::{ChangeNotice, Patch, SectionChange, TwinLimits, TwinUpdate};
-use roost_model::{ConnectionEpoch, Identity, identity_key};
+use roost_model::{ConnectionEpoch, Identity, MessageSource, identity_key};
 
 use super::update_twin::stop;
 use crate::change_feed::Change;
@@ -33,7 +33,19 @@ impl ReportTwin {
         if current != Some(self.epoch) {
             return Err(Rejection::Superseded.into());
         }
-        let record = context.existing(&self.identity)?;
+        debug_assert!(
+            context.has_identity(&self.identity).unwrap_or(true),
+            "deleting an identity ends its session"
+        );
+        let is_announced = context
+            .hub
+            .as_ref()
+            .is_some_and(|hub| hub.contains(MessageSource::TwinChange));
+        let record = if is_announced || roost_model::experiment!("TWIN_ONE_READ", 1) == 0 {
+            Some(context.existing(&self.identity)?)
+        } else {
+            None
+        };
         let before = context.twin(&self.identity)?;
         let old = before.view();
         if self
@@ -62,7 +74,9 @@ impl ReportTwin {
                 .map(|patch| (patch, new.reported_version)),
             at: context.at,
         };
-        context.announce_twin_change(&record, false, &notice)?;
+        if let Some(record) = &record {
+            context.announce_twin_change(record, false, &notice)?;
+        }
         context.put_twin_as(&self.identity, &twin, Change::Report)?;
         Ok(new.reported_version)
     }

@@ -1,0 +1,88 @@
+use std::sync::atomic::{AtomicUsize, Ordering};
+
+use tokio::runtime::{Builder, Runtime};
+use tokio::sync::oneshot;
+
+use super::*;
+use crate::runtime::ConsensusRuntime;
+
+#[derive(Default)]
+struct WakeCount(AtomicUsize);
+
+impl Wake for WakeCount {
+    fn wake(self: Arc<Self>) {
+        self.0.fetch_add(1, Ordering::Relaxed);
+    }
+}
+
+fn runtime() -> Runtime {
+    Builder::new_current_thread().build().unwrap()
+}
+
+#[test]
+fn a_receiver_is_woken_when_the_senders_runtime_ends_its_turn_or_shuts_down() {
+    let consensus = runtime();
+    let handoff = Handoff::with_runtime(consensus.handle().clone(), CancellationToken::new());
+    for shuts_down in [false, true] {
+        let count = Arc::new(WakeCount::default());
+        let waker = Waker::from(Arc::clone(&count));
+        let (sender, mut queue) = mpsc::channel(8);
+        let mut poll = || {
+            handoff.poll_recv_many(
+                &mut Context::from_waker(&waker),
+                &mut queue,
+                &mut Vec::new(),
+                8,
+            )
+        };
+        assert_eq!(poll(), Poll::Pending);
+
+        let client = runtime();
+        client.block_on(async { (0..3).for_each(|number| sender.try_send(number).unwrap()) });
+        assert_eq!(count.0.load(Ordering::Relaxed), 0);
+        if shuts_down {
+            drop(client);
+        } else {
+            client.block_on(tokio::task::yield_now());
+        }
+        assert_eq!(count.0.load(Ordering::Relaxed), 1);
+        assert_eq!(poll(), Poll::Ready(3));
+    }
+}
+
+#[test]
+fn items_complete_in_one_task_on_each_callers_runtime() {
+    let consensus = runtime();
+    let handoff = Handoff::with_runtime(consensus.handle().clone(), CancellationToken::new());
+    let clients = [runtime(), runtime()];
+    let mut items = Vec::new();
+    let mut results = Vec::new();
+    for client in clients.iter().cycle().take(6) {
+        let _entered = client.enter();
+        let (done, result) = oneshot::channel::<Id>();
+        items.push((Caller::current(), done));
+        results.push((client, result));
+    }
+    handoff.complete_all(
+        items,
+        |item| &item.0,
+        |(_, done)| done.send(Handle::current().id()).unwrap(),
+    );
+    for client in &clients {
+        assert_eq!(client.metrics().num_alive_tasks(), 1);
+    }
+    for (client, result) in results {
+        assert_eq!(client.block_on(result).unwrap(), client.handle().id());
+    }
+}
+
+#[tokio::test]
+async fn a_task_runs_on_the_consensus_runtime_until_the_cluster_stops() {
+    let consensus = ConsensusRuntime::start(None).unwrap();
+    let stop = CancellationToken::new();
+    let handoff = Handoff::with_runtime(consensus.handle().clone(), stop.clone());
+    let id = handoff.run(async { Handle::current().id() }).await;
+    assert_eq!(id, Some(consensus.handle().id()));
+    stop.cancel();
+    assert_eq!(handoff.run(std::future::pending::<()>()).await, None);
+}
