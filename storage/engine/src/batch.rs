@@ -75,6 +75,12 @@ impl Batch {
         self.bytes.len()
     }
 
+    /// Returns a capacity that holds the batch in RocksDB's encoding, which adds a header to it and to each change.
+    pub(crate) fn encoded_len_hint(&self) -> usize {
+        const MAX_HEADER_BYTES: usize = 16;
+        self.bytes.len() + (1 + self.parts.len()) * MAX_HEADER_BYTES
+    }
+
     pub(crate) fn changes(&self) -> impl Iterator<Item = (TableId, Change<'_>)> {
         let mut rest = &self.bytes[..];
         self.parts.iter().map(move |part| {
@@ -97,6 +103,7 @@ impl Batch {
     }
 
     fn push(&mut self, kind: Kind, table: TableId, first: &[u8], second: &[u8]) {
+        self.bytes.reserve(first.len() + second.len());
         self.bytes.extend_from_slice(first);
         self.bytes.extend_from_slice(second);
         self.parts.push(Part {

@@ -17,8 +17,10 @@ mod handle;
 mod layout;
 mod queue;
 mod recovery;
+mod scheduler;
 mod tail;
 mod tidy;
+mod zero_fill;
 
 use std::collections::HashMap;
 use std::io;
@@ -36,6 +38,7 @@ use rocksdb::{ColumnFamilyDescriptor, DB};
 use crate::error::EngineError;
 use crate::failure::{Failed, Failure};
 use crate::files;
+use crate::metrics::LogMetrics;
 use crate::options::LogOptions;
 use crate::records;
 pub use drive::LogDrive;
@@ -45,6 +48,7 @@ use group::{CacheShare, Group};
 pub use handle::GroupLog;
 pub use queue::Completion;
 use queue::{Operation, Queue};
+pub use scheduler::{LogJob, LogScheduler};
 use tail::{Change, Tail};
 
 /// A Raft group within the node's log.
@@ -141,6 +145,8 @@ impl LogStore {
             failure: Arc::clone(&failure),
             cache: Arc::clone(&cache),
             syncs: AtomicU64::default(),
+            zero_fill: (!options.disposable).then(Mutex::default),
+            metrics: LogMetrics::register(),
         })?;
         let inner = Inner {
             db,
@@ -152,6 +158,19 @@ impl LogStore {
         };
         let inner = Arc::new(inner);
         Ok((LogStore { inner }, rest))
+    }
+
+    /// Makes an append wait for those of other ready tasks, and hands the completions of appends that were written
+    /// together to `scheduler` as one job. They may then run after those of later changes.
+    ///
+    /// Only the first call has an effect, and none on a [driven](LogStore::open_driven) log.
+    pub fn set_scheduler(&self, scheduler: impl LogScheduler + 'static) {
+        if matches!(*self.inner.writer.lock(), Writer::Thread(_)) {
+            self.inner
+                .queue
+                .scheduler
+                .get_or_init(|| Box::new(scheduler));
+        }
     }
 
     /// The log of a group; empty if there is none yet.

@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use metrics::{Unit, counter, describe_counter, describe_histogram, histogram};
+use metrics::{Counter, Histogram, Unit, counter, describe_counter, describe_histogram, histogram};
 
 const LOG_SYNCS: &str = "roost_log_syncs_total";
 const LOG_SYNC_SECONDS: &str = "roost_log_sync_seconds";
@@ -51,22 +51,46 @@ pub fn describe() {
     );
 }
 
-/// Records one synced write of the log.
-pub(crate) fn log_synced(took: Duration, operations: usize, entries: usize) {
-    crate::sync_times::record(took);
-    counter!(LOG_SYNCS).increment(1);
-    histogram!(LOG_SYNC_SECONDS).record(took.as_secs_f64());
-    histogram!(LOG_SYNC_OPERATIONS).record(operations as f64);
-    histogram!(LOG_SYNC_ENTRIES).record(entries as f64);
+/// The log's metrics, looked up once instead of for each write.
+pub(crate) struct LogMetrics {
+    syncs: Counter,
+    sync_seconds: Histogram,
+    sync_operations: Histogram,
+    sync_entries: Histogram,
+    entries: Counter,
+    bytes: Counter,
 }
 
-pub(crate) fn log_written(entries: usize, bytes: usize) {
-    counter!(LOG_ENTRIES).increment(entries as u64);
-    counter!(LOG_BYTES).increment(bytes as u64);
+impl LogMetrics {
+    pub(crate) fn register() -> LogMetrics {
+        LogMetrics {
+            syncs: counter!(LOG_SYNCS),
+            sync_seconds: histogram!(LOG_SYNC_SECONDS),
+            sync_operations: histogram!(LOG_SYNC_OPERATIONS),
+            sync_entries: histogram!(LOG_SYNC_ENTRIES),
+            entries: counter!(LOG_ENTRIES),
+            bytes: counter!(LOG_BYTES),
+        }
+    }
+
+    /// Records one synced write.
+    pub(crate) fn synced(&self, took: Duration, operations: usize, entries: usize) {
+        crate::sync_times::record(took);
+        self.syncs.increment(1);
+        self.sync_seconds.record(took.as_secs_f64());
+        self.sync_operations.record(operations as f64);
+        self.sync_entries.record(entries as f64);
+    }
+
+    pub(crate) fn written(&self, entries: usize, bytes: usize) {
+        self.entries.increment(entries as u64);
+        self.bytes.increment(bytes as u64);
+    }
 }
 
-pub(crate) fn state_written(bytes: usize) {
-    counter!(STATE_BYTES).increment(bytes as u64);
+/// Returns the counter of bytes written to tables.
+pub(crate) fn state_bytes() -> Counter {
+    counter!(STATE_BYTES)
 }
 
 pub(crate) fn state_flushed(took: Duration) {

@@ -40,6 +40,11 @@ const SHARD_ARENA_BYTES: usize = 64 << 10;
 const DISPOSABLE: &str = "allow_fallocate=false;avoid_flush_during_shutdown=true;\
                           max_file_opening_threads=1;info_log_level=FATAL_LEVEL";
 
+/// The length of the key prefix that the entries of a group share, and of the whole key of a mark.
+const LOG_PREFIX_BYTES: usize = 5;
+/// The length of the key prefix that the rows of a replica share.
+const STATE_PREFIX_BYTES: usize = 8;
+
 /// How the log database is run. Sizes are in bytes.
 #[derive(Debug, Clone)]
 pub struct LogOptions {
@@ -89,8 +94,7 @@ impl LogOptions {
         options.set_enable_pipelined_write(false);
         // `records` truncates a torn write before the database opens. Any other corruption must be an error, because a
         // log that silently ends early could lose acknowledged entries. The two are distinguishable only in fresh
-        // files, so WAL files are not recycled (RocksDB ignores `recycle_log_file_num` in this mode), although that
-        // would make fsync cheaper.
+        // files, so WAL files are not recycled (RocksDB ignores `recycle_log_file_num` in this mode).
         options.set_wal_recovery_mode(DBRecoveryMode::TolerateCorruptedTailRecords);
         // Notices a log file that is missing or cut short, other than the newest one.
         options.set_track_and_verify_wals_in_manifest(true);
@@ -102,7 +106,7 @@ impl LogOptions {
         blocks.set_format_version(TABLE_FORMAT);
         // A small cache suffices: only a lagging follower reads from files, and it reads each entry once.
         blocks.set_block_cache(&Cache::new_lru_cache(4 << 20));
-        let mut options = Options::default();
+        let mut options = with_insert_hints(LOG_PREFIX_BYTES);
         options.set_block_based_table_factory(&blocks);
         options.set_write_buffer_size(self.write_buffer_bytes);
         // With more than three, RocksDB slows writes down one memtable before it would stop them.
@@ -143,7 +147,7 @@ impl StateOptions {
         blocks.set_cache_index_and_filter_blocks(true);
         blocks.set_pin_l0_filter_and_index_blocks_in_cache(true);
         blocks.set_bloom_filter(10.0, false);
-        let mut options = Options::default();
+        let mut options = with_insert_hints(STATE_PREFIX_BYTES);
         options.set_block_based_table_factory(&blocks);
         options.set_write_buffer_size(self.write_buffer_bytes);
         options.set_max_write_buffer_number(4);
@@ -177,6 +181,18 @@ pub fn max_open_files(process_limit: Option<u64>) -> usize {
 /// Returns one database's limit of open files, beyond which it closes and reopens them. RocksDB's minimum is 20.
 fn open_files_per_database(process_limit: Option<u64>) -> u16 {
     (process_limit.unwrap_or(u64::MAX) / 32).clamp(20, 512) as u16
+}
+
+/// Returns options with which an insert into a memtable searches from the previous one with the same key prefix.
+fn with_insert_hints(prefix_bytes: usize) -> Options {
+    if roost_model::experiment!("INSERT_HINTS", 1) == 0 {
+        return Options::default();
+    }
+    let hints = format!("memtable_insert_with_hint_prefix_extractor=capped:{prefix_bytes}");
+    // Hints affect only speed.
+    Options::default()
+        .get_options_from_string(hints)
+        .unwrap_or_default()
 }
 
 fn base(disposable: bool) -> Result<Options, rocksdb::Error> {
@@ -249,6 +265,20 @@ mod tests {
         drop(hold);
         assert_eq!(second, Ok("state"));
         log.join().and(state.join()).unwrap();
+    }
+
+    #[test]
+    fn rocksdb_accepts_insert_hints() {
+        let dir = tempfile::tempdir().unwrap();
+        let mut options = LogOptions::default().family();
+        options.create_if_missing(true);
+        drop(rocksdb::DB::open(&options, dir.path()).unwrap());
+        let expected = "memtable_insert_with_hint_prefix_extractor=rocksdb.CappedPrefix.5";
+        let is_saved = std::fs::read_dir(dir.path())
+            .unwrap()
+            .filter_map(|file| std::fs::read_to_string(file.unwrap().path()).ok())
+            .any(|text| text.contains(expected));
+        assert!(is_saved);
     }
 
     #[test]

@@ -56,6 +56,7 @@ struct Inner {
     views: Arc<Views>,
     /// Writes so far.
     writes: AtomicU64,
+    written_bytes: ::metrics::Counter,
     /// The value of `writes` that the last flush covered. Locked during a flush.
     flushed: Mutex<u64>,
     stall_wrapper: OnceLock<StallWrapper>,
@@ -94,6 +95,7 @@ impl StateStore {
             failure: Arc::default(),
             views: Arc::default(),
             writes: AtomicU64::new(0),
+            written_bytes: metrics::state_bytes(),
             flushed: Mutex::new(0),
             stall_wrapper: OnceLock::new(),
         };
@@ -120,7 +122,7 @@ impl StateStore {
         };
         self.poison_on_error(written)?;
         self.inner.writes.fetch_add(1, Ordering::AcqRel);
-        metrics::state_written(batch.byte_len());
+        self.inner.written_bytes.increment(batch.byte_len() as u64);
         Ok(())
     }
 
@@ -136,7 +138,7 @@ impl StateStore {
         batch: &Batch,
         may_wait: bool,
     ) -> Result<Result<(), rocksdb::Error>, EngineError> {
-        let mut rows = WriteBatch::with_capacity_bytes(batch.byte_len());
+        let mut rows = WriteBatch::with_capacity_bytes(batch.encoded_len_hint());
         for (table, change) in batch.changes() {
             let family = &self.family(table, change.first_key())?;
             match change {

@@ -1,6 +1,6 @@
 //! Metrics of applying entries, by hub.
 
-use metrics::{counter, describe_counter};
+use metrics::{Counter, counter, describe_counter};
 
 const EVENTS: &str = "roost_partition_events_stored_total";
 const BYTES: &str = "roost_partition_event_bytes_stored_total";
@@ -12,6 +12,8 @@ const DELIVERED: &str = "roost_partition_messages_locked_total";
 const COMPLETED: &str = "roost_partition_messages_completed_total";
 const DEAD_LETTERED: &str = "roost_partition_messages_dead_lettered_total";
 const FEEDBACK_DROPPED: &str = "roost_partition_feedback_dropped_total";
+
+const COUNTERS: usize = 10;
 
 /// Registers the descriptions of the metrics.
 pub fn describe() {
@@ -55,6 +57,14 @@ pub(crate) struct Tally {
     feedback_dropped: u64,
 }
 
+/// The counters that a replica has used, kept to avoid lookups at each apply.
+#[derive(Debug, Default)]
+pub(crate) struct Counters {
+    hub: String,
+    /// In the order of [`Tally::publish`].
+    handles: [Option<Counter>; COUNTERS],
+}
+
 impl Tally {
     pub(crate) fn stored(&mut self, events: u32, bytes: usize) {
         self.events += u64::from(events);
@@ -89,9 +99,15 @@ impl Tally {
         self.feedback_dropped += u64::from(count);
     }
 
-    pub(crate) fn publish(&self, hub: String, entries: usize) {
-        let labels = [("hub", hub)];
-        for (name, count) in [
+    pub(crate) fn publish(&self, counters: &mut Counters, hub: String, entries: usize) {
+        if counters.hub != hub {
+            *counters = Counters {
+                hub,
+                ..Counters::default()
+            };
+        }
+        let hub = &counters.hub;
+        let counts: [(&'static str, u64); COUNTERS] = [
             (ENTRIES, entries as u64),
             (EVENTS, self.events),
             (BYTES, self.bytes),
@@ -102,9 +118,12 @@ impl Tally {
             (COMPLETED, self.completed),
             (DEAD_LETTERED, self.dead_lettered),
             (FEEDBACK_DROPPED, self.feedback_dropped),
-        ] {
+        ];
+        for ((name, count), handle) in counts.into_iter().zip(&mut counters.handles) {
             if count > 0 {
-                counter!(name, &labels).increment(count);
+                handle
+                    .get_or_insert_with(|| counter!(name, "hub" => hub.clone()))
+                    .increment(count);
             }
         }
     }

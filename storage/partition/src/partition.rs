@@ -21,6 +21,7 @@ use crate::export::Export;
 use crate::flusher::Flusher;
 use crate::import::Import;
 use crate::index::Catalog;
+use crate::metrics::Counters;
 use crate::position::Applied;
 use crate::reader::Reader;
 use crate::settings::PartitionSettings;
@@ -44,6 +45,7 @@ pub struct Partition {
     applied: Applied,
     catalog: Arc<Catalog>,
     shared: Arc<Shared>,
+    counters: Box<Counters>,
     /// An apply failed, so the state in memory is ahead of the store.
     stopped: bool,
 }
@@ -85,6 +87,7 @@ impl Partition {
             applied: loaded.applied,
             catalog: loaded.catalog,
             shared: Arc::new(Shared::new(published, loaded.sessions, loaded.open_window)),
+            counters: Box::default(),
             stopped: false,
         })
     }

@@ -102,8 +102,13 @@ impl Context<'_> {
     }
 
     fn emits_digital_twin_of(&self, identity: &Identity) -> bool {
-        let is_wanted = |hub: &HubEvents| hub.contains(MessageSource::DigitalTwinChange);
-        !identity.is_module() && self.hub.as_ref().is_some_and(is_wanted)
+        !identity.is_module() && self.emits(MessageSource::DigitalTwinChange)
+    }
+
+    /// Returns whether the hub wants the events of a source.
+    pub(crate) fn emits(&self, source: MessageSource) -> bool {
+        let is_wanted = |hub: &HubEvents| hub.contains(source);
+        self.hub.as_ref().is_some_and(is_wanted)
     }
 
     fn announce_patch(

@@ -69,7 +69,7 @@ impl Partition {
         result
     }
 
-    fn prepare(&self, entries: Vec<(Position, Payload)>) -> Result<Prepared, PartitionError> {
+    fn prepare(&mut self, entries: Vec<(Position, Payload)>) -> Result<Prepared, PartitionError> {
         let mut context = Context::new(
             self.row,
             &self.rows,
@@ -108,7 +108,9 @@ impl Partition {
             .tx
             .put_unread(PARTITION, &partition_row::TAIL, &context.row.encode());
         let hub = (self.settings.hub_label)();
-        context.tally.publish(hub, answers.len());
+        context
+            .tally
+            .publish(&mut self.counters, hub, answers.len());
         self.shared.add_expired_messages(context.tally.expired);
         let row = context.row;
         let batch = context.tx.into_batch();
