@@ -37,10 +37,7 @@ impl ReportTwin {
             context.has_identity(&self.identity).unwrap_or(true),
             "deleting an identity ends its session"
         );
-        let is_announced = context
-            .hub
-            .as_ref()
-            .is_some_and(|hub| hub.contains(MessageSource::TwinChange));
+        let is_announced = context.emits(MessageSource::TwinChange);
         let record = if is_announced || roost_model::experiment!("TWIN_ONE_READ", 1) == 0 {
             Some(context.existing(&self.identity)?)
         } else {
