@@ -8,7 +8,7 @@
 //!
 //! Tags and the order of fields are the encoding, so neither changes, and no tag is used again.
 //! Requests to leaders and requests to nodes are numbered separately. A new request takes one free
-//! tag (the next are 33 and 16) and may answer under `[0]`. [`crate::ask`] sends it only to nodes
+//! tag (the next are 34 and 16) and may answer under `[0]`. [`crate::ask`] sends it only to nodes
 //! whose release knows its level. No message names its hub: the cluster layer carries that.
 
 pub(crate) mod alarms;
@@ -42,6 +42,8 @@ pub(crate) mod throttle;
 pub(crate) mod trouble;
 pub(crate) mod twin;
 
+use std::collections::BTreeSet;
+
 use roost_model::alarm::AlarmCounts;
 use roost_model::device_stream::StreamSummary;
 use roost_model::document::{AppliedConfiguration, ConfigurationCounts};
@@ -52,7 +54,7 @@ use roost_model::job::{Job, JobFile, JobId, LinkToken, ShareReport, TransferJob}
 use roost_model::kv::Entry;
 use roost_model::routing::SetAside;
 use roost_model::{ETag, FeedbackBatch, LockToken, SymmetricKeys, Timestamp};
-use roost_partition::{DeadLetterView, FileOutcome, WaitingMessage};
+use roost_partition::{DeadLetterView, EpochBlock, FileOutcome, SessionBucket, WaitingMessage};
 
 use error::{ItemFailure, Refused};
 use request::Retry::{Always, If, IfNotStarted};
@@ -66,6 +68,9 @@ request::requests! {
         SetSubscriptions [15] -> [14] Option<u64>, AtLeader, Always, 1;
         ProveCredential [22] -> [16] session::Proved, AtLeader, Always, 1;
         ConnectSession [29] -> [0] session::Attached, AtLeader, Always, 6;
+        CompareSessions [33, 0] -> [0] BTreeSet<SessionBucket>, AtLeader, Always, 7;
+        ConfirmEpochs [33, 1] -> [0] Vec<EpochBlock>, AtLeader, Always, 7;
+        CompareDesired [33, 2] -> [0] BTreeSet<SessionBucket>, AtLeader, Always, 7;
         CloseSessions [13] -> [0] Vec<bool>, AtNode, Always, 6;
         CloseSession [1] -> [] EdgeAnswer, AtNode, Always, 1;
         PromptConfirmation [8] -> [0] (), AtNode, Always, 1;

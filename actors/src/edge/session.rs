@@ -17,7 +17,7 @@ use crate::ask;
 use crate::node::access::close_if_excluded;
 use crate::node::admission::Turn;
 use crate::node::auth::stranger::conceal_identity;
-use crate::node::link::{LinkHandle, LinkMessage};
+use crate::node::link::LinkHandle;
 use crate::node::session::EdgeSession;
 use crate::node::throttle::Demand;
 use crate::node::{Context, ServeAtNode};
@@ -192,10 +192,7 @@ impl DeviceClient {
         // A deletion or a new IP filter closes only the sessions that are in the table by then.
         close_if_excluded(&session, &context.access().device_networks);
         context.check_not_deleted()?;
-        // If the queue is full, the link needs no wake-up.
-        let _ = LinkHandle::of(context, partition)
-            .queue
-            .try_send(LinkMessage::Attached);
+        LinkHandle::of(context, partition).connect();
         Ok(session)
     }
 

@@ -178,18 +178,7 @@ async fn revalidate(
     leadership: &Leadership,
     is_wanted: impl Fn(&GatewayGrant) -> bool,
 ) -> Result<(), Refused> {
-    let grants = leadership.read(|reader| {
-        let mut grants = BTreeSet::new();
-        reader.session_names_where(|session| {
-            if let Grant::Gateway(grant) = &session.grant
-                && !grants.contains(grant)
-            {
-                grants.insert(grant.clone());
-            }
-            false
-        })?;
-        Ok(grants)
-    });
+    let grants = leadership.read(|reader| Ok(reader.gateway_grants()));
     let mut gateways = Gateways::new(&leadership.context);
     let mut revoked = BTreeSet::new();
     for grant in grants.await? {
@@ -202,7 +191,7 @@ async fn revalidate(
     }
     let sessions = leadership.read(move |reader| {
         reader.session_names_where(
-            |session| matches!(&session.grant, Grant::Gateway(grant) if revoked.contains(grant)),
+            |session| matches!(&session.grant, Grant::Gateway(grant) if revoked.contains(&**grant)),
         )
     });
     revoke_sessions(leadership, &sessions.await?).await

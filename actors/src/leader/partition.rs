@@ -18,7 +18,7 @@ use std::time::Duration;
 use ractor::{Actor, ActorProcessingErr, ActorRef, ActorRuntime, SupervisionEvent};
 use roost_cluster::rpc::LinkEvent;
 use roost_model::{Identity, NodeId};
-use roost_partition::EndedSession;
+use roost_partition::{EndedSession, EpochBlock, SessionBucket};
 use tokio::sync::broadcast::error::RecvError;
 use tokio::time::Instant;
 
@@ -38,6 +38,10 @@ pub(crate) enum PartitionMessage {
     ForDevice(Identity, DeviceJob),
     /// An edge lists its sessions.
     Confirm(ConfirmSessions, ReplyPort<Vec<Option<CloseReason>>>),
+    /// An edge holds all of its sessions in these buckets.
+    BucketsConfirmed(NodeId, Vec<SessionBucket>),
+    /// An edge holds the sessions with these epochs.
+    EpochsConfirmed(NodeId, Vec<EpochBlock>),
     /// The link to a node broke, so its sessions must be confirmed again.
     EdgeLost(NodeId),
     /// A session was granted to an edge.
@@ -101,6 +105,12 @@ impl Actor for PartitionActor {
             }
             PartitionMessage::Confirm(request, reply) => {
                 reply.send(state.unconfirmed.confirm(&request))
+            }
+            PartitionMessage::BucketsConfirmed(node, buckets) => {
+                state.unconfirmed.confirm_buckets(node, &buckets)
+            }
+            PartitionMessage::EpochsConfirmed(node, blocks) => {
+                state.unconfirmed.confirm_epochs(node, &blocks)
             }
             PartitionMessage::EdgeLost(node) => state.unconfirmed.mark_edge(node),
             PartitionMessage::Granted(session) => state.unconfirmed.grant(session),

@@ -70,17 +70,15 @@ async fn revalidate_sessions(leadership: &Leadership) -> Result<(), Refused> {
     let settings = leadership.settings().ok_or(Refused::NotLeader(None))?;
     let trust = leadership.context.trust.of(&settings);
     let revoked = leadership.read(move |reader| {
-        // Cache the result per policy key: many devices share a few keys, and each check costs two hashes.
-        let mut policies: Vec<(Grant, bool)> = Vec::new();
-        reader.session_names_where(|SessionState { grant, .. }| {
-            if let Some((_, holds)) = policies.iter().find(|(known, _)| known == grant) {
-                return !holds;
-            }
-            let holds = settings.grants(grant, &trust);
-            if matches!(grant, Grant::Policy { .. }) {
-                policies.push((grant.clone(), holds));
-            }
-            !holds
+        // Many devices share a few policy keys, so each key is checked once.
+        let mut revoked_keys = reader.policy_grants();
+        revoked_keys.retain(|grant| !settings.grants(grant, &trust));
+        if revoked_keys.is_empty() && !reader.has_authority_grants() {
+            return Ok(Vec::new());
+        }
+        reader.session_names_where(|SessionState { grant, .. }| match grant {
+            Grant::Policy { .. } => revoked_keys.contains(grant),
+            _ => !settings.grants(grant, &trust),
         })
     });
     revoke_sessions(leadership, &revoked.await?).await?;

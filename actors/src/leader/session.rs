@@ -22,8 +22,8 @@ use crate::node::auth::Proof;
 use crate::wire::error::{Refused, damaged};
 use crate::wire::request::Answer;
 use crate::wire::session::{
-    AttachSession, Attached, Claim, CloseReason, ConnectSession, DetachSession, ProveCredential,
-    Proved, SetSubscriptions,
+    AttachSession, Attached, Claim, CloseReason, CompareDesired, CompareSessions, ConfirmEpochs,
+    ConnectSession, DetachSession, ProveCredential, Proved, SetSubscriptions,
 };
 
 /// An identity may be edited between the check and the commit; then the check is repeated.
@@ -225,7 +225,58 @@ impl ServeAtLeader for SetSubscriptions {
     }
 }
 
+impl ServeAtLeader for CompareSessions {
+    async fn serve(self, leadership: &Leadership) -> Answer<Self> {
+        check_leading(leadership)?;
+        let differing = leadership
+            .reader()
+            .with_session_summary(self.node, |summary| {
+                summary.epoch_digests().differing(&self.digests)
+            });
+        let equal = self
+            .digests
+            .buckets()
+            .filter(|bucket| !differing.contains(bucket));
+        leadership.cast(PartitionMessage::BucketsConfirmed(
+            self.node,
+            equal.collect(),
+        ));
+        Ok(differing)
+    }
+}
+
+impl ServeAtLeader for ConfirmEpochs {
+    async fn serve(self, leadership: &Leadership) -> Answer<Self> {
+        check_leading(leadership)?;
+        let Self { node, blocks } = self;
+        let ended = leadership.reader().with_session_summary(node, |summary| {
+            Vec::from_iter(
+                blocks
+                    .iter()
+                    .filter_map(|block| block.without(summary.epochs())),
+            )
+        });
+        leadership.cast(PartitionMessage::EpochsConfirmed(node, blocks));
+        Ok(ended)
+    }
+}
+
+impl ServeAtLeader for CompareDesired {
+    async fn serve(self, leadership: &Leadership) -> Answer<Self> {
+        leadership.barrier().await?;
+        Ok(leadership
+            .reader()
+            .with_session_summary(self.node, |summary| {
+                summary.desired_digests().differing(&self.digests)
+            }))
+    }
+}
+
 impl ServeAtLeader for DetachSession {
+    fn is_short(_: &Leadership) -> bool {
+        roost_model::experiment!("DETACH_SHORT", 1) != 0
+    }
+
     async fn serve(self, leadership: &Leadership) -> Answer<Self> {
         check_leading(leadership)?;
         let Self {

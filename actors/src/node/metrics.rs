@@ -47,6 +47,11 @@ pub(super) fn describe_metrics() {
         Unit::Count,
         "sessions that this node's edge named to a partition's leader"
     );
+    describe_counter!(
+        "roost_link_buckets_differed_total",
+        Unit::Count,
+        "buckets of sessions whose digests differed between this node's edge and a partition's leader"
+    );
     describe_gauge!(
         "roost_messages_waiting",
         Unit::Count,
@@ -232,6 +237,10 @@ pub(crate) fn link_connected(hub: &Hub) {
 
 pub(crate) fn sessions_confirmed(hub: &Hub, count: usize) {
     counter!("roost_link_sessions_confirmed_total", "hub" => hub.label()).increment(count as u64);
+}
+
+pub(crate) fn buckets_differed(hub: &Hub, count: usize) {
+    counter!("roost_link_buckets_differed_total", "hub" => hub.label()).increment(count as u64);
 }
 
 pub(crate) fn link_retried(hub: &Hub) {

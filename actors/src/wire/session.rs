@@ -10,7 +10,7 @@ use roost_model::{
     AuthMethod, Channels, ConnectionEpoch, DeviceId, ErrorCode, Generation, Identity, Incarnation,
     KeyFingerprint, NodeId, PartitionId, Timestamp,
 };
-use roost_partition::{DetachReason, Will};
+use roost_partition::{BucketDigests, DetachReason, EpochBlock, Will};
 
 use super::credential::Credential;
 
@@ -70,6 +70,27 @@ pub(crate) struct ConfirmSessions {
     pub(crate) node: NodeId,
     pub(crate) incarnation: Incarnation,
     pub(crate) sessions: Vec<(Identity, ConnectionEpoch)>,
+}
+
+/// Confirms an edge's sessions in the buckets whose digests equal the leader's. The response lists the other buckets.
+#[derive(Debug, Clone, Encode, Decode)]
+pub(crate) struct CompareSessions {
+    pub(crate) node: NodeId,
+    pub(crate) digests: BucketDigests,
+}
+
+/// Confirms an edge's sessions by their epochs. The response has those that have ended.
+#[derive(Debug, Clone, Encode, Decode)]
+pub(crate) struct ConfirmEpochs {
+    pub(crate) node: NodeId,
+    pub(crate) blocks: Vec<EpochBlock>,
+}
+
+/// Asks for the buckets in which an edge's sessions may have missed a change of desired properties.
+#[derive(Debug, Clone, Encode, Decode)]
+pub(crate) struct CompareDesired {
+    pub(crate) node: NodeId,
+    pub(crate) digests: BucketDigests,
 }
 
 /// Replaces a session's subscriptions. The answer is `$version` of the desired properties, if they are subscribed.

@@ -7,6 +7,7 @@ mod drain;
 mod healing;
 mod hubs;
 mod hung_disk;
+mod idle_sessions;
 mod lateness;
 mod leadership;
 mod local_reads;

@@ -229,7 +229,7 @@ async fn run(
     let mut items = Vec::new();
     let mut is_open = true;
     while is_open || !items.is_empty() {
-        let deadline = batching.deadline();
+        let deadline = batching.deadline().map(|at| at + detach_delay(&items));
         let known = items.len();
         tokio::select! {
             biased;
@@ -267,6 +267,18 @@ async fn wait_until(deadline: Option<Instant>) {
         Some(deadline) if deadline <= Instant::now() => {}
         Some(deadline) => sleep_until(deadline).await,
         None => std::future::pending().await,
+    }
+}
+
+/// Returns how much longer `items` may wait to share another write's entry. No device waits for a detach.
+fn detach_delay(items: &[Item]) -> std::time::Duration {
+    /// The smallest window of detaches at an edge, which waiting must not throttle.
+    const ENOUGH_DETACHES: usize = 16;
+    let is_detach = |item: &Item| matches!(item.work, Proposed::Command(Command::Detach(_), _));
+    if items.len() < ENOUGH_DETACHES && items.iter().all(is_detach) {
+        std::time::Duration::from_millis(roost_model::experiment!("DETACH_MS", 10))
+    } else {
+        std::time::Duration::ZERO
     }
 }
 

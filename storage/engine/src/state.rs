@@ -20,7 +20,7 @@ use std::time::Instant;
 
 use bytes::Bytes;
 use parking_lot::{Mutex, RwLock, RwLockReadGuard};
-use rocksdb::{Cache, ErrorKind, FlushOptions, WriteBatch, WriteOptions};
+use rocksdb::{Cache, ErrorKind, FlushOptions, LruCacheOptions, WriteBatch, WriteOptions};
 
 use crate::batch::{Batch, Change};
 use crate::error::EngineError;
@@ -38,6 +38,20 @@ use view::Views;
 
 /// The RocksDB property that counts a table's immutable, unflushed memtables.
 const UNFLUSHED_BUFFERS: &str = "rocksdb.num-immutable-mem-table";
+
+/// Creates the block cache. A file's index and its filter are single blocks that can exceed a megabyte, so in small
+/// shards they would evict each other.
+fn block_cache(bytes: usize) -> Cache {
+    const MIN_SHARD_BYTES: usize = 16 << 20;
+    const MAX_SHARDS: usize = 64;
+    if roost_model::experiment!("LARGE_SHARDS", 1) == 0 {
+        return Cache::new_lru_cache(bytes);
+    }
+    let mut options = LruCacheOptions::default();
+    options.set_capacity(bytes);
+    options.set_num_shard_bits((bytes / MIN_SHARD_BYTES).clamp(1, MAX_SHARDS).ilog2() as i32);
+    Cache::new_lru_cache_opts(&options)
+}
 
 /// The state database of a node. Cheap to clone; closed with its last handle, [`View`]s included,
 /// which flushes it.
@@ -86,7 +100,7 @@ impl StateStore {
         options: StateOptions,
     ) -> Result<StateStore, EngineError> {
         records::recover(path)?;
-        let cache = Cache::new_lru_cache(options.cache_bytes);
+        let cache = block_cache(options.cache_bytes);
         let inner = Inner {
             families: Arc::new(Families::open(path, tables, &options, &cache)?),
             family_set: RwLock::default(),

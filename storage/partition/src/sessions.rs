@@ -4,17 +4,20 @@
 //! sessions that progressed, at an interval of stored events ([`crate::Cadence`]). The progress between a row
 //! and the end of the stream is read from the events themselves when a replica is opened.
 
+mod index;
+
 use std::collections::{BTreeSet, HashMap};
 use std::ops::Bound;
 
 use roost_engine::SeededBug;
 use roost_model::plain::is_plain;
-use roost_model::{Channels, ConnectionEpoch, IdentityRecord, StoredBatch, Timestamp};
+use roost_model::{Channel, Channels, ConnectionEpoch, IdentityRecord, StoredBatch, Timestamp};
 
 use crate::error::PartitionError;
 use crate::rejection::AppendRejection;
 use crate::session::{SessionCredential, SessionState};
 use crate::table;
+use index::SessionIndex;
 
 /// Sessions by identity key.
 #[derive(Debug, Default)]
@@ -26,6 +29,7 @@ pub(crate) struct Sessions {
     modules: BTreeSet<Vec<u8>>,
     /// Keys that became dirty. May contain stale keys and duplicates.
     dirty: Vec<Box<[u8]>>,
+    index: SessionIndex,
 }
 
 #[derive(Debug)]
@@ -91,6 +95,22 @@ impl Sessions {
             .fold(Timestamp::NEVER, Timestamp::max)
     }
 
+    pub(crate) fn index(&self) -> &SessionIndex {
+        &self.index
+    }
+
+    /// Records that a change of desired properties is due to a session. Returns `false` if none is subscribed.
+    pub(crate) fn set_desired_version(&mut self, key: &[u8], version: u64) -> bool {
+        let Some(Entry { state, .. }) = self.by_key.get(key) else {
+            return false;
+        };
+        let is_subscribed = state.channels.contains(Channel::DesiredProperties);
+        if is_subscribed && let Some(summary) = self.index.summaries.get_mut(&state.node) {
+            summary.set_desired_version(state.epoch, version);
+        }
+        is_subscribed
+    }
+
     /// Iterates over the sessions in arbitrary order.
     pub(crate) fn iter(&self) -> impl Iterator<Item = (&[u8], &SessionState)> {
         self.by_key
@@ -100,6 +120,10 @@ impl Sessions {
 
     /// Inserts a session that equals its stored row; returns the previous one.
     pub(crate) fn insert(&mut self, key: &[u8], state: SessionState) -> Option<SessionState> {
+        if let Some(replaced) = self.by_key.get(key) {
+            self.index.remove(&replaced.state);
+        }
+        self.index.insert(&state);
         let entry = Entry {
             state,
             dirty: false,
@@ -118,6 +142,7 @@ impl Sessions {
         let device = table::identity::device_part(key);
         let was_connected = self.is_connected(device);
         let gone = self.by_key.remove(key)?;
+        self.index.remove(&gone.state);
         self.modules.remove(key);
         self.devices -= usize::from(was_connected && !self.is_connected(device));
         debug_assert!(self.devices <= self.by_key.len());
@@ -156,6 +181,8 @@ impl Sessions {
             key,
             expires_at,
         } = credential;
+        self.index.remove_grant(&entry.state.grant);
+        self.index.insert_grant(&grant);
         entry.state.auth = auth;
         entry.state.grant = grant;
         entry.state.key = key;

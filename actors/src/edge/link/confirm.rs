@@ -1,12 +1,14 @@
 //! Confirms an edge's sessions with the leader, and closes those that the leader has ended.
 //!
-//! The log checks every record against its session, so records need not wait for this. A large fleet is confirmed in
-//! pages, with pauses that grow when the nodes are busy.
+//! The log checks every record against its session, so records need not wait for this. A large fleet is confirmed by
+//! comparing [summaries](roost_partition::SessionSummary), and only the sessions that differ are listed. Below level 7
+//! all are listed. Lists go in pages, with pauses that grow when the nodes are busy.
 
 use std::sync::Arc;
 use std::time::Duration;
 
-use roost_model::PartitionId;
+use roost_model::{Level, PartitionId};
+use roost_partition::{EpochSet, SessionBucket};
 use tokio::time::{Instant, sleep};
 
 use crate::ask;
@@ -15,9 +17,11 @@ use crate::node::Context;
 use crate::node::metrics::{self, Member};
 use crate::node::session::EdgeSession;
 use crate::wire::error::Refused;
-use crate::wire::session::ConfirmSessions;
+use crate::wire::request::Request;
+use crate::wire::session::{CompareDesired, CompareSessions, ConfirmEpochs, ConfirmSessions};
 
 const PAGE_SESSIONS: usize = 1024;
+const PAGE_BLOCKS: usize = 4096;
 const PAGE_DEADLINE: Duration = Duration::from_secs(8);
 /// After each page, sleep this multiple of the time that it took, up to [`MAX_SLEEP`].
 const SLEEP_FACTOR: u32 = 3;
@@ -53,10 +57,16 @@ pub(super) async fn confirm_sessions(
 /// Confirms all sessions of a partition, then fetches the changes of desired properties whose notifications may have
 /// been lost with the previous leader.
 pub(super) async fn confirm_all(context: Arc<Context>, partition: PartitionId, confirming: Member) {
-    let sessions = context.sessions.of(partition);
+    let context = &context;
+    let has_digests = context.meta.borrow().level >= Level::V0_4;
+    let sessions = if has_digests {
+        confirm_by_digest(context, partition).await
+    } else {
+        context.sessions.of(partition)
+    };
     for page in sessions.chunks(PAGE_SESSIONS) {
         let begun = Instant::now();
-        while confirm_sessions(&context, partition, page, Instant::now() + PAGE_DEADLINE)
+        while confirm_sessions(context, partition, page, Instant::now() + PAGE_DEADLINE)
             .await
             .is_err()
         {
@@ -65,10 +75,76 @@ pub(super) async fn confirm_all(context: Arc<Context>, partition: PartitionId, c
         throttle_since(begun).await;
     }
     drop(confirming);
+    let sessions = if has_digests {
+        possibly_behind(context, partition).await
+    } else {
+        sessions
+    };
     for page in sessions.chunks(PAGE_SESSIONS) {
         let begun = Instant::now();
-        catch_up_all(&context, partition, page).await;
+        catch_up_all(context, partition, page).await;
         throttle_since(begun).await;
+    }
+}
+
+/// Confirms the sessions that the leader has too, and returns the others.
+async fn confirm_by_digest(
+    context: &Arc<Context>,
+    partition: PartitionId,
+) -> Vec<Arc<EdgeSession>> {
+    let node = context.cluster.me();
+    let sessions = &context.sessions;
+    let compare = || CompareSessions {
+        node,
+        digests: sessions.with_summary(partition, |summary| summary.epoch_digests().clone()),
+    };
+    let differing = ask_until_answered(context, partition, compare).await;
+    metrics::buckets_differed(&context.hub, differing.len());
+    let blocks: Vec<_> = sessions.with_summary(partition, |summary| {
+        summary.epochs().blocks_in(differing).collect()
+    });
+    let mut unknown = EpochSet::default();
+    for page in blocks.chunks(PAGE_BLOCKS) {
+        let confirm = || ConfirmEpochs {
+            node,
+            blocks: page.to_vec(),
+        };
+        unknown.extend(ask_until_answered(context, partition, confirm).await);
+    }
+    if unknown.is_empty() {
+        return Vec::new();
+    }
+    sessions.of_epochs(partition, |epoch| unknown.contains(epoch))
+}
+
+/// Returns the sessions of the buckets in which a change of desired properties may be missing.
+async fn possibly_behind(context: &Arc<Context>, partition: PartitionId) -> Vec<Arc<EdgeSession>> {
+    let sessions = &context.sessions;
+    let compare = || CompareDesired {
+        node: context.cluster.me(),
+        digests: sessions.with_summary(partition, |summary| summary.desired_digests().clone()),
+    };
+    let differing = ask_until_answered(context, partition, compare).await;
+    metrics::buckets_differed(&context.hub, differing.len());
+    if differing.is_empty() {
+        return Vec::new();
+    }
+    sessions.of_epochs(partition, |epoch| {
+        differing.contains(&SessionBucket::of(epoch))
+    })
+}
+
+async fn ask_until_answered<R: Request<Address = PartitionId>>(
+    context: &Arc<Context>,
+    partition: PartitionId,
+    request: impl Fn() -> R,
+) -> R::Answer {
+    loop {
+        let deadline = Instant::now() + PAGE_DEADLINE;
+        if let Ok(answer) = ask::leader_once(context, partition, request(), deadline).await {
+            return answer;
+        }
+        sleep(MAX_SLEEP).await;
     }
 }
 

@@ -7,7 +7,7 @@
 //!  leader ◄── changed since n? ── n+1, n+2 ─────────────┘
 //! ```
 //!
-//! A notification may be lost with its leader. The edge asks the next leader about all subscribed
+//! A notification may be lost with its leader. The edge asks the next leader about its subscribed
 //! sessions, and gets their missed changes. If the leader no longer has these, it sends all
 //! properties: the device then has every property, but is not told which were removed.
 
@@ -50,7 +50,7 @@ impl ServeAtNode for DeliverDesired {
 /// Moves due changes into the inbox, and starts a catch-up if some are missing.
 pub(crate) fn forward_due(context: &Arc<Context>, session: &Arc<EdgeSession>) {
     let mut feed = session.desired.lock();
-    push_due(&mut feed, session);
+    push_due(context, &mut feed, session);
     if feed.is_behind() && !feed.asking {
         feed.asking = true;
         let task = catch_up(Arc::clone(context), Arc::clone(session));
@@ -58,11 +58,15 @@ pub(crate) fn forward_due(context: &Arc<Context>, session: &Arc<EdgeSession>) {
     }
 }
 
-fn push_due(feed: &mut DesiredFeed, session: &EdgeSession) {
+fn push_due(context: &Context, feed: &mut DesiredFeed, session: &EdgeSession) {
+    let before = feed.version();
     feed.advance(|version, patch| {
         let delivery = Delivery::Desired { version, patch };
         session.inbox.push(delivery).is_ok()
     });
+    if let Some(version) = feed.version().filter(|version| Some(*version) != before) {
+        context.sessions.set_desired_version(session, version);
+    }
 }
 
 /// Fetches missed changes until the session is up to date or closed.
@@ -76,7 +80,7 @@ async fn catch_up(context: Arc<Context>, session: Arc<EdgeSession>) {
         delay = RETRY_BACKOFF;
         let version = {
             let mut feed = session.desired.lock();
-            push_due(&mut feed, &session);
+            push_due(&context, &mut feed, &session);
             if !feed.is_behind() {
                 feed.asking = false;
                 return;
@@ -133,7 +137,7 @@ async fn fetch_missed(
             metrics::desired_caught_up(&context.hub);
         }
         feed.missed(notices_of(answer), answer.more);
-        push_due(&mut feed, session);
+        push_due(context, &mut feed, session);
         let behind = feed.is_behind();
         drop(feed);
         if behind {

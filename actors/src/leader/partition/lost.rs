@@ -21,6 +21,8 @@ const RETRY_BACKOFF: Duration = Duration::from_secs(1);
 const SLEEP_FACTOR: u32 = 3;
 /// Extra delay while devices wait to connect. Most of them are about to replace the sessions being cleaned up.
 const BUSY_DELAY: Duration = Duration::from_secs(4);
+/// The most delays between two batches, so that cleanup also advances under lasting load.
+const MAX_BUSY_DELAYS: u64 = 4;
 
 /// Detaches those of an edge's sessions that it does not hold. Runs until that is done, or the term ends.
 pub(super) async fn detach_if_lost(
@@ -39,7 +41,10 @@ pub(super) async fn detach_if_lost(
         };
         if batch.len() == BATCH {
             sleep((SLEEP_FACTOR * begun.elapsed()).min(RETRY_BACKOFF)).await;
-            if leadership.context.admission.waiting.count() > 0 {
+            for _ in 0..roost_model::experiment!("CLEANUP_DELAYS", MAX_BUSY_DELAYS).max(1) {
+                if leadership.context.admission.waiting.count() == 0 {
+                    break;
+                }
                 sleep(BUSY_DELAY).await;
             }
         }

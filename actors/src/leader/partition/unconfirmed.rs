@@ -1,7 +1,7 @@
 //! Tracks stored sessions that their edges have not yet confirmed.
 //!
-//! A new leader knows sessions only from the tables. For each edge it records the newest epoch and then the epochs that
-//! the edge confirms, so it need not list all sessions at the start of a term. After the grace period the rest are
+//! A new leader knows sessions only from the tables. For each edge it records the newest epoch and then the buckets and
+//! epochs that the edge confirms, so it need not list sessions. If any are left after the grace period, they are
 //! [checked, and detached if they are lost](super::lost). The same happens when the link to an edge breaks.
 //!
 //! Nodes have one link in each direction, and either can break alone. The leader may thus lose an edge that sees no
@@ -10,11 +10,13 @@
 //! An edge may miss the grant of a session: the entry took too long, or the answer was lost with a link. So each grant
 //! is checked once with its edge, after the edge's deadline.
 
-use std::collections::{BTreeMap, BTreeSet, HashSet, VecDeque};
+use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::time::Duration;
 
 use roost_model::{ConnectionEpoch, Incarnation, NodeId};
-use roost_partition::{EndedSession, SessionState};
+use roost_partition::{
+    EndedSession, EpochBlock, EpochSet, SessionBucket, SessionState, SessionSummary,
+};
 use tokio::task::JoinSet;
 use tokio::time::Instant;
 
@@ -51,7 +53,26 @@ struct Round {
     edge: NodeId,
     newest: ConnectionEpoch,
     deadline: Instant,
-    confirmed: HashSet<ConnectionEpoch>,
+    confirmed_buckets: BTreeSet<SessionBucket>,
+    confirmed: EpochSet,
+}
+
+impl Round {
+    fn awaits(&self, epoch: ConnectionEpoch) -> bool {
+        epoch <= self.newest
+            && !self.confirmed_buckets.contains(&SessionBucket::of(epoch))
+            && !self.confirmed.contains(epoch)
+    }
+
+    /// Returns whether [`Round::awaits`] holds for any session of `summary`. Skips the confirmed buckets.
+    fn awaits_any(&self, summary: &SessionSummary) -> bool {
+        let buckets = summary.epoch_digests().buckets();
+        summary
+            .epochs()
+            .blocks_in(buckets.filter(|bucket| !self.confirmed_buckets.contains(bucket)))
+            .filter_map(|block| block.without(&self.confirmed))
+            .any(|block| block.has_any_up_to(self.newest))
+    }
 }
 
 impl UnconfirmedSessions {
@@ -88,7 +109,8 @@ impl UnconfirmedSessions {
             edge,
             newest: self.leadership.reader().last_epoch(),
             deadline: self.deadline(),
-            confirmed: HashSet::new(),
+            confirmed_buckets: BTreeSet::new(),
+            confirmed: EpochSet::default(),
         });
     }
 
@@ -112,13 +134,18 @@ impl UnconfirmedSessions {
         if self.leadership.context.reaches(edge) {
             self.unheard.remove(&edge);
         }
-        if self.incarnations.insert(edge, incarnation) != Some(incarnation) {
+        if self.incarnations.insert(edge, incarnation) != Some(incarnation)
+            && self
+                .leadership
+                .reader()
+                .has_sessions_before(edge, incarnation)
+        {
             self.check_where(edge, move |session| session.incarnation < incarnation);
         }
         for round in self.rounds.iter_mut().filter(|round| round.edge == edge) {
-            round
-                .confirmed
-                .extend(request.sessions.iter().map(|(_, epoch)| *epoch));
+            for (_, epoch) in &request.sessions {
+                round.confirmed.insert(*epoch);
+            }
         }
         let reader = self.leadership.reader();
         let verdicts =
@@ -133,20 +160,27 @@ impl UnconfirmedSessions {
         verdicts.collect()
     }
 
+    pub(super) fn confirm_buckets(&mut self, edge: NodeId, buckets: &[SessionBucket]) {
+        for round in self.rounds.iter_mut().filter(|round| round.edge == edge) {
+            round.confirmed_buckets.extend(buckets);
+        }
+    }
+
+    pub(super) fn confirm_epochs(&mut self, edge: NodeId, blocks: &[EpochBlock]) {
+        for round in self.rounds.iter_mut().filter(|round| round.edge == edge) {
+            round.confirmed.extend(blocks.iter().copied());
+        }
+    }
+
     /// Starts the checks that are due.
     pub(super) fn tick(&mut self) {
         while self.tasks.try_join_next().is_some() {}
         let now = self.now();
         for round in Vec::from_iter(self.rounds.extract_if(.., |round| round.deadline <= now)) {
-            let Round {
-                edge,
-                newest,
-                confirmed,
-                ..
-            } = round;
-            self.check_where(edge, move |session| {
-                session.epoch <= newest && !confirmed.contains(&session.epoch)
-            });
+            let reader = self.leadership.reader();
+            if reader.with_session_summary(round.edge, |summary| round.awaits_any(summary)) {
+                self.check_where(round.edge, move |session| round.awaits(session.epoch));
+            }
         }
         for (edge, sessions) in take_due(&mut self.suspects, now) {
             self.tasks

@@ -8,6 +8,7 @@ use std::time::Duration;
 
 use dashmap::DashMap;
 use roost_model::{AuthKind, ConnectionEpoch, Identity, PartitionId, Timestamp};
+use roost_partition::SessionSummary;
 
 use super::EdgeSession;
 use crate::wire::report::SubscriptionList;
@@ -20,9 +21,15 @@ const EXPIRED_AT_ONCE: usize = 10_000;
 /// others.
 #[derive(Debug, Default)]
 pub struct Sessions {
-    by_partition: DashMap<PartitionId, HashMap<Identity, Arc<EdgeSession>>>,
+    by_partition: DashMap<PartitionId, PartitionSessions>,
     /// A lower bound on the expiry of all credentials, in milliseconds.
     first_expiry: AtomicU64,
+}
+
+#[derive(Debug, Default)]
+struct PartitionSessions {
+    by_identity: HashMap<Identity, Arc<EdgeSession>>,
+    summary: SessionSummary,
 }
 
 // === impl Sessions ===
@@ -31,17 +38,39 @@ impl Sessions {
     /// Inserts a session. If the identity already has one on this node, the older of the two is closed.
     pub(crate) fn insert(&self, slot: Arc<EdgeSession>) {
         let mut sessions = self.by_partition.entry(slot.partition).or_default();
+        let PartitionSessions {
+            by_identity,
+            summary,
+        } = &mut *sessions;
         self.note_expiry(&slot);
-        let over = match sessions.entry(slot.identity.clone()) {
-            Entry::Vacant(free) => {
-                free.insert(slot);
-                return;
-            }
+        match by_identity.entry(slot.identity.clone()) {
+            Entry::Vacant(free) => summary.insert(free.insert(slot).epoch),
             // Two connects raced, and the log ordered the existing session later.
-            Entry::Occupied(held) if held.get().epoch > slot.epoch => slot,
-            Entry::Occupied(mut held) => held.insert(slot),
-        };
-        over.close(CloseReason::Superseded);
+            Entry::Occupied(held) if held.get().epoch > slot.epoch => {
+                slot.close(CloseReason::Superseded)
+            }
+            Entry::Occupied(mut held) => {
+                summary.remove(held.get().epoch);
+                summary.insert(slot.epoch);
+                held.insert(slot).close(CloseReason::Superseded);
+            }
+        }
+    }
+
+    /// Calls `read` with the summary of a partition's sessions, under the table's lock.
+    pub(crate) fn with_summary<T>(
+        &self,
+        partition: PartitionId,
+        read: impl FnOnce(&SessionSummary) -> T,
+    ) -> T {
+        read(&self.by_partition.entry(partition).or_default().summary)
+    }
+
+    /// Records that the changes of desired properties up to `version` were forwarded to a session.
+    pub(crate) fn set_desired_version(&self, slot: &EdgeSession, version: u64) {
+        if let Some(mut sessions) = self.by_partition.get_mut(&slot.partition) {
+            sessions.summary.set_desired_version(slot.epoch, version);
+        }
     }
 
     /// Looks up an open session.
@@ -52,13 +81,13 @@ impl Sessions {
         epoch: ConnectionEpoch,
     ) -> Option<Arc<EdgeSession>> {
         let sessions = self.by_partition.get(&partition)?;
-        let slot = sessions.get(identity)?;
+        let slot = sessions.by_identity.get(identity)?;
         (slot.epoch == epoch && slot.close_reason().is_none()).then(|| Arc::clone(slot))
     }
 
     pub(crate) fn contains(&self, partition: PartitionId, identity: &Identity) -> bool {
         let sessions = self.by_partition.get(&partition);
-        sessions.is_some_and(|held| held.contains_key(identity))
+        sessions.is_some_and(|held| held.by_identity.contains_key(identity))
     }
 
     /// Returns the subscriptions of an open plain MQTT session.
@@ -69,6 +98,7 @@ impl Sessions {
     ) -> Option<SubscriptionList> {
         let sessions = self.by_partition.get(&partition)?;
         let slot = sessions
+            .by_identity
             .get(identity)
             .filter(|slot| slot.close_reason().is_none())?;
         slot.subscriptions.lock().as_deref().cloned()
@@ -89,9 +119,10 @@ impl Sessions {
     /// Removes a session, unless a newer one has replaced it.
     pub(crate) fn remove(&self, slot: &EdgeSession) {
         if let Some(mut sessions) = self.by_partition.get_mut(&slot.partition) {
-            let held = sessions.get(&slot.identity);
+            let held = sessions.by_identity.get(&slot.identity);
             if held.is_some_and(|held| held.epoch == slot.epoch) {
-                sessions.remove(&slot.identity);
+                sessions.by_identity.remove(&slot.identity);
+                sessions.summary.remove(slot.epoch);
             }
         }
     }
@@ -105,7 +136,10 @@ impl Sessions {
         reason: CloseReason,
     ) -> bool {
         let sessions = self.by_partition.get(&partition);
-        match sessions.as_ref().and_then(|held| held.get(identity)) {
+        match sessions
+            .as_ref()
+            .and_then(|held| held.by_identity.get(identity))
+        {
             // A newer session here means that the one in question has ended.
             Some(slot) if slot.epoch > epoch => true,
             Some(slot) if slot.epoch == epoch => {
@@ -118,8 +152,25 @@ impl Sessions {
 
     /// The sessions whose devices live in a partition.
     pub(crate) fn of(&self, partition: PartitionId) -> Vec<Arc<EdgeSession>> {
-        let sessions = self.by_partition.get(&partition);
-        sessions.map_or_else(Vec::new, |held| held.values().cloned().collect())
+        self.of_epochs(partition, |_| true)
+    }
+
+    /// Returns the sessions of a partition whose epochs satisfy `wanted`.
+    pub(crate) fn of_epochs(
+        &self,
+        partition: PartitionId,
+        wanted: impl Fn(ConnectionEpoch) -> bool,
+    ) -> Vec<Arc<EdgeSession>> {
+        let mut found: Vec<Arc<EdgeSession>> = Vec::new();
+        if let Some(held) = self.by_partition.get(&partition) {
+            found.extend(
+                held.by_identity
+                    .values()
+                    .filter(|slot| wanted(slot.epoch))
+                    .cloned(),
+            );
+        }
+        found
     }
 
     /// Returns a partition's sessions, or `None` if there are more than `most`.
@@ -131,24 +182,29 @@ impl Sessions {
         let count = self
             .by_partition
             .get(&partition)
-            .map_or(0, |held| held.len());
+            .map_or(0, |held| held.by_identity.len());
         (count <= most).then(|| self.of(partition))
     }
 
     /// Returns whether any session belongs to `partition`.
     pub(crate) fn has_any_of(&self, partition: PartitionId) -> bool {
         let sessions = self.by_partition.get(&partition);
-        sessions.is_some_and(|held| !held.is_empty())
+        sessions.is_some_and(|held| !held.by_identity.is_empty())
     }
 
     /// Returns the number of sessions.
     pub fn len(&self) -> usize {
-        self.by_partition.iter().map(|held| held.len()).sum()
+        self.by_partition
+            .iter()
+            .map(|held| held.by_identity.len())
+            .sum()
     }
 
     /// Returns `true` if there are no sessions.
     pub fn is_empty(&self) -> bool {
-        self.by_partition.iter().all(|held| held.is_empty())
+        self.by_partition
+            .iter()
+            .all(|held| held.by_identity.is_empty())
     }
 
     /// Registers the expiry of a session's new credential for [`Sessions::expire`].
@@ -191,7 +247,7 @@ impl Sessions {
 
     pub(crate) fn for_each(&self, mut act: impl FnMut(&EdgeSession)) {
         for held in &self.by_partition {
-            held.values().for_each(|slot| act(slot));
+            held.by_identity.values().for_each(|slot| act(slot));
         }
     }
 }
@@ -216,6 +272,10 @@ mod tests {
                 for slot in slots {
                     let held = sessions.get(slot.partition, &slot.identity, slot.epoch);
                     assert_eq!(held.is_some(), slot.epoch.get() == 3);
+                    let is_summarized = sessions.with_summary(slot.partition, |summary| {
+                        summary.epochs().contains(slot.epoch)
+                    });
+                    assert_eq!(is_summarized, held.is_some());
                 }
             }
         }

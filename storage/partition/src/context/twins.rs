@@ -1,13 +1,12 @@
 //! Twins.
 
-use roost_model::{Channel, Identity, Twin, TwinRef, identity_key};
+use roost_model::{Identity, Twin, TwinRef, identity_key};
 
 use super::Context;
 use crate::change_feed::Change;
 use crate::desired_change::DesiredChange;
 use crate::desired_change_buffer::BufferedChange;
 use crate::error::PartitionError;
-use crate::session::SessionState;
 use crate::table::{self, TWIN};
 
 impl Context<'_> {
@@ -50,8 +49,11 @@ impl Context<'_> {
         change: &DesiredChange,
     ) {
         let key = identity_key(identity);
-        let wanted = |session: &SessionState| session.channels.contains(Channel::DesiredProperties);
-        if self.sessions.read().get(&key).is_some_and(wanted) {
+        if self
+            .sessions
+            .write()
+            .set_desired_version(&key, change.version)
+        {
             self.desired_changes.push(BufferedChange {
                 key: key[..].into(),
                 from,

@@ -15,6 +15,10 @@ use crate::table::rows::Rows;
 use crate::table::window::OpenWindow;
 use crate::table::{self, OF_A_PARTITION, SESSION};
 
+/// A session's row does not say which changes of desired properties were due to it. No node has forwarded this version,
+/// so a comparison of digests makes the session catch up.
+const UNKNOWN_DESIRED_VERSION: u64 = 0;
+
 /// The in-memory state loaded from one copy of a partition.
 pub(super) struct Loaded {
     pub(super) row: PartitionRow,
@@ -31,6 +35,7 @@ pub(super) fn load(rows: &Rows, id: PartitionId) -> Result<Loaded, PartitionErro
     for session in rows.scan_from(SESSION, &[]) {
         let (tail, value) = session?;
         sessions.insert(&tail, table::session::decode(&value)?);
+        sessions.set_desired_version(&tail, UNKNOWN_DESIRED_VERSION);
     }
     let mut at = row.sessions_written_at;
     let mut open_window = OpenWindow::new(at);

@@ -1,11 +1,14 @@
 //! Queues of cloud-to-device messages.
 
+use std::collections::BTreeSet;
+
 use roost_model::{
     ConnectionEpoch, DeadLetter, Event, Identity, QueuedMessage, Timestamp, identity_key,
 };
 
 use super::Reader;
 use crate::error::PartitionError;
+use crate::session::SessionState;
 use crate::table::queue::{self, QueueHeader};
 use crate::table::rows::Rows;
 use crate::table::{QUEUE, QUEUE_EXPIRY, queue_expiry};
@@ -46,6 +49,32 @@ impl Reader {
     /// Fails on a database error or a corrupt row.
     pub fn queue_depth(&self, identity: &Identity) -> Result<u32, PartitionError> {
         Ok(self.queue_header(identity)?.depth)
+    }
+
+    /// Returns the identities that have queued messages and are subscribed to them. Scans the messages or the sessions,
+    /// whichever are fewer.
+    ///
+    /// # Errors
+    /// Fails on a database error or a corrupt row.
+    pub fn waiting_receivers(&self) -> Result<BTreeSet<Identity>, PartitionError> {
+        let is_subscribed = |session: &SessionState| session.channels.wants_messages();
+        let connected = self.shared.sessions.read().devices() as u64;
+        if self.row().queued <= connected {
+            let mut found: BTreeSet<Identity> = self.read(|rows, _| {
+                rows.scan_from(QUEUE_EXPIRY, &[])
+                    .map(|row| Ok(queue_expiry::parse(&row?.0)?.0))
+                    .collect()
+            })?;
+            found.retain(|identity| self.session(identity).as_ref().is_some_and(is_subscribed));
+            return Ok(found);
+        }
+        let mut found = BTreeSet::new();
+        for session in self.session_names_where(is_subscribed)? {
+            if self.queue_depth(&session.identity)? > 0 {
+                found.insert(session.identity);
+            }
+        }
+        Ok(found)
     }
 
     /// Returns up to `limit` messages after `after`, stopping once their content reaches `max_bytes`.

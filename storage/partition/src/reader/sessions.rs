@@ -2,11 +2,15 @@
 
 use std::collections::BTreeSet;
 
-use roost_model::{ConnectionEpoch, Identity, IdentityRecord, NodeId, identity_key};
+use roost_model::{
+    ConnectionEpoch, GatewayGrant, Grant, Identity, IdentityRecord, Incarnation, NodeId,
+    identity_key,
+};
 
 use super::Reader;
 use crate::error::PartitionError;
 use crate::session::{EndedSession, SessionState};
+use crate::session_summary::SessionSummary;
 use crate::table;
 
 impl Reader {
@@ -62,15 +66,49 @@ impl Reader {
 
     /// Returns the nodes that hold sessions. Does not touch the disk.
     pub fn session_nodes(&self) -> BTreeSet<NodeId> {
-        let mut nodes = BTreeSet::new();
-        nodes.extend(
-            self.shared
-                .sessions
-                .read()
-                .iter()
-                .map(|(_, state)| state.node),
-        );
-        nodes
+        let sessions = self.shared.sessions.read();
+        sessions.index().summaries.keys().copied().collect()
+    }
+
+    /// Calls `read` with the summary of a node's sessions. It runs under the sessions lock and must be fast.
+    pub fn with_session_summary<T>(
+        &self,
+        node: NodeId,
+        read: impl FnOnce(&SessionSummary) -> T,
+    ) -> T {
+        let sessions = self.shared.sessions.read();
+        let empty = SessionSummary::default();
+        read(sessions.index().summaries.get(&node).unwrap_or(&empty))
+    }
+
+    /// Returns whether any session belongs to an earlier incarnation of `node`.
+    pub fn has_sessions_before(&self, node: NodeId, incarnation: Incarnation) -> bool {
+        let sessions = self.shared.sessions.read();
+        let earlier = (node, Incarnation(0))..(node, incarnation);
+        sessions
+            .index()
+            .incarnations
+            .range(earlier)
+            .next()
+            .is_some()
+    }
+
+    /// Returns the distinct grants of the sessions that gateways have opened.
+    pub fn gateway_grants(&self) -> Vec<GatewayGrant> {
+        let sessions = self.shared.sessions.read();
+        sessions.index().gateways.keys().cloned().collect()
+    }
+
+    /// Returns the distinct grants of the sessions that policies have authorized.
+    pub fn policy_grants(&self) -> Vec<Grant> {
+        let sessions = self.shared.sessions.read();
+        let policies = sessions.index().policies.iter();
+        policies.map(|(grant, _)| grant.clone()).collect()
+    }
+
+    /// Returns whether a CA has authorized any session.
+    pub fn has_authority_grants(&self) -> bool {
+        self.shared.sessions.read().index().certificates > 0
     }
 
     /// Like [`Reader::sessions_where`], but returns only identifying fields, oldest first. Much cheaper in bulk.

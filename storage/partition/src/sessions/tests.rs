@@ -50,6 +50,37 @@ fn plain_clients_connect_their_device_once_and_other_modules_do_not() {
 }
 
 #[test]
+fn the_index_follows_takeovers_renewals_and_ends() {
+    let mut sessions = Sessions::default();
+    sessions.insert(b"dev", state(1));
+    sessions.insert(
+        b"dev",
+        SessionState {
+            node: NodeId(2),
+            ..state(2)
+        },
+    );
+    assert!(sessions.index().summaries.keys().eq([&NodeId(2)]));
+    let grant = roost_model::GatewayGrant {
+        gateway: roost_model::DeviceId::parse("gateway").unwrap(),
+        scopes: Vec::new(),
+        proof: roost_model::GatewayProof::Session(ConnectionEpoch(9)),
+    };
+    let credential = SessionCredential {
+        auth: state(2).auth,
+        grant: Grant::Gateway(Box::new(grant.clone())),
+        key: None,
+        expires_at: None,
+    };
+    for _ in 0..2 {
+        sessions.renew(b"dev", ConnectionEpoch(2), credential.clone());
+        assert_eq!(sessions.index().gateways.get(&grant), Some(&1));
+    }
+    sessions.remove(b"dev");
+    assert_eq!(*sessions.index(), SessionIndex::default());
+}
+
+#[test]
 fn a_session_admits_its_next_number_only() {
     let mut sessions = Sessions::default();
     sessions.insert(b"dev", state(5));

@@ -1,0 +1,145 @@
+//! A leader change with too many sessions to list.
+
+use std::sync::atomic::{AtomicU64, Ordering};
+
+use metrics::{Counter, Gauge, Histogram, Key, KeyName, Metadata, Recorder, SharedString, Unit};
+use roost_edge::Delivery;
+use roost_model::twin::{Patch, SectionChange, TwinLimits};
+use roost_model::{Limits, Precondition};
+use roost_partition::UpdateTwin;
+
+use super::*;
+
+const SESSIONS: usize = 300;
+
+/// Counts the work of confirming sessions, on all nodes together.
+#[derive(Default)]
+struct Work {
+    listed_sessions: Arc<AtomicU64>,
+    differing_buckets: Arc<AtomicU64>,
+}
+
+impl Recorder for Work {
+    fn describe_counter(&self, _: KeyName, _: Option<Unit>, _: SharedString) {}
+    fn describe_gauge(&self, _: KeyName, _: Option<Unit>, _: SharedString) {}
+    fn describe_histogram(&self, _: KeyName, _: Option<Unit>, _: SharedString) {}
+
+    fn register_counter(&self, key: &Key, _: &Metadata<'_>) -> Counter {
+        match key.name() {
+            "roost_link_sessions_confirmed_total" => {
+                Counter::from_arc(Arc::clone(&self.listed_sessions))
+            }
+            "roost_link_buckets_differed_total" => {
+                Counter::from_arc(Arc::clone(&self.differing_buckets))
+            }
+            _ => Counter::noop(),
+        }
+    }
+
+    fn register_gauge(&self, _: &Key, _: &Metadata<'_>) -> Gauge {
+        Gauge::noop()
+    }
+
+    fn register_histogram(&self, _: &Key, _: &Metadata<'_>) -> Histogram {
+        Histogram::noop()
+    }
+}
+
+/// Connects [`SESSIONS`] new devices of one partition, and subscribes them to their desired properties.
+fn connect_fleet(
+    world: &mut World,
+    workload: &Workload,
+    edge: NodeId,
+    partition: PartitionId,
+) -> Vec<Session> {
+    let numbers = workload.devices()..workload.devices() + SESSIONS;
+    let node = &world.nodes[&edge];
+    let names = (0..u32::MAX)
+        .map(|number| format!("idle{number}"))
+        .filter(|name| partition_of(&DeviceId::parse(name).unwrap(), PARTITIONS) == partition);
+    for name in names.take(SESSIONS) {
+        workload.register(node, node.services().unwrap(), vec![name]);
+    }
+    assert!(
+        world
+            .run_until(LIMIT, |_| workload.devices() == numbers.end)
+            .unwrap()
+    );
+    let slots = Vec::from_iter(numbers.map(|number| workload.attach(&world.nodes[&edge], number)));
+    let are_attached = |_: &mut World| slots.iter().all(|slot| slot.lock().is_some());
+    assert!(world.run_until(LIMIT, are_attached).unwrap());
+    let subscribing = Vec::from_iter(slots.iter().map(|slot| {
+        let session = slot.lock().take().unwrap();
+        async move {
+            let desired = |channels: Channels| channels.with(Channel::DesiredProperties);
+            session.subscribe(desired).await.unwrap();
+            session
+        }
+    }));
+    command(world, edge.0, |_| futures::future::join_all(subscribing))
+}
+
+#[test]
+fn a_new_leader_is_told_only_of_the_sessions_that_differ() {
+    let _in_place = InPlace::enter();
+    let (mut world, workload) = inhabited(1, "idle-sessions");
+    let (leader, edge) = leader_and_edge(&world);
+    let partition = partition_of(&device().device, PARTITIONS);
+    let mut sessions = connect_fleet(&mut world, &workload, edge, partition);
+    let ended = sessions.pop().unwrap();
+
+    // The leader commits two changes, and dies without notifying the edge.
+    let limits = Limits::default();
+    let patch = Patch::new(serde_json::from_str(r#"{"a":1}"#).unwrap(), &limits).unwrap();
+    let commands: Vec<Command> = vec![
+        Command::Detach(Detach {
+            identity: ended.identity().clone(),
+            epoch: ended.epoch(),
+            why: DetachReason::GraceExpired,
+        }),
+        UpdateTwin {
+            identity: sessions[0].identity().clone(),
+            precondition: Precondition::Any,
+            replace: false,
+            tags: None,
+            desired: Some(SectionChange::Merge(patch)),
+            limits: TwinLimits::from(&limits),
+        }
+        .into(),
+    ];
+    let services = world.nodes[&leader].services().unwrap();
+    let handle = services.system.unit().partition(partition).unwrap();
+    let Role::Leader { term } = *handle.role().borrow() else {
+        panic!("leadership has moved");
+    };
+    let proposed = async move { handle.propose_many(term, commands).await };
+    command(&mut world, leader.0, |_| proposed).unwrap();
+    let work = Work::default();
+    metrics::with_local_recorder(&work, || {
+        world.crash(leader, Loss::Nothing).unwrap();
+        // Longer than the session grace period.
+        pass(&mut world, 20_000);
+    });
+
+    assert_eq!(
+        ended.closed().now_or_never(),
+        Some(CloseReason::Unreachable)
+    );
+    let delivery = sessions[0].next_delivery().now_or_never();
+    assert!(
+        matches!(delivery, Some(Delivery::Desired { version: 2, .. })),
+        "{delivery:?}"
+    );
+    for session in &sessions {
+        assert_eq!(session.closed().now_or_never(), None);
+        assert_eq!(
+            held(&world, edge, session.identity()),
+            Some(session.epoch())
+        );
+    }
+    // The ended session is still in the edge's table, so each further leader change lists it again.
+    let listed = work.listed_sessions.load(Ordering::Relaxed);
+    assert!((1..=3).contains(&listed), "{listed}");
+    let buckets = work.differing_buckets.load(Ordering::Relaxed);
+    assert!((2..=4).contains(&buckets), "{buckets}");
+}
