@@ -23,7 +23,7 @@ use roost_partition::{AppendEvents, AppendRejection, Command, Envelope, HubEvent
 use tokio::sync::{mpsc, oneshot, watch};
 use tokio::time::{Instant, sleep_until};
 
-use self::batching::Batching;
+use self::batching::{Batching, detach_delay};
 use crate::budget::{BackgroundBudget, LatencySource, has_device_write};
 use crate::clock::Clock;
 use crate::meta::{MetaState, UPGRADE_UNFINISHED};
@@ -267,18 +267,6 @@ async fn wait_until(deadline: Option<Instant>) {
         Some(deadline) if deadline <= Instant::now() => {}
         Some(deadline) => sleep_until(deadline).await,
         None => std::future::pending().await,
-    }
-}
-
-/// Returns how much longer `items` may wait to share another write's entry. No device waits for a detach.
-fn detach_delay(items: &[Item]) -> std::time::Duration {
-    /// The smallest window of detaches at an edge, which waiting must not throttle.
-    const ENOUGH_DETACHES: usize = 16;
-    let is_detach = |item: &Item| matches!(item.work, Proposed::Command(Command::Detach(_), _));
-    if items.len() < ENOUGH_DETACHES && items.iter().all(is_detach) {
-        std::time::Duration::from_millis(roost_model::experiment!("DETACH_MS", 10))
-    } else {
-        std::time::Duration::ZERO
     }
 }
 

@@ -7,7 +7,10 @@ use std::collections::VecDeque;
 use std::time::Duration;
 
 use roost_model::experiment;
+use roost_partition::Command;
 use tokio::time::Instant;
+
+use super::{Item, Proposed};
 
 /// Entries proposed and not yet applied, per partition.
 const MAX_IN_FLIGHT: usize = 4;
@@ -96,5 +99,17 @@ impl Batching {
         }
         let delay = self.commit_time * experiment!("WAITPCT", 100) as u32 / 100;
         Some(queued.since + delay.min(Duration::from_millis(experiment!("WAITMS", 5))))
+    }
+}
+
+/// Returns how much longer `items` may wait to share another write's entry. No device waits for a detach.
+pub(super) fn detach_delay(items: &[Item]) -> Duration {
+    /// The smallest window of detaches at an edge, which waiting must not throttle.
+    const ENOUGH_DETACHES: usize = 16;
+    let is_detach = |item: &Item| matches!(item.work, Proposed::Command(Command::Detach(_), _));
+    if items.len() < ENOUGH_DETACHES && items.iter().all(is_detach) {
+        Duration::from_millis(experiment!("DETACH_MS", 10))
+    } else {
+        Duration::ZERO
     }
 }
