@@ -6,6 +6,7 @@ pub(crate) mod health;
 pub(crate) mod hosted_unit;
 pub(crate) mod node_jitter;
 pub(crate) mod partition;
+mod pipeline;
 pub(crate) mod proposer;
 pub(crate) mod raft;
 pub(crate) mod storage;

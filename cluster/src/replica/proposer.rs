@@ -13,8 +13,7 @@ mod batching;
 use std::sync::Arc;
 
 use bytes::{Bytes, BytesMut};
-use futures::stream::FuturesUnordered;
-use futures::{FutureExt as _, StreamExt as _};
+use futures::FutureExt as _;
 use openraft::errors::ClientWriteError;
 use openraft::impls::OneshotResponder;
 use roost_engine::SeededBug;
@@ -28,6 +27,7 @@ use crate::budget::{BackgroundBudget, LatencySource, has_device_write};
 use crate::clock::Clock;
 use crate::meta::{MetaState, UPGRADE_UNFINISHED};
 use crate::metrics;
+use crate::replica::pipeline::Pipeline;
 use crate::replica::raft::Raft;
 use crate::replica::raft::encoding::log_id;
 use crate::replica::raft::types::{Proposal, Reply, TypeConfig};
@@ -224,7 +224,7 @@ async fn run(
     budget: BackgroundBudget,
     mut queue: mpsc::Receiver<Item>,
 ) {
-    let mut in_flight = FuturesUnordered::new();
+    let mut in_flight = Pipeline::new();
     let mut batching = Batching::default();
     let mut items = Vec::new();
     let mut is_open = true;
@@ -233,7 +233,7 @@ async fn run(
         let known = items.len();
         tokio::select! {
             biased;
-            Some((writes, took, is_for_device)) = in_flight.next() => {
+            Some((writes, took, is_for_device)) = in_flight.next_finished() => {
                 if is_for_device {
                     budget.record_latency(LatencySource::Leader, took);
                 }
@@ -258,7 +258,7 @@ async fn run(
             }
         }
     }
-    while in_flight.next().await.is_some() {}
+    while in_flight.next_finished().await.is_some() {}
 }
 
 /// Waits until `deadline`, or forever without one. Unlike a timer, it does not round a past deadline up.

@@ -7,7 +7,6 @@ use std::time::Duration;
 use bytes::{Buf as _, Bytes, BytesMut};
 use dashmap::DashMap;
 use futures::StreamExt as _;
-use futures::stream::FuturesOrdered;
 use openraft::EntryPayload;
 use openraft::raft::{AppendEntriesRequest, StreamAppendResult, VoteRequest};
 use roost_engine::GroupId;
@@ -36,6 +35,7 @@ use crate::metrics;
 use crate::net::message_kinds;
 use crate::net::refusal::{BEHIND, MALFORMED, NO_SUCH_GROUP, STOPPED, refused};
 use crate::net::rpc::{Refused, Stream, StreamReceiver};
+use crate::replica::pipeline::Pipeline;
 
 type Snapshot = openraft::alias::SnapshotOf<TypeConfig, SnapshotData>;
 
@@ -221,13 +221,13 @@ impl RaftServer {
         sender.make_urgent();
         // `Raft::stream_append` does this in two tasks and wakes both for each request, which costs a second thread's
         // wake-up.
-        let mut results = FuturesOrdered::new();
+        let mut results = Pipeline::new();
         let mut is_open = true;
         let mut unsampled = 0;
         loop {
             tokio::select! {
                 biased;
-                Some(result) = results.next() => {
+                Some(result) = results.next_in_order() => {
                     let Ok(result): Result<StreamAppendResult<TypeConfig>, Refused> = result else {
                         break;
                     };
@@ -245,7 +245,7 @@ impl RaftServer {
                     };
                     let is_timed = group != META_GROUP && is_sample(&request, &mut unsampled);
                     // The cooperative budget could let a later request reach the replica first.
-                    results.push_back(unconstrained(self.append_timed(&raft, request, is_timed)));
+                    results.push(unconstrained(self.append_timed(&raft, request, is_timed)));
                 }
                 else => break,
             }
