@@ -51,7 +51,7 @@ pub(crate) struct Shared {
     pub(crate) started: Instant,
     /// None where this layer shares the serving runtime, as in the simulation.
     pub(crate) consensus: Option<ConsensusRuntime>,
-    /// The runtime of the layer above.
+    /// The runtime that serves clients and runs the actors.
     pub(crate) serving: Handle,
     /// Timer delay of the serving runtime. The network measures its own runtime.
     pub(crate) lateness: Lateness,
@@ -71,7 +71,7 @@ pub(crate) struct Shared {
     pub(crate) first_unit: Arc<HostedUnit>,
     /// A deleted hub stays until its replicas have stopped.
     pub(crate) units: RwLock<BTreeMap<UnitId, Arc<HostedUnit>>>,
-    /// The newest hub when this start of the node was admitted.
+    /// The newest hub at the time the cluster admitted this incarnation of the node.
     pub(crate) last_unit_at_start: OnceLock<UnitId>,
     /// The incarnations that have announced their shutdown, by node.
     pub(crate) leaving: Mutex<BTreeMap<NodeId, Incarnation>>,
@@ -82,7 +82,7 @@ pub(crate) struct Shared {
     pub(crate) addresses: LocalAddresses,
     /// Held while replicas are opened or closed.
     pub(crate) hosting: tokio::sync::Mutex<()>,
-    /// Whether any peer has called this process. They dial the address that the meta state has for it.
+    /// Whether any peer has contacted this process, which shows that its address in the meta state is reachable.
     pub(crate) was_called: AtomicBool,
     pub(crate) failed: watch::Sender<Option<String>>,
     pub(crate) stop: CancellationToken,

@@ -29,7 +29,7 @@ pub use self::identity::TlsError;
 pub use self::key::{InvalidKey, private_key_from};
 pub use self::reload::ServerTls;
 use possession::PossessionVerifier;
-use sessions::ShortSessions;
+use sessions::BoundedSessionCache;
 
 /// The suites chosen if the client offers them. Processors accelerate SHA-256, but rarely the SHA-384 of AES-256 suites.
 const PREFERRED_SUITES: [CipherSuite; 3] = [
@@ -131,7 +131,7 @@ fn server_config(
         .with_safe_default_protocol_versions()?
         .with_client_cert_verifier(Arc::new(PossessionVerifier::new()))
         .with_cert_resolver(certificates);
-    config.session_storage = Arc::new(ShortSessions::new());
+    config.session_storage = Arc::new(BoundedSessionCache::new());
     config.ticketer = rustls::crypto::ring::Ticketer::new()?;
     config.send_tls13_tickets = 1;
     config.ignore_client_order = roost_model::experiment!("TLS_SHA256", 1) != 0;

@@ -1,4 +1,4 @@
-//! Errors in the terms of MQTT: a CONNACK code, or the reason of a closed connection.
+//! MQTT errors: CONNACK codes, and reasons for closing a connection.
 
 use ntex_mqtt::MqttProtocolError;
 use ntex_mqtt::error::PayloadError;
@@ -68,14 +68,14 @@ impl ConnectRefusal {
     }
 }
 
-/// Why a packet of a session closes the connection: MQTT 3.1.1 can't refuse it otherwise.
+/// A packet error that closes the connection, since MQTT 3.1.1 has no other way to reject a packet.
 #[derive(Debug, Error)]
 pub(crate) enum PacketError {
     #[error("the topic {0}")]
     ForeignTopic(NotTelemetry),
     #[error("the payload did not arrive: {0}")]
     Payload(#[from] PayloadError),
-    #[error("one packet names {0} topic filters, and a device has about ten")]
+    #[error("too many topic filters in one packet: {0}")]
     ManyFilters(usize),
     #[error("the hub refused the message: {0}")]
     Hub(#[from] Refusal),
@@ -84,7 +84,7 @@ pub(crate) enum PacketError {
 /// A topic to which a client may not publish, and the one that it may have meant.
 #[derive(Debug, Error)]
 #[error(
-    "{topic:?} is not one of this device or module, whose messages go to {own}/messages/events/"
+    "{topic:?} is not allowed for this device or module: publish telemetry to {own}/messages/events/"
 )]
 pub(crate) struct NotTelemetry {
     topic: Box<str>,
@@ -112,7 +112,7 @@ impl PacketError {
     }
 }
 
-/// A control packet above the limit. It travels through the framework as an error of the socket.
+/// A control packet that exceeds the size limit. It passes through ntex-mqtt as an I/O error.
 #[derive(Debug, Error)]
 #[error("{} has more than {limit} bytes", packet_name(*.kind))]
 pub(crate) struct PacketTooLong {
@@ -288,7 +288,7 @@ mod tests {
     }
 
     #[test]
-    fn a_long_foreign_topic_is_cut_for_the_log() {
+    fn a_long_foreign_topic_is_truncated_for_the_log() {
         let error = PacketError::ForeignTopic(foreign(&"t".repeat(60_000)));
         assert!(error.to_string().len() < 300);
     }

@@ -19,7 +19,7 @@ pub struct ClusterStatus {
     pub partitions: Vec<PartitionStatus>,
 }
 
-/// One node of the roster.
+/// A member of the cluster.
 #[derive(Debug, Clone, Deserialize)]
 pub struct NodeStatus {
     pub id: u64,
@@ -42,12 +42,12 @@ pub struct PartitionStatus {
     pub purged_index: Option<u64>,
     /// The last entry that the answering node has applied.
     pub applied_index: Option<u64>,
-    /// At the leader: what each replica is known to have.
+    /// The last log index replicated to each node. Only the leader reports it.
     pub replicated: Option<BTreeMap<u64, Option<u64>>>,
 }
 
 impl ClusterStatus {
-    /// How many partitions each node leads, in the order of the roster.
+    /// How many partitions each node leads, in the order of `nodes`.
     pub fn leaders(&self) -> Vec<(u64, usize)> {
         let led_by = |id| {
             self.partitions
@@ -80,7 +80,7 @@ impl ClusterStatus {
                 .all(|partition| partition.leader.is_some())
     }
 
-    /// Whether every partition is led by another node than `dead`.
+    /// Whether every partition has a leader other than `dead`.
     pub fn is_led_without(&self, dead: u64) -> bool {
         let survives = |leader: Option<u64>| leader.is_some_and(|leader| leader != dead);
         self.partitions

@@ -29,7 +29,7 @@ impl Nemesis {
         let status = anyone
             .until_led("even leaders", RETURN, ClusterStatus::is_even)
             .await?;
-        let victim = status.busiest().context("the roster is empty")?;
+        let victim = status.busiest().context("the cluster has no nodes")?;
         let led = status
             .partitions
             .iter()

@@ -37,7 +37,7 @@ impl Nemesis {
         let status = status
             .until_led("even leaders", RETURN, |status| self.settled(status))
             .await?;
-        let (victim, led) = self.choose(&status).context("the roster is empty")?;
+        let (victim, led) = self.choose(&status).context("the cluster has no nodes")?;
         let survivor = if victim == 1 { 2 } else { 1 };
         let witness = self.fleet.service(survivor)?;
 

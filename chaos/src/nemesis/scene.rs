@@ -85,7 +85,7 @@ impl Scene {
     /// The place whose node leads the most partitions.
     pub(super) async fn busiest(&mut self) -> anyhow::Result<(u64, usize)> {
         let places = self.by_leaders().await?;
-        places.first().copied().context("the roster is empty")
+        places.first().copied().context("the cluster has no nodes")
     }
 
     /// A client of a node that is in none of these places.

@@ -8,10 +8,10 @@ use crate::hub::{Hub, PARTITIONS, PATIENCE, SECOND_HUB, device};
 
 const FIRST_HUB: &str = "fleet.example.com";
 
-async fn refuses(operator: &Operator, line: &str, cause: &str) -> anyhow::Result<()> {
+async fn expect_failure(operator: &Operator, line: &str, cause: &str) -> anyhow::Result<()> {
     match run(operator, line).await {
-        Err(told) if told.to_string().contains(cause) => Ok(()),
-        told => bail!("`{line}` does not fail with `{cause}`: {told:?}"),
+        Err(error) if error.to_string().contains(cause) => Ok(()),
+        output => bail!("`{line}` does not fail with `{cause}`: {output:?}"),
     }
 }
 
@@ -40,8 +40,8 @@ async fn bodies(owner: &ServiceClient, partitions: u16) -> anyhow::Result<Vec<St
     Ok(bodies)
 }
 
-/// The first hub on nodes 1 to 3, the second on nodes 3 to 5. Returns the connection string of the second one's owner.
-async fn two_hubs(hub: &mut Hub) -> anyhow::Result<String> {
+/// Places the first hub on nodes 1 to 3 and a second on nodes 3 to 5. Returns the second's owner connection string.
+async fn create_two_hubs(hub: &mut Hub) -> anyhow::Result<String> {
     let confined = run(
         &hub.fleet.operator(1),
         &format!("hub move {FIRST_HUB} --to 1,2,3"),
@@ -74,8 +74,8 @@ async fn two_hubs(hub: &mut Hub) -> anyhow::Result<String> {
     Ok(owner.context("no connection string")?.to_owned())
 }
 
-/// Its only node was retired by the rescue of the second hub.
-async fn rescue_and_delete_the_lone_hub(hub: &Hub) -> anyhow::Result<()> {
+/// Rescues and deletes `lone.test`, whose only node was retired by the rescue of the second hub.
+async fn rescue_and_delete_single_node_hub(hub: &Hub) -> anyhow::Result<()> {
     let operator = hub.cluster_operator(1);
     let rescue = "hub rescue lone.test --lost 5 --accept-loss 0 --yes";
     run(&operator, rescue).await?;
@@ -85,7 +85,7 @@ async fn rescue_and_delete_the_lone_hub(hub: &Hub) -> anyhow::Result<()> {
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_hub_is_rescued_and_restored_while_the_other_serves() -> anyhow::Result<()> {
     let mut hub = Hub::new("one-hub", 3).await?;
-    let key = two_hubs(&mut hub).await?;
+    let key = create_two_hubs(&mut hub).await?;
     let operator = hub.cluster_operator(1);
     let second = hub.fleet.service_as(1, &key)?;
     let owner = hub.fleet.operator(1).with_connection_string(&key);
@@ -98,7 +98,7 @@ async fn a_hub_is_rescued_and_restored_while_the_other_serves() -> anyhow::Resul
         hub.send_from(&pump, 1, b"before")
     })
     .await?;
-    refuses(
+    expect_failure(
         &operator,
         &format!("{rescue} --lost 4 --yes"),
         "nothing to rescue",
@@ -106,22 +106,22 @@ async fn a_hub_is_rescued_and_restored_while_the_other_serves() -> anyhow::Resul
     .await?;
     hub.fleet.kill(5)?;
     let connected = until("the first hub", PATIENCE, || hub.send(2, b"meanwhile")).await?;
-    until("advice", PATIENCE, || {
-        refuses(&operator, "cluster status", &rescue)
+    until("the status to suggest a rescue", PATIENCE, || {
+        expect_failure(&operator, "cluster status", &rescue)
     })
     .await?;
-    refuses(&operator, "cluster remove --id 5", &rescue).await?;
-    refuses(
+    expect_failure(&operator, "cluster remove --id 5", &rescue).await?;
+    expect_failure(
         &operator,
         &format!("hub move {SECOND_HUB} --to 1,2,3"),
         "have no leader",
     )
     .await?;
-    refuses(&operator, &format!("{rescue} --lost 5 --yes"), "nodes 4, 5").await?;
-    refuses(&operator, &format!("{rescue} --lost 4,5"), "not confirmed").await?;
+    expect_failure(&operator, &format!("{rescue} --lost 5 --yes"), "nodes 4, 5").await?;
+    expect_failure(&operator, &format!("{rescue} --lost 4,5"), "not confirmed").await?;
     assert!(run(&operator, &rescue).await?.contains("--lost 4,5"));
     run(&operator, &format!("{rescue} --lost 4,5 --yes")).await?;
-    rescue_and_delete_the_lone_hub(&hub).await?;
+    rescue_and_delete_single_node_hub(&hub).await?;
     hub.until_whole(1..=3).await?;
     hub.send_from(&pump, 2, b"rescued").await?;
     let mut events = bodies(&second, 2).await?;
@@ -150,7 +150,7 @@ async fn a_hub_is_rescued_and_restored_while_the_other_serves() -> anyhow::Resul
     .await?;
     owner.run(&["backup", &file]).await?;
     let before = hubs(&operator).await?;
-    refuses(
+    expect_failure(
         &operator,
         &restore,
         &format!("has the name or alias {SECOND_HUB}"),
@@ -158,10 +158,12 @@ async fn a_hub_is_rescued_and_restored_while_the_other_serves() -> anyhow::Resul
     .await?;
     assert_eq!(hubs(&operator).await?, before);
     run(&operator, &format!("hub delete {SECOND_HUB} --yes")).await?;
-    let told = run(&operator, &format!("{restore} --homes --pause-routes")).await?;
+    let output = run(&operator, &format!("{restore} --homes --pause-routes")).await?;
     assert!(
-        told.contains("hook to ") && told.contains("127.0.26.99") && told.contains("(paused)"),
-        "{told}"
+        output.contains("hook to ")
+            && output.contains("127.0.26.99")
+            && output.contains("(paused)"),
+        "{output}"
     );
     hub.until_whole(1..=3).await?;
     hub.send_from(&pump, 3, b"restored").await?;
@@ -169,7 +171,7 @@ async fn a_hub_is_rescued_and_restored_while_the_other_serves() -> anyhow::Resul
     events.dedup();
     assert_eq!(events, ["before", "rescued", "restored"]);
     assert_eq!(hubs(&operator).await?[1]["home"], json!([1, 2, 3]));
-    refuses(
+    expect_failure(
         &owner,
         "hub set limits.max_identities=6",
         "must not exceed 5",
@@ -188,7 +190,7 @@ async fn restores_a_copy_of_the_first_hub(hub: &Hub) -> anyhow::Result<()> {
     let whole = std::fs::read(&file)?;
     let cut = hub.file("cut.backup");
     std::fs::write(&cut, &whole[..whole.len() - 100])?;
-    refuses(
+    expect_failure(
         &operator,
         &format!("restore {cut} --cluster --name copy.test"),
         "cut off",

@@ -44,4 +44,4 @@ pub(crate) use routing::{endpoint_named, position_of, remove_endpoint, route_pos
 pub(crate) use sse::SseParser;
 pub(crate) use target::{Target, TargetArgs};
 pub(crate) use transport::http_client;
-pub(crate) use trust::trusting;
+pub(crate) use trust::load_tls_config;

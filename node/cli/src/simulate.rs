@@ -25,7 +25,7 @@ use tokio::sync::Semaphore;
 use tokio::task::JoinSet;
 use tokio_util::sync::CancellationToken;
 
-use crate::service::{ServiceClient, ServiceError, Target, trusting};
+use crate::service::{ServiceClient, ServiceError, Target, load_tls_config};
 
 use device::SimulatedDevice;
 use stats::Stats;
@@ -116,7 +116,7 @@ impl Shared {
         let ca = target.ca().ok_or(SimulationError::NoAuthority)?;
         Ok(Self {
             places: places(target, plan.port)?,
-            tls: Arc::new(trusting(ca)?),
+            tls: Arc::new(load_tls_config(ca)?),
             host: target.credential.hub().clone(),
             stats: Stats::default(),
             connecting: Semaphore::new(MAX_CONCURRENT_CONNECTS),

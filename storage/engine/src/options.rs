@@ -14,8 +14,8 @@ const SYNC_STEP_BYTES: u64 = 1 << 20;
 
 /// The ceiling of the auto-tuned rate limit for flushes and compactions, in bytes per second. The rate falls to a
 /// twentieth when idle, and grows by 5 % every 0.4 s on demand. An unthrottled flush delays every fsync, by half a
-/// second and more on a slow disk; one that is slower than a client fills the next memtables stalls all writes for
-/// seconds. The rate starts at half, so that the flush of a crash recovery is not slowed.
+/// second and more on a slow disk; a flush that cannot keep up with clients stalls all writes for seconds.
+/// The rate starts at half the ceiling, so that the flush during crash recovery is not slowed.
 const BACKGROUND_BYTES: i64 = 1280 << 20;
 /// The log's write rate, in bytes per second, while its flushes are behind: half their lowest rate, so that they catch
 /// up. This slows a flooding client, whereas a write stop would block all clients for a second.
@@ -25,7 +25,7 @@ const BACKGROUND_STEP: Duration = Duration::from_millis(4);
 /// Compactions get priority over flushes once in this many times; RocksDB's default.
 const BACKGROUND_FAIRNESS: i32 = 10;
 
-/// The log and the state. Each runs one flush and one compaction at a time, on threads that the process shares.
+/// The number of databases: log and state. Each runs one flush and one compaction at a time, on shared threads.
 const DATABASES: i32 = 2;
 
 /// The format version of table files, the default of RocksDB 11.8. A node that is rolled back must be able to
@@ -40,7 +40,7 @@ const SHARD_ARENA_BYTES: usize = 64 << 10;
 const DISPOSABLE: &str = "allow_fallocate=false;avoid_flush_during_shutdown=true;\
                           max_file_opening_threads=1;info_log_level=FATAL_LEVEL";
 
-/// The length of the key prefix that the entries of a group share, and of the whole key of a mark.
+/// The length of the key prefix that a group's entries share. Metadata keys, such as a vote's, have the same length.
 const LOG_PREFIX_BYTES: usize = 5;
 /// The length of the key prefix that the rows of a replica share.
 const STATE_PREFIX_BYTES: usize = 8;
@@ -244,18 +244,18 @@ mod tests {
                 database.compact_range(None::<&str>, None::<&str>);
             })
         };
-        let (tell, compacting) = mpsc::sync_channel(8);
+        let (started, compacting) = mpsc::sync_channel(8);
         let (hold, held) = mpsc::sync_channel::<()>(0);
         let mut log = LogOptions::default().database().unwrap();
         let mut state = StateOptions::default().database().unwrap();
-        let tell_of_log = tell.clone();
+        let log_started = started.clone();
         log.set_compaction_filter("log", move |_, _: &[u8], _: &[u8]| {
-            tell_of_log.send("log").unwrap();
+            log_started.send("log").unwrap();
             held.recv().unwrap_err();
             CompactionDecision::Remove
         });
         state.set_compaction_filter("state", move |_, _: &[u8], _: &[u8]| {
-            tell.send("state").unwrap();
+            started.send("state").unwrap();
             CompactionDecision::Remove
         });
         let log = compact(log);
@@ -289,15 +289,18 @@ mod tests {
         let database = rocksdb::DB::open(&options, dir.path()).unwrap();
         // RocksDB starts at half the rate, and retunes on the first write after a hundred refill periods.
         std::thread::sleep(101 * BACKGROUND_STEP);
-        let least = BACKGROUND_BYTES as usize / 20;
+        let min_rate = BACKGROUND_BYTES as usize / 20;
         let begin = Instant::now();
         for number in 0..16_u8 {
-            let value = vec![number; least / 8];
+            let value = vec![number; min_rate / 8];
             database.put([number], value).unwrap();
         }
         database.flush().unwrap();
         let took = begin.elapsed();
         let bound = Duration::from_secs(1);
-        assert!(took > bound, "what may take two seconds took {took:?}");
+        assert!(
+            took > bound,
+            "a rate-limited flush should take about 2 s, but took {took:?}"
+        );
     }
 }

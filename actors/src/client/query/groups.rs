@@ -32,7 +32,7 @@ impl Running<'_> {
         columns: &[Column<GroupTerm>],
         from: Option<Position>,
     ) -> Result<Gathered, HubError> {
-        let beyond = match from {
+        let after = match from {
             Some(Position::Place(place)) => Some(place),
             Some(Position::Key { .. }) => return Err(invalid_continuation()),
             None => None,
@@ -40,7 +40,7 @@ impl Running<'_> {
 
         let groups = Mutex::new(Groups::default());
         stream::iter(self.partitions.clone())
-            .map(|partition| self.count(partition, &groups))
+            .map(|partition| self.merge_partition_groups(partition, &groups))
             .buffer_unordered(AT_ONCE)
             .try_for_each(|()| ready(Ok(())))
             .await?;
@@ -49,12 +49,16 @@ impl Running<'_> {
         let columns = columns.to_vec();
         let limit = self.limit;
         let count = groups.by_key.len();
-        let page = move || page(groups, &order, &columns, beyond.as_ref(), limit);
+        let page = move || page(groups, &order, &columns, after.as_ref(), limit);
         offload::run(count, page).await?
     }
 
     /// Merges a partition's groups into `groups` as they arrive, so that each group is in memory only once.
-    async fn count(&self, partition: PartitionId, groups: &Mutex<Groups>) -> Result<(), HubError> {
+    async fn merge_partition_groups(
+        &self,
+        partition: PartitionId,
+        groups: &Mutex<Groups>,
+    ) -> Result<(), HubError> {
         let mut slice = QuerySlice {
             limit: u32::MAX,
             bytes: u32::MAX,
@@ -66,7 +70,7 @@ impl Running<'_> {
                 return Err(plan_mismatch());
             };
             let mut groups = groups.lock().await;
-            *groups = std::mem::take(&mut *groups).with(found).await?;
+            *groups = std::mem::take(&mut *groups).merge_all(found).await?;
             drop(groups);
             match answer.next {
                 None => return Ok(()),
@@ -76,12 +80,12 @@ impl Running<'_> {
     }
 }
 
-/// Sorts the groups and returns the first page after `beyond`.
+/// Sorts the groups and returns the first page that follows the position `after`.
 fn page(
     groups: Groups,
     order: &[SortKey],
     columns: &[Column<GroupTerm>],
-    beyond: Option<&SortPlace>,
+    after: Option<&SortPlace>,
     limit: usize,
 ) -> Result<Gathered, HubError> {
     let descending = if order.is_empty() {
@@ -89,19 +93,19 @@ fn page(
     } else {
         order.iter().map(|key| key.descending).collect()
     };
-    let mut placed: Vec<_> = groups
+    let mut sorted: Vec<_> = groups
         .by_key
         .into_values()
-        .map(|group| (place(&group, order), group))
+        .map(|group| (sort_position(&group, order), group))
         .collect();
-    if let Some(beyond) = beyond {
-        placed.retain(|(place, _)| place.compare(beyond, &descending).is_gt());
+    if let Some(after) = after {
+        sorted.retain(|(place, _)| place.compare(after, &descending).is_gt());
     }
-    placed.sort_unstable_by(|(one, _), (other, _)| one.compare(other, &descending));
+    sorted.sort_unstable_by(|(one, _), (other, _)| one.compare(other, &descending));
     let mut rows = Vec::new();
     let mut bytes = 0;
     let mut last = None;
-    for (place, group) in placed {
+    for (place, group) in sorted {
         if rows.len() >= limit || bytes >= PAGE_BYTES as usize {
             return Ok(Gathered {
                 rows,
@@ -117,7 +121,7 @@ fn page(
 }
 
 impl Groups {
-    async fn with(mut self, parts: Vec<GroupRow>) -> Result<Groups, HubError> {
+    async fn merge_all(mut self, parts: Vec<GroupRow>) -> Result<Groups, HubError> {
         let count = parts.len();
         let merge = move || {
             let mut parts = parts.into_iter();
@@ -152,7 +156,7 @@ impl Groups {
 }
 
 /// A group's sort position: by the query's order, else by its keys. A digest breaks ties.
-fn place(group: &GroupRow, order: &[SortKey]) -> SortPlace {
+fn sort_position(group: &GroupRow, order: &[SortKey]) -> SortPlace {
     let value = |key: &SortKey| match key.term {
         SortTerm::Group(GroupTerm::Key(index)) => group.places.get(index).cloned(),
         SortTerm::Group(GroupTerm::Aggregate(index)) => group
@@ -191,7 +195,7 @@ fn json(group: &GroupRow, columns: &[Column<GroupTerm>]) -> Result<Vec<u8>, HubE
         let json = match value {
             GroupTerm::Key(index) => group.keys.get(*index).cloned().flatten(),
             GroupTerm::Aggregate(index) => match group.aggregates.get(*index) {
-                Some(aggregate) => defined(&aggregate.finish())?,
+                Some(aggregate) => encode_if_defined(&aggregate.finish())?,
                 None => None,
             },
         };
@@ -199,7 +203,7 @@ fn json(group: &GroupRow, columns: &[Column<GroupTerm>]) -> Result<Vec<u8>, HubE
             if out.len() > 1 {
                 out.push(b',');
             }
-            out.extend_from_slice(&encoded(name)?);
+            out.extend_from_slice(&encode(name)?);
             out.push(b':');
             out.extend_from_slice(&json);
         }
@@ -208,11 +212,11 @@ fn json(group: &GroupRow, columns: &[Column<GroupTerm>]) -> Result<Vec<u8>, HubE
     Ok(out)
 }
 
-fn defined(value: &SortValue) -> Result<Option<Vec<u8>>, HubError> {
-    value.is_defined().then(|| encoded(value)).transpose()
+fn encode_if_defined(value: &SortValue) -> Result<Option<Vec<u8>>, HubError> {
+    value.is_defined().then(|| encode(value)).transpose()
 }
 
-fn encoded(value: &(impl serde::Serialize + ?Sized)) -> Result<Vec<u8>, HubError> {
+fn encode(value: &(impl serde::Serialize + ?Sized)) -> Result<Vec<u8>, HubError> {
     serde_json::to_vec(value)
         .map_err(|error| HubError::new(ErrorCode::ServerError, error.to_string()))
 }
@@ -254,7 +258,7 @@ mod tests {
     }
 
     #[test]
-    fn a_page_of_groups_ends_at_its_size_and_the_next_has_the_rest() {
+    fn groups_beyond_the_page_size_limit_go_to_the_next_page() {
         let columns = [Column {
             name: "a".into(),
             value: GroupTerm::Key(0),

@@ -1,4 +1,4 @@
-//! The tokens of policies on a connection, indexed by the resource that each is for.
+//! A connection's policy tokens, indexed by resource.
 
 use std::collections::{BTreeMap, BTreeSet, HashMap};
 use std::hash::{BuildHasher as _, RandomState};
@@ -9,7 +9,8 @@ use roost_model::Timestamp;
 
 use super::Scope;
 
-/// Tokens for one path that are tried for a link, the newest first. They differ in policy or spelling.
+/// The maximum number of tokens tried per path to authorize a link, newest first. Tokens for the same path differ in
+/// policy, case or percent-encoding.
 const MAX_CANDIDATES: usize = 16;
 
 /// A verified token of a policy.
@@ -23,7 +24,7 @@ pub(crate) struct PolicyToken {
 /// The newest token of each scope.
 #[derive(Debug, Default)]
 pub(super) struct PolicyTokens {
-    /// Numbered so that the newest is the last.
+    /// Keyed by insertion order.
     by_number: BTreeMap<u64, Arc<PolicyToken>>,
     by_scope: HashMap<Scope, u64>,
     by_path: BTreeSet<(PathKey, u64)>,
@@ -51,7 +52,7 @@ impl PolicyTokens {
         self.by_number.values().next()
     }
 
-    /// Keeps a token in place of an older one of its scope.
+    /// Inserts a token, replacing any with the same scope.
     pub(super) fn insert(&mut self, token: PolicyToken) {
         let newest = self.by_number.last_key_value();
         let number = newest.map_or(0, |(number, _)| number + 1);
@@ -69,8 +70,8 @@ impl PolicyTokens {
         self.by_number.insert(number, Arc::new(token));
     }
 
-    /// Returns the tokens whose path is a prefix of `resource` in some spelling, the newest first. The caller verifies
-    /// them.
+    /// Returns the tokens whose path is a prefix of `resource`, ignoring case and percent-encoding, newest first. The
+    /// caller verifies them.
     pub(super) fn candidates(&self, resource: &[&str]) -> impl Iterator<Item = &Arc<PolicyToken>> {
         let mut numbers = BTreeSet::new();
         for length in 0..=resource.len() {
@@ -121,7 +122,7 @@ mod tests {
     }
 
     #[test]
-    fn a_scope_has_its_newest_token_until_that_expires() {
+    fn the_newest_token_of_a_scope_is_kept_until_it_expires() {
         let mut tokens = PolicyTokens::default();
         for (policy, end) in [("a", 30), ("b", 20), ("a", 10)] {
             tokens.insert(token(policy, "", end));
@@ -151,7 +152,7 @@ mod tests {
     }
 
     #[test]
-    fn many_tokens_for_one_path_give_few_candidates_and_hide_no_other_path() {
+    fn the_candidate_limit_applies_per_path() {
         let mut tokens = PolicyTokens::default();
         tokens.insert(token("hub", "", 1));
         for policy in 0..100 {

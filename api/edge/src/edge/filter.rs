@@ -1,4 +1,4 @@
-//! A hub's allow lists: the networks of devices and of back ends, and the policies that open the service API.
+//! A hub's allow lists: the networks of devices and of back ends, and the policies that may use the service API.
 //!
 //! A listener attaches its client's address to a handle with [`Edge::for_peer`]. Authorization and revalidation through
 //! that handle then apply the list of the selected hub.
@@ -61,7 +61,7 @@ impl Edge {
         Err(Refusal::misdirected(code, reason))
     }
 
-    /// Applies the IP filter to the address from [`Edge::for_peer`]. A handle without one does the node's own work.
+    /// Applies the IP filter to the address from [`Edge::for_peer`]. A handle without one is internal, and exempt.
     ///
     /// # Errors
     /// As [`Edge::check_address`].
@@ -83,7 +83,7 @@ impl Edge {
         self.check_peer(ClientKind::Service)
     }
 
-    /// Checks that the keys of a policy open the service API.
+    /// Checks that a policy may use the service API.
     ///
     /// # Errors
     /// 401002 if the policy is not in `access.service_policies`.

@@ -10,15 +10,15 @@ const MAX_SESSION_BYTES: usize = 4096;
 
 /// A session cache that skips oversized sessions. Their clients do a full handshake instead.
 #[derive(Debug)]
-pub(super) struct ShortSessions(Arc<ServerSessionMemoryCache>);
+pub(super) struct BoundedSessionCache(Arc<ServerSessionMemoryCache>);
 
-impl ShortSessions {
+impl BoundedSessionCache {
     pub(super) fn new() -> Self {
         Self(ServerSessionMemoryCache::new(MAX_SESSIONS))
     }
 }
 
-impl StoresServerSessions for ShortSessions {
+impl StoresServerSessions for BoundedSessionCache {
     fn put(&self, key: Vec<u8>, value: Vec<u8>) -> bool {
         value.len() <= MAX_SESSION_BYTES && self.0.put(key, value)
     }
@@ -41,8 +41,8 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_long_session_is_not_remembered() {
-        let sessions = ShortSessions::new();
+    fn an_oversized_session_is_not_cached() {
+        let sessions = BoundedSessionCache::new();
         assert!(sessions.put(vec![1], vec![0; MAX_SESSION_BYTES]));
         assert!(!sessions.put(vec![2], vec![0; MAX_SESSION_BYTES + 1]));
         assert!(sessions.get(&[1]).is_some() && sessions.get(&[2]).is_none());

@@ -54,7 +54,9 @@ fn draft(headers: &HeaderMap, mut content: Event) -> Result<MessageDraft, ApiErr
     for (name, value) in &content.properties {
         let value = value.as_deref().unwrap_or_default();
         if !is_name(name) || value.chars().any(char::is_control) {
-            let text = format!("{name} is not a property that a device can be sent");
+            let text = format!(
+                "the property {name} has an invalid name, or control characters in its value"
+            );
             return Err(ApiError::invalid(text));
         }
     }
@@ -69,7 +71,7 @@ fn draft(headers: &HeaderMap, mut content: Event) -> Result<MessageDraft, ApiErr
     let id = content.system_property(SystemProperty::MessageId);
     let limit = roost_model::limits::MAX_MESSAGE_ID_CHARS;
     if id.is_some_and(|id| id.chars().count() > limit) {
-        let text = format!("iothub-messageid has at most {limit} characters");
+        let text = format!("iothub-messageid must have at most {limit} characters");
         return Err(ApiError::invalid(text));
     }
     let expires_at = expiry(&mut content)?;
@@ -83,9 +85,9 @@ fn draft(headers: &HeaderMap, mut content: Event) -> Result<MessageDraft, ApiErr
 /// Returns the expiry, and normalizes it in `content` to the format that all SDKs read. Some SDKs send 0 for none.
 fn expiry(content: &mut Event) -> Result<Option<Timestamp>, ApiError> {
     let property = SystemProperty::AbsoluteExpiryTime;
-    let asked = content.system_property(property).map(str::to_owned);
+    let requested = content.system_property(property).map(str::to_owned);
     content.system.retain(|(name, _)| *name != property);
-    let Some(text) = asked.filter(|text| !text.is_empty() && text != "0") else {
+    let Some(text) = requested.filter(|text| !text.is_empty() && text != "0") else {
         return Ok(None);
     };
     let at = Timestamp::parse_iso(&text).map_err(|_| {

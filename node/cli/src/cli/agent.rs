@@ -18,7 +18,7 @@ use rustls::sign::{CertifiedKey, SingleCertAndKey};
 use rustls::{ClientConfig, RootCertStore};
 
 use crate::dev::DEFAULT_DATA;
-use crate::service::{TargetArgs, http_client, trusting};
+use crate::service::{TargetArgs, http_client, load_tls_config};
 
 const EXAMPLES: &str = "\
 Examples:
@@ -166,7 +166,7 @@ impl AgentArgs {
             via: None,
         };
         let target = target.resolve()?;
-        let tls = target.ca().map(trusting).transpose()?;
+        let tls = target.ca().map(load_tls_config).transpose()?;
         let connection_string = target.credential.key()?.clone();
         let ConnectionSubject::Identity(identity) = connection_string.subject else {
             bail!(
@@ -184,7 +184,7 @@ impl AgentArgs {
 
     fn tls_with_certificate(&self, certificate: &Path, key: &Path) -> anyhow::Result<ClientConfig> {
         let mut tls = match &self.ca {
-            Some(ca) => trusting(ca)?,
+            Some(ca) => load_tls_config(ca)?,
             None => {
                 let mut roots = RootCertStore::empty();
                 roots.add_parsable_certificates(rustls_native_certs::load_native_certs().certs);

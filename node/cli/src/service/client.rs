@@ -85,7 +85,7 @@ impl ServiceClient {
     /// # Errors
     /// The connection string is a device's; the CA's file is unusable.
     pub(crate) fn new(target: &Target) -> Result<Self, ServiceError> {
-        let tls = target.ca().map(trust::trusting).transpose()?;
+        let tls = target.ca().map(trust::load_tls_config).transpose()?;
         if target.credential.is_key() {
             target.policy()?;
         }

@@ -146,9 +146,9 @@ impl Provider {
             .ok()
             .filter(|url| url.scheme() == "https");
         let url = url.ok_or_else(|| failed("it is not an https URL".to_owned()))?;
-        let trusting =
-            |pem: &str| trust::trusting_bytes(pem.as_bytes(), Path::new("the issuer's CA"));
-        let tls = self.ca_certificate.as_deref().map(trusting).transpose()?;
+        let parse_ca =
+            |pem: &str| trust::parse_tls_config(pem.as_bytes(), Path::new("the issuer's CA"));
+        let tls = self.ca_certificate.as_deref().map(parse_ca).transpose()?;
         let mut request = http_client(tls, &[host_of(&url)])?
             .post(url)
             .header(CONTENT_TYPE, "application/x-www-form-urlencoded")

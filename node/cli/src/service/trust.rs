@@ -13,12 +13,12 @@ use rustls_pki_types::CertificateDer;
 ///
 /// # Errors
 /// The file cannot be read, or holds no certificate.
-pub(crate) fn trusting(file: &Path) -> Result<ClientConfig, FileError> {
-    trusting_bytes(&files::read_bytes(file)?, file)
+pub(crate) fn load_tls_config(file: &Path) -> Result<ClientConfig, FileError> {
+    parse_tls_config(&files::read_bytes(file)?, file)
 }
 
-/// Like [`trusting`], for certificates in memory. Errors name `source`.
-pub(super) fn trusting_bytes(bytes: &[u8], source: &Path) -> Result<ClientConfig, FileError> {
+/// Like [`load_tls_config`], for certificates in memory. Errors name `source`.
+pub(super) fn parse_tls_config(bytes: &[u8], source: &Path) -> Result<ClientConfig, FileError> {
     let unusable = |reason: String| FileError::new("use", source, reason);
     let given = certificates_from(bytes);
     let given = given.map_err(|error| unusable(error.to_string()))?;
@@ -46,15 +46,15 @@ mod tests {
         params.is_ca = IsCa::Ca(BasicConstraints::Unconstrained);
         params.not_before = rcgen::date_time_ymd(2026, 1, 1);
         params.not_after = rcgen::date_time_ymd(2027, 1, 1);
-        let made = params.self_signed(&KeyPair::generate().unwrap()).unwrap();
+        let certificate = params.self_signed(&KeyPair::generate().unwrap()).unwrap();
         let file = folder.join("server.pem");
-        std::fs::write(&file, format!("\u{feff}{}", made.pem())).unwrap();
-        (made.der().clone(), file)
+        std::fs::write(&file, format!("\u{feff}{}", certificate.pem())).unwrap();
+        (certificate.der().clone(), file)
     }
 
     fn verify(
         file: &Path,
-        shown: &CertificateDer<'_>,
+        presented: &CertificateDer<'_>,
         name: &str,
         day: u64,
     ) -> Result<(), rustls::Error> {
@@ -63,21 +63,21 @@ mod tests {
         let given = certificates_from(&std::fs::read(file).unwrap()).unwrap();
         let given: Vec<_> = given.into_iter().map(CertificateDer::from).collect();
         let name = ServerName::try_from(name).unwrap();
-        // Days of 2026.
+        // `day` counts from 2026-01-01.
         let now = Duration::from_secs(1_767_225_600 + day * 24 * 3600);
         let now = UnixTime::since_unix_epoch(now);
         let given = TrustedCertificates::new(given).unwrap();
         given
-            .verify_server_cert(shown, &[], &name, &[], now)
+            .verify_server_cert(presented, &[], &name, &[], now)
             .map(drop)
     }
 
     #[test]
-    fn a_server_is_trusted_by_its_own_certificate_for_its_names_and_its_time() {
+    fn a_pinned_server_certificate_is_checked_for_name_and_expiry() {
         let folder = tempfile::tempdir().unwrap();
         let (own, file) = self_signed(folder.path());
         assert_eq!(verify(&file, &own, "hub.example", 100), Ok(()));
-        assert!(trusting(&file).is_ok());
+        assert!(load_tls_config(&file).is_ok());
         let refusal = |name: &str, day| match verify(&file, &own, name, day) {
             Err(rustls::Error::InvalidCertificate(why)) => why,
             other => panic!("{other:?}"),
@@ -97,11 +97,11 @@ mod tests {
     }
 
     #[test]
-    fn a_file_without_certificates_is_named() {
+    fn the_error_for_a_file_without_certificates_has_its_path() {
         let folder = tempfile::tempdir().unwrap();
         let file = folder.path().join("ca.pem");
         std::fs::write(&file, "nothing").unwrap();
-        let refused = trusting(&file).unwrap_err().to_string();
+        let refused = load_tls_config(&file).unwrap_err().to_string();
         assert!(
             refused.contains("ca.pem") && refused.contains("no certificate"),
             "{refused}"

@@ -17,7 +17,7 @@ impl LogDrive {
         LogDrive { flusher }
     }
 
-    /// Whether nothing waits to be written.
+    /// Returns whether the write queue is empty.
     pub fn is_idle(&self) -> bool {
         self.flusher.queue.is_empty()
     }
@@ -33,8 +33,8 @@ impl LogDrive {
         self.flusher.syncs.load(Ordering::Acquire)
     }
 
-    /// Writes one batch of queued changes, and completes all of it with an error, as when the fsync after it
-    /// has failed: a restart may find it or not. The log is out of service.
+    /// Simulates a failed fsync: writes one batch of queued changes, and fails their completions. The batch may or may
+    /// not survive a restart. The log accepts no further changes.
     pub fn refuse(&self, reason: &str) {
         self.flusher.refuse(reason);
     }

@@ -22,7 +22,7 @@ pub struct AccessSettings {
     pub token_clock_skew_seconds: u32,
     /// Whether policies lose the indirect access that their permissions would otherwise give them.
     pub least_privilege: bool,
-    /// The policies whose keys open the service API. Does not affect devices' tokens or provisioning links.
+    /// The policies that may use the service API. Does not affect devices' tokens or provisioning links.
     pub service_policies: PolicyList,
     /// The networks from which back ends and people may connect.
     pub service_networks: NetworkList,

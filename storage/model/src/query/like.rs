@@ -28,7 +28,7 @@ pub struct LikePattern {
 enum Piece {
     Text(String),
     /// A piece containing `_`, represented as `None`.
-    Gaps(Vec<Option<char>>),
+    Wildcards(Vec<Option<char>>),
 }
 
 impl LikePattern {
@@ -73,15 +73,15 @@ impl LikePattern {
 
     /// Returns whether the pattern matches all of `text`.
     pub fn matches(&self, text: &str) -> bool {
-        let (first, behind) = match self.pieces.as_slice() {
+        let (first, after) = match self.pieces.as_slice() {
             [] => return text.is_empty(),
-            [only] => return only.begins(text) == Some(text.len()),
-            [first, behind @ ..] => (first, behind),
+            [only] => return only.match_prefix(text) == Some(text.len()),
+            [first, after @ ..] => (first, after),
         };
-        let Some((last, between)) = behind.split_last() else {
+        let Some((last, between)) = after.split_last() else {
             return false;
         };
-        let Some(mut from) = first.begins(text) else {
+        let Some(mut from) = first.match_prefix(text) else {
             return false;
         };
         // The leftmost match of a piece leaves the most room for later pieces.
@@ -91,7 +91,7 @@ impl LikePattern {
                 None => return false,
             }
         }
-        last.ends(&text[from..])
+        last.matches_suffix(&text[from..])
     }
 }
 
@@ -101,31 +101,31 @@ impl Piece {
     fn new(chars: Vec<Option<char>>) -> Self {
         match chars.iter().copied().collect::<Option<String>>() {
             Some(text) => Piece::Text(text),
-            None => Piece::Gaps(chars),
+            None => Piece::Wildcards(chars),
         }
     }
 
     /// Returns the length of the piece's match at the start of the text.
-    fn begins(&self, text: &str) -> Option<usize> {
+    fn match_prefix(&self, text: &str) -> Option<usize> {
         match self {
             Piece::Text(piece) => text.starts_with(piece.as_str()).then_some(piece.len()),
-            Piece::Gaps(piece) => {
+            Piece::Wildcards(piece) => {
                 let mut chars = text.chars();
                 let matched = piece
                     .iter()
-                    .all(|wanted| chars.next().is_some_and(|char| fits(*wanted, char)));
+                    .all(|wanted| chars.next().is_some_and(|char| matches_char(*wanted, char)));
                 matched.then(|| text.len() - chars.as_str().len())
             }
         }
     }
 
-    fn ends(&self, text: &str) -> bool {
+    fn matches_suffix(&self, text: &str) -> bool {
         match self {
             Piece::Text(piece) => text.ends_with(piece.as_str()),
-            Piece::Gaps(piece) => {
+            Piece::Wildcards(piece) => {
                 let mut chars = text.chars().rev();
                 let mut wanted = piece.iter().rev();
-                wanted.all(|wanted| chars.next().is_some_and(|char| fits(*wanted, char)))
+                wanted.all(|wanted| chars.next().is_some_and(|char| matches_char(*wanted, char)))
             }
         }
     }
@@ -134,24 +134,24 @@ impl Piece {
     fn find(&self, text: &str) -> Option<usize> {
         match self {
             Piece::Text(piece) => text.find(piece.as_str()).map(|at| at + piece.len()),
-            Piece::Gaps(piece) => find_with_gaps(text, piece),
+            Piece::Wildcards(piece) => find_with_wildcards(text, piece),
         }
     }
 }
 
-fn fits(wanted: Option<char>, char: char) -> bool {
+fn matches_char(wanted: Option<char>, char: char) -> bool {
     wanted.is_none_or(|wanted| wanted == char)
 }
 
 /// Returns the end offset of the first match. Scans window by window, so an early match is cheap in a long string.
-fn find_with_gaps(text: &str, piece: &[Option<char>]) -> Option<usize> {
+fn find_with_wildcards(text: &str, piece: &[Option<char>]) -> Option<usize> {
     let window = piece.len() * 2 + 64;
     let mut from = 0;
     loop {
         let rest = &text[from..];
         let chars: Vec<(usize, char)> = rest.char_indices().take(window).collect();
-        if let Some(place) = first_match(&chars, piece) {
-            let end = chars.get(place + piece.len());
+        if let Some(start) = first_match(&chars, piece) {
+            let end = chars.get(start + piece.len());
             let end = end.map(|(at, _)| *at).or_else(|| {
                 let (at, last) = chars.last()?;
                 Some(at + last.len_utf8())
@@ -168,7 +168,7 @@ fn find_with_gaps(text: &str, piece: &[Option<char>]) -> Option<usize> {
 
 /// Returns the index of the first match. Each pattern character filters a bitset of start positions, 64 at a time.
 fn first_match(text: &[(usize, char)], piece: &[Option<char>]) -> Option<usize> {
-    let places = (text.len() + 1).checked_sub(piece.len())?;
+    let positions = (text.len() + 1).checked_sub(piece.len())?;
     let words = text.len() / 64 + 1;
     let mut found: HashMap<char, Vec<u64>> = HashMap::new();
     let wanted: HashSet<char> = piece.iter().copied().flatten().collect();
@@ -177,11 +177,11 @@ fn first_match(text: &[(usize, char)], piece: &[Option<char>]) -> Option<usize> 
             found.entry(*char).or_insert_with(|| vec![0; words])[at / 64] |= 1 << (at % 64);
         }
     }
-    let mut left = vec![u64::MAX; places.div_ceil(64)];
-    if let Some(last) = left.last_mut()
-        && !places.is_multiple_of(64)
+    let mut candidates = vec![u64::MAX; positions.div_ceil(64)];
+    if let Some(last) = candidates.last_mut()
+        && !positions.is_multiple_of(64)
     {
-        *last = (1 << (places % 64)) - 1;
+        *last = (1 << (positions % 64)) - 1;
     }
     for (offset, char) in piece.iter().enumerate() {
         let Some(char) = char else { continue };
@@ -189,16 +189,16 @@ fn first_match(text: &[(usize, char)], piece: &[Option<char>]) -> Option<usize> 
         let word = offset / 64;
         let bit = offset % 64;
         let bits = |at: usize| bits.get(at).copied().unwrap_or(0);
-        for (at, left) in left.iter_mut().enumerate() {
-            let behind = match bit {
+        for (at, candidates) in candidates.iter_mut().enumerate() {
+            let carry = match bit {
                 0 => 0,
                 bit => bits(at + word + 1) << (64 - bit),
             };
-            *left &= (bits(at + word) >> bit) | behind;
+            *candidates &= (bits(at + word) >> bit) | carry;
         }
     }
-    let word = left.iter().position(|left| *left != 0)?;
-    Some(word * 64 + left[word].trailing_zeros() as usize)
+    let word = candidates.iter().position(|candidates| *candidates != 0)?;
+    Some(word * 64 + candidates[word].trailing_zeros() as usize)
 }
 
 #[cfg(test)]
@@ -268,13 +268,13 @@ mod tests {
         }
 
         #[test]
-        fn pieces_with_gaps_are_found_wherever_they_stand(
+        fn pieces_with_wildcards_match_at_any_offset(
             before in "[ab]{0,200}",
             piece in "[ab\u{e4}]{1,90}",
             gap in 0_usize..90,
-            behind in "[ab]{0,70}",
+            after in "[ab]{0,70}",
         ) {
-            let text = format!("{before}{piece}{behind}");
+            let text = format!("{before}{piece}{after}");
             let mut pattern: Vec<char> = piece.chars().collect();
             let gap = gap % pattern.len();
             pattern[gap] = '_';

@@ -17,18 +17,17 @@ const LINK: u32 = 20;
 const PAGES: usize = 20;
 
 /// A cluster, a device, and the node ids by their role in the device's partition.
-struct Story {
+struct Scenario {
     cluster: TestCluster<DevCluster>,
     partition: u16,
     leader: u64,
     followers: Vec<u64>,
-    /// Has no replica.
-    stranger: u64,
+    non_replica: u64,
     device: (Client, String),
 }
 
-impl Story {
-    async fn new() -> Story {
+impl Scenario {
+    async fn new() -> Scenario {
         let cluster = TestCluster::dev("replicas", NODES, [127, 0, 13, 1]);
         let file = cluster.file().clone();
         let owner = cluster.owner();
@@ -37,8 +36,8 @@ impl Story {
         let PartitionId(partition) = partition_of(&id, owner.partition_count().await.unwrap());
         let status = owner.cluster().await.unwrap();
         let mut partitions = status.partitions.iter();
-        let it = partitions.find(|one| one.id == partition).unwrap();
-        let leader = it.replicas[0];
+        let placement = partitions.find(|one| one.id == partition).unwrap();
+        let leader = placement.replicas[0];
         let settled = until("the preferred leader", PATIENCE, async || match leader_of(
             &file, partition,
         )
@@ -49,35 +48,36 @@ impl Story {
         });
         settled.await.unwrap();
         let mut ids = file.nodes.iter().map(|node| node.id);
-        let stranger = ids.find(|id| !it.replicas.contains(id));
-        let followers = it.replicas.iter().copied();
+        let non_replica = ids.find(|id| !placement.replicas.contains(id));
+        let followers = placement.replicas.iter().copied();
         let followers = followers.filter(|node| *node != leader).collect();
-        let stranger = stranger.expect("fewer copies than nodes");
-        let home = cluster.node(stranger).mqtt_address();
-        let client = Client::connect(cluster.trust().options(home, &credential)).await;
-        Story {
+        let non_replica = non_replica.expect("fewer replicas than nodes");
+        let address = cluster.node(non_replica).mqtt_address();
+        let client = Client::connect(cluster.trust().options(address, &credential)).await;
+        Scenario {
             device: (client.unwrap(), credential.topic(&[])),
             cluster,
             partition,
             leader,
             followers,
-            stranger,
+            non_replica,
         }
     }
 
-    async fn say(&self, body: &str) {
+    async fn publish(&self, body: &str) {
         let (client, topic) = &self.device;
         let ack = client.publish(topic, body.as_bytes(), QoS::AtLeastOnce);
         ack.await.unwrap().await.unwrap();
     }
 
     /// Reads one page of the device's partition from a node and returns the bodies.
-    async fn told_by(&self, node_id: u64) -> Vec<String> {
+    async fn read_bodies_at(&self, node_id: u64) -> Vec<String> {
         let owner = self.cluster.owner_at(node_id);
         let page = owner.page(self.partition, "from=earliest");
         let events = page.await.unwrap().events;
-        let told = events.iter().filter(|event| event.is_telemetry());
-        told.map(|event| String::from_utf8(event.body().unwrap()).unwrap())
+        let telemetry = events.iter().filter(|event| event.is_telemetry());
+        telemetry
+            .map(|event| String::from_utf8(event.body().unwrap()).unwrap())
             .collect()
     }
 
@@ -127,104 +127,118 @@ async fn leader_of(file: &DevFile, partition: u16) -> u64 {
                 return Ok(leader);
             }
         }
-        Err("nobody knows one")
+        Err("no node reports a leader")
     })
     .await
     .unwrap()
 }
 
 /// Waits for a delivery with this body, skipping others.
-fn hear(peer: &mut Peer, body: &str) {
-    peer.await_said(body, |said| {
-        let is_transfer = matches!(said.performative, Performative::Transfer(_));
-        let mut windows = said.payload.windows(body.len());
+fn await_delivery(peer: &mut Peer, body: &str) {
+    peer.await_said(body, |frame| {
+        let is_transfer = matches!(frame.performative, Performative::Transfer(_));
+        let mut windows = frame.payload.windows(body.len());
         is_transfer && windows.any(|window| window == body.as_bytes())
     })
     .unwrap();
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn readers_load_no_leader_and_owners_stay_owners_when_nodes_are_killed() {
-    let mut story = Story::new().await;
-    every_node_tells_all_and_the_leader_reads_for_itself_only(&story).await;
-    let peer = readers_go_on_without_their_leader(&mut story).await;
-    readers_of_a_dead_node_keep_nobody_out(&mut story, peer).await;
+async fn followers_serve_reads_and_partition_ownership_survives_failover() {
+    let mut scenario = Scenario::new().await;
+    followers_serve_up_to_date_reads(&scenario).await;
+    let peer = readers_survive_leader_failure(&mut scenario).await;
+    ownership_is_released_when_the_readers_node_dies(&mut scenario, peer).await;
 }
 
 /// Checks that an event acknowledged at one node is immediately readable at every other.
-async fn every_node_tells_all_and_the_leader_reads_for_itself_only(story: &Story) {
-    let leader = story.leader;
-    let stranger = story.stranger;
-    let others: Vec<u64> = story.followers.iter().copied().chain([stranger]).collect();
-    let own_before = story.pages(leader, "leader", "here").await;
-    let mut said = Vec::new();
+async fn followers_serve_up_to_date_reads(scenario: &Scenario) {
+    let leader = scenario.leader;
+    let non_replica = scenario.non_replica;
+    let others: Vec<u64> = scenario
+        .followers
+        .iter()
+        .copied()
+        .chain([non_replica])
+        .collect();
+    let own_before = scenario.pages(leader, "leader", "here").await;
+    let mut sent = Vec::new();
     for number in 0..PAGES {
-        said.push(format!("page {number}"));
-        story.say(&said[number]).await;
+        sent.push(format!("page {number}"));
+        scenario.publish(&sent[number]).await;
         for id in &others {
-            assert_eq!(story.told_by(*id).await, said, "at node {id}");
+            assert_eq!(scenario.read_bodies_at(*id).await, sent, "at node {id}");
         }
     }
-    assert_eq!(story.pages(leader, "leader", "here").await, own_before);
+    assert_eq!(scenario.pages(leader, "leader", "here").await, own_before);
     // The leader serves reads for a lagging follower, which can happen under load.
-    let helped = story.pages(leader, "leader", "elsewhere").await;
+    let remote_pages = scenario.pages(leader, "leader", "elsewhere").await;
     assert!(
-        helped < PAGES as f64 / 2.0,
-        "the leader read {helped} pages for others"
+        remote_pages < PAGES as f64 / 2.0,
+        "the leader read {remote_pages} pages for others"
     );
     let mut for_others = 0.0;
-    for id in &story.followers {
-        assert!(story.pages(*id, "follower", "here").await >= PAGES as f64);
-        for_others += story.pages(*id, "follower", "elsewhere").await;
+    for id in &scenario.followers {
+        assert!(scenario.pages(*id, "follower", "here").await >= PAGES as f64);
+        for_others += scenario.pages(*id, "follower", "elsewhere").await;
     }
     assert!(
         for_others >= PAGES as f64,
-        "node {stranger} asked followers"
+        "node {non_replica} asked followers"
     );
     for role in ["leader", "follower"] {
-        assert_eq!(story.pages(stranger, role, "here").await, 0.0);
+        assert_eq!(scenario.pages(non_replica, role, "here").await, 0.0);
     }
-    assert_eq!(story.told_by(leader).await, said);
+    assert_eq!(scenario.read_bodies_at(leader).await, sent);
 }
 
-/// The leader is killed: readers at a follower and at a node without a replica stay attached and get
-/// what comes, and the new leader knows who owns the partition.
-async fn readers_go_on_without_their_leader(story: &mut Story) -> Peer {
-    let [reading, other] = story.followers[..] else {
-        panic!("{:?}", story.followers);
+/// The leader is killed: readers at a follower and at a node without a replica stay attached and receive
+/// new events, and the new leader knows who owns the partition.
+async fn readers_survive_leader_failure(scenario: &mut Scenario) -> Peer {
+    let [reading, other] = scenario.followers[..] else {
+        panic!("{:?}", scenario.followers);
     };
-    let mut peer = story.back_end(story.stranger);
-    peer.attached(&story.reader(LINK, Some(7))).unwrap();
+    let mut peer = scenario.back_end(scenario.non_replica);
+    peer.attached(&scenario.reader(LINK, Some(7))).unwrap();
     peer.say(&frames::credit(LINK, 0, 1_000)).unwrap();
-    hear(&mut peer, &format!("page {}", PAGES - 1));
+    await_delivery(&mut peer, &format!("page {}", PAGES - 1));
 
-    story.cluster.processes().kill(story.leader).unwrap();
+    scenario.cluster.processes().kill(scenario.leader).unwrap();
     // Acknowledged by the next leader.
-    story.say("after the leader").await;
-    hear(&mut peer, "after the leader");
+    scenario.publish("after the leader").await;
+    await_delivery(&mut peer, "after the leader");
     for id in [reading, other] {
-        let told = story.back_end(id).attach(&story.reader(LINK, Some(6)));
-        let told = told.unwrap().unwrap_err();
-        assert_eq!(told.condition, "amqp:link:stolen", "at node {id}: {told:?}");
-        let text = story.told_by(id).await;
+        let result = scenario
+            .back_end(id)
+            .attach(&scenario.reader(LINK, Some(6)));
+        let result = result.unwrap().unwrap_err();
+        assert_eq!(
+            result.condition, "amqp:link:stolen",
+            "at node {id}: {result:?}"
+        );
+        let text = scenario.read_bodies_at(id).await;
         assert_eq!(text.last().map(String::as_str), Some("after the leader"));
     }
-    story.say("still there").await;
-    hear(&mut peer, "still there");
+    scenario.publish("still there").await;
+    await_delivery(&mut peer, "still there");
     peer
 }
 
 /// Kills the owner's node and checks that another reader can attach immediately.
-async fn readers_of_a_dead_node_keep_nobody_out(story: &mut Story, peer: Peer) {
-    story.cluster.processes().kill(story.stranger).unwrap();
+async fn ownership_is_released_when_the_readers_node_dies(scenario: &mut Scenario, peer: Peer) {
+    scenario
+        .cluster
+        .processes()
+        .kill(scenario.non_replica)
+        .unwrap();
     drop(peer);
-    let at = story.followers[0];
-    let sat = until("a seat", PATIENCE, async || {
-        let told = story.back_end(at).attach(&story.reader(LINK, None));
-        match told {
+    let at = scenario.followers[0];
+    let attached = until("a reader to attach", PATIENCE, async || {
+        let result = scenario.back_end(at).attach(&scenario.reader(LINK, None));
+        match result {
             Ok(Ok(())) => Ok(()),
             other => Err(format!("{other:?}")),
         }
     });
-    sat.await.unwrap();
+    attached.await.unwrap();
 }

@@ -122,7 +122,7 @@ async fn a_faulty_configuration_or_export_is_refused_with_its_cause() {
 }
 
 #[tokio::test]
-async fn taken_and_unknown_ids_and_the_limit_of_jobs_have_their_codes() {
+async fn duplicate_ids_unknown_ids_and_job_limits_return_specific_error_codes() {
     let hub = TestCluster::start("job-limits", 1, &[]).await;
     let mut job = twin_job("*", json!({"a": 1}));
     job["startTime"] = "2999-01-01T00:00:00Z".into();

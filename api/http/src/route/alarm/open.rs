@@ -35,7 +35,7 @@ pub(crate) async fn list(call: Call) -> Answer {
     let limit = call.query.number("max", 1..=1000, 100)? as usize;
     let after = call.query.get("cursor")?.map(|cursor| {
         parse_cursor(cursor, &filter)
-            .ok_or_else(|| ApiError::invalid("cursor is not one of this list of alarms"))
+            .ok_or_else(|| ApiError::invalid("cursor is not valid for this list of alarms"))
     });
     let (alarms, last) =
         Box::pin(

@@ -12,8 +12,8 @@ use crate::queue_limits::QueueLimits;
 /// these are gone.
 const MAX_SKIPPED: usize = 256;
 
-/// Locks messages in queue order, and dead-letters the expired ones that it passes. Never refused: a session
-/// that is not the device's gets nothing.
+/// Locks messages in queue order, and dead-letters the expired ones that it passes. Never rejected: a session
+/// that has ended or been replaced gets no messages.
 #[derive(Debug, Clone, PartialEq, bincode::Encode, bincode::Decode)]
 pub struct LockMessages {
     /// The owner of the queue.
@@ -38,8 +38,8 @@ impl LockMessages {
     pub(crate) fn apply(self, context: &mut Context<'_>) -> Result<Locked, Stop> {
         let mut queue = Queue::open(context, &self.identity)?;
         let receiver = self.hold.receiver;
-        let is_gone = receiver != ConnectionEpoch(0) && queue.session != Some(receiver);
-        if is_gone || queue.header.depth == 0 {
+        let is_stale = receiver != ConnectionEpoch(0) && queue.session != Some(receiver);
+        if is_stale || queue.header.depth == 0 {
             return Ok(Locked::default());
         }
         let found = self.find_lockable(context, &queue)?;
@@ -65,8 +65,8 @@ impl LockMessages {
         Ok(locked)
     }
 
-    fn find_lockable(&self, context: &Context<'_>, queue: &Queue<'_>) -> Result<Found, Stop> {
-        let mut found = Found::default();
+    fn find_lockable(&self, context: &Context<'_>, queue: &Queue<'_>) -> Result<QueueScan, Stop> {
+        let mut found = QueueScan::default();
         let mut skipped = 0;
         for row in queue.messages(context) {
             let (sequence, message) = row?;
@@ -94,7 +94,7 @@ impl LockMessages {
 
 /// The result of scanning a queue from its head.
 #[derive(Debug, Default)]
-struct Found {
+struct QueueScan {
     first: Option<u64>,
     ready: Vec<(u64, QueuedMessage)>,
     expired: Vec<(u64, QueuedMessage)>,
