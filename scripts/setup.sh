@@ -100,6 +100,7 @@ for argument; do
       need nodejs command -v node
       need npm command -v npm
       need chromium command -v chromium
+      need curl type -P curl
       need openssl type -P openssl
       need fonts-dejavu-core test -d /usr/share/fonts/truetype/dejavu
       need procps type -P kill

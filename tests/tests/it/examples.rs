@@ -1,18 +1,18 @@
-//! The programs of `examples/`, started as the guides start them.
+//! The commands of the guides, and the programs of `examples/`.
 
 use std::path::PathBuf;
 use std::process::Stdio;
 use std::time::Duration;
 
 use reqwest::Method;
-use roost_chaos::harness::{Patience, python, roost_binary, until};
+use roost_chaos::harness::{python, roost_binary, until};
 use serde_json::{Value, json};
 use tokio::io::{AsyncBufReadExt as _, BufReader, Lines};
 use tokio::process::{Child, ChildStdout, Command};
 use tokio::task::spawn_blocking;
 use tokio::time::timeout;
 
-use crate::fixture::{SOON, TestDevice, file, owner};
+use crate::fixture::{SOON, TestCluster, TestDevice, file, owner, scratch};
 use crate::house::tree;
 
 /// Interpreters start slowly on a loaded machine.
@@ -38,7 +38,7 @@ impl Example {
             command.arg(interpreter().await).arg("-uB");
         }
         command.arg(format!("examples/{script}"));
-        if script.contains("backend") || script.contains("firmware") {
+        if script.contains("backend") {
             command.arg(device.id.as_str());
         }
         let mut process = command
@@ -124,13 +124,6 @@ async fn read(device: &TestDevice, script: &str) {
 }
 
 #[tokio::test]
-async fn the_python_device_back_end_and_reader_work_together() {
-    let device = TestDevice::create("example-python").await;
-    let _running = converse(&device, "python/device.py", "python/backend.py").await;
-    read(&device, "python/read_events.py").await;
-}
-
-#[tokio::test]
 async fn the_node_device_back_end_and_reader_work_together() {
     let device = TestDevice::create("example-node").await;
     let _running = converse(&device, "node/device.js", "node/backend.js").await;
@@ -144,79 +137,36 @@ async fn the_device_with_plain_mqtt_works_with_a_back_end() {
 }
 
 #[tokio::test]
-async fn the_uploading_devices_store_their_own_source() {
+async fn the_uploading_node_device_stores_its_own_source() {
     let device = TestDevice::create("example-upload").await;
-    for (folder, name) in [("python", "upload.py"), ("node", "upload.js")] {
-        let script = format!("{folder}/{name}");
-        Example::start(&script, &device)
-            .await
-            .prints("uploaded")
-            .await;
-        let stored =
-            crate::cli::roost(&["files", "get", &format!("example-upload/{name}"), "-"]).await;
-        assert_eq!(
-            stored,
-            std::fs::read_to_string(tree::root().join("examples").join(script)).unwrap()
-        );
-    }
+    let mut upload = Example::start("node/upload.js", &device).await;
+    upload.prints("uploaded").await;
+    let stored = crate::cli::roost(&["files", "get", "example-upload/upload.js", "-"]).await;
+    let source = tree::root().join("examples/node/upload.js");
+    assert_eq!(stored, std::fs::read_to_string(source).unwrap());
 }
 
-/// Stores an image, and rolls it out to the fleet of `example-firmware` as the guide does.
-async fn roll_out(version: &str, image: &str) -> String {
-    let job = format!("example-firmware-{version}");
-    let name = format!("example-images/{version}");
-    let path = file().ca.with_file_name(&job);
-    std::fs::write(&path, image).unwrap();
-    crate::cli::roost(&["files", "put", path.to_str().unwrap(), "--as", &name]).await;
-    let desired = json!({"fw": {"version": version, "image": format!("${{file:{name}}}")}});
-    let request = json!({
-        "type": "scheduleUpdateTwin",
-        "queryCondition": "properties.reported.model = 'example-firmware'",
-        "updateTwin": {"properties": {"desired": desired}},
-        "rollout": {
-            "waves": ["2", "50%", "100%"],
-            "abort": {"failedPercent": 5},
-            "succeedWhen": format!("properties.reported.fw.version = '{version}'"),
-            "failWhen": "properties.reported.fw.state = 'failed'",
-        },
-    });
-    let path = format!("/jobs/v2/{job}");
-    let _: Value = owner(0)
-        .call(Method::PUT, &path, Some(&request))
+/// Also covers the Python examples and the echo example, which the guides start.
+#[tokio::test]
+async fn the_quickstart_and_the_guides_run_in_order_on_one_hub() {
+    let folder = scratch("it-guides");
+    if folder.exists() {
+        std::fs::remove_dir_all(&folder).unwrap();
+    }
+    std::fs::create_dir_all(folder.join("roost-data")).unwrap();
+    let _cluster = TestCluster::dev("guides/roost-data", 3, [127, 0, 58, 1]);
+    let output = Command::new(interpreter().await)
+        .arg(tree::root().join("tests/tests/python/guides.py"))
+        .arg(roost_binary().unwrap())
+        .arg(&folder)
+        .env("NODE_PATH", printed_by("scripts/node-env.sh").await)
+        .kill_on_drop(true)
+        .output()
         .await
         .unwrap();
-    path
-}
-
-/// Waits for this state of a rollout, and returns how many devices have succeeded, failed and wait.
-async fn counts_when(path: &str, state: &str) -> [Value; 3] {
-    let job = until(state, Patience::seconds(120), async || {
-        let job: Value = owner(0).call(Method::GET, path, None).await.unwrap();
-        (job["rolloutStatus"]["state"] == state)
-            .then(|| job.clone())
-            .ok_or(job)
-    });
-    let job = job.await.unwrap();
-    ["succeededCount", "failedCount", "pendingCount"]
-        .map(|count| job["deviceJobStatistics"][count].clone())
-}
-
-#[tokio::test]
-async fn the_fleet_takes_a_good_firmware_and_a_bad_one_stops_after_its_first_wave() {
-    let device = TestDevice::create("example-firmware").await;
-    let host = format!("jobs.link_host={}", file().hostname);
-    crate::cli::roost(&["hub", "set", &host]).await;
-    let mut fleet = Example::start("python/firmware.py", &device).await;
-    fleet.prints("10 devices are connected").await;
-
-    let good = roll_out("2.0", "a good image").await;
-    assert_eq!(counts_when(&good, "done").await, [10, 0, 0]);
-    fleet.prints("example-firmware-9 runs 2.0").await;
-
-    let bad = roll_out("2.1", "an image with a bug").await;
-    assert_eq!(counts_when(&bad, "paused").await, [0, 2, 8]);
-    fleet.prints("stays at 2.0: the self-test failed").await;
-    crate::cli::roost(&["job", "cancel", "example-firmware-2.1"]).await;
+    let commands = String::from_utf8_lossy(&output.stdout);
+    let error = String::from_utf8_lossy(&output.stderr);
+    assert!(output.status.success(), "{commands}\n{error}");
 }
 
 #[tokio::test]
