@@ -18,7 +18,6 @@ macro_rules! experiment {
 }
 
 /// Keeps `value` up to date.
-#[allow(clippy::disallowed_methods)]
 pub fn register(name: &'static str, default: u64, value: &'static AtomicU64) {
     let Ok(path) = std::env::var("EXPERIMENTS") else {
         return;
