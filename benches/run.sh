@@ -1,7 +1,7 @@
 #!/usr/bin/env bash
 # Measures Roost side by side with other brokers on this machine and writes the table into
 # benches/README.md, then prints the figures of uploads, jobs, a large fleet, rate limits, plain MQTT, provisioning,
-# the dashboard, tunnels and routes. Arguments go to the first measurement (--help lists them).
+# the dashboard, tunnels and routes. Arguments go to the first measurement (--help lists them); with --part, only it runs.
 set -euo pipefail
 cd "$(dirname "$0")/.."
 
@@ -9,6 +9,7 @@ export ROOST_CACHE=${ROOST_CACHE:-$HOME/.cache/roost}
 export CARGO_TARGET_DIR=${CARGO_TARGET_DIR:-$ROOST_CACHE/target}
 scripts/build.sh --bin roost-load
 python3 benches/side_by_side --binaries "$CARGO_TARGET_DIR/release" "$@"
+[[ " $*" != *" --part"* ]] || exit 0
 python3 -B benches/uploads.py "$CARGO_TARGET_DIR/release"
 python3 -B benches/jobs.py "$CARGO_TARGET_DIR/release"
 for script in archive history limits plain provisioning; do

@@ -62,17 +62,8 @@ start() {
   exit 1
 }
 
-stop() {
-  [ -f "$data/pids" ] || return 0
-  local pid
-  pid=$(cat "$data/pids")
-  kill "$pid" 2>/dev/null || true
-  while kill -0 "$pid" 2>/dev/null; do sleep 0.05; done
-  rm -rf "$data"
-}
-
 case ${1:-} in
   start) shift && start "$@" ;;
-  stop) stop ;;
+  stop) "$(dirname "$0")/stop.sh" "$data" ;;
   *) sed -n '2,7s/^# \{0,1\}//p' "$0" >&2 && exit 2 ;;
 esac

@@ -71,20 +71,8 @@ start() { # sync interval
   exit 1
 }
 
-stop() {
-  [ -f "$data/pids" ] || return 0
-  local pid
-  while read -r pid; do
-    kill "$pid" 2>/dev/null || true
-  done <"$data/pids"
-  while read -r pid; do
-    while kill -0 "$pid" 2>/dev/null; do sleep 0.05; done
-  done <"$data/pids"
-  rm -rf "$data"
-}
-
 case ${1:-} in
   start) start "${2:-always}" ;;
-  stop) stop ;;
+  stop) "$(dirname "$0")/stop.sh" "$data" ;;
   *) sed -n '2,6s/^# \{0,1\}//p' "$0" >&2 && exit 2 ;;
 esac

@@ -1,76 +1,71 @@
 """What devices and back ends say to each other besides telemetry: twins, messages, methods."""
 
-from collections.abc import Callable
 from dataclasses import dataclass
 from pathlib import Path
+from statistics import median
 
 import table
 from measure import Throughput, commands, requests
+from rounds import alternate, logged, median_cells, median_ratio, rounded
 from systems import Roost, System, etcd
 
 # Connections and window of each measurement.
 CASES = [(50, 1), (200, 1), (50, 16)]
+PUTS = "puts"
+PATCHES = "reported patches"
 
 
 @dataclass
-class Row:
+class Sample:
     what: str
     system: System
     case: table.Case
     result: Throughput
-    note: str
+    durable_p99_ms: float | None
 
 
-def measure(
-    binaries: Path, seconds: float, size: int, running: Callable, note: Callable
-) -> list[Row]:
+def measure(binaries: Path, rounds: int, seconds: float, size: int) -> list[tuple[Sample, ...]]:
+    """Returns the table's rows, each with one sample per round."""
     load = binaries / "roost-load"
-    rows = []
 
-    def add(what: str, system: System, case: table.Case, result: Throughput, more: str = "") -> None:
-        note(f"  {what}, {case[0]} × {case[1]}: {result.acked_per_second:,.0f}/s")
-        if result.errors:
-            note(f"  {result.errors} errors: {result.first_error}")
-        rows.append(Row(what, system, case, result, more))
+    def sample(system: System, what: str, verb: str, case: table.Case) -> Sample:
+        durable = None
+        if verb == "commands":
+            result, durable = commands(load, system, *case, seconds, size)
+        else:
+            result = requests(load, verb, system, *case, seconds, size)
+        return Sample(what, system, case, logged(f"{what}, {case[0]} × {case[1]}", result), durable)
 
-    for case in CASES:
-        for system, verb, what in (
-            (etcd(), "etcd", "puts"),
-            (Roost(binaries / "roost"), "twins", "reported patches"),
-        ):
-            with running(system, what):
-                add(what, system, case, requests(load, verb, system, *case, seconds, size))
-    system = Roost(binaries / "roost")
-    with running(system, "messages and methods"):
-        for case in CASES:
-            result, stored = commands(load, system, *case, seconds, size)
-            add("messages to devices", system, case, result, f"durable p99 {stored:.2f} ms")
-        for case in CASES:
-            result = requests(load, "methods", system, *case, seconds, size)
-            add("method round trips", system, case, result)
-    return rows
+    def writes(system: System) -> list[Sample]:
+        what, verb = (PATCHES, "twins") if isinstance(system, Roost) else (PUTS, "etcd")
+        return [sample(system, what, verb, case) for case in CASES]
+
+    def calls(system: System) -> list[Sample]:
+        verbs = {"messages to devices": "commands", "method round trips": "methods"}
+        return [sample(system, what, verb, case) for what, verb in verbs.items() for case in CASES]
+
+    roost = Roost(binaries / "roost")
+    results = alternate([etcd(), roost], rounds, writes) + alternate([roost], rounds, calls)
+    return [row for turns in results for row in zip(*turns, strict=True)]
 
 
-def lines(rows: list[Row]) -> list[str]:
+def lines(rows: list[tuple[Sample, ...]]) -> list[str]:
     head = ["what", "system", "connections × window", "per second", "p50 ms", "p99 ms"]
     head += ["CPU s per million", "× etcd", ""]
     text = [table.row(*head), table.row(*["---"] * 3, *["---:"] * 5, "---")]
-    puts = {row.case: row.result for row in rows if row.what == "puts"}
+    puts = {row[0].case: [sample.result for sample in row] for row in rows if row[0].what == PUTS}
     for row in rows:
-        result = row.result
-        other = puts.get(row.case) if row.what in ("puts", "reported patches") else None
-        errors = f" ({result.errors} errors)" if result.errors else ""
+        first = row[0]
+        runs = [sample.result for sample in row]
+        durable = [sample.durable_p99_ms for sample in row if sample.durable_p99_ms is not None]
         text.append(
             table.row(
-                row.what,
-                f"{row.system.name}, {row.system.transport}",
-                f"{row.case[0]} × {row.case[1]}",
-                f"{result.acked_per_second:,.0f}{errors}",
-                f"{result.p50_ms:.2f}",
-                f"{result.p99_ms:.2f}",
-                f"{result.cpu_seconds_per_million:.1f}",
-                table.times(result.acked_per_second, other),
-                row.note,
+                first.what,
+                f"{first.system.name}, {first.system.transport}",
+                f"{first.case[0]} × {first.case[1]}",
+                *median_cells(runs),
+                median_ratio(runs, puts[first.case] if first.what in (PUTS, PATCHES) else None),
+                f"durable p99 {rounded(median(durable))} ms" if durable else "",
             )
         )
     return text

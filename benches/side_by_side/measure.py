@@ -37,6 +37,15 @@ def throughput(
     return _run(command, system, seconds, size)
 
 
+def paced(
+    load: Path, system: System, connections: int, window: int, rate: int, seconds: float, size: int
+) -> Throughput:
+    """Publishes `rate` messages per second. Latency counts from when a message was due."""
+    command = [load, "publish", "--json", *system.target, *system.subscriber, "--rate", str(rate)]
+    command += ["--connections", str(connections), "--window", str(window)]
+    return _run(command, system, seconds, size)
+
+
 def visits(load: Path, system: System, devices: int, seconds: float, size: int) -> Throughput:
     """Every device connects, sends one message, disconnects, and begins again."""
     command = [load, "publish", "--visits", "--json", *system.target, *system.subscriber]
@@ -58,7 +67,7 @@ def commands(
     """Messages to devices, from the request until the device has them; and the 99th percentile, in
     milliseconds, of the time until they are durable."""
     command = [load, "commands", "--json", *system.target, "--devices", str(devices)]
-    command += ["--window", str(window), "--seconds", str(seconds), "--size", str(size)]
+    command += ["--window", str(window), *_phases(seconds), "--size", str(size)]
     report, used = _run_command(command, system)
     result = Throughput(
         acked_per_second=report["delivered_per_second"],
@@ -93,8 +102,12 @@ def reading(load: Path, system: System, partitions: int, seconds: float) -> Read
     )
 
 
+def _phases(seconds: float) -> list[str]:
+    return ["--warm-up", str(min(1, seconds / 4)), "--seconds", str(seconds)]
+
+
 def _run(command: list, system: System, seconds: float, size: int) -> Throughput:
-    command += ["--seconds", str(seconds), "--size", str(size)]
+    command += [*_phases(seconds), "--size", str(size)]
     report, used = _run_command(command, system)
     return Throughput(
         acked_per_second=report["acked_per_second"],

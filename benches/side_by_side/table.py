@@ -5,10 +5,13 @@ import platform
 from pathlib import Path
 
 from measure import Throughput
+from rounds import median_cells, median_ratio
 from systems import System
 
 # Names of the parts of README.md that are written by measurements.
 TELEMETRY = "measured"
+MEMORY = "memory"
+LATENCY = "latency"
 CONVERSATION = "conversation"
 QUERY = "query"
 STREAM = "stream"
@@ -29,25 +32,26 @@ def row(*cells: str) -> str:
     return "| " + " | ".join(cells) + " |"
 
 
-def times(value: float, other: Throughput | None) -> str:
-    if other is None or not other.acked_per_second:
-        return "–"
-    return f"{value / other.acked_per_second:.2f}"
+def baselines(systems: list[System]) -> list[int | None]:
+    """Returns the indexes of NATS and of mosquitto over TLS."""
+    nats = (i for i, s in enumerate(systems) if s.name.startswith("NATS"))
+    mosquitto = (i for i, s in enumerate(systems) if s.name.startswith("mosquitto") and s.transport == "TLS")
+    return [next(nats, None), next(mosquitto, None)]
+
+
+def compared_rows(systems: list[System], runs: list[list[Throughput]], cpu_divisor: int = 1) -> list[list[str]]:
+    """Returns each system's cells: name, transport, medians, and ratios to the baselines."""
+    others = [None if index is None else runs[index] for index in baselines(systems)]
+    return [
+        [system.name, system.transport, *median_cells(own, cpu_divisor), *(median_ratio(own, o) for o in others)]
+        for system, own in zip(systems, runs, strict=True)
+    ]
 
 
 def throughput_table(
-    systems: list[System], cases: list[Case], results: dict[tuple[int, Case], Throughput]
+    systems: list[System], cases: list[Case], results: list[list[dict[Case, Throughput]]]
 ) -> list[str]:
-    """`results` is keyed by the system's place in the list and the case."""
-    nats = next((i for i, s in enumerate(systems) if s.name.startswith("NATS")), None)
-    memory = next(
-        (
-            i
-            for i, s in enumerate(systems)
-            if s.name.startswith("mosquitto") and s.transport == "TLS"
-        ),
-        None,
-    )
+    """`results` is indexed by system, round and case."""
     lines = [
         row(
             "connections × window",
@@ -63,38 +67,16 @@ def throughput_table(
         row("---", "---", "---", "---:", "---:", "---:", "---:", "---:", "---:"),
     ]
     for case in cases:
-        for index, system in enumerate(systems):
-            result = results[index, case]
-            speed = result.acked_per_second
-            lines.append(
-                row(
-                    f"{case[0]} × {case[1]}",
-                    system.name,
-                    system.transport,
-                    f"{speed:,.0f}" + (f" ({result.errors} errors)" if result.errors else ""),
-                    f"{result.p50_ms:.2f}",
-                    f"{result.p99_ms:.2f}",
-                    f"{result.cpu_seconds_per_million:.1f}",
-                    times(speed, results.get((nats, case))),
-                    times(speed, results.get((memory, case))),
-                )
-            )
+        runs = [[turn[case] for turn in turns] for turns in results]
+        lines += [row(f"{case[0]} × {case[1]}", *cells) for cells in compared_rows(systems, runs)]
     return lines
 
 
-def visits_table(
-    systems: list[System], visited: dict[int, Throughput], devices: int
-) -> list[str]:
+def visits_table(systems: list[System], runs: list[list[Throughput]], devices: int) -> list[str]:
     head = [f"{devices:,} devices that connect for every message", "transport", "connections/s"]
-    lines = [row(*head, "p50 ms", "p99 ms", "CPU ms each"), row(*["---"] * 2, *["---:"] * 4)]
-    for index, result in visited.items():
-        system = systems[index]
-        speed = f"{result.acked_per_second:,.0f}"
-        errors = f" ({result.errors} errors)" if result.errors else ""
-        times = [f"{result.p50_ms:.1f}", f"{result.p99_ms:.1f}"]
-        cost = f"{result.cpu_seconds_per_million / 1000:.2f}"
-        lines.append(row(system.name, system.transport, speed + errors, *times, cost))
-    return lines
+    head += ["p50 ms", "p99 ms", "CPU ms each", "× NATS", "× mosquitto TLS"]
+    lines = [row(*head), row(*["---"] * 2, *["---:"] * 6)]
+    return lines + [row(*cells) for cells in compared_rows(systems, runs, cpu_divisor=1000)]
 
 
 def memory_table(systems: list[System], idle: dict[int, float], connections: int) -> list[str]:
