@@ -230,7 +230,7 @@ async fn run(
     let mut is_open = true;
     while is_open || !items.is_empty() {
         let deadline = batching.deadline().map(|at| at + detach_delay(&items));
-        let known = items.len();
+        let queued = items.len();
         tokio::select! {
             biased;
             Some((writes, took, is_for_device)) = in_flight.next_finished() => {
@@ -239,10 +239,10 @@ async fn run(
                 }
                 batching.note_finished(writes, took, Instant::now());
             }
-            count = queue.recv_many(&mut items, QUEUE - known), if is_open && known < QUEUE && batching.has_capacity() => {
+            count = queue.recv_many(&mut items, QUEUE - queued), if is_open && queued < QUEUE && batching.has_capacity() => {
                 is_open = count > 0;
                 let now = Instant::now();
-                for Item { work, .. } in &items[known..] {
+                for Item { work, .. } in &items[queued..] {
                     batching.note_queued(work.writes(), work.bytes(), now);
                 }
             }
