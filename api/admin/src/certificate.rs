@@ -12,7 +12,7 @@ pub struct CertificateAuthority {
     pub name: String,
     /// Whether possession of its key was proven. An unverified CA is not trusted.
     pub is_verified: bool,
-    /// The common name that a proof of possession must carry; null when none was asked for.
+    /// The common name that a proof of possession must carry; null if none was requested.
     pub verification_code: Option<String>,
     pub subject: String,
     pub issuer: String,

@@ -43,7 +43,7 @@ pub struct ClusterLevel {
 pub struct Healing {
     /// Whether the replicas of a node that stays down are recreated on other nodes.
     pub enabled: bool,
-    /// How long the node must be down for that, and how long it must be back before it gets replicas again.
+    /// How long a node must be down before its replicas are recreated, and up before it gets replicas again.
     pub after_seconds: u64,
 }
 
@@ -77,7 +77,7 @@ impl fmt::Debug for ClusterKey {
 pub struct Verification {
     #[serde(flatten)]
     pub checksums: ReplicaChecksums,
-    /// What is wrong with the data outside the tables, such as missing files.
+    /// Problems with the data outside the tables, such as missing files.
     #[serde(default)]
     pub problems: Vec<String>,
 }

@@ -20,7 +20,7 @@ pub struct File {
     /// The device that has uploaded it; null for a file of a back end.
     pub device_id: Option<String>,
     pub content_type: Option<String>,
-    /// In hex. Known for the files of back ends.
+    /// In hex. Present for files that a back end uploaded.
     pub sha256: Option<String>,
     /// The writer's headers `x-ms-meta-*`.
     pub metadata: BTreeMap<String, String>,
@@ -50,9 +50,9 @@ impl File {
 /// A page of a hub's files.
 #[derive(Debug, Clone, Serialize, Deserialize, ToSchema)]
 pub struct FilePage {
-    /// By name.
+    /// Sorted by name.
     pub value: Vec<File>,
-    /// `after` for the next page; null after the last.
+    /// The `after` parameter for the next page; null on the last page.
     pub next: Option<String>,
 }
 
@@ -66,7 +66,7 @@ pub struct FileStatus {
     /// The setting `files.max_total_size`.
     pub max_local_bytes: u64,
     pub open_uploads: u64,
-    /// Notifications that wait for a back end.
+    /// Notifications that no back end has completed yet.
     pub notifications: u64,
     /// Whether a partition refuses new uploads because its leader's disk is nearly full.
     pub is_disk_full: bool,
@@ -101,7 +101,7 @@ pub struct FileReplicaStatus {
     pub node: u64,
     /// Missing files that a reachable node has; null if the replica is down or catching up.
     pub repairable_files: Option<u64>,
-    /// Missing files that no reachable node has; null likewise.
+    /// Missing files that no reachable node has; null if the replica is down or catching up.
     pub unavailable_files: Option<u64>,
 }
 

@@ -41,7 +41,7 @@ pub struct MoveProgress {
     pub bytes: u64,
     /// The estimated bytes copied so far.
     pub bytes_done: u64,
-    /// What is blocking the move, if anything.
+    /// The conditions that block the move, if any.
     pub waiting_for: Vec<String>,
 }
 

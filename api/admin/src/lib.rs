@@ -1,7 +1,7 @@
 //! The JSON documents of the routes under `/admin`.
 //!
 //! ```text
-//!               ┌─► roost-http answers with them ─► docs/openapi.json ─► the dashboard's types
+//!               ┌─► roost-http serializes them ─► docs/openapi.json ─► the dashboard's types
 //! roost-admin ──┤
 //!               └─► the command line reads them
 //! ```

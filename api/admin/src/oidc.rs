@@ -106,7 +106,7 @@ pub struct TokenTestResult {
     pub claims: Option<serde_json::Value>,
 }
 
-/// What a client needs to sign in at an issuer.
+/// The settings that a client needs to sign in at an issuer.
 #[derive(Debug, Clone, Default, Serialize, Deserialize, ToSchema)]
 #[serde(rename_all = "camelCase")]
 #[non_exhaustive]

@@ -3,7 +3,7 @@
 use serde::{Deserialize, Serialize};
 use utoipa::ToSchema;
 
-/// What a rescue of a hub would do, or has done.
+/// The plan or the result of a hub's rescue.
 #[derive(Debug, Clone, Serialize, Deserialize, ToSchema)]
 #[serde(rename_all = "camelCase")]
 pub struct RescuePlan {
@@ -45,6 +45,6 @@ pub struct HubRescue {
 pub struct RestoredHub {
     /// Its host name.
     pub name: String,
-    /// What could not be restored, such as a floating IP that is in use, and what is about to expire.
+    /// Warnings about items that could not be restored, such as a floating IP that is in use, or that expire soon.
     pub warnings: Vec<String>,
 }

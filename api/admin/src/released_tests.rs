@@ -31,40 +31,40 @@ const ROUTING_HEALTH_0_2: &str = r#"
     "nextSequenceNumber": 0, "partition": 0, "setAside": [], "setAsideCount": 0,
     "waitingSince": "2026-12-26T20:55:19.2780000Z"}]}]}"#;
 
-fn assert_within(released: &Value, written: &Value, path: &str) {
+fn assert_subset(released: &Value, written: &Value, path: &str) {
     match released {
         Value::Object(fields) => {
             for (name, value) in fields {
                 let path = format!("{path}/{name}");
                 assert!(written.get(name).is_some(), "{path} is gone");
-                assert_within(value, &written[name], &path);
+                assert_subset(value, &written[name], &path);
             }
         }
         Value::Array(items) => {
             for (index, item) in items.iter().enumerate() {
-                assert_within(item, &written[index], &format!("{path}/{index}"));
+                assert_subset(item, &written[index], &format!("{path}/{index}"));
             }
         }
         _ => assert_eq!(released, written, "{path}"),
     }
 }
 
-fn read_and_write<T: DeserializeOwned + Serialize>(answer: &str) -> T {
-    let document: T = serde_json::from_str(answer).unwrap();
+fn round_trip<T: DeserializeOwned + Serialize>(response: &str) -> T {
+    let document: T = serde_json::from_str(response).unwrap();
     let written = serde_json::to_value(&document).unwrap();
-    assert_within(&serde_json::from_str(answer).unwrap(), &written, "");
+    assert_subset(&serde_json::from_str(response).unwrap(), &written, "");
     document
 }
 
 #[test]
 fn the_status_of_both_releases_is_read() {
-    assert_eq!(read_and_write::<ClusterStatus>(STATUS_0_1).problems, None);
-    let status: ClusterStatus = read_and_write(STATUS_0_2);
+    assert_eq!(round_trip::<ClusterStatus>(STATUS_0_1).problems, None);
+    let status: ClusterStatus = round_trip(STATUS_0_2);
     assert_eq!((status.problems, status.healing), (Some(Vec::new()), None));
 }
 
 #[test]
 fn the_health_of_endpoints_is_read() {
-    let health: RoutingHealth = read_and_write(ROUTING_HEALTH_0_2);
+    let health: RoutingHealth = round_trip(ROUTING_HEALTH_0_2);
     assert_eq!(health.value[0].health_status.as_str(), "unhealthy");
 }

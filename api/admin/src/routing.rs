@@ -125,7 +125,7 @@ impl Enrichment {
 pub struct RouteTestMessage {
     pub body: Option<String>,
     pub app_properties: Option<BTreeMap<String, String>>,
-    /// Under their names in conditions, without the `$`.
+    /// Keyed by the names that conditions use, without the `$`.
     pub system_properties: Option<BTreeMap<String, String>>,
 }
 

@@ -63,9 +63,9 @@ pub struct EndpointPartition {
     pub partition: usize,
     /// The first event that the endpoint has not processed.
     pub next_sequence_number: u64,
-    /// The events from there on, whether routes select them or not.
+    /// The number of unprocessed events, whether routes select them or not.
     pub backlog: u64,
-    /// When the oldest of these was enqueued.
+    /// When the oldest unprocessed event was enqueued.
     pub waiting_since: Option<String>,
     /// Null while deliveries succeed.
     pub failing_since: Option<String>,
@@ -94,6 +94,6 @@ pub struct EndpointDeadLetter {
 pub struct EndpointDeadLetters {
     /// Up to 500, by partition and sequence number.
     pub value: Vec<EndpointDeadLetter>,
-    /// `from` for the next page; null after the last.
+    /// The `from` parameter for the next page; null on the last page.
     pub next: Option<String>,
 }

@@ -15,9 +15,9 @@ pub struct Slot {
     pub holder: String,
     /// The last entry of each partition that the subscriber has made durable.
     pub positions: Vec<u64>,
-    /// The newest restorable time; null before the first.
+    /// The newest restorable time; null until there is one.
     pub replicated_time: Option<String>,
-    /// The age of that time, or else of the slot.
+    /// The age of `replicatedTime`, or of the slot if that is null.
     pub lag_seconds: u64,
     /// Whether its holder has renewed it in the last 30 seconds.
     pub in_use: bool,
@@ -33,7 +33,7 @@ pub struct SlotRequest {
     /// Identifies the subscriber, in 1 to 128 bytes.
     pub holder: String,
     pub timeline: Option<String>,
-    /// The last durable entry of each partition. If empty, the positions stay.
+    /// The last durable entry of each partition. If empty, the positions are unchanged.
     pub positions: Vec<u64>,
     /// The newest restorable time.
     pub replicated_time: Option<String>,

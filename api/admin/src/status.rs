@@ -14,7 +14,7 @@ use crate::hub::HubStatus;
 pub struct ClusterStatus {
     /// The cluster's name.
     pub name: String,
-    /// The node that answers.
+    /// The responding node.
     pub answered_by: u64,
     /// The meta group's leader, if known.
     pub meta_leader: Option<u64>,
@@ -58,7 +58,7 @@ pub struct ClusterStatus {
     pub notes: Vec<String>,
 }
 
-/// The source of a node's time: `agreed` by a majority of the clocks, `held` since the majority was last in reach, the
+/// The source of a node's time: `agreed` by a majority of the clocks, `held` since the majority was last reachable, the
 /// node's `own` clock, or `none` yet.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
 #[serde(rename_all = "camelCase")]
@@ -81,7 +81,7 @@ pub struct NodeStatus {
     pub address: String,
     /// How often it was started; 0 if it never was.
     pub incarnation: u64,
-    /// Whether the answering node has a live link to it.
+    /// Whether the responding node has a live link to it.
     pub reachable: bool,
     /// The number of partitions that it leads.
     pub leads: usize,
@@ -97,7 +97,7 @@ pub struct NodeStatus {
     pub release: Option<String>,
     /// The free space on the disk of its data; null when it has not reported it.
     pub free_bytes: Option<u64>,
-    /// Its rack or site; null when it names none.
+    /// Its rack or site; null if none is configured.
     pub zone: Option<String>,
     /// Whether it was down for the self-healing delay, and has not yet been back for that long.
     #[serde(default)]
@@ -115,24 +115,24 @@ pub struct PartitionStatus {
     pub leader: Option<u64>,
     /// Where its replicas should be, the preferred leader first.
     pub replicas: Vec<u64>,
-    /// Its voters, as the answering node knows them; empty when that holds no replica.
+    /// Its voters, according to the responding node; empty if that node has no replica.
     pub voters: Vec<u64>,
-    /// Its voters, as its leader knows them; empty without a leader.
+    /// Its voters, according to its leader; empty without a leader.
     #[serde(default)]
     #[schema(required)]
     pub copies: Vec<u64>,
     /// The term of its leader.
     pub term: Option<u64>,
-    /// The last log index of the answering node's replica.
+    /// The last log index of the responding node's replica.
     pub last_log_index: Option<u64>,
-    /// The last applied index of the answering node's replica.
+    /// The last applied index of the responding node's replica.
     pub applied_index: Option<u64>,
-    /// The last index that is no longer in the answering node's log. A replica that is behind it needs a snapshot.
+    /// The last index that is no longer in the responding node's log. A replica that is behind it needs a snapshot.
     pub purged_index: Option<u64>,
-    /// If the answering node leads: the last log index on each node's disk; null for a node that has not answered yet.
+    /// If the responding node leads: the last log index on each node's disk; null for a node that has not answered yet.
     #[schema(value_type = Option<BTreeMap<String, Option<u64>>>)]
     pub replicated: Option<BTreeMap<u64, Option<u64>>>,
-    /// By how much its newest event is dated in the future; null when the answering node holds no replica.
+    /// By how much its newest event is dated in the future; null when the responding node holds no replica.
     pub dated_ahead_seconds: Option<f64>,
 }
 
@@ -140,8 +140,8 @@ impl PartitionStatus {
     /// Returns the replica that is furthest behind and the number of entries it lacks. Only the leader has this data.
     pub fn furthest_behind(&self) -> Option<(u64, u64)> {
         let last = self.last_log_index?;
-        let known = self.replicated.as_ref()?.iter();
-        let lacks = known.map(|(node, at)| (*node, last.saturating_sub(at.unwrap_or(0))));
-        lacks.max_by_key(|(_, lacks)| *lacks)
+        let replicas = self.replicated.as_ref()?.iter();
+        let lag = replicas.map(|(node, index)| (*node, last.saturating_sub(index.unwrap_or(0))));
+        lag.max_by_key(|(_, lag)| *lag)
     }
 }

@@ -132,7 +132,7 @@ impl From<&LatestValues> for LatestTelemetry {
 }
 
 impl TelemetrySeries {
-    /// Returns the document with these of the [`AGGREGATES`].
+    /// Builds the document. `aggregates` is a subset of [`AGGREGATES`].
     pub fn new(series: &Series, aggregates: &[&str], retained_from: Option<Timestamp>) -> Self {
         let points = series.points().map(|(time, field, point)| SeriesPoint {
             time: time.to_iso(),

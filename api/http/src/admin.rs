@@ -18,7 +18,7 @@ pub(crate) use status::{healing_document, move_phase};
 
 /// The node's side of the admin routes: status, membership, upgrade and backup.
 ///
-/// This crate passes the documents on as they are. Each method names the type of `roost_admin` that describes its
+/// This crate forwards the documents unchanged. Each method names the type of `roost_admin` that describes its
 /// document.
 pub trait Admin: Send + Sync {
     /// Returns an `Admin` whose `status`, `compare` and `backup` apply to the given hub instead of the first.
@@ -43,7 +43,11 @@ pub trait Admin: Send + Sync {
     /// Finishes an upgrade once every node runs the new release; after that, no node can roll back. Returns a
     /// [`roost_admin::ClusterLevel`].
     fn upgrade(&self) -> BoxFuture<'_, Result<Value, AdminError>> {
-        Box::pin(async { Err(AdminError::Conflict("this node has no upgrades".to_owned())) })
+        Box::pin(async {
+            Err(AdminError::Conflict(
+                "this node does not support upgrades".to_owned(),
+            ))
+        })
     }
 
     /// Streams one part of a backup in chunks. A final empty chunk marks the part as complete.
@@ -67,7 +71,7 @@ pub trait Admin: Send + Sync {
 /// Options for restoring a hub from a backup.
 #[derive(Debug, Clone, Default)]
 pub struct RestoreOptions {
-    /// Another name. The hub then has no aliases.
+    /// A new name for the hub, which then has no aliases.
     pub name: Option<HubName>,
     /// The nodes that may host it; any node if empty.
     pub nodes: BTreeSet<NodeId>,

@@ -19,11 +19,11 @@ use roost_monitor::{Change, Monitor};
 
 use crate::error::{ApiError, ERROR_CODE_HEADER, REQUEST_ID_HEADER};
 use crate::headers::peer;
-use crate::respond::Answer;
+use crate::respond::HandlerResult;
 use crate::state::Shared;
 pub(crate) use items::{ChangedItem, Effect, PendingItems};
 
-/// The action of the records that list the items for which a bulk change's own record has no room.
+/// The action of the overflow records, which list the items that do not fit in a bulk change's main record.
 const PART_ACTION: &str = "bulk change";
 
 /// Longer names are truncated in the log.
@@ -50,12 +50,12 @@ pub(crate) struct Record {
     counts: Option<Counts>,
     /// The items of a bulk change, which become its details.
     items: Vec<ChangedItem>,
-    is_operators: bool,
+    is_operator_route: bool,
     /// Set by [`Record::take`].
     feed: Option<Feed>,
 }
 
-/// The feed of operations that also gets the change.
+/// The operations feed in which the change is also recorded.
 #[derive(Debug, Clone)]
 struct Feed {
     monitor: Monitor,
@@ -100,7 +100,7 @@ pub fn set_audit_log_full(is_full: bool) {
 }
 
 /// Errors: ServiceUnavailable while the log has no room for the line of an audited request.
-pub(crate) fn check_room() -> Result<(), ApiError> {
+pub(crate) fn check_capacity() -> Result<(), ApiError> {
     if !LOG_IS_FULL.load(Ordering::Relaxed) {
         return Ok(());
     }
@@ -118,7 +118,7 @@ impl JobAudit {
         }
     }
 
-    /// Lists the items that a job has changed.
+    /// Logs the items that a job has changed.
     pub(crate) fn write(&self, hub: &HubClient, job: &str, items: &[ChangedItem]) {
         let mut edges = self.edge.iter().flat_map(Edge::all_hubs);
         let edge = edges.find(|edge| edge.unit().id() == hub.unit().id());
@@ -131,7 +131,7 @@ impl JobAudit {
             peer: String::new(),
             counts: None,
             items: Vec::new(),
-            is_operators: false,
+            is_operator_route: false,
             feed: edge.map(|edge| Feed {
                 monitor: self.monitor.clone(),
                 edge,
@@ -156,7 +156,7 @@ impl Record {
             peer: peer(request),
             counts: None,
             items: Vec::new(),
-            is_operators: false,
+            is_operator_route: false,
             feed: None,
         };
         request.extensions_mut().insert(record);
@@ -174,8 +174,8 @@ impl Record {
     }
 
     /// Marks an operator route, whose change is cluster-wide unless a hub is named.
-    pub(crate) fn set_operators(request: &HttpRequest) {
-        update_record(request, |record| record.is_operators = true);
+    pub(crate) fn mark_operator_route(request: &HttpRequest) {
+        update_record(request, |record| record.is_operator_route = true);
     }
 
     pub(crate) fn set_hub(request: &HttpRequest, hub: &str) {
@@ -212,7 +212,7 @@ impl Record {
         Self { items, ..self }
     }
 
-    /// Lists the finished items of a change that is still running.
+    /// Logs the finished items of a change that is still running.
     pub(crate) fn write_items(&self, items: &[ChangedItem]) {
         self.write_parts(items::lists(items), "done");
     }
@@ -244,18 +244,18 @@ impl Record {
         let selected = request.extensions().get::<Edge>().cloned();
         let hub = selected.or_else(|| node.named(self.hub.as_deref()?).ok());
         let of_cluster = hub.is_none();
-        (!of_cluster || self.is_operators || self.by.is_some()).then(|| Feed {
+        (!of_cluster || self.is_operator_route || self.by.is_some()).then(|| Feed {
             monitor: shared.monitor.clone(),
             edge: hub.unwrap_or_else(|| node.clone()),
             of_cluster,
         })
     }
 
-    /// Writes the line for a change with a streamed response. `broken` is the reason if the change was aborted.
-    pub(crate) fn end(mut self, succeeded: u64, failed: u64, broken: Option<&str>) {
+    /// Writes the line for a change with a streamed response. `abort_reason` is the reason if the change was aborted.
+    pub(crate) fn end(mut self, succeeded: u64, failed: u64, abort_reason: Option<&str>) {
         self.counts = Some(Counts { succeeded, failed });
-        let result = broken.map_or_else(|| self.result(), |_| "broken off");
-        self.write(result, None, broken);
+        let result = abort_reason.map_or_else(|| self.result(), |_| "broken off");
+        self.write(result, None, abort_reason);
     }
 
     fn result(&self) -> &'static str {
@@ -320,11 +320,11 @@ impl Record {
 
 impl Pending {
     /// Writes the line, unless a task has taken the record.
-    pub(crate) fn answered(self, answer: &Answer) {
+    pub(crate) fn complete(self, outcome: &HandlerResult) {
         let Some(mut record) = Record::take(&self.0) else {
             return;
         };
-        match Refused::of(answer) {
+        match Refused::of(outcome) {
             None => {
                 let result = record.result();
                 record.write(result, None, None);
@@ -360,8 +360,8 @@ impl Drop for Pending {
 // === impl Refused ===
 
 impl Refused {
-    fn of(answer: &Answer) -> Option<Self> {
-        match answer {
+    fn of(outcome: &HandlerResult) -> Option<Self> {
+        match outcome {
             Err(error) => Some(Refused {
                 code: error.code().name.to_owned(),
                 number: Some(error.code().number),
@@ -398,9 +398,9 @@ fn caller_name(principal: &Principal) -> String {
     format!("{identity} ({})", shortened(&user.name))
 }
 
-fn update_record(request: &HttpRequest, note: impl FnOnce(&mut Record)) {
+fn update_record(request: &HttpRequest, update: impl FnOnce(&mut Record)) {
     if let Some(record) = request.extensions_mut().get_mut() {
-        note(record);
+        update(record);
     }
 }
 

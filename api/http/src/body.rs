@@ -178,7 +178,7 @@ mod tests {
     }
 
     #[actix_web::test]
-    async fn invalid_json_is_told_apart() {
+    async fn wrong_content_type_compression_and_empty_body_are_rejected() {
         let put = TestRequest::put;
         let form = put().insert_header(("content-type", "application/x-www-form-urlencoded"));
         assert_eq!(json_code(form.set_payload("{}")).await, 415_000);

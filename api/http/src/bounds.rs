@@ -40,7 +40,7 @@ pub(crate) enum Rate {
     Exempt,
 }
 
-/// What limits the things that a request creates. It is checked where they are stored, which all protocols share.
+/// The quota on the resources that a request creates. It is enforced in the storage path, which all protocols share.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) enum Quota {
     /// The request only reads, deletes, or replaces a value of bounded size.

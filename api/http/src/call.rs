@@ -38,7 +38,7 @@ pub(crate) struct Call {
     pub(crate) unknown_fields: UnknownFields,
     /// The limit that the route declares for the body. Without one, the body cannot be read.
     pub(crate) size: Option<Size>,
-    /// Pinned to the request's hub; the first hub on routes about the cluster.
+    /// Pinned to the request's hub; the first hub on cluster routes.
     edge: Edge,
     payload: Option<web::Payload>,
     shared: web::Data<Shared>,
@@ -55,7 +55,7 @@ pub(crate) struct Caller {
     principal: Option<Principal>,
     /// Whether to end a stream without an error when the token expires. `roost monitor-events` of release 0.1 renews
     /// its token after a normal end, but treats a 401 in the stream as fatal.
-    pub(crate) wants_plain_end: bool,
+    pub(crate) ends_silently_on_expiry: bool,
 }
 
 impl Caller {
@@ -77,7 +77,7 @@ impl Caller {
     /// Awaits `work` for as long as the caller's token is valid.
     ///
     /// Errors: IotHubUnauthorized when the token expires first, or the policy has lost the key or the right.
-    pub(crate) async fn within_token<T>(
+    pub(crate) async fn while_authorized<T>(
         &self,
         work: impl Future<Output = T>,
     ) -> Result<T, Refusal> {
@@ -88,16 +88,16 @@ impl Caller {
         let mut meta = self.edge.unit().cluster().meta();
         loop {
             // Wait in short steps, because the clock may be adjusted in the meantime.
-            let left = self.edge.token_left(principal).min(REVALIDATION_INTERVAL);
-            let done = tokio::select! {
+            let remaining = self.edge.token_left(principal).min(REVALIDATION_INTERVAL);
+            let output = tokio::select! {
                 biased;
-                done = tokio::time::timeout(left, &mut work) => done.ok(),
+                output = tokio::time::timeout(remaining, &mut work) => output.ok(),
                 refusal = self.edge.deleted() => return Err(refusal),
                 Ok(()) = meta.changed() => None,
             };
             self.edge.revalidate_token(principal)?;
-            if let Some(done) = done {
-                return Ok(done);
+            if let Some(output) = output {
+                return Ok(output);
             }
         }
     }
@@ -106,7 +106,7 @@ impl Caller {
     pub(crate) fn allows(&self, action: Action) -> bool {
         self.principal
             .as_ref()
-            .is_some_and(|one| one.allows(action))
+            .is_some_and(|principal| principal.allows(action))
     }
 }
 
@@ -149,7 +149,7 @@ impl Call {
         Caller {
             edge: self.edge().clone(),
             principal: self.principal.clone(),
-            wants_plain_end: self
+            ends_silently_on_expiry: self
                 .request
                 .headers()
                 .get(USER_AGENT)
@@ -165,7 +165,7 @@ impl Call {
             && self
                 .principal
                 .as_ref()
-                .is_some_and(|one| one.allows(action))
+                .is_some_and(|principal| principal.allows(action))
     }
 
     /// Checks an action that the request needs besides that of its route.
@@ -237,8 +237,8 @@ impl Call {
         F: Future<Output: Send + 'static> + Send + 'static,
     {
         let work = work(self.edge.unit().cluster().clone());
-        let done = self.edge.runtime().spawn(work).await;
-        done.map_err(|_| ApiError::new(ErrorCode::ServiceUnavailable, "the node is stopping"))
+        let output = self.edge.runtime().spawn(work).await;
+        output.map_err(|_| ApiError::new(ErrorCode::ServiceUnavailable, "the node is stopping"))
     }
 
     /// Returns the hub name that the device used. With several hubs, a token overrides `Host`, because only one hub can
@@ -324,13 +324,13 @@ impl Call {
     }
 
     /// Parses a JSON body that has parts to be forwarded verbatim.
-    pub(crate) async fn json_to_pass_on<T: DeserializeOwned + Send + 'static>(
+    pub(crate) async fn json_verbatim<T: DeserializeOwned + Send + 'static>(
         &mut self,
     ) -> Result<T, ApiError> {
         let body = self.json_body().await?;
         let size = body.len();
         let unknown_fields = self.unknown_fields;
-        let document = move || unknown_fields.read_to_pass_on("the body", &json::text(&body)?);
+        let document = move || unknown_fields.read_verbatim("the body", &json::text(&body)?);
         offload::run(size, document).await
     }
 
@@ -356,8 +356,8 @@ impl Call {
                 "the route does not declare its body as {size:?}"
             )));
         }
-        let again = || ApiError::internal("the body of a request was read twice");
-        self.payload.take().ok_or_else(again)
+        let already_read = || ApiError::internal("the body of a request was read twice");
+        self.payload.take().ok_or_else(already_read)
     }
 }
 

@@ -7,7 +7,7 @@ use roost_model::Timestamp;
 /// The wall clock for the tracking line of an error body. Nothing stored or decided depends on it.
 #[expect(
     clippy::disallowed_methods,
-    reason = "a time stamp for people who compare an answer with the log; it is never replicated"
+    reason = "a timestamp for matching a response with the log; it is never replicated"
 )]
 pub(crate) fn now() -> Timestamp {
     let since_epoch = SystemTime::now()

@@ -19,7 +19,7 @@ pub struct HttpConfig {
     pub probes: Option<SocketAddr>,
     /// Threads that serve requests, at least 1.
     pub workers: usize,
-    /// Open connections per worker; more of them wait in the accept queue.
+    /// Open connections per worker; additional ones wait in the accept queue.
     pub max_connections: usize,
     /// TLS handshakes in progress per worker; more connections wait in the accept queue.
     pub max_handshakes: usize,

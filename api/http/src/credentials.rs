@@ -10,7 +10,7 @@ use roost_model::{
 use rustls::crypto::ring::default_provider;
 
 use crate::call::Call;
-use crate::dto::{AuthenticationRequest, Wanted};
+use crate::dto::{AuthenticationRequest, RequestedCredentials};
 use crate::error::ApiError;
 
 /// Returns whether the request comes from the IoT extension of the Azure CLI.
@@ -38,7 +38,7 @@ pub(crate) async fn for_update(
     };
     let regenerates = request.has_empty_keys() && is_azure_cli(call);
     let has_chosen_type = request.has_chosen_type();
-    if let Wanted::Exactly(authentication) = request.wanted()? {
+    if let RequestedCredentials::Exactly(authentication) = request.parse()? {
         return Ok(Some(authentication));
     }
     if !regenerates {
@@ -85,8 +85,8 @@ pub(crate) async fn switch_to_keys(
 pub(crate) fn new_key() -> Result<SymmetricKey, ApiError> {
     let mut bytes = vec![0; GENERATED_KEY_BYTES];
     let random = default_provider().secure_random;
-    let drawn = random.fill(&mut bytes);
-    drawn.map_err(|_| ApiError::internal("the system's random number generator failed"))?;
+    let result = random.fill(&mut bytes);
+    result.map_err(|_| ApiError::internal("the system's random number generator failed"))?;
     SymmetricKey::from_bytes(bytes).map_err(ApiError::internal)
 }
 

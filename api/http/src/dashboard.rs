@@ -37,8 +37,8 @@ pub use config::DashboardConfig;
 use crate::dispatch::dispatch;
 use crate::error::ApiError;
 use crate::observe::RouteLabel;
-use crate::respond::Answer;
-use crate::server::{Launch, launch};
+use crate::respond::HandlerResult;
+use crate::server::{ListenerSettings, launch};
 use crate::state::Shared;
 use crate::{HttpConfig, HttpState, ServerHandle, StartError};
 
@@ -75,7 +75,7 @@ pub fn serve_dashboard(
         let builder = ServerConfig::builder().with_no_client_auth();
         Arc::new(builder.with_cert_resolver(Arc::clone(&tls.cert_resolver)))
     };
-    let settings = Launch {
+    let settings = ListenerSettings {
         name: "dashboard",
         listen: config.listen.clone(),
         tls: config.tls.then(without_client_certificates),
@@ -103,7 +103,7 @@ pub fn serve_dashboard(
     handle.map(Some)
 }
 
-/// Answers the dashboard's own paths, and passes on to `next` only what [`api::forward`] admits.
+/// Serves the dashboard's own paths, and forwards to `next` only the requests that [`api::forward`] admits.
 async fn gate(
     dashboard: Arc<Dashboard>,
     request: ServiceRequest,
@@ -113,12 +113,12 @@ async fn gate(
         Err(error) => respond(request, Err(error)),
         Ok(()) if api::is_call(request.path()) => api::forward(&dashboard, request, next).await?,
         Ok(()) if request.path().starts_with(code_flow::PREFIX) => {
-            let answer = code_flow::serve(&dashboard, request.request()).await;
-            respond(request, answer)
+            let outcome = code_flow::serve(&dashboard, request.request()).await;
+            respond(request, outcome)
         }
         Ok(()) => {
-            let answer = answer_own_path(&dashboard, request.request());
-            respond(request, answer)
+            let outcome = serve_page_or_session(&dashboard, request.request());
+            respond(request, outcome)
         }
     };
     if response.status() == StatusCode::TOO_MANY_REQUESTS {
@@ -130,7 +130,7 @@ async fn gate(
     Ok(response)
 }
 
-fn answer_own_path(dashboard: &Dashboard, request: &HttpRequest) -> Answer {
+fn serve_page_or_session(dashboard: &Dashboard, request: &HttpRequest) -> HandlerResult {
     if request.path() != sign_in::PATH {
         RouteLabel::set(request, "/ui");
         return assets::serve(request);
@@ -144,8 +144,8 @@ fn answer_own_path(dashboard: &Dashboard, request: &HttpRequest) -> Answer {
     }
 }
 
-fn respond(request: ServiceRequest, answer: Answer) -> ServiceResponse {
-    match answer {
+fn respond(request: ServiceRequest, outcome: HandlerResult) -> ServiceResponse {
+    match outcome {
         Ok(response) => request.into_response(response),
         Err(error) => request.error_response(error),
     }

@@ -9,11 +9,11 @@ use roost_model::{Actions, DeviceId, ErrorCode, Identity, ModuleId, Permissions,
 use crate::audit::{self, Pending, Record};
 use crate::call::Call;
 use crate::error::ApiError;
-use crate::feed::Running;
+use crate::feed::RequestTimer;
 use crate::observe::{RouteLabel, mask_tokens};
 use crate::params::Params;
 use crate::query::Query;
-use crate::respond::Answer;
+use crate::respond::HandlerResult;
 use crate::route::{Access, Route};
 use crate::router::{self, Match};
 use crate::state::Shared;
@@ -21,24 +21,24 @@ use crate::transport::connection;
 use crate::{certificate, files, filter, headers, respond};
 
 /// Handles every request: finds its route, authorizes the caller and runs the handler.
-pub(crate) async fn dispatch(request: HttpRequest, payload: web::Payload) -> Answer {
+pub(crate) async fn dispatch(request: HttpRequest, payload: web::Payload) -> HandlerResult {
     let found = router::find(&method(&request), path(&request))?;
     let route = found.route;
     RouteLabel::set(&request, route.template);
     if route.audited_action(false).is_some() {
-        audit::check_room().map_err(|error| in_form_of(route, error))?;
+        audit::check_capacity().map_err(|error| to_client_format(route, error))?;
     }
     let change = begin_audit(&request, &found);
-    let running = Running::begin(&request, &found);
-    let answer = serve(request, payload, found).await;
-    let answer = answer.map_err(|error| in_form_of(route, error));
-    if let Some(running) = running {
-        running.answered(&answer);
+    let timer = RequestTimer::begin(&request, &found);
+    let outcome = serve(request, payload, found).await;
+    let outcome = outcome.map_err(|error| to_client_format(route, error));
+    if let Some(timer) = timer {
+        timer.complete(&outcome);
     }
     if let Some(change) = change {
-        change.answered(&answer);
+        change.complete(&outcome);
     }
-    answer
+    outcome
 }
 
 /// Begins the audit record, if the route has an action.
@@ -47,13 +47,13 @@ pub(crate) fn begin_audit(request: &HttpRequest, found: &Match) -> Option<Pendin
     let action = found.route.audited_action(is_update)?;
     let pending = Record::begin_action(request, action, &mask_tokens(&found.params.joined()));
     if found.route.access == Access::Operator {
-        Record::set_operators(request);
+        Record::mark_operator_route(request);
     }
     Some(pending)
 }
 
 /// Converts an error to the format that the route's clients expect.
-fn in_form_of(route: &Route, error: ApiError) -> ApiError {
+fn to_client_format(route: &Route, error: ApiError) -> ApiError {
     match route.access {
         Access::File(_) => error.for_blob_client(None),
         Access::Registration => error.for_provisioning_client(),
@@ -62,7 +62,7 @@ fn in_form_of(route: &Route, error: ApiError) -> ApiError {
     }
 }
 
-async fn serve(request: HttpRequest, payload: web::Payload, found: Match) -> Answer {
+async fn serve(request: HttpRequest, payload: web::Payload, found: Match) -> HandlerResult {
     let shared = request
         .app_data::<web::Data<Shared>>()
         .cloned()
@@ -114,29 +114,32 @@ async fn serve(request: HttpRequest, payload: web::Payload, found: Match) -> Ans
     }
     call.unknown_fields = found.route.unknown_fields();
     call.size = found.route.bounds().map(|bounds| bounds.size);
-    let answer = handler(call).await.map_err(explain);
-    if let (Some(Some(device)), Err(error)) = (device, &answer)
+    let outcome = handler(call).await.map_err(explain);
+    if let (Some(Some(device)), Err(error)) = (device, &outcome)
         && let Some(code) = ErrorCode::from_number(error.code().number)
     {
         edge.name_refusal(&device, code, &error.tracking().id());
     }
-    answer
+    outcome
 }
 
-/// Returns which networks apply, or `None` if the route selects its hub later and applies the IP filter then.
+/// Returns the client kind for the IP filter, or `None` if the route selects its hub later and applies the IP filter
+/// then.
 fn client_kind(request: &HttpRequest, access: Access, has_own_token: bool) -> Option<ClientKind> {
     match access {
         Access::Operator | Access::Tunnel | Access::Registration => None,
         Access::Device | Access::Gateway => Some(ClientKind::Device),
         _ if has_own_token => Some(ClientKind::Device),
-        _ if access.is_for_module_owners() && is_of_a_device(request, authorization(request)) => {
+        _ if access.is_for_module_owners()
+            && is_device_credential(request, authorization(request)) =>
+        {
             Some(ClientKind::Device)
         }
         _ => Some(ClientKind::Service),
     }
 }
 
-/// Tells a refused client that its token has expired. That follows from the token alone, so it reveals nothing.
+/// Adds the expiry time to the error for an expired token. It follows from the token alone, so it reveals nothing.
 fn explain_expiry(error: ApiError, token: Option<&header::HeaderValue>, edge: &Edge) -> ApiError {
     if error.code().number == ErrorCode::IotHubUnauthorized.number()
         && let Some(token) = token.and_then(|token| SasToken::parse(token.to_str().ok()?).ok())
@@ -202,8 +205,8 @@ fn identity(params: &Params) -> Option<Identity> {
 
 /// Returns the effective method. Java's HTTP client lacks PATCH, so that SDK sends a POST with an override header.
 fn method(request: &HttpRequest) -> Method {
-    let meant = request.headers().get("x-http-method-override");
-    let is_patch = meant.is_some_and(|meant| meant.as_bytes().eq_ignore_ascii_case(b"PATCH"));
+    let value = request.headers().get("x-http-method-override");
+    let is_patch = value.is_some_and(|value| value.as_bytes().eq_ignore_ascii_case(b"PATCH"));
     match request.method() {
         &Method::POST if is_patch => Method::PATCH,
         method => method.clone(),
@@ -248,15 +251,15 @@ async fn guard(
         check_token_endpoint(request, found, edge)?;
     }
     if found.route.access == Access::Gateway {
-        return is_gateway(request, found, edge).await.map(|()| None);
+        return authorize_gateway(request, found, edge).await.map(|()| None);
     }
     let Some(needed) = found.route.access.actions() else {
         return Ok(None);
     };
     let authorization = authorization(request);
-    if found.route.access.is_for_module_owners() && is_of_a_device(request, authorization) {
+    if found.route.access.is_for_module_owners() && is_device_credential(request, authorization) {
         check_token_endpoint(request, found, edge)?;
-        owns_modules(request, found, edge).await?;
+        authorize_module_owner(request, found, edge).await?;
         return Ok(None);
     }
     let resource = router::resource(found.route.template, &found.params);
@@ -298,20 +301,24 @@ fn check_token_endpoint(request: &HttpRequest, found: &Match, edge: &Edge) -> Re
 }
 
 /// Returns whether a credential is a device's own: a certificate, or a token that names no policy.
-fn is_of_a_device(request: &HttpRequest, authorization: Option<&str>) -> bool {
+fn is_device_credential(request: &HttpRequest, authorization: Option<&str>) -> bool {
     match authorization.filter(|token| !token.trim().is_empty()) {
         Some(token) => SasToken::parse(token).is_ok_and(|token| token.policy().is_none()),
         None => certificate::client_chain(request).is_some(),
     }
 }
 
-async fn owns_modules(request: &HttpRequest, found: &Match, edge: &Edge) -> Result<(), ApiError> {
+async fn authorize_module_owner(
+    request: &HttpRequest,
+    found: &Match,
+    edge: &Edge,
+) -> Result<(), ApiError> {
     let device = DeviceId::parse(found.params.get("id"));
     let device = device.map_err(|error| ApiError::invalid(error.to_string()))?;
     let credential = certificate::credential(request)?;
     let verified = edge.client().verify_module_owner(&device, credential);
     verified.await.map_err(|error| match error.code() {
-        // One answer for both, so that a wrong credential cannot probe for device ids.
+        // Return the same error for both, so that a wrong credential cannot probe for device ids.
         ErrorCode::IotHubUnauthorized | ErrorCode::DeviceNotFound => {
             let text = "the credentials were not accepted";
             ApiError::new(ErrorCode::IotHubUnauthorized, text).because(error)
@@ -321,14 +328,18 @@ async fn owns_modules(request: &HttpRequest, found: &Match, edge: &Edge) -> Resu
 }
 
 /// Checks the token of a gateway's `$edgeHub`. A policy's token is not accepted: DeviceConnect gives no right to keys.
-async fn is_gateway(request: &HttpRequest, found: &Match, edge: &Edge) -> Result<(), ApiError> {
+async fn authorize_gateway(
+    request: &HttpRequest,
+    found: &Match,
+    edge: &Edge,
+) -> Result<(), ApiError> {
     let refused = || {
         ApiError::new(
             ErrorCode::IotHubUnauthorized,
             "the credentials were not accepted",
         )
     };
-    let token = authorization(request).filter(|token| is_of_a_device(request, Some(token)));
+    let token = authorization(request).filter(|token| is_device_credential(request, Some(token)));
     let token = token.ok_or_else(|| refused().because("the request has no token of $edgeHub"))?;
     let device = DeviceId::parse(found.params.get("id"));
     let device = device.map_err(|error| ApiError::invalid(error.to_string()))?;
@@ -361,15 +372,15 @@ mod tests {
     }
 
     #[test]
-    fn a_post_may_stand_for_a_patch_and_nothing_else() {
-        let meant = |sent: Method, header: &str| {
+    fn method_override_only_turns_post_into_patch() {
+        let effective = |sent: Method, header: &str| {
             let request = TestRequest::default().method(sent);
             let request = request.insert_header(("X-HTTP-Method-Override", header));
             method(&request.to_http_request())
         };
-        assert_eq!(meant(Method::POST, "PATCH"), Method::PATCH);
-        assert_eq!(meant(Method::POST, "DELETE"), Method::POST);
-        assert_eq!(meant(Method::GET, "PATCH"), Method::GET);
+        assert_eq!(effective(Method::POST, "PATCH"), Method::PATCH);
+        assert_eq!(effective(Method::POST, "DELETE"), Method::POST);
+        assert_eq!(effective(Method::GET, "PATCH"), Method::GET);
     }
 
     #[test]

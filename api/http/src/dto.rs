@@ -46,7 +46,7 @@ mod waiting_message;
 
 pub(crate) use crate::error::ErrorBody;
 pub(crate) use authentication::AuthenticationDocument;
-pub(crate) use authentication_request::{AuthenticationRequest, Wanted};
+pub(crate) use authentication_request::{AuthenticationRequest, RequestedCredentials};
 pub(crate) use bulk_result::{BulkError, BulkResult, LineName};
 pub(crate) use capabilities::Capabilities;
 pub(crate) use checkpoint::CheckpointDocument;
@@ -59,7 +59,7 @@ pub(crate) use event::EventDocument;
 pub(crate) use event_page::EventPageDocument;
 pub(crate) use event_stream::{EventStreamDocument, PartitionDocument};
 pub(crate) use export_line::{Contents, ExportLine};
-pub(crate) use extra_members::{ExtraMembers, extra_members};
+pub(crate) use extra_members::{ExtraFields, extra_members};
 pub(crate) use feedback::FeedbackDocument;
 #[cfg(test)]
 pub(crate) use hub::HubSchema;

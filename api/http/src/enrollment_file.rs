@@ -6,7 +6,7 @@ use serde_json::Value;
 
 use crate::json::UnknownFields;
 
-const WHAT: &str = "the enrollment";
+const DOCUMENT_NAME: &str = "the enrollment";
 
 /// Parses one enrollment or group of a file. Field names may have any letter case.
 ///
@@ -14,7 +14,7 @@ const WHAT: &str = "the enrollment";
 /// Returns a message that names the field, if it is malformed or repeated, or if the service API would ignore its value.
 pub fn read_enrollment(text: &str) -> Result<Enrollment, String> {
     let mut enrollment: Enrollment = UnknownFields::Ignore
-        .read(WHAT, text)
+        .read(DOCUMENT_NAME, text)
         .map_err(|error| error.text().to_owned())?;
     enrollment.registration_state = None;
     if let Some(attestation) = &enrollment.attestation {
@@ -38,7 +38,7 @@ pub(crate) fn check_fields<T: DeserializeOwned>(text: &str) -> Result<(), String
     remove_unused_fields(&mut content);
     let used = content.to_string();
     drop(content);
-    let read = UnknownFields::Refuse.read::<T>(WHAT, &used);
+    let read = UnknownFields::Refuse.read::<T>(DOCUMENT_NAME, &used);
     read.map(drop).map_err(|error| error.text().to_owned())
 }
 
@@ -67,7 +67,8 @@ fn check_attestation(attestation: &Attestation) -> Result<(), String> {
     Err(problem.to_owned())
 }
 
-/// Removes what Azure's tools print without need: read-only state, and empty fields of features that are not in use.
+/// Removes the redundant fields that Azure's tools print: read-only state, and empty fields of features that are not in
+/// use.
 fn remove_unused_fields(value: &mut Value) {
     if let Some(items) = value.as_array_mut() {
         items.iter_mut().for_each(remove_unused_fields);

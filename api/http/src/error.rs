@@ -1,7 +1,7 @@
 //! The wire format of all error responses.
 //!
 //! Five clients read the body with five parsers, so its form is fixed: `Message` starts with
-//! `ErrorCode:<Name>;` and has a text without semicolons behind it (Node and C# split there),
+//! `ErrorCode:<Name>;` and continues with text that has no semicolons (Node and C# split there),
 //! `errorCode` is the number (Java), the header `iothub-errorcode` repeats the name (C# compares
 //! them), and `Content-Type` is always there (Node's own tests read it).
 
@@ -36,7 +36,7 @@ pub(crate) const JSON: &str = "application/json; charset=utf-8";
 /// Longer messages are truncated, because some quote the rejected input.
 const MAX_MESSAGE_CHARS: usize = 1_000;
 
-/// A refused request: what the client is told, and what the log says about it.
+/// A refused request: the error for the client, and the reason for the log.
 #[derive(Debug)]
 pub(crate) struct ApiError {
     code: Code,
@@ -48,12 +48,12 @@ pub(crate) struct ApiError {
     allowed_methods: Option<Box<str>>,
     /// In seconds.
     retry_after: Option<u32>,
-    form: BodyForm,
+    format: BodyFormat,
 }
 
 /// The fields of an error's JSON body.
 #[derive(Debug, Clone, Copy)]
-enum BodyForm {
+enum BodyFormat {
     Hub,
     Provisioning,
     Both,
@@ -73,7 +73,7 @@ impl ApiError {
             tracking: Tracking::new(),
             allowed_methods: None,
             retry_after: None,
-            form: BodyForm::Hub,
+            format: BodyFormat::Hub,
         }
     }
 
@@ -109,10 +109,10 @@ impl ApiError {
     }
 
     /// Reports a value that is not one of `known`.
-    pub(crate) fn unknown_value(member: &str, value: &str, known: &[&str]) -> Self {
+    pub(crate) fn unknown_value(field: &str, value: &str, known: &[&str]) -> Self {
         let value: String = value.chars().take(64).collect();
         let known = known.join(", ");
-        ApiError::invalid(format!("{member} `{value}` is none of {known}"))
+        ApiError::invalid(format!("{field} `{value}` is not one of {known}"))
     }
 
     /// Reports a missing required value.
@@ -148,7 +148,7 @@ impl ApiError {
     }
 
     pub(crate) fn method_not_allowed(allowed: String) -> Self {
-        let text = format!("this path answers {allowed}");
+        let text = format!("this path allows only {allowed}");
         let mut error = ApiError::new(Code::METHOD_NOT_ALLOWED, text);
         error.allowed_methods = Some(allowed.into());
         error
@@ -211,10 +211,10 @@ impl ResponseError for ApiError {
         if let Some(allowed) = &self.allowed_methods {
             response.insert_header((header::ALLOW, &**allowed));
         }
-        match self.form {
-            BodyForm::Hub => response.body(self.body().to_json()),
-            BodyForm::Provisioning => response.json(ProvisioningErrorBody::of(self)),
-            BodyForm::Both => response.json(EnrollmentErrorBody::of(self)),
+        match self.format {
+            BodyFormat::Hub => response.body(self.body().to_json()),
+            BodyFormat::Provisioning => response.json(ProvisioningErrorBody::of(self)),
+            BodyFormat::Both => response.json(EnrollmentErrorBody::of(self)),
         }
     }
 }

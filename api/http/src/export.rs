@@ -32,11 +32,11 @@ pub(crate) fn start(
     contents: Contents,
 ) -> Result<impl Stream<Item = Result<Bytes, actix_web::Error>> + use<>, ApiError> {
     let exporter = hub.exporter()?;
-    let (send, pieces) = mpsc::channel(BUFFERED_CHUNKS);
+    let (send, chunks) = mpsc::channel(BUFFERED_CHUNKS);
     hub.spawn(run(hub.clone(), exporter, caller, contents, send));
-    Ok(stream::unfold(pieces, |mut pieces| async move {
-        let piece = pieces.recv().await?;
-        Some((piece.map_err(actix_web::Error::from), pieces))
+    Ok(stream::unfold(chunks, |mut chunks| async move {
+        let chunk = chunks.recv().await?;
+        Some((chunk.map_err(actix_web::Error::from), chunks))
     }))
 }
 
@@ -45,23 +45,23 @@ async fn run(
     mut exporter: Exporter,
     caller: Caller,
     contents: Contents,
-    pieces: mpsc::Sender<Result<Bytes, ApiError>>,
+    chunks: mpsc::Sender<Result<Bytes, ApiError>>,
 ) {
     loop {
-        let piece = match caller.revalidate() {
+        let chunk = match caller.revalidate() {
             Ok(()) => next(&hub, &mut exporter, contents).await,
             Err(refusal) => Err(refusal.into()),
         };
-        let Some(piece) = piece.transpose() else {
+        let Some(chunk) = chunk.transpose() else {
             return;
         };
-        let over = piece.is_err();
-        if let Err(error) = &piece {
+        let is_last = chunk.is_err();
+        if let Err(error) = &chunk {
             let hub = caller.hub_label();
             tracing::warn!(hub, tracking = error.tracking().id(), reason = %error, "an export ended early");
         }
         // Sending fails if the client has disconnected.
-        if pieces.send(piece).await.is_err() || over {
+        if chunks.send(chunk).await.is_err() || is_last {
             return;
         }
     }
@@ -77,10 +77,12 @@ pub(crate) async fn next(
     };
     let devices = identities
         .iter()
-        .map(|one| one.record.identity.device.clone());
+        .map(|exported| exported.record.identity.device.clone());
     let logins = roost_broker::read_logins(hub, devices.collect()).await?;
     metrics::exported(identities.len());
-    let twins = identities.iter().filter_map(|one| one.twin.bytes());
+    let twins = identities
+        .iter()
+        .filter_map(|exported| exported.twin.bytes());
     let size = twins.map(Bytes::len).sum::<usize>() + identities.len() * RECORD_BYTES;
     let lines = move || {
         lines(identities, logins, contents)
@@ -124,7 +126,7 @@ fn lines(
     let mut text = Vec::new();
     for identity in identities {
         let record = &identity.record;
-        // Such a module stands for one MQTT connection, and ends with it.
+        // Such a module represents one MQTT connection, and is deleted when that closes.
         if record.managed_by.as_deref() == Some(CLIENT_MODULE_OWNER) {
             continue;
         }

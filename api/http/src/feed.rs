@@ -1,4 +1,4 @@
-//! Hands back ends' requests to the feed of operations. Audited ones reach it through their audit record.
+//! Records back-end requests in the operations feed. Audited ones reach it through their audit record.
 
 use std::time::Instant;
 
@@ -9,7 +9,7 @@ use roost_monitor::Request;
 use crate::audit::Accepted;
 use crate::headers::peer;
 use crate::observe::mask_tokens;
-use crate::respond::Answer;
+use crate::respond::HandlerResult;
 use crate::router::Match;
 
 /// Marks a request that is recorded only if it fails, such as a refresh of the dashboard.
@@ -17,7 +17,7 @@ use crate::router::Match;
 pub(crate) struct Routine;
 
 /// A request that is being served.
-pub(crate) struct Running {
+pub(crate) struct RequestTimer {
     request: HttpRequest,
     method: &'static str,
     template: &'static str,
@@ -26,13 +26,13 @@ pub(crate) struct Running {
     started: Instant,
 }
 
-impl Running {
+impl RequestTimer {
     /// Starts timing a request. Returns `None` for audited routes and device routes.
-    pub(crate) fn begin(request: &HttpRequest, found: &Match) -> Option<Running> {
+    pub(crate) fn begin(request: &HttpRequest, found: &Match) -> Option<RequestTimer> {
         let route = found.route;
         let parameter = |name| Some(found.params.get(name).to_owned()).filter(|id| !id.is_empty());
         let is_recorded = !route.access.is_for_devices() && route.audited_action(false).is_none();
-        is_recorded.then(|| Running {
+        is_recorded.then(|| RequestTimer {
             request: request.clone(),
             method: route.method.as_str(),
             template: route.template,
@@ -43,17 +43,17 @@ impl Running {
     }
 
     /// Records the request in the feed, if its hub is known.
-    pub(crate) fn answered(self, answer: &Answer) {
+    pub(crate) fn complete(self, outcome: &HandlerResult) {
         let peer = peer(&self.request);
         let extensions = self.request.extensions();
         let Some(edge) = extensions.get::<Edge>() else {
             return;
         };
-        if answer.is_ok() && extensions.contains::<Routine>() {
+        if outcome.is_ok() && extensions.contains::<Routine>() {
             return;
         }
-        let error = answer.as_ref().err();
-        let status = match answer {
+        let error = outcome.as_ref().err();
+        let status = match outcome {
             Ok(response) => response.status(),
             Err(error) => error.code().status(),
         };

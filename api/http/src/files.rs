@@ -1,4 +1,4 @@
-//! What the Blob protocol and `/admin/files` have in common: bodies of any length, conditions, properties and ranges.
+//! Code shared by the Blob protocol and `/admin/files`: bodies of any length, conditions, properties and ranges.
 
 mod body;
 mod conditions;
@@ -7,9 +7,9 @@ mod link;
 mod properties;
 mod range;
 
-pub(crate) use body::LongBody;
+pub(crate) use body::StreamingBody;
 pub(crate) use conditions::write_condition;
-pub(crate) use download::{describe_version, download};
+pub(crate) use download::{add_version_headers, download};
 pub(crate) use link::{download_link, link_token};
 pub(crate) use properties::{content_md5, properties};
 

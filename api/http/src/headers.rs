@@ -110,14 +110,14 @@ mod tests {
         wants_event_stream,
     };
 
-    fn one(name: HeaderName, value: &[u8]) -> HeaderMap {
+    fn single_header(name: HeaderName, value: &[u8]) -> HeaderMap {
         let mut headers = HeaderMap::new();
         headers.insert(name, HeaderValue::from_bytes(value).unwrap());
         headers
     }
 
     fn precondition(value: &str) -> Option<Precondition> {
-        if_match(&one(header::IF_MATCH, value.as_bytes()))
+        if_match(&single_header(header::IF_MATCH, value.as_bytes()))
     }
 
     #[test]
@@ -139,19 +139,19 @@ mod tests {
     }
 
     #[test]
-    fn a_foreign_tag_matches_nothing() {
+    fn a_malformed_etag_matches_nothing() {
         assert_eq!(precondition("abc"), Some(Precondition::Never));
         assert_eq!(precondition(""), Some(Precondition::Never));
         assert_eq!(
-            if_match(&one(header::IF_MATCH, b"\xff")),
+            if_match(&single_header(header::IF_MATCH, b"\xff")),
             Some(Precondition::Never)
         );
     }
 
     #[test]
     fn if_none_match_compares_etags() {
-        let names = |value: &str| {
-            let headers = one(header::IF_NONE_MATCH, value.as_bytes());
+        let is_match = |value: &str| {
+            let headers = single_header(header::IF_NONE_MATCH, value.as_bytes());
             if_none_match(&headers, ETag(1))
         };
         for value in [
@@ -160,10 +160,10 @@ mod tests {
             "W/\"AAAAAAAAAAE=\"",
             "\"x\", \"AAAAAAAAAAE=\"",
         ] {
-            assert!(names(value), "{value}");
+            assert!(is_match(value), "{value}");
         }
         for value in ["", "abc", "\"AAAAAAAAAAI=\""] {
-            assert!(!names(value), "{value}");
+            assert!(!is_match(value), "{value}");
         }
         assert!(!if_none_match(&HeaderMap::new(), ETag(1)));
     }
@@ -171,11 +171,11 @@ mod tests {
     #[test]
     fn a_continuation_token_is_a_device_id() {
         assert_eq!(continuation(&HeaderMap::new()).unwrap(), None);
-        let headers = one(CONTINUATION_HEADER, b"dev1");
+        let headers = single_header(CONTINUATION_HEADER, b"dev1");
         let device = continuation(&headers).unwrap().unwrap();
         assert_eq!(device.as_str(), "dev1");
         for bad in [&b""[..], b"a b", b"\xff"] {
-            assert!(continuation(&one(CONTINUATION_HEADER, bad)).is_err());
+            assert!(continuation(&single_header(CONTINUATION_HEADER, bad)).is_err());
         }
     }
 
@@ -183,20 +183,20 @@ mod tests {
     fn a_stream_resumes_after_a_sequence_number_only() {
         let name = HeaderName::from_static("last-event-id");
         assert_eq!(last_event_id(&HeaderMap::new()).unwrap(), None);
-        let headers = one(name.clone(), b" 41 ");
+        let headers = single_header(name.clone(), b" 41 ");
         assert_eq!(last_event_id(&headers).unwrap(), Some(SequenceNumber(41)));
         for bad in [&b"-1"[..], b"x", b"\xff", b""] {
-            assert!(last_event_id(&one(name.clone(), bad)).is_err());
+            assert!(last_event_id(&single_header(name.clone(), bad)).is_err());
         }
     }
 
     #[test]
     fn a_stream_is_asked_for_by_media_type() {
-        assert!(wants_event_stream(&one(
+        assert!(wants_event_stream(&single_header(
             header::ACCEPT,
             b"text/html, Text/Event-Stream;q=0.9"
         )));
-        assert!(!wants_event_stream(&one(header::ACCEPT, b"*/*")));
+        assert!(!wants_event_stream(&single_header(header::ACCEPT, b"*/*")));
         assert!(!wants_event_stream(&HeaderMap::new()));
     }
 
@@ -211,10 +211,10 @@ mod tests {
 
     proptest! {
         #[test]
-        fn no_header_value_makes_them_panic(value in "[ -~]{0,40}") {
+        fn header_parsers_never_panic(value in "[ -~]{0,40}") {
             let _ = precondition(&value);
-            let _ = last_event_id(&one(HeaderName::from_static("last-event-id"), value.as_bytes()));
-            let _ = wants_event_stream(&one(header::ACCEPT, value.as_bytes()));
+            let _ = last_event_id(&single_header(HeaderName::from_static("last-event-id"), value.as_bytes()));
+            let _ = wants_event_stream(&single_header(header::ACCEPT, value.as_bytes()));
         }
     }
 }

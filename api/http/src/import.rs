@@ -30,7 +30,7 @@ use crate::login_guard::LoginGuard;
 pub(crate) use logins::PendingLogins;
 pub(crate) use reader::{Content, Item, Reader};
 use report::Reports;
-use work::Order;
+use work::ImportParams;
 pub(crate) use work::{operation, resolve_line};
 
 /// Request body chunks buffered ahead of the import task.
@@ -51,14 +51,14 @@ pub(crate) fn start(
     let importer = hub.importer(reports.on_failure())?;
     let (send, chunks) = mpsc::channel(BUFFERED_CHUNKS);
     actix_web::rt::spawn(feed::run(payload, send, shutdown));
-    let order = Order {
+    let params = ImportParams {
         caller: call.caller(),
-        guard: LoginGuard::of_call(call),
+        guard: LoginGuard::for_call(call),
         record: Record::take(&call.request),
         first_line,
         stop_on_disconnect,
     };
-    hub.spawn(work::run(chunks, importer, reports, hub.clone(), order));
+    hub.spawn(work::run(chunks, importer, reports, hub.clone(), params));
     Ok(stream::unfold(receiver, |mut receiver| async move {
         let line = receiver.recv().await?;
         Some((Ok(line), receiver))

@@ -20,7 +20,7 @@ use roost_model::{ErrorCode, text};
 use serde::Deserialize;
 
 use crate::error::ApiError;
-use findings::Findings;
+use findings::ParseState;
 use members::Checked;
 
 /// Far more objects than any of Roost's own documents has. Parsed, they take about 30 MiB.
@@ -102,38 +102,38 @@ impl UnknownFields {
             check_integers(bytes).map_err(|error| ApiError::invalid(error.to_string()))
         };
         let Err(inexact) = check(text.as_bytes()) else {
-            return self.read_to_pass_on(what, text);
+            return self.read_verbatim(what, text);
         };
         // The inexact number may be in an ignored field, which is not stored.
-        let findings = Findings::new(self);
-        let document = parse(what, text, &findings).map_err(|_| inexact)?;
-        check(&findings.without_ignored_values(text))?;
+        let state = ParseState::new(self);
+        let document = parse(what, text, &state).map_err(|_| inexact)?;
+        check(&state.without_ignored_values(text))?;
         Ok(document)
     }
 
     /// Like [`UnknownFields::read`], for documents with parts that are forwarded verbatim.
     ///
     /// Errors: the same, but none for numbers.
-    pub(crate) fn read_to_pass_on<'de, T: Deserialize<'de>>(
+    pub(crate) fn read_verbatim<'de, T: Deserialize<'de>>(
         self,
         what: &str,
         text: &'de str,
     ) -> Result<T, ApiError> {
-        parse(what, text, &Findings::new(self))
+        parse(what, text, &ParseState::new(self))
     }
 }
 
 fn parse<'de, T: Deserialize<'de>>(
     what: &str,
     text: &'de str,
-    findings: &Findings,
+    state: &ParseState,
 ) -> Result<T, ApiError> {
     let mut parser = serde_json::Deserializer::from_str(text);
-    let read = T::deserialize(Checked::new(&mut parser, findings));
+    let read = T::deserialize(Checked::new(&mut parser, state));
     let read = read.and_then(|value| parser.end().map(|()| value));
     read.map_err(|error| {
-        let fault = findings.take_fault();
-        fault.unwrap_or_else(|| match findings.unreadable().filter(|_| error.is_data()) {
+        let detailed_error = state.take_error();
+        detailed_error.unwrap_or_else(|| match state.unreadable().filter(|_| error.is_data()) {
             Some(path) => ApiError::unreadable(&format!("`{path}` in {what}"), &error),
             None => ApiError::unreadable(what, &error),
         })

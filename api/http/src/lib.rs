@@ -2,7 +2,7 @@
 //! stream for back ends without AMQP, MQTT over WebSocket, and the cluster's administration.
 //!
 //! ```text
-//! request ─ observe ─ dispatch ─ router::find ─ guard ─ handler ─ answer
+//! request ─ observe ─ dispatch ─ router::find ─ guard ─ handler ─ response
 //!           count,    one table of routes      edge    route/*
 //!           log       with their permissions
 //! ```

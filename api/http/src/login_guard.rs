@@ -1,6 +1,6 @@
 //! Keeps a registry writer from giving itself a plain MQTT login that reaches other devices.
 //!
-//! A login is handed out by assigning a profile, and by setting a password or a certificate of a device that has one.
+//! A login is granted by assigning a profile, and by setting a password or a certificate of a device that has one.
 
 use roost_actors::PutMode;
 use roost_actors::client::{BulkOperation, HubClient, IdentityDraft};
@@ -13,7 +13,7 @@ use roost_provisioning::Administration;
 use crate::call::Call;
 use crate::error::ApiError;
 
-/// What such a login can do, and its author therefore needs.
+/// The actions that such a login grants. The caller that creates it must have them too.
 const LOGIN_ACTIONS: Actions =
     Actions::of(&[Action::ReadEvents, Action::ReadTwins, Action::SendMessages]);
 
@@ -24,16 +24,16 @@ pub(crate) struct LoginGuard {
 }
 
 impl LoginGuard {
-    pub(crate) fn of_call(call: &Call) -> Self {
+    pub(crate) fn for_call(call: &Call) -> Self {
         let permissions = call
             .principal
             .as_ref()
-            .map_or(Permissions::NONE, |one| one.permissions);
+            .map_or(Permissions::NONE, |principal| principal.permissions);
         Self::new(call.hub(), permissions, || call.covers_hub())
     }
 
     /// Returns the guard for an import job. One that has no origin is not restricted.
-    pub(crate) fn of_job(hub: &HubClient, origin: Option<TransferOrigin>) -> Self {
+    pub(crate) fn for_job(hub: &HubClient, origin: Option<TransferOrigin>) -> Self {
         let Some(origin) = origin else {
             return Self {
                 is_restricted: false,
@@ -94,7 +94,7 @@ impl LoginGuard {
         check_profile(hub, device, profile.as_deref())
     }
 
-    /// Checks an update of an identity, whose certificate also opens its login.
+    /// Checks an update of an identity, whose certificate also authenticates its MQTT login.
     pub(crate) async fn check_update(
         self,
         hub: &HubClient,

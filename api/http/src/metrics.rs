@@ -48,10 +48,15 @@ pub fn describe() {
     );
 }
 
-pub(crate) fn answered(route: &'static str, method: &'static str, status: u16, took: Duration) {
+pub(crate) fn record_request(
+    route: &'static str,
+    method: &'static str,
+    status: u16,
+    elapsed: Duration,
+) {
     counter!(REQUESTS, "route" => route, "method" => method, "status" => class(status))
         .increment(1);
-    histogram!(LATENCY, "route" => route).record(took.as_secs_f64());
+    histogram!(LATENCY, "route" => route).record(elapsed.as_secs_f64());
 }
 
 /// Counts a connection that ended before its first request.
@@ -69,25 +74,25 @@ pub(crate) fn exported(lines: usize) {
     counter!(EXPORTED).increment(lines as u64);
 }
 
-pub(crate) fn tunnel_opened() -> Open {
-    Open::new(gauge!(TUNNELS))
+pub(crate) fn tunnel_opened() -> GaugeGuard {
+    GaugeGuard::new(gauge!(TUNNELS))
 }
 
-pub(crate) fn stream_opened() -> Open {
-    Open::new(gauge!(STREAMS))
+pub(crate) fn stream_opened() -> GaugeGuard {
+    GaugeGuard::new(gauge!(STREAMS))
 }
 
 /// A guard that keeps a gauge incremented until it is dropped.
-pub(crate) struct Open(Gauge);
+pub(crate) struct GaugeGuard(Gauge);
 
-impl Open {
+impl GaugeGuard {
     fn new(gauge: Gauge) -> Self {
         gauge.increment(1.0);
-        Open(gauge)
+        GaugeGuard(gauge)
     }
 }
 
-impl Drop for Open {
+impl Drop for GaugeGuard {
     fn drop(&mut self) {
         self.0.decrement(1.0);
     }

@@ -19,7 +19,7 @@ use crate::metrics;
 use crate::transport::connection;
 
 /// Characters of a path in the log: enough for two ids with every character encoded.
-const LOGGED_PATH: usize = 1_000;
+const MAX_LOGGED_PATH_CHARS: usize = 1_000;
 
 /// Marks a response with an error status that must not be logged or rewritten as a refusal.
 #[derive(Debug, Clone, Copy)]
@@ -58,7 +58,7 @@ pub(crate) async fn observe<B: MessageBody + 'static>(
     {
         response.headers_mut().insert(CONTENT_RANGE, range);
     }
-    metrics::answered(
+    metrics::record_request(
         label(response.request()),
         method(response.request().method()),
         status.as_u16(),
@@ -84,7 +84,7 @@ pub(crate) async fn observe<B: MessageBody + 'static>(
     let text = status
         .canonical_reason()
         .unwrap_or("the request was refused");
-    let error = ApiError::new(Code::of_status(status), text).because(reason);
+    let error = ApiError::new(Code::from_status(status), text).because(reason);
     log(response.request(), status, &error);
     Ok(response
         .into_response(error.error_response())
@@ -101,7 +101,7 @@ fn log(request: &HttpRequest, status: StatusCode, error: &ApiError) {
     let method = request.method();
     let reason = mask_tokens(&error.to_string());
     let path = mask_tokens(request.path());
-    let path: String = path.chars().take(LOGGED_PATH).collect();
+    let path: String = path.chars().take(MAX_LOGGED_PATH_CHARS).collect();
     let code = error.code().number;
     let tracking = error.tracking().id();
     let extensions = request.extensions();

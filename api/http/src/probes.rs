@@ -14,8 +14,8 @@ use tokio_util::sync::CancellationToken;
 
 use crate::error::{ApiError, Code};
 use crate::observe::RouteLabel;
-use crate::respond::{self, Answer};
-use crate::server::{Launch, ServerHandle, StartError, launch};
+use crate::respond::{self, HandlerResult};
+use crate::server::{ListenerSettings, ServerHandle, StartError, launch};
 use crate::{HttpConfig, observe};
 
 /// The default connection limit.
@@ -71,7 +71,7 @@ pub fn serve_probes_within(
     } else {
         defaults.keep_alive
     };
-    let settings = Launch {
+    let settings = ListenerSettings {
         name: "probes",
         listen: vec![address],
         tls: None,
@@ -113,7 +113,7 @@ async fn healthz(request: HttpRequest) -> HttpResponse {
         .body("alive\n")
 }
 
-async fn readyz(request: HttpRequest, probes: web::Data<Probes>) -> Answer {
+async fn readyz(request: HttpRequest, probes: web::Data<Probes>) -> HandlerResult {
     RouteLabel::set(&request, "/readyz");
     let reasons = (probes.not_ready)();
     let ready = reasons.is_empty();
@@ -122,12 +122,12 @@ async fn readyz(request: HttpRequest, probes: web::Data<Probes>) -> Answer {
     } else {
         StatusCode::SERVICE_UNAVAILABLE
     };
-    let mut answer = respond::with_status(status, &Readiness { ready, reasons })?;
-    answer.extensions_mut().insert(observe::Expected);
-    Ok(answer)
+    let mut response = respond::with_status(status, &Readiness { ready, reasons })?;
+    response.extensions_mut().insert(observe::Expected);
+    Ok(response)
 }
 
-async fn unknown() -> Answer {
+async fn unknown() -> HandlerResult {
     Err(ApiError::new(
         Code::NOT_FOUND,
         "this listener has /metrics, /healthz and /readyz",

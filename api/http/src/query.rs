@@ -8,7 +8,7 @@ use crate::error::ApiError;
 /// Other names by which tools ask for a dry run.
 const DRY_RUN_NAMES: [&str; 4] = ["dry", "whatIf", "validateOnly", "preview"];
 
-/// The decoded query of a request. Names are compared case-insensitively, as the service does; a plus sign stays a plus
+/// The decoded query of a request. Names are compared case-insensitively, as in IoT Hub; a plus sign stays a plus
 /// sign, because time zones need it, except in free text.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub(crate) struct Query(Vec<(String, String)>);
@@ -68,10 +68,11 @@ impl Query {
         match self.0.iter().find(|(name, _)| !is_known(name)) {
             None => Ok(()),
             Some((name, _)) => {
-                let meant = nearest(name, known.iter().copied(), Reach::Qualified);
-                let meant =
-                    meant.map_or_else(String::new, |meant| format!(", did you mean {meant}?"));
-                let text = format!("unknown query parameter {name}{meant}");
+                let suggestion = nearest(name, known.iter().copied(), Reach::Qualified);
+                let suggestion = suggestion.map_or_else(String::new, |suggestion| {
+                    format!(", did you mean {suggestion}?")
+                });
+                let text = format!("unknown query parameter {name}{suggestion}");
                 Err(ApiError::invalid(text))
             }
         }

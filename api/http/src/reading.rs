@@ -38,7 +38,7 @@ pub(crate) enum Start {
 
 /// The validated query of a request for events.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub(crate) struct Reading {
+pub(crate) struct ReadOptions {
     pub(crate) position: Position,
     /// The consumer group, as the client spelled it.
     pub(crate) group: String,
@@ -57,13 +57,13 @@ pub(crate) enum Position {
     Checkpoint,
 }
 
-impl Reading {
+impl ReadOptions {
     /// Errors: ArgumentInvalid, naming the parameter.
     pub(crate) fn parse(query: &Query) -> Result<Self, ApiError> {
         let start = start(query.get("from")?.unwrap_or("earliest"))?;
         let wait = Duration::from_secs(query.number("wait", 0..=MAX_WAIT_SECONDS, 0)?);
         let max = query.number("max", 1..=MAX_EVENTS, DEFAULT_MAX)?;
-        Ok(Reading {
+        Ok(ReadOptions {
             position: position(start, query.get("value")?)?,
             group: query
                 .get("consumerGroup")?
@@ -92,7 +92,7 @@ impl Reading {
 pub(crate) async fn resolve(
     hub: &HubClient,
     partition: PartitionId,
-    reading: &Reading,
+    reading: &ReadOptions,
 ) -> Result<ReadFrom, ApiError> {
     Ok(match reading.position {
         Position::Earliest => ReadFrom::Earliest,

@@ -16,23 +16,23 @@ use crate::observe::Expected;
 use crate::offload;
 
 /// The result of a handler.
-pub(crate) type Answer = Result<HttpResponse, ApiError>;
+pub(crate) type HandlerResult = Result<HttpResponse, ApiError>;
 
-/// 200 with a document.
-pub(crate) fn document(document: &impl Serialize) -> Answer {
+/// Responds 200 with a document.
+pub(crate) fn document(document: &impl Serialize) -> HandlerResult {
     with_status(StatusCode::OK, document)
 }
 
-/// 200 with the document that `make` builds. If `bytes`, its estimated size, is large, uses a blocking thread.
-pub(crate) async fn long_document<T: Serialize>(
+/// Responds 200 with the document that `make` builds. If `bytes`, its estimated size, is large, uses a blocking thread.
+pub(crate) async fn large_document<T: Serialize>(
     bytes: usize,
     make: impl FnOnce() -> Result<T, ApiError> + Send + 'static,
-) -> Answer {
+) -> HandlerResult {
     let text = move || serde_json::to_vec(&make()?).map_err(ApiError::internal);
     Ok(json(offload::run(bytes, text).await?))
 }
 
-/// 200 with JSON that is already serialized.
+/// Responds 200 with JSON that is already serialized.
 pub(crate) fn json(body: Vec<u8>) -> HttpResponse {
     HttpResponse::Ok()
         .insert_header((header::CONTENT_TYPE, JSON))
@@ -40,19 +40,19 @@ pub(crate) fn json(body: Vec<u8>) -> HttpResponse {
 }
 
 /// Responds with a document and a quoted `ETag` header.
-pub(crate) fn tagged(status: StatusCode, etag: &str, document: &impl Serialize) -> Answer {
-    with_tag(with_status(status, document)?, etag)
+pub(crate) fn tagged(status: StatusCode, etag: &str, document: &impl Serialize) -> HandlerResult {
+    with_etag(with_status(status, document)?, etag)
 }
 
 /// Adds a quoted `ETag` header.
-pub(crate) fn with_tag(mut response: HttpResponse, etag: &str) -> Answer {
+pub(crate) fn with_etag(mut response: HttpResponse, etag: &str) -> HandlerResult {
     let value =
         header::HeaderValue::from_str(&format!("\"{etag}\"")).map_err(ApiError::internal)?;
     response.headers_mut().insert(header::ETAG, value);
     Ok(response)
 }
 
-pub(crate) fn with_status(status: StatusCode, document: &impl Serialize) -> Answer {
+pub(crate) fn with_status(status: StatusCode, document: &impl Serialize) -> HandlerResult {
     let body = serde_json::to_vec(document).map_err(ApiError::internal)?;
     Ok(HttpResponse::build(status)
         .insert_header((header::CONTENT_TYPE, JSON))
@@ -60,7 +60,11 @@ pub(crate) fn with_status(status: StatusCode, document: &impl Serialize) -> Answ
 }
 
 /// Builds an error response with a custom body.
-pub(crate) fn refusal(status: StatusCode, error: &ApiError, document: &impl Serialize) -> Answer {
+pub(crate) fn refusal(
+    status: StatusCode,
+    error: &ApiError,
+    document: &impl Serialize,
+) -> HandlerResult {
     let mut response = with_status(status, document)?;
     let headers = response.headers_mut();
     let name = header::HeaderValue::from_static(error.code().name);
@@ -71,19 +75,20 @@ pub(crate) fn refusal(status: StatusCode, error: &ApiError, document: &impl Seri
     Ok(response)
 }
 
-/// 304: the client already has this version.
-pub(crate) fn not_modified(etag: &str) -> Answer {
+/// Responds 304: the client already has this version.
+pub(crate) fn not_modified(etag: &str) -> HandlerResult {
     let tag = (header::ETAG, format!("\"{etag}\""));
     Ok(HttpResponse::NotModified().insert_header(tag).finish())
 }
 
-/// 204.
-pub(crate) fn nothing() -> Answer {
+/// Responds 204.
+pub(crate) fn no_content() -> HandlerResult {
     Ok(HttpResponse::NoContent().finish())
 }
 
-/// 503 for a device when the node has no file descriptors left. Closes the connection. Only the total is logged.
-pub(crate) fn node_is_full() -> Answer {
+/// Responds 503 to a device when the node has no file descriptors left. Closes the connection. Only the total is
+/// logged.
+pub(crate) fn node_is_full() -> HandlerResult {
     let text = "this node has as many connections as its limit of open files allows, try again later or at another node";
     let mut response = ApiError::new(ErrorCode::ServiceUnavailable, text).error_response();
     response

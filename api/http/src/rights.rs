@@ -13,8 +13,8 @@ use crate::error::ApiError;
 /// guides "Get started with device twins" and "Schedule jobs on multiple devices").
 ///
 /// Errors: IotHubUnauthorizedAccess.
-pub(crate) fn check_twin(operation: &BulkOperation, has_twins: bool) -> Result<(), ApiError> {
-    if has_twins || !changes_twin(operation) {
+pub(crate) fn check_twin(operation: &BulkOperation, can_write_twins: bool) -> Result<(), ApiError> {
+    if can_write_twins || !changes_twin(operation) {
         return Ok(());
     }
     let text = "tags and properties need a policy with ServiceConnect as well, leave them out or \
@@ -50,10 +50,10 @@ mod tests {
     use crate::dto::ImportRequest;
     use crate::json;
 
-    fn code(line: &str, has_twins: bool) -> Option<u32> {
+    fn code(line: &str, can_write_twins: bool) -> Option<u32> {
         let request: ImportRequest = json::read("the line", line).unwrap();
         let operation = request.operation(&Limits::default()).unwrap();
-        let checked = check_twin(&operation, has_twins);
+        let checked = check_twin(&operation, can_write_twins);
         checked.err().map(|error| error.code().number)
     }
 

@@ -59,12 +59,12 @@ fn split(path: &str) -> Result<Vec<Cow<'_, str>>, ApiError> {
 
 fn match_template(template: &'static str, segments: &[Cow<'_, str>]) -> Option<Params> {
     let mut params = Vec::new();
-    let mut given = segments.iter();
+    let mut remaining = segments.iter();
     for expected in template.split('/').skip(1) {
-        let segment = given.next()?;
+        let segment = remaining.next()?;
         match parameter(expected) {
             Some(REST) => {
-                let rest = [segment].into_iter().chain(&mut given);
+                let rest = [segment].into_iter().chain(&mut remaining);
                 params.push((REST, Vec::from_iter(rest.map(Cow::as_ref)).join("/")));
             }
             Some(SCOPE) if !segment.starts_with(|first: char| first.is_ascii_digit()) => {
@@ -76,22 +76,22 @@ fn match_template(template: &'static str, segments: &[Cow<'_, str>]) -> Option<P
             None => return None,
         }
     }
-    given.next().is_none().then_some(Params(params))
+    remaining.next().is_none().then_some(Params(params))
 }
 
-/// `{id}` is the parameter `id`.
+/// Returns the parameter name of a segment such as `{id}`.
 fn parameter(segment: &'static str) -> Option<&'static str> {
     segment.strip_prefix('{')?.strip_suffix('}')
 }
 
-/// Returns the path as segments with parameters filled in: what a token's resource must cover.
+/// Returns the path as segments with parameters filled in. A token's resource must cover it.
 ///
 /// In a token, the segment after `devices` is a device id. A route with a literal there, such as `/devices/query`,
 /// concerns all devices, so a token for a device named `query` must not cover it.
 pub(crate) fn resource<'a>(template: &'static str, params: &'a Params) -> Vec<&'a str> {
     let mut segments = template.split('/').skip(1);
-    let is_of_devices = segments.next() == Some("devices");
-    if is_of_devices
+    let is_under_devices = segments.next() == Some("devices");
+    if is_under_devices
         && segments
             .next()
             .is_some_and(|word| parameter(word).is_none())

@@ -13,7 +13,7 @@ use rustls::ServerConfig;
 use tokio_util::sync::CancellationToken;
 
 pub use launch::ServerHandle;
-pub(crate) use launch::{Launch, launch};
+pub(crate) use launch::{ListenerSettings, launch};
 
 use crate::dispatch::dispatch;
 use crate::state::Shared;
@@ -22,7 +22,7 @@ use crate::{HttpConfig, HttpState};
 /// Why a listener did not start.
 #[derive(Debug, thiserror::Error)]
 pub enum StartError {
-    /// An address could not be bound; the text says what to do about it.
+    /// An address could not be bound; the message suggests a fix.
     #[error("cannot listen on {address}: {source}; {advice}")]
     Bind {
         address: SocketAddr,
@@ -43,7 +43,7 @@ pub enum StartError {
 
 /// Starts the HTTPS listener. It serves when this returns, until `shutdown` fires.
 ///
-/// The TLS configuration is used as it is, except that ALPN offers what this listener speaks.
+/// The TLS configuration is used as it is, except that ALPN offers only HTTP/1.1.
 ///
 /// Errors: [`StartError`], before anything is served.
 pub fn serve(
@@ -57,7 +57,7 @@ pub fn serve(
     let proxies = state.edge.proxies().clone();
     let files = state.edge.files().clone();
     let shared = web::Data::new(Shared::new(state, config, shutdown.clone()));
-    let settings = Launch {
+    let settings = ListenerSettings {
         name: "https",
         listen: config.listen.clone(),
         tls: Some(Arc::clone(tls)),

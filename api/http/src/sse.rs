@@ -29,14 +29,14 @@ const RETRY_DELAY: Duration = Duration::from_secs(1);
 /// Follows one partition until shutdown.
 pub(crate) struct EventSource {
     follower: EventFollower,
-    /// The reader, whose stream ends with its token.
+    /// The stream ends when this caller's token expires.
     caller: Caller,
     partition: PartitionId,
     shutdown: CancellationToken,
     state: State,
     /// Reports the reader's position for its consumer group's lag.
     progress: ReaderProgress,
-    _open: metrics::Open,
+    _open: metrics::GaugeGuard,
 }
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -96,14 +96,14 @@ impl EventSource {
 
     async fn read(&mut self) -> String {
         let read = self.follower.next_page(KEEP_ALIVE);
-        match self.caller.within_token(read).await {
+        match self.caller.while_authorized(read).await {
             Ok(Ok(page)) => self.page(page).await,
             Ok(Err(error)) => self.failed(error),
-            Err(_) if self.caller.wants_plain_end => {
+            Err(_) if self.caller.ends_silently_on_expiry => {
                 self.state = State::Ended;
-                comment("the token has run out")
+                comment("the token has expired")
             }
-            // The caller was authenticated earlier, so it may learn why its credential is no longer valid.
+            // The caller was authenticated earlier, so the error may reveal why its credential is no longer valid.
             Err(refusal) => self.end(&ApiError::new(refusal.code(), refusal.to_string())),
         }
     }
@@ -115,25 +115,25 @@ impl EventSource {
         }
         let partition = self.partition;
         let size = reading::size(&page.events);
-        let written = move || {
+        let serialize = move || {
             let mut text = String::new();
             let mut events = page.events.iter();
-            let damaged = events.find_map(|stored| {
+            let decode_error = events.find_map(|stored| {
                 let event = EventDocument::new(partition, stored);
                 event.map(|event| write_event(&mut text, &event)).err()
             });
-            Ok((text, damaged))
+            Ok((text, decode_error))
         };
-        match offload::run(size, written).await {
+        match offload::run(size, serialize).await {
             Ok((text, None)) => text,
-            Ok((text, Some(damage))) => text + &self.end(&ApiError::internal(damage)),
+            Ok((text, Some(cause))) => text + &self.end(&ApiError::internal(cause)),
             Err(error) => self.end(&error),
         }
     }
 
     fn failed(&mut self, error: HubError) -> String {
         if error.is_transient() {
-            return comment("the partition does not answer at the moment");
+            return comment("the partition is temporarily unavailable");
         }
         self.end(&ApiError::from(error))
     }
@@ -157,7 +157,8 @@ fn comment(text: &str) -> String {
     format!(": {text}\n\n")
 }
 
-/// JSON has no line breaks outside strings and escapes them inside, so one `data` line is enough.
+/// Appends an event. Compact JSON has no line breaks outside strings and escapes them inside, so one `data` line is
+/// enough.
 fn write_event(text: &mut String, event: &EventDocument) {
     let data = serde_json::to_string(event).unwrap_or_default();
     // Writing to a String can't fail.

@@ -16,11 +16,11 @@ use crate::{Admin, HttpConfig, WebSocketTunnels};
 pub struct HttpState {
     /// Device sessions and the check of credentials.
     pub edge: Edge,
-    /// The hub that `admin` is about. Requests get the client of their own hub from `edge`.
+    /// The hub that `admin` manages. Requests get the client of their own hub from `edge`.
     pub hub: HubClient,
     /// Cluster administration.
     pub admin: Arc<dyn Admin>,
-    /// Where WebSocket connections go.
+    /// The local sockets to which WebSockets are forwarded.
     pub tunnels: WebSocketTunnels,
 }
 
@@ -32,12 +32,12 @@ impl fmt::Debug for HttpState {
     }
 }
 
-/// The state together with what every request needs from the configuration.
+/// The state together with the settings that every request needs.
 pub(crate) struct Shared {
     pub(crate) state: HttpState,
     pub(crate) body: BodyLimits,
     pub(crate) monitor: Monitor,
-    /// Fires when the server is to stop: long polls answer, and streams end.
+    /// Fires when the server is to stop: long polls return, and streams end.
     pub(crate) shutdown: CancellationToken,
 }
 

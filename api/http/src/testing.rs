@@ -9,7 +9,7 @@ use tokio::net::TcpStream;
 use tokio_util::sync::CancellationToken;
 
 use crate::HttpConfig;
-use crate::server::{Launch, ServerHandle, launch};
+use crate::server::{ListenerSettings, ServerHandle, launch};
 
 pub(crate) struct Listener {
     pub(crate) address: SocketAddr,
@@ -28,7 +28,7 @@ pub(crate) fn start_with<R>(shutdown: CancellationToken, routes: R) -> Listener
 where
     R: Fn(&mut ServiceConfig) + Clone + Send + 'static,
 {
-    let settings = Launch {
+    let settings = ListenerSettings {
         name: "test",
         listen: vec![SocketAddr::from(([127, 0, 0, 1], 0))],
         tls: None,
@@ -101,7 +101,11 @@ impl Client {
 
     pub(crate) async fn head(&mut self) -> String {
         loop {
-            if let Some(end) = self.unread.windows(4).position(|four| four == b"\r\n\r\n") {
+            if let Some(end) = self
+                .unread
+                .windows(4)
+                .position(|window| window == b"\r\n\r\n")
+            {
                 let head = self.take(end + 4).await;
                 return String::from_utf8(head).unwrap();
             }

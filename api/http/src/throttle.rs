@@ -16,7 +16,8 @@ const REVOKES: &[(&str, &str)] = &[
     ("DELETE", "/enrollments/{id}"),
     ("POST", "/devices/keys/regenerate"),
 ];
-/// Those that do so with some bodies. Their handlers must call [`check`] or [`check_update`] before any change.
+/// The routes that may revoke access, depending on the body. Their handlers must call [`check`] or [`check_update`]
+/// before any change.
 const MAY_REVOKE: &[(&str, &str)] = &[
     ("POST", "/devices"),
     ("POST", "/enrollmentGroups"),
@@ -58,7 +59,8 @@ pub(crate) fn check(call: &Call) -> Result<(), ApiError> {
     Ok(())
 }
 
-/// Counts a deferred update of an identity. Above the rate, it passes if it disables it or replaces its credentials.
+/// Counts a deferred update of an identity. Over the rate limit, the update is allowed only if it disables the identity
+/// or replaces its credentials.
 pub(crate) async fn check_update(
     call: &Call,
     identity: &Identity,
@@ -71,7 +73,7 @@ pub(crate) async fn check_update(
     }
 }
 
-/// Counts a deferred bulk call. Above the rate, it passes if all its operations revoke.
+/// Counts a deferred bulk call. Over the rate limit, it is allowed only if every operation revokes access.
 pub(crate) async fn check_bulk(call: &Call, operations: &[BulkOperation]) -> Result<(), ApiError> {
     let Err(error) = check(call) else {
         return Ok(());

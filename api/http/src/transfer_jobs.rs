@@ -24,13 +24,13 @@ use crate::export;
 const POLL_INTERVAL: Duration = Duration::from_millis(500);
 const DEVICES_BLOB: &str = "devices.txt";
 /// How often a store or a partition may fail before the job does.
-const ATTEMPTS: u32 = 3;
+const MAX_ATTEMPTS: u32 = 3;
 /// The limit on listed errors, and separately on warnings, because every checkpoint stores them.
 const MAX_LISTED: usize = 1000;
 
 /// Why a job stopped before completing.
 #[derive(Debug, thiserror::Error)]
-enum Stop {
+enum JobError {
     /// It was cancelled, or another coordinator runs it.
     #[error("the job has changed")]
     Fenced,
@@ -47,7 +47,8 @@ pub async fn run_transfer_jobs(hubs: Hubs) {
     coordinate_all(hubs, JobAudit::default()).await;
 }
 
-/// Like [`run_transfer_jobs`], and also stores what imports change in their hubs' audit logs. `edge` is the node's.
+/// Like [`run_transfer_jobs`], and also records each import's changes in its hub's audit log. `edge` is the node's
+/// edge.
 pub async fn run_audited_transfer_jobs(hubs: Hubs, edge: Edge) {
     coordinate_all(hubs, JobAudit::new(edge)).await;
 }
@@ -55,13 +56,13 @@ pub async fn run_audited_transfer_jobs(hubs: Hubs, edge: Edge) {
 async fn coordinate_all(hubs: Hubs, audit: JobAudit) {
     let mut runners = BTreeMap::new();
     loop {
-        let led = hubs.all().into_iter().filter_map(|system| {
+        let coordinated = hubs.all().into_iter().filter_map(|system| {
             let hub = system.hub();
             Some(((hub.unit().id(), hub.coordinator_term()?), hub))
         });
-        let led = BTreeMap::from_iter(led);
-        runners.retain(|term, _| led.contains_key(term));
-        for (term, hub) in led {
+        let coordinated = BTreeMap::from_iter(coordinated);
+        runners.retain(|term, _| coordinated.contains_key(term));
+        for (term, hub) in coordinated {
             runners.entry(term).or_insert_with(|| {
                 AbortOnDropHandle::new(tokio::spawn(coordinate(hub, audit.clone())))
             });
@@ -83,21 +84,23 @@ async fn coordinate(hub: HubClient, audit: JobAudit) {
         let revoked = hub.transfer_revoked(job.origin().unwrap_or_default());
         let outcome = tokio::select! {
             biased;
-            cause = revoked => Err(Stop::Revoked(cause)),
+            cause = revoked => Err(JobError::Revoked(cause)),
             outcome = Box::pin(run(&hub, &mut job, &audit)) => outcome,
-            () = ended(&hub, &id) => Err(Stop::Fenced),
+            () = cancelled(&hub, &id) => Err(JobError::Fenced),
         };
         let status = match outcome {
             Ok(()) => TransferStatus::Completed,
-            Err(Stop::Fenced) => {
+            Err(JobError::Fenced) => {
                 failures = 0;
                 continue;
             }
-            Err(Stop::Hub(error)) if matches!(error.code().http_status(), 429 | 503) => continue,
-            Err(stop @ (Stop::Hub(_) | Stop::Failed(_) | Stop::Revoked(_))) => {
+            Err(JobError::Hub(error)) if matches!(error.code().http_status(), 429 | 503) => {
+                continue;
+            }
+            Err(stop @ (JobError::Hub(_) | JobError::Failed(_) | JobError::Revoked(_))) => {
                 let reason = stop.to_string();
                 failures += 1;
-                if failures < ATTEMPTS && !matches!(stop, Stop::Revoked(_)) {
+                if failures < MAX_ATTEMPTS && !matches!(stop, JobError::Revoked(_)) {
                     continue;
                 }
                 job.failure_reason = Some(reason);
@@ -116,7 +119,7 @@ async fn coordinate(hub: HubClient, audit: JobAudit) {
 }
 
 /// Returns once the job is cancelled.
-async fn ended(hub: &HubClient, id: &str) {
+async fn cancelled(hub: &HubClient, id: &str) {
     loop {
         tokio::time::sleep(POLL_INTERVAL).await;
         let jobs = hub.transfers().await;
@@ -126,7 +129,7 @@ async fn ended(hub: &HubClient, id: &str) {
     }
 }
 
-async fn run(hub: &HubClient, job: &mut TransferJob, audit: &JobAudit) -> Result<(), Stop> {
+async fn run(hub: &HubClient, job: &mut TransferJob, audit: &JobAudit) -> Result<(), JobError> {
     job.status = TransferStatus::Running;
     job.started_at
         .get_or_insert(hub.unit().cluster().clock().now());
@@ -138,14 +141,14 @@ async fn run(hub: &HubClient, job: &mut TransferJob, audit: &JobAudit) -> Result
 }
 
 /// Stores the job's next state.
-async fn save(hub: &HubClient, job: &mut TransferJob) -> Result<(), Stop> {
+async fn save(hub: &HubClient, job: &mut TransferJob) -> Result<(), JobError> {
     let stored = hub.update_transfer(job.clone()).await?;
     job.revision += 1;
-    (stored == *job).then_some(()).ok_or(Stop::Fenced)
+    (stored == *job).then_some(()).ok_or(JobError::Fenced)
 }
 
 /// Exports the registry. An interrupted export starts over, and its file appears only when complete.
-async fn export_registry(hub: &HubClient, job: &TransferJob) -> Result<(), Stop> {
+async fn export_registry(hub: &HubClient, job: &TransferJob) -> Result<(), JobError> {
     let contents = Contents {
         keys: !job.spec.exclude_keys,
         twins: job.spec.has_twins,
@@ -161,7 +164,7 @@ async fn export_registry(hub: &HubClient, job: &TransferJob) -> Result<(), Stop>
     let name = job.spec.output_blob.as_deref();
     let name = name.unwrap_or(DEVICES_BLOB);
     let written = hub.write_job_output(job, name, lines.boxed()).await;
-    written.map_err(failed("write", name))?;
+    written.map_err(io_error("write", name))?;
     configurations::export(hub, job).await
 }
 
@@ -170,11 +173,11 @@ async fn write_small(
     job: &TransferJob,
     name: &str,
     bytes: Vec<u8>,
-) -> Result<(), Stop> {
+) -> Result<(), JobError> {
     let bytes = stream::iter([Ok(bytes.into())]).boxed();
     hub.write_job_output(job, name, bytes)
         .await
-        .map_err(failed("write", name))
+        .map_err(io_error("write", name))
 }
 
 /// Returns whether `job` is an unfinished export that writes this file.
@@ -202,6 +205,6 @@ pub(crate) fn file_names(spec: &TransferSpec) -> Vec<&str> {
     names
 }
 
-fn failed(verb: &str, name: &str) -> impl Fn(io::Error) -> Stop {
-    move |error| Stop::Failed(format!("cannot {verb} {name}: {error}"))
+fn io_error(verb: &str, name: &str) -> impl Fn(io::Error) -> JobError {
+    move |error| JobError::Failed(format!("cannot {verb} {name}: {error}"))
 }

@@ -4,5 +4,5 @@ pub(crate) mod connection;
 mod spelling;
 mod stream;
 
-pub(crate) use spelling::Spelling;
+pub(crate) use spelling::HeaderCase;
 pub(crate) use stream::{Takeover, TlsConnection};

@@ -4,9 +4,9 @@
 //! device ==TLS, WebSocket==> this listener --Unix socket--> protocol listener of the same node
 //! ```
 //!
-//! The local stream starts with `ROOST/1 <peer address>\n`, or, when the device showed a certificate, with `ROOST/1
+//! The local stream starts with `ROOST/1 <peer address>\n`, or, when the device presented a certificate, with `ROOST/1
 //! <peer address> <length>\n` and `length` bytes of encoded certificates; after it come the bytes of the binary
-//! messages, whose boundaries mean nothing. Nothing is buffered beyond one frame towards the hub and 32 messages
+//! messages, whose boundaries are not significant. Nothing is buffered beyond one frame towards the hub and 32 messages
 //! towards the device: a side that does not read exerts back-pressure on the other.
 
 mod bridge;
@@ -28,14 +28,14 @@ use crate::certificate;
 use crate::error::{ApiError, Code};
 use crate::headers::peer;
 use crate::metrics;
-use crate::respond::{self, Answer};
+use crate::respond::{self, HandlerResult};
 
 /// Bytes of the largest frame, unless messages may be larger. SDKs put one MQTT packet into one frame.
 const MAX_FRAME: usize = 512 * 1024;
 /// The maximum size of such a packet's topic and headers.
 const MAX_PACKET_OVERHEAD: usize = 65_535 + 16;
 
-/// Answers the handshake and leaves the connection to a task of its own.
+/// Completes the handshake and spawns a task that serves the connection.
 ///
 /// Errors: 400 if the request is not a WebSocket handshake or offers no supported subprotocol; 503 if the protocol's
 /// listener refuses the connection or the node is out of file descriptors.
@@ -44,9 +44,9 @@ pub(crate) async fn open(
     payload: web::Payload,
     tunnels: &WebSocketTunnels,
     files: &FileBudget,
-    longest_message: usize,
+    max_message_bytes: usize,
     shutdown: CancellationToken,
-) -> Answer {
+) -> HandlerResult {
     let Some((protocol, socket)) = tunnels.choose(request.headers()) else {
         let known = tunnels.protocols().collect::<Vec<_>>().join(", ");
         let text = format!("Sec-WebSocket-Protocol must offer one of: {known}");
@@ -59,7 +59,7 @@ pub(crate) async fn open(
     let Some(file) = files else {
         return respond::node_is_full();
     };
-    let payload = without_error(request, payload).await?;
+    let payload = error_as_eof(request, payload).await?;
     let (response, session, messages) =
         actix_ws::handle_with_protocols(request, payload, &[&protocol]).map_err(not_a_handshake)?;
     let unavailable = |error: std::io::Error| {
@@ -74,13 +74,13 @@ pub(crate) async fn open(
         .because(reason)
     };
     let mut local = UnixStream::connect(socket).await.map_err(unavailable)?;
-    // The device's address and certificates.
+    // The preface carries the device's address and certificates.
     let preface = preface(peer(request), certificate::client_chain(request));
     local.write_all(&preface).await.map_err(unavailable)?;
-    let messages = messages.max_frame_size(MAX_FRAME.max(longest_message + MAX_PACKET_OVERHEAD));
+    let messages = messages.max_frame_size(MAX_FRAME.max(max_message_bytes + MAX_PACKET_OVERHEAD));
     let open = metrics::tunnel_opened();
     actix_web::rt::spawn(async move {
-        bridge::carry(session, messages, local, shutdown).await;
+        bridge::relay(session, messages, local, shutdown).await;
         drop((open, file));
     });
     Ok(response)
@@ -88,7 +88,7 @@ pub(crate) async fn open(
 
 /// Turns a body error into a normal end. On an error the framework would drop undecoded frames, and a client that
 /// disconnects abruptly has often just sent some.
-async fn without_error(
+async fn error_as_eof(
     request: &HttpRequest,
     payload: web::Payload,
 ) -> Result<web::Payload, ApiError> {

@@ -86,6 +86,6 @@ pub struct StreamPosition {
     pub skipped: u64,
     /// Whether more records are available immediately.
     pub more: bool,
-    /// The sources that do not answer at the moment, such as `node 3`. Their records follow when they answer again.
+    /// The sources that are unreachable, such as `node 3`. Their records follow when they recover.
     pub unavailable: Vec<String>,
 }

@@ -49,7 +49,7 @@ pub struct ConnectionSuccessor {
 
 impl From<&Connection> for ConnectionRecord {
     fn from(connection: &Connection) -> Self {
-        let known = |peer: &str| (!peer.is_empty()).then(|| peer.to_owned());
+        let non_empty = |peer: &str| (!peer.is_empty()).then(|| peer.to_owned());
         let (kind, name) = connection.credential.describe();
         let end = connection.end.as_ref();
         ConnectionRecord {
@@ -57,7 +57,7 @@ impl From<&Connection> for ConnectionRecord {
             disconnected_time: end.map(|(at, _)| at.to_iso()),
             node: connection.node.get(),
             protocol: protocol_name(connection.protocol).to_owned(),
-            peer: known(&connection.peer),
+            peer: non_empty(&connection.peer),
             authentication: ConnectionCredential {
                 kind: kind.to_owned(),
                 name: name.map(str::to_owned),
@@ -67,7 +67,7 @@ impl From<&Connection> for ConnectionRecord {
             replaced_by: match end {
                 Some((_, ConnectionEnd::Replaced(peer, node))) => Some(ConnectionSuccessor {
                     node: node.get(),
-                    peer: known(peer),
+                    peer: non_empty(peer),
                 }),
                 _ => None,
             },

@@ -18,11 +18,11 @@ pub struct ConsumerLag {
 #[serde(rename_all = "camelCase")]
 pub struct ConsumerGroupLag {
     pub name: String,
-    /// Unread events of all partitions; null if the hub knows no position of the group.
+    /// Unread events of all partitions; null if the group's position is unknown.
     pub events: Option<u64>,
     /// The age of the oldest unread event, 0 if all are read; null if it is not known.
     pub age_seconds: Option<f64>,
-    /// The partitions in which the hub knows a position of the group. The overview leaves them out.
+    /// The partitions in which the group's position is known. The overview leaves them out.
     pub partitions: Vec<PartitionLag>,
 }
 
@@ -42,7 +42,7 @@ pub struct PartitionLag {
     pub expired_events: u64,
     /// Attached readers.
     pub readers: u32,
-    /// When the checkpoint was stored, or the reader left.
+    /// When the checkpoint was stored, or the reader detached.
     pub updated_time: Option<String>,
 }
 
@@ -52,9 +52,9 @@ pub struct PartitionLag {
 pub enum LagBasis {
     /// The group's checkpoint in the hub.
     Checkpoint,
-    /// What has been sent to the slowest attached reader.
+    /// The last event sent to the slowest attached reader.
     Reader,
-    /// What had been sent to the reader that left last, within the last day.
+    /// The last event sent to the most recently detached reader, within the last day.
     Departed,
 }
 

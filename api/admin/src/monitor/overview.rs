@@ -10,20 +10,20 @@ use super::lag::ConsumerGroupLag;
 #[serde(rename_all = "camelCase")]
 pub struct Overview {
     pub hub: String,
-    /// When the nodes were asked.
+    /// When the statistics were collected.
     pub time: String,
     pub answered_by: u64,
     /// Registered devices; null while no replica of some partition answers.
     pub devices: Option<u64>,
-    /// Connected devices; null when `devices` is.
+    /// Connected devices; null if `devices` is null.
     pub connected_devices: Option<u64>,
-    /// The total number of events ever stored; null when `devices` is. Two readings give a rate.
+    /// The total number of events ever stored; null if `devices` is null. Two readings give a rate.
     pub events: Option<u64>,
     /// The highest `fsyncP99Ms` of the nodes.
     pub fsync_p99_ms: Option<f64>,
     pub nodes: Vec<NodeOverview>,
     pub partitions: Vec<PartitionOverview>,
-    /// Without their partitions. Empty for a caller without ServiceConnect.
+    /// The lag of each group, without per-partition details. Empty for a caller without ServiceConnect.
     pub consumer_groups: Vec<ConsumerGroupLag>,
     /// The classes of operations that have a limit.
     pub throttles: Vec<ThrottleOverview>,
@@ -36,7 +36,7 @@ pub struct Overview {
 #[serde(rename_all = "camelCase")]
 pub struct NodeOverview {
     pub id: u64,
-    /// False also for a node of an older release.
+    /// Whether the node reported its statistics. False for a node of an older release.
     pub answers: bool,
     /// Whether it is up, and runs a release that cannot report.
     pub is_older: bool,
@@ -45,7 +45,7 @@ pub struct NodeOverview {
     pub connections: Option<u64>,
     /// The median of its fsyncs in the last 30 seconds; null if there was none.
     pub fsync_p50_ms: Option<f64>,
-    /// Their 99th percentile.
+    /// The 99th percentile of the same fsyncs.
     pub fsync_p99_ms: Option<f64>,
 }
 

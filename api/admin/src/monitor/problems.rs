@@ -3,13 +3,13 @@
 use serde::{Deserialize, Serialize};
 use utoipa::ToSchema;
 
-/// What needs attention in a hub.
+/// The current problems of a hub.
 #[derive(Debug, Clone, Serialize, Deserialize, ToSchema)]
 #[serde(rename_all = "camelCase")]
 #[non_exhaustive]
 pub struct HubProblems {
     pub nodes: Vec<NodeHealth>,
-    /// The worst first.
+    /// Sorted by severity, errors first.
     pub problems: Vec<Problem>,
 }
 
@@ -45,7 +45,7 @@ pub struct Problem {
     pub detail: Option<String>,
 }
 
-/// What a problem is about.
+/// The component that a problem affects.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize, ToSchema)]
 #[serde(rename_all = "camelCase")]
 #[non_exhaustive]

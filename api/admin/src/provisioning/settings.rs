@@ -13,7 +13,7 @@ pub struct ProvisioningStatus {
     /// Whether a registration replaces the credential of an identity that was created some other way.
     pub overwrite: bool,
     pub linked_hubs: Vec<LinkedHub>,
-    /// Another hub that has had the same id scope for longer, and gets its devices.
+    /// Another hub that took the same id scope earlier, and therefore receives the registrations.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub shadowed_by: Option<String>,
     pub enrollments: u64,

@@ -9,10 +9,11 @@ use roost_model::Identity;
 
 /// The size limit of one list, below the 2,048 bytes of details that the hub stores.
 const MAX_LIST_BYTES: usize = 2000;
-/// Twice what an importer holds for 128 partitions. An import exceeds it only if one partition lags far behind.
+/// Twice the number of operations that an importer buffers for 128 partitions. An import exceeds it only if one
+/// partition lags far behind.
 const MAX_PENDING: usize = 200_000;
 
-/// What an operation did.
+/// The effect of an operation.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) enum Effect {
     Created,
@@ -49,7 +50,7 @@ impl Effect {
         }
     }
 
-    /// Returns the effect of an operation that failed with this error number. A server error leaves it open.
+    /// Returns the effect of an operation that failed with this error number. After a server error it is unconfirmed.
     pub(crate) fn of_failure(number: u32) -> Option<Self> {
         (number >= 500_000).then_some(Self::Unconfirmed)
     }
@@ -77,7 +78,7 @@ impl ChangedItem {
         Self::new(Effect::of(operation), operation.identity())
     }
 
-    /// Returns what remains to be recorded after a failure with this error number.
+    /// Returns the item to log after a failure with this error number, or `None` if nothing changed.
     pub(crate) fn after_failure(self, number: u32) -> Option<Self> {
         let effect = Effect::of_failure(number)?;
         Some(Self { effect, ..self })

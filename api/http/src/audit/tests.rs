@@ -13,7 +13,7 @@ use crate::router;
 #[test]
 fn changes_and_reads_of_keys_are_audited() {
     for route in route::all() {
-        let told = route.audited_action(false);
+        let action = route.audited_action(false);
         let is_change = match route.access {
             // The log is polled, and needs a slot, whose creation is audited.
             _ if route.template == "/admin/backup/partitions/{p}/log" => false,
@@ -31,7 +31,7 @@ fn changes_and_reads_of_keys_are_audited() {
             | Access::Modules(_)
             | Access::Operator => true,
             Access::Service(_) => {
-                let ends = [
+                let suffixes = [
                     "/consumerGroups/{cg}",
                     "/files/{path}",
                     "/configurations/{id}",
@@ -39,7 +39,9 @@ fn changes_and_reads_of_keys_are_audited() {
                     "/applyConfigurationContent",
                     "/messages/retained",
                 ];
-                ends.iter().any(|end| route.template.ends_with(end))
+                suffixes
+                    .iter()
+                    .any(|suffix| route.template.ends_with(suffix))
                     || route.template.contains("/streams/")
                     || route.template.starts_with("/jobs/")
             }
@@ -47,7 +49,7 @@ fn changes_and_reads_of_keys_are_audited() {
             Access::File(_) => route.method == Method::DELETE,
             _ => false,
         };
-        assert_eq!(told.is_some(), is_change, "{route:?}");
+        assert_eq!(action.is_some(), is_change, "{route:?}");
     }
 }
 
@@ -60,7 +62,7 @@ fn record(method: Method, uri: &str) -> (actix_web::HttpRequest, Option<super::P
 }
 
 #[test]
-fn a_record_names_what_the_path_names() {
+fn a_record_takes_its_name_from_the_path() {
     for (method, uri, name) in [
         (
             Method::DELETE,
@@ -79,7 +81,7 @@ fn a_record_names_what_the_path_names() {
         assert_eq!(Record::take(&request).unwrap().name, name);
     }
     let (_, pending) = record(Method::PATCH, "/twins/lamp");
-    assert!(pending.is_none(), "daily work");
+    assert!(pending.is_none(), "routine traffic is not audited");
 }
 
 #[test]
@@ -95,7 +97,10 @@ fn a_bulk_change_is_done_refused_or_partial() {
     assert_eq!(result(0, 3), "refused");
     assert_eq!(result(2, 1), "done in part");
     drop(pending);
-    assert!(Record::take(&request).is_none(), "it was told once");
+    assert!(
+        Record::take(&request).is_none(),
+        "the record is written only once"
+    );
 }
 
 #[test]
@@ -104,5 +109,5 @@ fn refusals_are_logged_with_the_clients_tracking_id() {
     let tracking = error.tracking().id();
     let refused = super::Refused::of(&Err(error)).unwrap();
     assert_eq!(refused.tracking, tracking);
-    assert!(super::Refused::of(&respond::nothing()).is_none());
+    assert!(super::Refused::of(&respond::no_content()).is_none());
 }

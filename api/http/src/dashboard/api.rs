@@ -9,7 +9,7 @@ use actix_web::{HttpMessage as _, HttpRequest};
 use roost_model::pool::PoolPermit;
 use roost_model::{Action, ErrorCode};
 
-use super::offered::{Treatment, treatment};
+use super::offered::{ResponseHandling, response_handling};
 use super::session::{self, Scope, Session};
 use super::{Dashboard, browser, limits};
 use crate::audit::{self, Record};
@@ -29,12 +29,12 @@ const SHOW_KEYS_HEADER: &str = "roost-show-keys";
 struct Admitted {
     uri: Uri,
     session: Session,
-    treatment: Treatment,
+    response_handling: ResponseHandling,
     shows_keys: bool,
-    is_about_cluster: bool,
-    /// The token for a route about the cluster.
+    is_cluster_route: bool,
+    /// The token for a cluster route.
     operator_token: Option<HeaderValue>,
-    /// `None` for the cluster key, which no hub may crowd out.
+    /// `None` for the cluster key, so that a busy hub cannot lock out the operator.
     permit: Option<PoolPermit>,
 }
 
@@ -43,7 +43,7 @@ pub(super) fn is_call(path: &str) -> bool {
         .is_some_and(|rest| rest.starts_with('/'))
 }
 
-/// Calls the route behind the prefix in the name of the session's caller.
+/// Strips the prefix and calls the route on behalf of the session's caller.
 pub(super) async fn forward(
     dashboard: &Dashboard,
     mut request: ServiceRequest,
@@ -53,12 +53,12 @@ pub(super) async fn forward(
         Ok(admitted) => admitted,
         Err(error) => return Ok(request.error_response(error)),
     };
-    if !admitted.is_about_cluster {
+    if !admitted.is_cluster_route {
         let mut extensions = request.extensions_mut();
         extensions.insert(admitted.session.edge.clone());
         extensions.insert(admitted.session.principal.clone());
     }
-    if !(admitted.shows_keys && admitted.treatment == Treatment::WithoutKeys) {
+    if !(admitted.shows_keys && admitted.response_handling == ResponseHandling::WithoutKeys) {
         request.extensions_mut().insert(HideKeys);
     }
     let head = request.head_mut();
@@ -73,12 +73,12 @@ pub(super) async fn forward(
     if !response.status().is_success() {
         return Ok(response);
     }
-    match admitted.treatment {
-        Treatment::WithoutKeys if admitted.shows_keys => {
+    match admitted.response_handling {
+        ResponseHandling::WithoutKeys if admitted.shows_keys => {
             record_shown_keys(response.request(), &admitted.session);
         }
-        Treatment::Download => browser::force_download(response.headers_mut()),
-        Treatment::WithoutKeys | Treatment::Unchanged => {}
+        ResponseHandling::Download => browser::force_download(response.headers_mut()),
+        ResponseHandling::WithoutKeys | ResponseHandling::Unchanged => {}
     }
     let permit = admitted.permit;
     Ok(response.map_body(|_, body| limits::with_permit(body, permit)))
@@ -91,11 +91,11 @@ fn admit(dashboard: &Dashboard, request: &HttpRequest) -> Result<Admitted, ApiEr
     let uri = uri.ok_or_else(|| ApiError::invalid("the path cannot be read"))?;
     let route = router::find(request.method(), uri.path())?.route;
     RouteLabel::set(request, route.template);
-    let treatment = treatment(route).ok_or_else(|| {
+    let response_handling = response_handling(route).ok_or_else(|| {
         let text = "the dashboard does not offer this operation: use the hub's HTTPS port";
         ApiError::new(Code::NOT_FOUND, text)
     })?;
-    // An open page repeats its reads, which would crowd everything else out of the feed.
+    // The page polls these routes, and recording each request would flood the feed.
     if route.method == Method::GET || route.template == "/devices/query" {
         request.extensions_mut().insert(Routine);
     }
@@ -104,14 +104,14 @@ fn admit(dashboard: &Dashboard, request: &HttpRequest) -> Result<Admitted, ApiEr
         _ => None,
     };
     let session = operator.or_else(|| Session::of(dashboard, request, Scope::Hub));
-    let session = session.ok_or_else(session::ended)??;
+    let session = session.ok_or_else(session::ended_error)??;
     let shows_keys = request.headers().contains_key(SHOW_KEYS_HEADER);
     if shows_keys && !session.principal.allows(Action::WriteDevices) {
         let text = format!("showing keys needs {}", Action::WriteDevices.requirement());
         return Err(ApiError::new(Code::FORBIDDEN, text));
     }
     if shows_keys {
-        audit::check_room()?;
+        audit::check_capacity()?;
     }
     let operator_token = match route.access {
         Access::Operator => Some(operator_token(&session)?),
@@ -129,9 +129,9 @@ fn admit(dashboard: &Dashboard, request: &HttpRequest) -> Result<Admitted, ApiEr
     Ok(Admitted {
         uri,
         session,
-        treatment,
+        response_handling,
         shows_keys,
-        is_about_cluster: route.access == Access::Operator,
+        is_cluster_route: route.access == Access::Operator,
         operator_token,
         permit,
     })
@@ -149,5 +149,5 @@ fn record_shown_keys(request: &HttpRequest, session: &Session) {
     let record = Record::begin_action(request, "show keys", request.path());
     Record::set_caller(request, Some(&session.principal), "");
     session::attribute_to_hub(request, &session.edge);
-    record.answered(&crate::respond::nothing());
+    record.complete(&crate::respond::no_content());
 }

@@ -4,14 +4,14 @@ use actix_web::http::{Method, header};
 use actix_web::{HttpRequest, HttpResponse};
 
 use crate::error::{ApiError, Code};
-use crate::respond::Answer;
+use crate::respond::HandlerResult;
 
 const PAGE: &str = include_str!("../../ui/dist/index.html");
 const SCRIPT: &str = include_str!("../../ui/dist/app.js");
 const STYLES: &str = include_str!("../../ui/dist/app.css");
 const NOTICES: &str = include_str!("../../ui/dist/notices.txt");
 
-pub(super) fn serve(request: &HttpRequest) -> Answer {
+pub(super) fn serve(request: &HttpRequest) -> HandlerResult {
     let (content_type, text) = match request.path() {
         "/" => ("text/html; charset=utf-8", PAGE),
         "/ui/app.js" => ("text/javascript; charset=utf-8", SCRIPT),

@@ -10,7 +10,7 @@ const PAGE_POLICY: &str = "default-src 'none'; script-src 'self'; style-src 'sel
     connect-src 'self'; base-uri 'none'; form-action 'self'; frame-ancestors 'none'; \
     require-trusted-types-for 'script'";
 
-/// Refuses a request that can change something unless the browser says that the dashboard itself sent it.
+/// Refuses a request that can change something unless its headers show that the dashboard itself sent it.
 ///
 /// `SameSite` cookies are not enough: other ports and sibling hosts are the same site.
 pub(super) fn check_origin(method: &Method, headers: &HeaderMap) -> Result<(), ApiError> {

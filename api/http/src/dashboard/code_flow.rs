@@ -28,7 +28,7 @@ use crate::credentials::new_key;
 use crate::error::{ApiError, Code};
 use crate::observe::RouteLabel;
 use crate::query::Query;
-use crate::respond::Answer;
+use crate::respond::HandlerResult;
 
 pub(super) const PREFIX: &str = "/ui/oidc/";
 
@@ -77,7 +77,7 @@ impl Client {
     fn named(edge: &Edge, issuer: &str) -> Result<Client, ApiError> {
         let client = Client::all(edge)
             .into_iter()
-            .find(|one| one.issuer == issuer);
+            .find(|client| client.issuer == issuer);
         client.ok_or_else(|| {
             ApiError::new(
                 Code::NOT_FOUND,
@@ -125,7 +125,7 @@ impl Client {
 }
 
 /// Serves a path below [`PREFIX`]. A failed sign-in leads back to the page, which shows the cause.
-pub(super) async fn serve(dashboard: &Dashboard, request: &HttpRequest) -> Answer {
+pub(super) async fn serve(dashboard: &Dashboard, request: &HttpRequest) -> HandlerResult {
     RouteLabel::set(request, "/ui/oidc");
     if request.method() != Method::GET {
         return Err(ApiError::method_not_allowed("GET".to_owned()));
@@ -133,17 +133,17 @@ pub(super) async fn serve(dashboard: &Dashboard, request: &HttpRequest) -> Answe
     let path = request.path().strip_prefix(PREFIX).unwrap_or_default();
     let (hub, rest) = path.split_once('/').unwrap_or((path, ""));
     let edge = session::check_address(request, &dashboard.node.named(hub)?)?;
-    let answer = if let Some(issuer) = rest.strip_suffix("/callback") {
-        audit::check_room()?;
+    let outcome = if let Some(issuer) = rest.strip_suffix("/callback") {
+        audit::check_capacity()?;
         let record = Record::begin_action(request, session::SIGN_IN_ACTION, "");
         session::attribute_to_hub(request, &edge);
-        let answer = finish(dashboard, request, &edge, issuer).await;
-        record.answered(&answer);
-        answer
+        let outcome = finish(dashboard, request, &edge, issuer).await;
+        record.complete(&outcome);
+        outcome
     } else {
         start(&dashboard.config, request, &edge, rest)
     };
-    Ok(answer.unwrap_or_else(|error| {
+    Ok(outcome.unwrap_or_else(|error| {
         let text: String = error.text().chars().take(MAX_PROBLEM_CHARS).collect();
         let text = utf8_percent_encode(&text, NON_ALPHANUMERIC).to_string();
         let problem = Cookie::Problem.set(&dashboard.config, &text, PROBLEM_LIFETIME);
@@ -151,7 +151,12 @@ pub(super) async fn serve(dashboard: &Dashboard, request: &HttpRequest) -> Answe
     }))
 }
 
-fn start(config: &DashboardConfig, request: &HttpRequest, edge: &Edge, issuer: &str) -> Answer {
+fn start(
+    config: &DashboardConfig,
+    request: &HttpRequest,
+    edge: &Edge,
+    issuer: &str,
+) -> HandlerResult {
     let client = Client::named(edge, issuer)?;
     let random = || new_key().map(|key| URL_SAFE_NO_PAD.encode(key.bytes()));
     let flow = Flow {
@@ -173,7 +178,12 @@ fn start(config: &DashboardConfig, request: &HttpRequest, edge: &Edge, issuer: &
         .finish())
 }
 
-async fn finish(dashboard: &Dashboard, request: &HttpRequest, edge: &Edge, issuer: &str) -> Answer {
+async fn finish(
+    dashboard: &Dashboard,
+    request: &HttpRequest,
+    edge: &Edge,
+    issuer: &str,
+) -> HandlerResult {
     let client = Client::named(edge, issuer)?;
     let query = Query::parse(&request.query_string().replace('+', "%20"))?;
     let state = query.get("state")?;

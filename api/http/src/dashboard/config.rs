@@ -79,11 +79,14 @@ impl Default for DashboardConfig {
 impl TryFrom<Unchecked> for DashboardConfig {
     type Error = String;
 
-    fn try_from(given: Unchecked) -> Result<Self, String> {
+    fn try_from(raw: Unchecked) -> Result<Self, String> {
         let defaults = DashboardConfig::default();
-        let tls = given.tls.unwrap_or(defaults.tls);
-        let session = given.session.unwrap_or(defaults.session);
-        let exposed = given.listen.iter().find(|one| !one.ip().is_loopback());
+        let tls = raw.tls.unwrap_or(defaults.tls);
+        let session = raw.session.unwrap_or(defaults.session);
+        let exposed = raw
+            .listen
+            .iter()
+            .find(|address| !address.ip().is_loopback());
         if let (false, Some(address)) = (tls, exposed) {
             return Err(format!(
                 "the dashboard cannot listen on {address} with `tls = false`: plain HTTP needs a loopback address"
@@ -96,11 +99,11 @@ impl TryFrom<Unchecked> for DashboardConfig {
             ));
         }
         Ok(DashboardConfig {
-            listen: given.listen,
+            listen: raw.listen,
             tls,
             session,
-            public_url: given.public_url.as_deref().map(parse_origin).transpose()?,
-            proxy_protocol: given.proxy_protocol,
+            public_url: raw.public_url.as_deref().map(parse_origin).transpose()?,
+            proxy_protocol: raw.proxy_protocol,
         })
     }
 }
@@ -136,7 +139,7 @@ mod tests {
 
     #[test]
     fn a_wrong_setting_is_refused_by_name() {
-        for (text, named) in [
+        for (text, expected) in [
             (r#"{"listen":["0.0.0.0:1"],"tls":false}"#, "0.0.0.0:1"),
             (r#"{"session":"0s"}"#, "session"),
             (r#"{"session":"31days"}"#, "session"),
@@ -144,7 +147,7 @@ mod tests {
             (r#"{"public_url":"ops.example"}"#, "public_url"),
             (r#"{"public_url":"https://ops.example/ui"}"#, "public_url"),
         ] {
-            assert!(read(text).unwrap_err().contains(named), "{text}");
+            assert!(read(text).unwrap_err().contains(expected), "{text}");
         }
     }
 }

@@ -17,7 +17,8 @@ use crate::error::ApiError;
 const MAX_REQUESTS: usize = 256;
 /// Sign-ins of one hub that may wait for a provider. They have their own pool, because anyone can start one.
 const MAX_CODE_EXCHANGES: usize = 16;
-/// Open connections; additional ones wait to be accepted. Full pools leave some for the page and the operator.
+/// Open connections; additional ones wait to be accepted. Even with full pools, connections remain for the page and the
+/// operator.
 pub(super) const MAX_CONNECTIONS: usize = 2 * (MAX_REQUESTS + MAX_CODE_EXCHANGES) + 96;
 
 /// Sign-ins of one policy or user in each [`SIGN_IN_WINDOW`].

@@ -1,10 +1,10 @@
-//! The routes that the dashboard's listener passes on.
+//! The routes that the dashboard's listener forwards.
 
 use crate::route::Route;
 
 /// How a route's successful response is post-processed.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(super) enum Treatment {
+pub(super) enum ResponseHandling {
     Unchanged,
     WithoutKeys,
     Download,
@@ -133,11 +133,11 @@ const WITH_KEYS: &[(&str, &str)] = &[
 
 /// Returns `None` for a route that the dashboard does not expose. A new route stays closed until its response has been
 /// checked for secrets.
-pub(super) fn treatment(route: &Route) -> Option<Treatment> {
+pub(super) fn response_handling(route: &Route) -> Option<ResponseHandling> {
     match (route.method.as_str(), route.template) {
-        ("GET", "/admin/files/{path}") => Some(Treatment::Download),
-        line if WITH_KEYS.contains(&line) => Some(Treatment::WithoutKeys),
-        line if UNCHANGED.contains(&line) => Some(Treatment::Unchanged),
+        ("GET", "/admin/files/{path}") => Some(ResponseHandling::Download),
+        key if WITH_KEYS.contains(&key) => Some(ResponseHandling::WithoutKeys),
+        key if UNCHANGED.contains(&key) => Some(ResponseHandling::Unchanged),
         _ => None,
     }
 }
@@ -149,11 +149,11 @@ mod tests {
 
     #[test]
     fn every_offered_route_exists_and_checks_a_policy() {
-        for line in UNCHANGED.iter().chain(WITH_KEYS) {
+        for key in UNCHANGED.iter().chain(WITH_KEYS) {
             let mut routes = route::all();
-            let route = routes.find(|route| (route.method.as_str(), route.template) == *line);
+            let route = routes.find(|route| (route.method.as_str(), route.template) == *key);
             let is_guarded = route.is_some_and(|route| route.access.actions().is_some());
-            assert!(is_guarded, "{line:?}");
+            assert!(is_guarded, "{key:?}");
         }
     }
 }

@@ -1,10 +1,10 @@
 //! Stateless sessions: a signed token in a cookie, which any node can verify.
 //!
-//! | token for | signed by | opens |
+//! | token for | signed by | grants access to |
 //! |---|---|---|
 //! | `ui/sign-in` | the form or `roost dashboard`, with the key | a session |
 //! | `ui/cookie` | the node, with the same key | the dashboard's listener |
-//! | the whole hub | the node, for each request | a route about the cluster; it never leaves the node |
+//! | the whole hub | the node, for each request | a cluster route; it never leaves the node |
 //!
 //! The resource must match exactly, so no other token can be exchanged for a longer-lived one, a cookie cannot renew
 //! itself, and a cookie is invalid on the hub's own ports. Replacing a key ends its sessions.
@@ -104,7 +104,7 @@ impl Session {
         user: User,
         key: SymmetricKey,
     ) -> Result<Session, ApiError> {
-        // The user has proved who they are, so they may learn the cause.
+        // The user is authenticated, so the error may reveal the cause.
         let roles = edge.user_roles(&user).map_err(|error| {
             refusal(&format!("the hub's owner has blocked the user {user}")).because(error)
         })?;
@@ -136,8 +136,8 @@ impl Session {
             Err(error) if error.code().status().is_server_error() => Err(error),
             // Signing in again would not get past the hub's allow lists.
             Err(error) if error.code().number == forbidden => Err(error),
-            Err(error) => Err(ended().because(error)),
-            Ok(session) if session.scope != scope => Err(ended()),
+            Err(error) => Err(ended_error().because(error)),
+            Ok(session) if session.scope != scope => Err(ended_error()),
             Ok(session) => Ok(session),
         })
     }
@@ -238,7 +238,7 @@ impl Session {
         })
     }
 
-    /// Returns the token for the routes about the cluster, which accept only keys; `None` for a user.
+    /// Returns the token for the cluster routes, which accept only keys; `None` for a user.
     pub(super) fn operator_token(&self) -> Option<String> {
         self.principal.user().is_none().then(|| self.token(&[]))
     }
@@ -281,7 +281,7 @@ impl Session {
     }
 }
 
-/// Applies the hub's IP filter. Returns a handle that knows the client's address, so that streams are checked again.
+/// Applies the hub's IP filter. Returns a handle that carries the client's address, so that streams are checked again.
 pub(super) fn check_address(request: &HttpRequest, edge: &Edge) -> Result<Edge, ApiError> {
     let edge = edge.clone().for_peer(filter::address(request));
     filter::check(request, &edge, ClientKind::Service)?;
@@ -295,7 +295,7 @@ pub(super) fn attribute_to_hub(request: &HttpRequest, edge: &Edge) {
 }
 
 /// Returns the refusal of a request without a valid cookie.
-pub(super) fn ended() -> ApiError {
+pub(super) fn ended_error() -> ApiError {
     refusal("the session has ended or belongs to another hub: sign in again")
 }
 

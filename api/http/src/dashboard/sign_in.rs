@@ -1,4 +1,4 @@
-//! `/ui/session`: signing in and out, and who is signed in.
+//! `/ui/session`: sign-in, sign-out and the current session.
 
 use actix_web::http::header;
 use actix_web::{HttpRequest, HttpResponse};
@@ -13,7 +13,7 @@ use super::session::{self, Scope, Session};
 use crate::audit::{self, Record};
 use crate::error::ApiError;
 use crate::query::Query;
-use crate::respond::Answer;
+use crate::respond::HandlerResult;
 use crate::{filter, headers};
 
 pub(super) const PATH: &str = "/ui/session";
@@ -23,7 +23,7 @@ pub(super) const PATH: &str = "/ui/session";
 #[serde(rename_all = "camelCase")]
 struct SessionDocument {
     hub: Option<HubSession>,
-    /// Whether the routes about the cluster are open to it.
+    /// Whether the browser may call the cluster routes.
     is_operator: bool,
     /// The node's time in Unix milliseconds. The page uses it for tokens and dates instead of the browser's clock.
     now: u64,
@@ -79,8 +79,8 @@ impl HubSession {
     }
 }
 
-/// Reports who is signed in. Invalid cookies are ignored.
-pub(super) fn describe(dashboard: &Dashboard, request: &HttpRequest) -> Answer {
+/// Returns the current sessions. Invalid cookies are ignored.
+pub(super) fn describe(dashboard: &Dashboard, request: &HttpRequest) -> HandlerResult {
     let session = |scope| match Session::of(dashboard, request, scope) {
         Some(Err(error)) if error.code().status().is_server_error() => Err(error),
         session => Ok(session.and_then(Result::ok)),
@@ -136,16 +136,16 @@ fn issuer_links(dashboard: &Dashboard, request: &HttpRequest) -> Result<Vec<Issu
     Ok(links.collect())
 }
 
-/// Trades the sign-in token in `Authorization` for a cookie.
-pub(super) fn begin(dashboard: &Dashboard, request: &HttpRequest) -> Answer {
-    audit::check_room()?;
+/// Exchanges the sign-in token in `Authorization` for a cookie.
+pub(super) fn begin(dashboard: &Dashboard, request: &HttpRequest) -> HandlerResult {
+    audit::check_capacity()?;
     let record = Record::begin_action(request, session::SIGN_IN_ACTION, "");
-    let answer = issue_cookie(dashboard, request);
-    record.answered(&answer);
-    answer
+    let outcome = issue_cookie(dashboard, request);
+    record.complete(&outcome);
+    outcome
 }
 
-fn issue_cookie(dashboard: &Dashboard, request: &HttpRequest) -> Answer {
+fn issue_cookie(dashboard: &Dashboard, request: &HttpRequest) -> HandlerResult {
     let token = request.headers().get(header::AUTHORIZATION);
     let token = token.and_then(|token| token.to_str().ok());
     let token =

@@ -45,7 +45,7 @@ pub(crate) struct ThumbprintRequest {
 
 /// The credentials that a request asks for.
 #[derive(Debug, PartialEq, Eq)]
-pub(crate) enum Wanted {
+pub(crate) enum RequestedCredentials {
     /// Shared access signatures without naming keys: the identity keeps its keys, or gets new ones.
     SasWithAnyKeys,
     Exactly(Authentication),
@@ -54,9 +54,9 @@ pub(crate) enum Wanted {
 impl AuthenticationRequest {
     /// Returns the credentials for a new identity, or `None` if the hub should generate keys.
     pub(crate) fn for_new(request: Option<Self>) -> Result<Option<Authentication>, ApiError> {
-        match request.map(Self::wanted).transpose()? {
-            None | Some(Wanted::SasWithAnyKeys) => Ok(None),
-            Some(Wanted::Exactly(authentication)) => Ok(Some(authentication)),
+        match request.map(Self::parse).transpose()? {
+            None | Some(RequestedCredentials::SasWithAnyKeys) => Ok(None),
+            Some(RequestedCredentials::Exactly(authentication)) => Ok(Some(authentication)),
         }
     }
 
@@ -77,7 +77,7 @@ impl AuthenticationRequest {
 
     /// Errors: ArgumentNull when one of a pair of keys or every thumbprint is missing, ArgumentInvalid for an invalid
     /// key, thumbprint or type.
-    pub(crate) fn wanted(self) -> Result<Wanted, ApiError> {
+    pub(crate) fn parse(self) -> Result<RequestedCredentials, ApiError> {
         let (primary_key, secondary_key) = match [self.symmetric_key, self.repeated_key].map(keys) {
             [keys, (None, None)] | [(None, None), keys] => keys,
             [keys, same] if keys == same => keys,
@@ -87,28 +87,30 @@ impl AuthenticationRequest {
             }
         };
         let (primary_thumbprint, secondary_thumbprint) = match self.x509_thumbprint {
-            Some(prints) => (
-                given(prints.primary_thumbprint),
-                given(prints.secondary_thumbprint),
+            Some(thumbprints) => (
+                non_empty(thumbprints.primary_thumbprint),
+                non_empty(thumbprints.secondary_thumbprint),
             ),
             None => (None, None),
         };
         let has_keys = primary_key.is_some() || secondary_key.is_some();
-        let has_prints = primary_thumbprint.is_some() || secondary_thumbprint.is_some();
-        let kind = match given(self.kind) {
+        let has_thumbprints = primary_thumbprint.is_some() || secondary_thumbprint.is_some();
+        let kind = match non_empty(self.kind) {
             Some(kind) => tidy(&kind).to_ascii_lowercase(),
-            None if has_keys && has_prints => {
+            None if has_keys && has_thumbprints => {
                 let text = "an identity has either keys or thumbprints, not both";
                 return Err(ApiError::invalid(text));
             }
-            None if has_prints => "selfsigned".to_owned(),
+            None if has_thumbprints => "selfsigned".to_owned(),
             None => "sas".to_owned(),
         };
         match kind.as_str() {
             "sas" => sas(primary_key, secondary_key),
             "selfsigned" => self_signed(primary_thumbprint, secondary_thumbprint),
-            "certificateauthority" => Ok(Wanted::Exactly(Authentication::CertificateAuthority)),
-            "none" => Ok(Wanted::Exactly(Authentication::None)),
+            "certificateauthority" => Ok(RequestedCredentials::Exactly(
+                Authentication::CertificateAuthority,
+            )),
+            "none" => Ok(RequestedCredentials::Exactly(Authentication::None)),
             other => Err(ApiError::unknown_value(
                 "authentication.type",
                 other,
@@ -120,23 +122,26 @@ impl AuthenticationRequest {
 
 fn keys(request: Option<SymmetricKeyRequest>) -> (Option<String>, Option<String>) {
     let keys = request.unwrap_or_default();
-    (given(keys.primary_key), given(keys.secondary_key))
+    (non_empty(keys.primary_key), non_empty(keys.secondary_key))
 }
 
 /// Treats an empty string as absent: SDKs send null, an empty string or no field for an unset value.
-fn given(text: Option<String>) -> Option<String> {
+fn non_empty(text: Option<String>) -> Option<String> {
     text.filter(|text| !text.is_empty())
 }
 
-fn sas(primary: Option<String>, secondary: Option<String>) -> Result<Wanted, ApiError> {
+fn sas(
+    primary: Option<String>,
+    secondary: Option<String>,
+) -> Result<RequestedCredentials, ApiError> {
     match (primary, secondary) {
-        (None, None) => Ok(Wanted::SasWithAnyKeys),
+        (None, None) => Ok(RequestedCredentials::SasWithAnyKeys),
         (Some(primary), Some(secondary)) => {
             let keys = SymmetricKeys {
                 primary: key("primaryKey", &primary)?,
                 secondary: key("secondaryKey", &secondary)?,
             };
-            Ok(Wanted::Exactly(Authentication::Sas(keys)))
+            Ok(RequestedCredentials::Exactly(Authentication::Sas(keys)))
         }
         _ => Err(ApiError::missing(
             "give both primaryKey and secondaryKey, or neither",
@@ -148,14 +153,17 @@ fn key(name: &str, text: &str) -> Result<SymmetricKey, ApiError> {
     SymmetricKey::from_base64(text).map_err(|error| ApiError::invalid(format!("{name}: {error}")))
 }
 
-fn self_signed(primary: Option<String>, secondary: Option<String>) -> Result<Wanted, ApiError> {
+fn self_signed(
+    primary: Option<String>,
+    secondary: Option<String>,
+) -> Result<RequestedCredentials, ApiError> {
     if primary.is_none() && secondary.is_none() {
         return Err(ApiError::missing(
             "selfSigned needs primaryThumbprint or secondaryThumbprint",
         ));
     }
     Thumbprints::parse(primary.as_deref(), secondary.as_deref())
-        .map(|thumbprints| Wanted::Exactly(Authentication::SelfSigned(thumbprints)))
+        .map(|thumbprints| RequestedCredentials::Exactly(Authentication::SelfSigned(thumbprints)))
         .map_err(|error| ApiError::invalid(error.to_string()))
 }
 

@@ -42,7 +42,7 @@ impl BulkError {
         BulkError {
             device_id: name.device.clone(),
             module_id: name.module.clone(),
-            error_code: error.code().enumerated_name(),
+            error_code: error.code().csharp_sdk_name(),
             error_status: error.text().to_owned(),
             operation: name.mode.clone(),
         }

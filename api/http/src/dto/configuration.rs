@@ -69,8 +69,9 @@ pub(crate) struct ConfigurationDocument {
     created_time_utc: String,
     last_updated_time_utc: String,
     priority: i32,
-    /// `targetedCount` and `appliedCount`; Roost's own `refusedCount`, for twins that have no room. A deployment that
-    /// is read alone also has `reportedSuccessfulCount` and `reportedFailedCount`, at most ten seconds old.
+    /// `targetedCount` and `appliedCount`; the Roost extension `refusedCount`, for twins that would become too large.
+    /// Outside listings, a deployment also has `reportedSuccessfulCount` and `reportedFailedCount`, at most ten seconds
+    /// old.
     pub(crate) system_metrics: ConfigurationMetrics,
     /// Each result is the row count of its query, at most ten seconds old. Listings omit the results.
     metrics: ConfigurationMetrics,
@@ -81,18 +82,18 @@ impl ConfigurationContent {
     /// Returns the kind of content that is set, with its JSON.
     ///
     /// Errors: ArgumentInvalid for more than one.
-    pub(crate) fn into_filled(self) -> Result<Option<(ContentKind, String)>, ApiError> {
+    pub(crate) fn into_non_empty(self) -> Result<Option<(ContentKind, String)>, ApiError> {
         let kinds = [
             (ContentKind::Device, self.device_content),
             (ContentKind::Module, self.module_content),
             (ContentKind::Modules, self.modules_content),
         ];
         // The C# SDK sends the kinds that are not used as empty objects.
-        let mut filled = kinds.into_iter().filter_map(|(kind, raw)| {
+        let mut non_empty = kinds.into_iter().filter_map(|(kind, raw)| {
             let text = raw?.get().to_owned();
             text.contains('"').then_some((kind, text))
         });
-        match (filled.next(), filled.next()) {
+        match (non_empty.next(), non_empty.next()) {
             (only, None) => Ok(only),
             _ => Err(ApiError::invalid(
                 "content must have only one of deviceContent, moduleContent and modulesContent",
@@ -102,7 +103,7 @@ impl ConfigurationContent {
 }
 
 impl ConfigurationRequest {
-    /// Errors: ArgumentInvalid, with the field.
+    /// Errors: ArgumentInvalid, naming the field.
     pub(crate) fn into_draft(self, id: &str) -> Result<ConfigurationDraft, ApiError> {
         if self
             .id
@@ -110,7 +111,7 @@ impl ConfigurationRequest {
         {
             return Err(ApiError::invalid("id must be the id in the path"));
         }
-        let content = self.content.unwrap_or_default().into_filled()?;
+        let content = self.content.unwrap_or_default().into_non_empty()?;
         Ok(ConfigurationDraft {
             schema_version: self.schema_version,
             labels: self.labels.unwrap_or_default(),

@@ -43,17 +43,17 @@ pub(crate) struct DeviceFields {
 impl DeviceRequest {
     /// Errors: ArgumentInvalid for the first field that is not allowed, InvalidDeviceScope for more than one parent.
     pub(crate) fn check(self, id: &DeviceId) -> Result<DeviceFields, ApiError> {
-        same_id("deviceId", self.device_id.as_deref(), id.as_str())?;
+        check_id_matches("deviceId", self.device_id.as_deref(), id.as_str())?;
         let status_reason = self.status_reason.filter(|reason| {
             !reason.is_empty() && !roost_provisioning::is_reserved_status_reason(reason)
         });
-        at_most(
+        check_length(
             "statusReason",
             status_reason.as_deref(),
             MAX_STATUS_REASON_CHARS,
         )?;
         let mut device_scope = self.device_scope.filter(|scope| !scope.is_empty());
-        at_most("deviceScope", device_scope.as_deref(), MAX_SCOPE_CHARS)?;
+        check_length("deviceScope", device_scope.as_deref(), MAX_SCOPE_CHARS)?;
         let has_capabilities = self.capabilities.is_some();
         let iot_edge = self.capabilities.unwrap_or_default().iot_edge;
         let mut parent_scopes = self.parent_scopes.unwrap_or_default();
@@ -64,7 +64,7 @@ impl DeviceRequest {
         if !iot_edge {
             if has_capabilities && scope.is_some_and(|scope| scope.device == *id) {
                 device_scope = parent_scopes.first().cloned();
-                at_most("parentScopes", device_scope.as_deref(), MAX_SCOPE_CHARS)?;
+                check_length("parentScopes", device_scope.as_deref(), MAX_SCOPE_CHARS)?;
             }
             parent_scopes.clear();
         } else if device_scope.as_ref() == parent_scopes.first() {
@@ -75,7 +75,7 @@ impl DeviceRequest {
             return Err(ApiError::new(ErrorCode::InvalidDeviceScope, text));
         }
         for scope in &parent_scopes {
-            at_most("parentScopes", Some(scope), MAX_SCOPE_CHARS)?;
+            check_length("parentScopes", Some(scope), MAX_SCOPE_CHARS)?;
         }
         Ok(DeviceFields {
             status: status(self.status.as_deref())?,
@@ -100,12 +100,12 @@ impl DeviceFields {
 /// Validates a module's `managedBy`. SDKs send an empty string for none.
 pub(super) fn managed_by(text: Option<String>) -> Result<Option<String>, ApiError> {
     let owner = text.filter(|text| !text.is_empty());
-    at_most("managedBy", owner.as_deref(), MAX_MANAGED_BY_CHARS)?;
+    check_length("managedBy", owner.as_deref(), MAX_MANAGED_BY_CHARS)?;
     Ok(owner)
 }
 
 /// Checks that the id in the body, if present, matches the path.
-pub(super) fn same_id(name: &str, body: Option<&str>, path: &str) -> Result<(), ApiError> {
+pub(super) fn check_id_matches(name: &str, body: Option<&str>, path: &str) -> Result<(), ApiError> {
     match body {
         Some(body) if body != path => Err(ApiError::invalid(format!(
             "{name} in the body is not the id in the path"
@@ -114,7 +114,7 @@ pub(super) fn same_id(name: &str, body: Option<&str>, path: &str) -> Result<(), 
     }
 }
 
-fn at_most(name: &str, text: Option<&str>, limit: usize) -> Result<(), ApiError> {
+fn check_length(name: &str, text: Option<&str>, limit: usize) -> Result<(), ApiError> {
     match text {
         Some(text) if text.chars().count() > limit => Err(ApiError::invalid(format!(
             "{name} is longer than {limit} characters"
@@ -162,7 +162,7 @@ mod tests {
     }
 
     #[test]
-    fn another_id_than_the_paths_is_refused() {
+    fn an_id_that_differs_from_the_path_is_refused() {
         assert_eq!(
             check(r#"{"deviceId":"DEV1"}"#).unwrap_err().code().number,
             400_004

@@ -45,7 +45,7 @@ impl EventDocument {
             .map(|(property, value)| (property.name().to_owned(), Value::String(value)))
             .collect();
         // Add the hub's properties last, so that they overwrite any of the same name from the device.
-        stamp(&mut system, stored, &enqueued)?;
+        add_hub_properties(&mut system, stored, &enqueued)?;
         Ok(EventDocument {
             sequence_number: stored.sequence.get(),
             offset: stored.sequence.to_string(),
@@ -60,7 +60,7 @@ impl EventDocument {
 }
 
 /// Adds the properties that only the hub may set.
-fn stamp(
+fn add_hub_properties(
     system: &mut Map<String, Value>,
     stored: &StoredEvent,
     enqueued: &str,

@@ -41,7 +41,7 @@ pub(crate) struct ExportLine {
     #[cfg_attr(test, schema(value_type = serde_json::Value))]
     #[serde(skip_serializing_if = "Option::is_none")]
     properties: Option<PropertiesDocument>,
-    /// The login for plain MQTT. Roost's own.
+    /// The login for plain MQTT. A Roost extension.
     #[serde(skip_serializing_if = "Option::is_none")]
     mqtt: Option<LoginLine>,
 }

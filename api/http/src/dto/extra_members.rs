@@ -4,18 +4,18 @@ use super::ImportMode;
 
 /// Rules for the fields that a type does not read.
 #[derive(Debug)]
-pub(crate) struct ExtraMembers {
+pub(crate) struct ExtraFields {
     /// Read-only fields, which even Roost's own routes ignore, because clients send back the documents that they read.
-    pub(crate) passed_over: &'static [&'static str],
+    pub(crate) ignored: &'static [&'static str],
     /// Fields that belong in a nested object, each with its correct path.
-    pub(crate) further_in: &'static [(&'static str, &'static str)],
+    pub(crate) nested: &'static [(&'static str, &'static str)],
     /// The fields whose misspelling is refused even on IoT Hub's routes.
-    pub(crate) decisive: &'static [DecisiveField],
+    pub(crate) critical: &'static [CriticalField],
 }
 
 /// An optional field whose default does the opposite of what its sender may have meant.
 #[derive(Debug)]
-pub(crate) struct DecisiveField {
+pub(crate) struct CriticalField {
     pub(crate) name: &'static str,
     pub(crate) last_word: &'static str,
     pub(crate) is_value: fn(&str) -> bool,
@@ -61,75 +61,75 @@ const NESTED_FIELD_PATHS: &[(&str, &str)] = &[
     ("reported", "properties.reported"),
 ];
 
-const NOTHING: ExtraMembers = ExtraMembers {
-    passed_over: &[],
-    further_in: &[],
-    decisive: &[],
+const NO_EXCEPTIONS: ExtraFields = ExtraFields {
+    ignored: &[],
+    nested: &[],
+    critical: &[],
 };
 
 /// Returns the extra fields of the type with this name.
-pub(crate) fn extra_members(type_name: &str) -> &'static ExtraMembers {
+pub(crate) fn extra_members(type_name: &str) -> &'static ExtraFields {
     match type_name {
-        "ImportRequest" => &ExtraMembers {
-            passed_over: READ_ONLY_IDENTITY_FIELDS,
-            further_in: NESTED_FIELD_PATHS,
+        "ImportRequest" => &ExtraFields {
+            ignored: READ_ONLY_IDENTITY_FIELDS,
+            nested: NESTED_FIELD_PATHS,
             // Without it, a line that should delete a device creates one.
-            decisive: &[DecisiveField {
+            critical: &[CriticalField {
                 name: "importMode",
                 last_word: "mode",
                 is_value: |text| ImportMode::parse(text).is_ok(),
             }],
         },
         // Without these, a job changes all its devices at once.
-        "JobRequest" => &ExtraMembers {
-            passed_over: &["rolloutStatus"],
-            further_in: &[],
-            decisive: &[
-                DecisiveField {
+        "JobRequest" => &ExtraFields {
+            ignored: &["rolloutStatus"],
+            nested: &[],
+            critical: &[
+                CriticalField {
                     name: "rollout",
                     last_word: "waves",
                     is_value: |_| true,
                 },
-                DecisiveField {
+                CriticalField {
                     name: "startTime",
                     last_word: "start",
                     is_value: |_| true,
                 },
             ],
         },
-        "ConfigurationRequest" => &ExtraMembers {
-            decisive: &[DecisiveField {
+        "ConfigurationRequest" => &ExtraFields {
+            critical: &[CriticalField {
                 name: "priority",
                 last_word: "prio",
                 is_value: |_| true,
             }],
-            ..NOTHING
+            ..NO_EXCEPTIONS
         },
         // Without it, an export has every device's keys.
-        "TransferJobRequest" => &ExtraMembers {
-            decisive: &[DecisiveField {
+        "TransferJobRequest" => &ExtraFields {
+            critical: &[CriticalField {
                 name: "excludeKeysInExport",
                 last_word: "excludeKeys",
                 is_value: |_| true,
             }],
-            ..NOTHING
+            ..NO_EXCEPTIONS
         },
-        "PolicyRequest" => &ExtraMembers {
-            passed_over: &["etag"],
-            ..NOTHING
+        "PolicyRequest" => &ExtraFields {
+            ignored: &["etag"],
+            ..NO_EXCEPTIONS
         },
-        "CheckpointRequest" => &ExtraMembers {
-            passed_over: &["consumerGroup", "offset", "partition", "updatedTimeUtc"],
-            ..NOTHING
+        "CheckpointRequest" => &ExtraFields {
+            ignored: &["consumerGroup", "offset", "partition", "updatedTimeUtc"],
+            ..NO_EXCEPTIONS
         },
-        _ => provisioning_members(type_name),
+        _ => provisioning_fields(type_name),
     }
 }
 
-fn provisioning_members(type_name: &str) -> &'static ExtraMembers {
+fn provisioning_fields(type_name: &str) -> &'static ExtraFields {
     match type_name {
-        "Enrollment" => &ExtraMembers {
-            further_in: &[
+        "Enrollment" => &ExtraFields {
+            nested: &[
                 ("id", "registrationId"),
                 ("status", "provisioningStatus"),
                 ("iotEdge", "capabilities.iotEdge"),
@@ -141,18 +141,18 @@ fn provisioning_members(type_name: &str) -> &'static ExtraMembers {
                 ("secondaryKey", "attestation.symmetricKey.secondaryKey"),
                 ("webhookUrl", "customAllocationDefinition.webhookUrl"),
             ],
-            ..NOTHING
+            ..NO_EXCEPTIONS
         },
-        "InitialTwin" => &ExtraMembers {
-            further_in: &[("desired", "properties.desired")],
-            ..NOTHING
+        "InitialTwin" => &ExtraFields {
+            nested: &[("desired", "properties.desired")],
+            ..NO_EXCEPTIONS
         },
-        "CertificateInfo" => &ExtraMembers {
-            passed_over: &["version"],
-            ..NOTHING
+        "CertificateInfo" => &ExtraFields {
+            ignored: &["version"],
+            ..NO_EXCEPTIONS
         },
-        "ProvisioningChange" => &ExtraMembers {
-            passed_over: &[
+        "ProvisioningChange" => &ExtraFields {
+            ignored: &[
                 "enrollmentGroups",
                 "enrollments",
                 "hostName",
@@ -160,8 +160,8 @@ fn provisioning_members(type_name: &str) -> &'static ExtraMembers {
                 "registrations",
                 "shadowedBy",
             ],
-            ..NOTHING
+            ..NO_EXCEPTIONS
         },
-        _ => &NOTHING,
+        _ => &NO_EXCEPTIONS,
     }
 }

@@ -68,7 +68,7 @@ struct MqttSection {
 pub(crate) struct RetentionSchema {
     /// For example `7days`; at least one minute.
     age: Option<String>,
-    /// Of each partition, for example `20 GiB`; at least 16 MiB.
+    /// The size limit of each partition, for example `20 GiB`; at least 16 MiB.
     partition_size: Option<String>,
 }
 
@@ -87,7 +87,7 @@ fn section<S: Default + Serialize>() -> Object {
     section
         .schema_type(Type::Object)
         .description(Some(
-            "What the hub allows; docs/reference/settings.md explains each.",
+            "A section of the hub's settings; docs/reference/settings.md explains each.",
         ))
         .build()
 }

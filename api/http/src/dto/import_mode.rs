@@ -57,7 +57,7 @@ impl ImportMode {
         }
     }
 
-    pub(crate) fn asks_for_etag(self) -> bool {
+    pub(crate) fn requires_etag(self) -> bool {
         matches!(
             self,
             ImportMode::UpdateIfMatchETag
@@ -68,7 +68,7 @@ impl ImportMode {
     }
 
     /// Returns whether the mode changes only the twin.
-    pub(crate) fn is_about_the_twin(self) -> bool {
+    pub(crate) fn is_twin_only(self) -> bool {
         matches!(
             self,
             ImportMode::UpdateTwin | ImportMode::UpdateTwinIfMatchETag

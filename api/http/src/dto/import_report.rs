@@ -45,7 +45,8 @@ pub(crate) enum ImportReport {
         failed: u64,
         /// Errors that were not reported because the client did not read them in time.
         unlisted_errors: u64,
-        /// Devices and modules that got generated keys because their lines had none. They cannot know these keys yet.
+        /// Devices and modules that got generated keys because their lines had none. The keys must still be installed
+        /// on them.
         new_keys: u64,
         /// Devices and modules that lines have deleted so far; absent if none.
         #[serde(skip_serializing_if = "Option::is_none")]
@@ -84,7 +85,7 @@ impl ImportReport {
         progress: ImportProgress,
         unlisted_errors: u64,
         new_keys: u64,
-        broken: Option<String>,
+        abort_reason: Option<String>,
     ) -> Self {
         ImportReport::Result {
             line: progress.line,
@@ -93,8 +94,8 @@ impl ImportReport {
             unlisted_errors,
             new_keys,
             deleted: None,
-            complete: broken.is_none(),
-            reason: broken,
+            complete: abort_reason.is_none(),
+            reason: abort_reason,
         }
     }
 
@@ -118,7 +119,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_report_is_one_line_that_says_what_it_is() {
+    fn a_report_is_one_line_with_a_type_field() {
         let progress = ImportProgress {
             line: 7,
             succeeded: 5,

@@ -49,7 +49,7 @@ pub(crate) struct ImportRequest {
     tags: Option<Object>,
     /// The twin's properties, handled like `tags`.
     properties: Option<ImportProperties>,
-    /// The device's login for plain MQTT, in imports only. Absent fields are unchanged. Roost's own.
+    /// The device's login for plain MQTT, in imports only. Absent fields are unchanged. A Roost extension.
     mqtt: Option<LoginLine>,
 }
 
@@ -116,8 +116,8 @@ impl ImportRequest {
             properties: self.properties.take().unwrap_or_default(),
         };
         let twin_precondition = self.twin_precondition(mode)?;
-        if mode.is_about_the_twin() {
-            let (tags, desired) = twin.merges(limits)?;
+        if mode.is_twin_only() {
+            let (tags, desired) = twin.into_patches(limits)?;
             return Ok(BulkOperation::UpdateTwin {
                 identity,
                 precondition: twin_precondition,
@@ -125,7 +125,7 @@ impl ImportRequest {
                 desired,
             });
         }
-        let precondition = match (mode.asks_for_etag(), self.etag.as_deref()) {
+        let precondition = match (mode.requires_etag(), self.etag.as_deref()) {
             (false, _) => mode.precondition(),
             (true, Some(etag)) if !etag.is_empty() => Precondition::from_if_match(Some(etag)),
             (true, _) => return Err(ApiError::missing("this import mode needs eTag")),
@@ -142,14 +142,14 @@ impl ImportRequest {
         }
     }
 
-    /// Errors: ArgumentNull when the mode needs the twin's tag.
+    /// Errors: ArgumentNull when the mode needs the twin's ETag and it is missing.
     fn twin_precondition(&self, mode: ImportMode) -> Result<Precondition, ApiError> {
         let tag = self.twin_etag.as_deref().filter(|tag| !tag.is_empty());
         match (mode, tag) {
             (ImportMode::UpdateTwinIfMatchETag, None) => {
                 Err(ApiError::missing("this import mode needs twinETag"))
             }
-            (mode, Some(tag)) if mode.asks_for_etag() => Ok(Precondition::from_if_match(Some(tag))),
+            (mode, Some(tag)) if mode.requires_etag() => Ok(Precondition::from_if_match(Some(tag))),
             _ => Ok(Precondition::None),
         }
     }

@@ -29,7 +29,7 @@ pub(crate) struct ImportProperties {
 
 impl ImportTwin {
     /// Returns the twin that is imported with an identity: the line's sections replace the stored ones. Errors:
-    /// ArgumentInvalid for a key or value that no twin may hold.
+    /// ArgumentInvalid for an invalid twin key or value.
     pub(super) fn draft(
         self,
         precondition: Precondition,
@@ -40,16 +40,16 @@ impl ImportTwin {
         if tags.is_none() && desired.is_none() && reported.is_none() {
             return Ok(None);
         }
-        let whole = |name, section: Option<Object>, read: Read| {
+        let parse_section = |name, section: Option<Object>, read: SectionParser| {
             let section = section.map(|object| read(object, limits));
             section
                 .transpose()
-                .map_err(|violation| named(name, &violation))
+                .map_err(|violation| section_error(name, &violation))
         };
         let update = TwinUpdate {
-            tags: whole("tags", tags, replacement)?,
-            desired: whole("properties.desired", desired, versioned)?,
-            reported: whole("properties.reported", reported, unversioned)?,
+            tags: parse_section("tags", tags, replacement)?,
+            desired: parse_section("properties.desired", desired, versioned)?,
+            reported: parse_section("properties.reported", reported, unversioned)?,
         };
         Ok(Some(Box::new(TwinDraft {
             precondition,
@@ -58,13 +58,15 @@ impl ImportTwin {
     }
 
     /// Tags and desired properties that are merged into a twin. Errors: as [`ImportTwin::draft`].
-    pub(super) fn merges(
+    pub(super) fn into_patches(
         self,
         limits: &Limits,
     ) -> Result<(Option<SectionChange>, Option<SectionChange>), ApiError> {
         let merge = |name, section: Option<Object>| {
             let patch = section.map(|object| Patch::new(object, limits));
-            let patch = patch.transpose().map_err(|error| named(name, &error))?;
+            let patch = patch
+                .transpose()
+                .map_err(|error| section_error(name, &error))?;
             Ok::<_, ApiError>(patch.map(SectionChange::Merge))
         };
         let tags = merge("tags", self.tags)?;
@@ -72,7 +74,7 @@ impl ImportTwin {
     }
 }
 
-type Read = fn(Object, &Limits) -> Result<SectionChange, TwinViolation>;
+type SectionParser = fn(Object, &Limits) -> Result<SectionChange, TwinViolation>;
 
 fn replacement(object: Object, limits: &Limits) -> Result<SectionChange, TwinViolation> {
     Patch::new(object, limits).map(SectionChange::Replace)
@@ -98,6 +100,6 @@ fn restored(
     }
 }
 
-fn named(name: &str, violation: &TwinViolation) -> ApiError {
+fn section_error(name: &str, violation: &TwinViolation) -> ApiError {
     ApiError::invalid(format!("{name}: {violation}"))
 }

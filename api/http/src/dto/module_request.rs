@@ -4,7 +4,7 @@ use roost_model::{DeviceId, ModuleId};
 use serde::Deserialize;
 
 use super::AuthenticationRequest;
-use super::device_request::{managed_by, same_id};
+use super::device_request::{check_id_matches, managed_by};
 use crate::error::ApiError;
 
 /// A request to create or update a module. Read-only fields are accepted and ignored.
@@ -24,14 +24,14 @@ pub(crate) struct ModuleRequest {
 
 impl ModuleRequest {
     /// Returns the validated `managedBy`. Errors: ArgumentInvalid when an id in the body is not the one in the path, or
-    /// the owner's name is too long.
+    /// `managedBy` is too long.
     pub(crate) fn check(
         self,
         device: &DeviceId,
         module: &ModuleId,
     ) -> Result<Option<String>, ApiError> {
-        same_id("deviceId", self.device_id.as_deref(), device.as_str())?;
-        same_id("moduleId", self.module_id.as_deref(), module.as_str())?;
+        check_id_matches("deviceId", self.device_id.as_deref(), device.as_str())?;
+        check_id_matches("moduleId", self.module_id.as_deref(), module.as_str())?;
         managed_by(self.managed_by)
     }
 }

@@ -43,22 +43,22 @@ pub(crate) fn check_new_hub(
     })
 }
 
-fn host_name(member: &str, text: &str) -> Result<HubName, ApiError> {
-    HubName::parse(text).map_err(|error| ApiError::invalid(format!("{member}: {error}")))
+fn host_name(field: &str, text: &str) -> Result<HubName, ApiError> {
+    HubName::parse(text).map_err(|error| ApiError::invalid(format!("{field}: {error}")))
 }
 
 fn count<T: TryFrom<i64> + Into<i64>>(
-    member: &str,
-    given: Option<i64>,
+    field: &str,
+    requested: Option<i64>,
     default: T,
     limit: T,
 ) -> Result<T, ApiError> {
-    let given = given.unwrap_or(default.into());
+    let requested = requested.unwrap_or(default.into());
     let limit = limit.into();
-    let count = T::try_from(given)
+    let count = T::try_from(requested)
         .ok()
-        .filter(|_| (1..=limit).contains(&given));
-    count.ok_or_else(|| ApiError::invalid(format!("{member} must be between 1 and {limit}")))
+        .filter(|_| (1..=limit).contains(&requested));
+    count.ok_or_else(|| ApiError::invalid(format!("{field} must be between 1 and {limit}")))
 }
 
 #[cfg(test)]
@@ -66,22 +66,22 @@ mod tests {
     use super::*;
     use crate::json;
 
-    fn unit(text: &str) -> Result<NewUnit, ApiError> {
+    fn parse(text: &str) -> Result<NewUnit, ApiError> {
         check_new_hub(json::read("the body", text)?, 3, Vec::new())
     }
 
     #[test]
-    fn a_name_is_enough_and_a_wrong_member_is_named() {
-        let plain = unit(r#"{"name":"B.example"}"#).unwrap();
+    fn only_the_name_is_required_and_errors_name_the_field() {
+        let plain = parse(r#"{"name":"B.example"}"#).unwrap();
         assert_eq!(
             (plain.partitions, plain.replication),
             (DEFAULT_PARTITIONS, 3)
         );
-        let limit = unit(&format!(
+        let limit = parse(&format!(
             r#"{{"name":"b","replication":{MAX_REPLICATION}}}"#
         ));
         assert_eq!(limit.unwrap().replication, 7);
-        for (text, member) in [
+        for (text, field) in [
             ("{}", "name"),
             (r#"{"name":"b c"}"#, "name"),
             (r#"{"name":"b","aliases":[""]}"#, "aliases"),
@@ -90,8 +90,8 @@ mod tests {
             (r#"{"name":"b","replication":8}"#, "replication"),
             (r#"{"name":"b","machines":[1]}"#, "machines"),
         ] {
-            let error = unit(text).unwrap_err();
-            assert!(error.text().contains(member), "{text}: {error}");
+            let error = parse(text).unwrap_err();
+            assert!(error.text().contains(field), "{text}: {error}");
         }
     }
 }

@@ -32,11 +32,11 @@ pub(crate) fn check_policy(request: PolicyRequest, name: &str) -> Result<PolicyD
     })
 }
 
-fn key(member: &str, text: Option<String>) -> Result<Option<SymmetricKey>, ApiError> {
+fn key(field: &str, text: Option<String>) -> Result<Option<SymmetricKey>, ApiError> {
     text.filter(|text| !text.is_empty())
         .map(|text| SymmetricKey::from_base64(&text))
         .transpose()
-        .map_err(|error| ApiError::invalid(format!("{member}: {error}")))
+        .map_err(|error| ApiError::invalid(format!("{field}: {error}")))
 }
 
 #[cfg(test)]
@@ -49,7 +49,7 @@ mod tests {
     }
 
     #[test]
-    fn a_policy_needs_rights_and_may_bring_keys() {
+    fn a_policy_requires_rights_and_keys_are_optional() {
         let draft = check(r#"{"rights": "ServiceConnect, registrywrite"}"#).unwrap();
         let expected = Permissions::SERVICE_CONNECT.union(Permissions::REGISTRY_WRITE);
         assert_eq!((draft.permissions, draft.primary), (expected, None));

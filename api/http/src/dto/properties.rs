@@ -10,12 +10,12 @@ use serde::{Deserialize, Deserializer, Serialize, Serializer};
 #[derive(Debug, Default)]
 pub(crate) struct Properties(Vec<(String, Option<String>)>);
 
-/// A name that comes twice keeps its first position and its last value.
+/// A repeated name keeps its first position and its last value.
 impl FromIterator<(String, Option<String>)> for Properties {
-    fn from_iter<I: IntoIterator<Item = (String, Option<String>)>>(given: I) -> Self {
+    fn from_iter<I: IntoIterator<Item = (String, Option<String>)>>(pairs: I) -> Self {
         let mut positions: BTreeMap<String, usize> = BTreeMap::new();
         let mut properties: Vec<(String, Option<String>)> = Vec::new();
-        for (name, value) in given {
+        for (name, value) in pairs {
             let position = *positions.entry(name.clone()).or_insert(properties.len());
             match properties.get_mut(position) {
                 Some((_, earlier)) => *earlier = value,
@@ -43,13 +43,13 @@ impl Serialize for Properties {
 
 impl<'de> Deserialize<'de> for Properties {
     fn deserialize<D: Deserializer<'de>>(deserializer: D) -> Result<Self, D::Error> {
-        deserializer.deserialize_map(InOrder)
+        deserializer.deserialize_map(PropertiesVisitor)
     }
 }
 
-struct InOrder;
+struct PropertiesVisitor;
 
-impl<'de> Visitor<'de> for InOrder {
+impl<'de> Visitor<'de> for PropertiesVisitor {
     type Value = Properties;
 
     fn expecting(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {

@@ -128,7 +128,7 @@ impl RegenerateKeysResult {
         }
     }
 
-    pub(crate) fn take(&mut self, identity: &Identity, outcome: Regenerated) {
+    pub(crate) fn add_outcome(&mut self, identity: &Identity, outcome: Regenerated) {
         let id = identity.device.to_string();
         let module_id = identity.module.as_ref().map(ToString::to_string);
         match outcome {

@@ -13,7 +13,7 @@ use crate::error::ApiError;
 #[cfg_attr(test, schema(as = TwinUpdate))]
 pub(crate) struct TwinRequest {
     /// Unchanged if absent, and cleared if `null`.
-    #[serde(default, deserialize_with = "given")]
+    #[serde(default, deserialize_with = "deserialize_nullable")]
     #[cfg_attr(test, schema(value_type = Option<serde_json::Value>))]
     tags: Option<Option<Object>>,
     #[serde(default)]
@@ -26,18 +26,20 @@ pub(crate) struct TwinRequest {
 #[cfg_attr(test, schema(as = TwinUpdateProperties))]
 pub(crate) struct TwinRequestProperties {
     /// Unchanged if absent, and cleared if `null`.
-    #[serde(default, deserialize_with = "given")]
+    #[serde(default, deserialize_with = "deserialize_nullable")]
     #[cfg_attr(test, schema(value_type = Option<serde_json::Value>))]
     desired: Option<Option<Object>>,
 }
 
 /// Distinguishes an explicit `null` from an absent field.
-fn given<'de, D: Deserializer<'de>>(deserializer: D) -> Result<Option<Option<Object>>, D::Error> {
+fn deserialize_nullable<'de, D: Deserializer<'de>>(
+    deserializer: D,
+) -> Result<Option<Option<Object>>, D::Error> {
     Option::deserialize(deserializer).map(Some)
 }
 
 impl TwinRequest {
-    /// Errors: ArgumentInvalid for a key or value that no twin may hold.
+    /// Errors: ArgumentInvalid for an invalid twin key or value.
     pub(crate) fn into_change(
         self,
         replace: bool,
@@ -67,9 +69,9 @@ fn change(
 ) -> Result<SectionChange, ApiError> {
     let Some(object) = section else {
         // A replacement sends the device the whole section, which is now empty.
-        let nothing = || Patch::new(Object::default(), limits).map(SectionChange::Replace);
+        let empty = || Patch::new(Object::default(), limits).map(SectionChange::Replace);
         return if replace {
-            nothing().map_err(|error| ApiError::invalid(error.to_string()))
+            empty().map_err(|error| ApiError::invalid(error.to_string()))
         } else {
             Ok(SectionChange::Clear)
         };

@@ -89,12 +89,12 @@ impl From<&WaitingMessage> for WaitingMessageDocument {
 }
 
 impl From<&DeadLetterView> for DeadLetterDocument {
-    fn from(kept: &DeadLetterView) -> Self {
-        let letter = &kept.letter;
+    fn from(view: &DeadLetterView) -> Self {
+        let letter = &view.letter;
         DeadLetterDocument {
             reason: letter.reason.status().name(),
             dead_lettered_time_utc: letter.at.to_iso(),
-            message: MessageDocument::new(kept.sequence, &letter.message, &kept.content),
+            message: MessageDocument::new(view.sequence, &letter.message, &view.content),
         }
     }
 }

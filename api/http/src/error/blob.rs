@@ -7,7 +7,7 @@ use actix_web::http::header;
 
 use super::{ApiError, Code, REQUEST_ID_HEADER};
 
-/// The version of the protocol that every response states, whatever the request says.
+/// The version of the protocol that every response states, regardless of the requested version.
 pub(crate) const BLOB_VERSION: (&str, &str) = ("x-ms-version", "2021-08-06");
 
 macro_rules! blob_codes {

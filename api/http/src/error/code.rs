@@ -3,8 +3,8 @@
 use actix_web::http::StatusCode;
 use roost_model::ErrorCode;
 
-/// The names that the C# SDK knows, of those that a registry operation can fail with. Source: its `ErrorCode.cs`.
-pub(super) const ENUMERATED: [&str; 23] = [
+/// The registry error names that the C# SDK defines. Source: its `ErrorCode.cs`.
+pub(super) const CSHARP_SDK_NAMES: [&str; 23] = [
     "InvalidOperation",
     "ArgumentInvalid",
     "ArgumentNull",
@@ -62,7 +62,7 @@ impl Code {
     }
 
     /// Returns the code for a bare status produced by the web framework.
-    pub(crate) fn of_status(status: StatusCode) -> Self {
+    pub(crate) fn from_status(status: StatusCode) -> Self {
         match status.as_u16() {
             403 => Code::FORBIDDEN,
             404 => Code::NOT_FOUND,
@@ -79,8 +79,8 @@ impl Code {
 
     /// Returns the name, or the nearest one in the C# SDK's enumeration. Use it for names inside documents, because
     /// that SDK fails to parse a document with an unknown name.
-    pub(crate) fn enumerated_name(self) -> &'static str {
-        if ENUMERATED.contains(&self.name) {
+    pub(crate) fn csharp_sdk_name(self) -> &'static str {
+        if CSHARP_SDK_NAMES.contains(&self.name) {
             return self.name;
         }
         match self.status {

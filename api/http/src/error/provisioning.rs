@@ -2,7 +2,7 @@
 
 use serde::Serialize;
 
-use super::{ApiError, BodyForm};
+use super::{ApiError, BodyFormat};
 
 /// The body of a refusal by the provisioning service.
 #[derive(Debug, Serialize)]
@@ -55,13 +55,13 @@ impl EnrollmentErrorBody {
 impl ApiError {
     /// Returns the same refusal with the fields of both the hub and the provisioning service.
     pub(crate) fn for_enrollment_client(mut self) -> ApiError {
-        self.form = BodyForm::Both;
+        self.format = BodyFormat::Both;
         self
     }
 
     /// Returns the same refusal with the body of the provisioning service.
     pub(crate) fn for_provisioning_client(mut self) -> ApiError {
-        self.form = BodyForm::Provisioning;
+        self.format = BodyFormat::Provisioning;
         self
     }
 }

@@ -62,7 +62,7 @@ fn the_text_is_never_empty() {
 }
 
 #[test]
-fn the_client_does_not_see_what_is_for_the_log() {
+fn the_internal_reason_is_hidden_from_the_client() {
     let error = ApiError::internal("table 3 is damaged");
     assert!(
         !body_of(&error)["Message"]
@@ -74,7 +74,7 @@ fn the_client_does_not_see_what_is_for_the_log() {
 }
 
 #[test]
-fn a_wrong_method_names_the_right_ones() {
+fn a_405_lists_the_allowed_methods() {
     let response = ApiError::method_not_allowed("GET, PUT".into()).error_response();
     assert_eq!(response.status(), 405);
     assert_eq!(response.headers().get(header::ALLOW).unwrap(), "GET, PUT");
@@ -82,11 +82,14 @@ fn a_wrong_method_names_the_right_ones() {
 
 #[test]
 fn documents_use_only_error_names_that_every_sdk_knows() {
-    let name = |code: ErrorCode| Code::from(code).enumerated_name();
+    let name = |code: ErrorCode| Code::from(code).csharp_sdk_name();
     assert_eq!(name(ErrorCode::DeviceNotFound), "DeviceNotFound");
     assert_eq!(name(ErrorCode::InvalidDeviceScope), "ArgumentInvalid");
     for code in ErrorCode::ALL {
-        assert!(super::code::ENUMERATED.contains(&name(*code)), "{code}");
+        assert!(
+            super::code::CSHARP_SDK_NAMES.contains(&name(*code)),
+            "{code}"
+        );
     }
 }
 
@@ -94,7 +97,7 @@ fn documents_use_only_error_names_that_every_sdk_knows() {
 fn every_error_status_of_the_framework_has_a_code_of_its_class() {
     for status in 400..600 {
         let status = actix_web::http::StatusCode::from_u16(status).unwrap();
-        let code = Code::of_status(status);
+        let code = Code::from_status(status);
         assert_eq!(code.status().as_u16() / 100, status.as_u16() / 100);
         assert_eq!(code.number / 1000, u32::from(code.status().as_u16()));
     }

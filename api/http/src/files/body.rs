@@ -21,16 +21,16 @@ const MAX_DISCARDED_BYTES: u64 = 256 << 20;
 const DISCARD_TIMEOUT: Duration = Duration::from_secs(30);
 const DISCARD_IDLE_TIMEOUT: Duration = Duration::from_secs(2);
 
-pub(crate) struct LongBody {
+pub(crate) struct StreamingBody {
     payload: Payload,
     length: Option<u64>,
     caller: Caller,
 }
 
-impl LongBody {
-    pub(crate) fn take(call: &mut Call) -> Result<LongBody, ApiError> {
+impl StreamingBody {
+    pub(crate) fn take(call: &mut Call) -> Result<StreamingBody, ApiError> {
         let length = call.headers().get(header::CONTENT_LENGTH);
-        Ok(LongBody {
+        Ok(StreamingBody {
             length: length.and_then(|value| value.to_str().ok()?.parse().ok()),
             caller: call.caller(),
             payload: call.take_payload()?,

@@ -33,7 +33,7 @@ pub(crate) fn write_condition(
     match current.filter(|_| others.iter().any(|name| headers.contains_key(name))) {
         None => Ok(FileCondition::None),
         // The version for which the conditions hold must still be there at the commit.
-        Some(file) if is_expected(headers, file) && !is_known(headers, file) => {
+        Some(file) if precondition_holds(headers, file) && !is_not_modified(headers, file) => {
             Ok(FileCondition::Matches(file.etag))
         }
         Some(_) => Err(FileRefusal::ConditionNotMet),
@@ -41,7 +41,7 @@ pub(crate) fn write_condition(
 }
 
 /// Returns whether `If-Match`, or else `If-Unmodified-Since`, holds.
-pub(super) fn is_expected(headers: &HeaderMap, file: &StoredFile) -> bool {
+pub(super) fn precondition_holds(headers: &HeaderMap, file: &StoredFile) -> bool {
     match headers::if_match(headers) {
         Some(condition) => condition.allows(Some(file.etag)),
         None => is_modified_since(headers, header::IF_UNMODIFIED_SINCE, file) != Some(true),
@@ -49,7 +49,7 @@ pub(super) fn is_expected(headers: &HeaderMap, file: &StoredFile) -> bool {
 }
 
 /// Returns whether `If-None-Match`, or else `If-Modified-Since`, says that the client has this version.
-pub(super) fn is_known(headers: &HeaderMap, file: &StoredFile) -> bool {
+pub(super) fn is_not_modified(headers: &HeaderMap, file: &StoredFile) -> bool {
     if headers.contains_key(header::IF_NONE_MATCH) {
         headers::if_none_match(headers, file.etag)
     } else {

@@ -1,4 +1,4 @@
-//! Answers a GET or HEAD of a file.
+//! Serves a GET or HEAD of a file.
 
 use std::io;
 use std::time::{Duration, UNIX_EPOCH};
@@ -26,12 +26,12 @@ pub(crate) async fn download(call: &Call, file: &StoredFile) -> Result<HttpRespo
     }
     let headers = call.headers();
     let size = file.content.size;
-    if !conditions::is_expected(headers, file) {
+    if !conditions::precondition_holds(headers, file) {
         return Err(FileRefusal::ConditionNotMet.into());
     }
     let mut response = HttpResponse::Ok();
-    describe_version(&mut response, file);
-    if conditions::is_known(headers, file) {
+    add_version_headers(&mut response, file);
+    if conditions::is_not_modified(headers, file) {
         return Ok(response.status(StatusCode::NOT_MODIFIED).finish());
     }
     let is_head = call.request.method() == Method::HEAD;
@@ -66,7 +66,7 @@ pub(crate) async fn download(call: &Call, file: &StoredFile) -> Result<HttpRespo
 }
 
 /// Adds `ETag` and `Last-Modified`.
-pub(crate) fn describe_version(response: &mut HttpResponseBuilder, file: &StoredFile) {
+pub(crate) fn add_version_headers(response: &mut HttpResponseBuilder, file: &StoredFile) {
     let modified = UNIX_EPOCH + Duration::from_secs(file.modified_at.as_secs());
     response
         .insert_header((header::ETAG, format!("\"{}\"", file.etag)))

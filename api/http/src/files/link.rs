@@ -96,12 +96,12 @@ fn until_revoked(
 ) -> impl Stream<Item = io::Result<Bytes>> {
     let mut checked_at = Instant::now();
     bytes.and_then(move |chunk| {
-        let due = (checked_at.elapsed() >= REVALIDATION_INTERVAL).then(|| hub.clone());
-        if due.is_some() {
+        let hub_to_check = (checked_at.elapsed() >= REVALIDATION_INTERVAL).then(|| hub.clone());
+        if hub_to_check.is_some() {
             checked_at = Instant::now();
         }
         async move {
-            if let Some(hub) = due
+            if let Some(hub) = hub_to_check
                 && let Ok(Err(error)) =
                     timeout(REVALIDATION_INTERVAL / 2, Box::pin(hub.open_link(token))).await
                 && error.code() == ErrorCode::DeviceDisabled

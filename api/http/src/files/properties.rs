@@ -14,9 +14,9 @@ const FILE_MD5: &str = "x-ms-blob-content-md5";
 /// Reads a file's properties. The standard content headers apply only if the body `is_file`, not a block list.
 pub(crate) fn properties(headers: &HeaderMap, is_file: bool) -> Result<FileHeaders, FileFailure> {
     let text = |value: &HeaderValue| String::from_utf8_lossy(value.as_bytes()).into_owned();
-    let property = |of_blob: &str, plain: HeaderName| {
+    let property = |blob_header: &str, plain: HeaderName| {
         let value = headers
-            .get(of_blob)
+            .get(blob_header)
             .or(headers.get(plain).filter(|_| is_file));
         value.filter(|value| !value.is_empty()).map(text)
     };
@@ -42,7 +42,7 @@ pub(crate) fn content_md5(
 ) -> Result<Option<[u8; 16]>, FileFailure> {
     match md5(headers, "content-md5")? {
         None if is_file => md5(headers, FILE_MD5),
-        stated => Ok(stated),
+        declared => Ok(declared),
     }
 }
 

@@ -14,8 +14,8 @@ pub(super) fn requested(
     size: u64,
 ) -> Result<Option<Range<u64>>, FileFailure> {
     let headers = request.headers();
-    let asked = headers.get("x-ms-range").or(headers.get(header::RANGE));
-    match asked.and_then(|value| value.to_str().ok()) {
+    let range_header = headers.get("x-ms-range").or(headers.get(header::RANGE));
+    match range_header.and_then(|value| value.to_str().ok()) {
         Some(text) if request.method() != Method::HEAD => {
             request.extensions_mut().insert(FileSize(size));
             parse(text, size)
@@ -24,8 +24,8 @@ pub(super) fn requested(
     }
 }
 
-/// Parses a `Range` header for a file of `size` bytes. Returns `None` for the whole file: a server may ignore what it
-/// does not support, such as multiple ranges.
+/// Parses a `Range` header for a file of `size` bytes. Returns `None` for the whole file: a server may ignore forms
+/// that it does not support, such as multiple ranges.
 fn parse(header: &str, size: u64) -> Result<Option<Range<u64>>, FileFailure> {
     let bounds = header
         .trim()
@@ -53,7 +53,7 @@ mod tests {
     use super::parse;
 
     #[test]
-    fn a_range_is_cut_to_the_file_ignored_or_refused() {
+    fn a_range_is_clamped_ignored_or_refused() {
         for (header, expected) in [
             ("bytes=0-0", Some(0..1)),
             ("bytes=2-33554431", Some(2..10)),

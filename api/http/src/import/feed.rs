@@ -11,11 +11,11 @@ const IDLE_TIMEOUT: Duration = Duration::from_secs(60);
 
 /// Why a body ended early.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
-pub(super) enum BodyEnd {
+pub(super) enum BodyError {
     #[error("the request ended early")]
-    Broken,
+    Truncated,
     #[error("nothing was sent for a minute")]
-    Silent,
+    IdleTimeout,
     #[error("the node is stopping")]
     Stopping,
 }
@@ -23,23 +23,23 @@ pub(super) enum BodyEnd {
 /// Forwards the body to `chunks`, with back-pressure.
 pub(super) async fn run(
     mut payload: web::Payload,
-    chunks: mpsc::Sender<Result<Bytes, BodyEnd>>,
+    chunks: mpsc::Sender<Result<Bytes, BodyError>>,
     shutdown: CancellationToken,
 ) {
     loop {
         let next = tokio::select! {
             biased;
-            () = shutdown.cancelled() => Some(Err(BodyEnd::Stopping)),
+            () = shutdown.cancelled() => Some(Err(BodyError::Stopping)),
             next = tokio::time::timeout(IDLE_TIMEOUT, payload.next()) => match next {
                 Ok(Some(Ok(bytes))) => Some(Ok(bytes)),
-                Ok(Some(Err(_))) => Some(Err(BodyEnd::Broken)),
+                Ok(Some(Err(_))) => Some(Err(BodyError::Truncated)),
                 Ok(None) => None,
-                Err(_) => Some(Err(BodyEnd::Silent)),
+                Err(_) => Some(Err(BodyError::IdleTimeout)),
             },
         };
         let Some(next) = next else { return };
-        let over = next.is_err();
-        if chunks.send(next).await.is_err() || over {
+        let is_last = next.is_err();
+        if chunks.send(next).await.is_err() || is_last {
             return;
         }
     }

@@ -11,7 +11,7 @@ pub(super) struct Lines {
     /// The start of an unterminated line.
     rest: Vec<u8>,
     /// A line reassembled from several chunks.
-    whole: Vec<u8>,
+    assembled: Vec<u8>,
     /// Whether the current line is too long and is being discarded.
     skipping: bool,
 }
@@ -29,7 +29,7 @@ impl Lines {
         Self {
             limit,
             rest: Vec::new(),
-            whole: Vec::new(),
+            assembled: Vec::new(),
             skipping: false,
         }
     }
@@ -37,23 +37,23 @@ impl Lines {
     /// Consumes and returns the next complete line of `bytes`. If there is none, buffers the rest and returns `None`.
     pub(super) fn next<'l, 'b: 'l>(&'l mut self, bytes: &mut &'b [u8]) -> Option<Line<'l>> {
         let Some(end) = bytes.iter().position(|byte| *byte == b'\n') else {
-            self.keep(std::mem::take(bytes));
+            self.buffer(std::mem::take(bytes));
             return None;
         };
         let (line, rest) = bytes.split_at(end);
         *bytes = rest.get(1..).unwrap_or_default();
-        let skips = std::mem::take(&mut self.skipping);
-        if skips || self.rest.len() + line.len() > self.limit {
+        let was_skipping = std::mem::take(&mut self.skipping);
+        if was_skipping || self.rest.len() + line.len() > self.limit {
             self.rest.clear();
             return Some(Line::TooLong(self.limit));
         }
         if self.rest.is_empty() {
             return Some(Line::Text(line));
         }
-        self.whole.clear();
-        self.whole.append(&mut self.rest);
-        self.whole.extend_from_slice(line);
-        Some(Line::Text(&self.whole))
+        self.assembled.clear();
+        self.assembled.append(&mut self.rest);
+        self.assembled.extend_from_slice(line);
+        Some(Line::Text(&self.assembled))
     }
 
     /// Returns the final, unterminated line.
@@ -67,7 +67,7 @@ impl Lines {
         }
     }
 
-    fn keep(&mut self, bytes: &[u8]) {
+    fn buffer(&mut self, bytes: &[u8]) {
         if self.skipping || self.rest.len() + bytes.len() > self.limit {
             self.skipping = true;
             self.rest.clear();
@@ -84,7 +84,7 @@ mod tests {
     use super::*;
 
     fn lines(chunks: &[&[u8]]) -> Vec<Option<String>> {
-        let told = |line: Line<'_>| match line {
+        let to_text = |line: Line<'_>| match line {
             Line::Text(text) => Some(String::from_utf8(text.to_vec()).unwrap()),
             Line::TooLong(_) => None,
         };
@@ -93,10 +93,10 @@ mod tests {
         for chunk in chunks {
             let mut bytes: &[u8] = chunk;
             while let Some(line) = lines.next(&mut bytes) {
-                found.push(told(line));
+                found.push(to_text(line));
             }
         }
-        found.extend(lines.last().map(told));
+        found.extend(lines.last().map(to_text));
         found
     }
 
@@ -105,7 +105,7 @@ mod tests {
     }
 
     #[test]
-    fn lines_end_with_a_line_feed_and_the_last_one_with_nothing() {
+    fn the_final_line_feed_is_optional() {
         let bytes = b"{1}\r\n{2}\n\n{3}";
         assert_eq!(lines(&[bytes]), texts(&["{1}\r", "{2}", "", "{3}"]));
         assert_eq!(lines(&[b"{1}\n"]), texts(&["{1}"]));
@@ -125,20 +125,20 @@ mod tests {
 
     proptest! {
         #[test]
-        fn the_pieces_make_no_difference(
+        fn chunk_boundaries_do_not_affect_the_lines(
             text in "[a-c\r\n]{0,60}",
             cuts in prop::collection::vec(0usize..60, 0..5),
         ) {
             let bytes = text.as_bytes();
             let mut cuts: Vec<usize> = cuts.into_iter().map(|at| at.min(bytes.len())).collect();
             cuts.sort_unstable();
-            let mut pieces = Vec::new();
+            let mut chunks = Vec::new();
             let mut from = 0;
             for cut in cuts.into_iter().chain([bytes.len()]) {
-                pieces.push(&bytes[from..cut]);
+                chunks.push(&bytes[from..cut]);
                 from = cut;
             }
-            prop_assert_eq!(lines(&pieces), lines(&[bytes]));
+            prop_assert_eq!(lines(&chunks), lines(&[bytes]));
         }
     }
 }

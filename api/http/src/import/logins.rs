@@ -40,7 +40,8 @@ impl PendingLogins {
         change.check(hub, device)?;
         let mut pending = self.pending();
         if pending.len() >= MAX_PENDING {
-            let text = format!("{MAX_PENDING} logins wait for a partition: import this line again");
+            let text =
+                format!("{MAX_PENDING} logins are waiting for a partition: import this line again");
             return Err(ApiError::new(ErrorCode::ServiceUnavailable, text));
         }
         pending.insert((line, device.clone()), change);

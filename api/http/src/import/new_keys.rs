@@ -1,4 +1,4 @@
-//! Counts the identities that got generated keys because their lines had none. Their devices do not know these keys.
+//! Counts the identities that got generated keys because their lines had none. The devices do not have these keys yet.
 //!
 //! An existing identity keeps its keys, but an operation reports only whether it failed. So each create-or-update is
 //! preceded by a probe: a twin update whose precondition never holds. The probe's error shows whether the identity
@@ -18,16 +18,16 @@ pub(super) struct NewKeys(Arc<Mutex<State>>);
 #[derive(Debug, Default)]
 struct State {
     /// The unfinished operations, by line.
-    open: BTreeMap<(u64, Identity), Known>,
+    pending: BTreeMap<(u64, Identity), Existence>,
     /// Completed probes. The hub counts each as a failure.
-    answered: u64,
+    completed_probes: u64,
     /// Identities that got keys.
-    made: u64,
+    generated: u64,
 }
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-enum Known {
-    Asked,
+enum Existence {
+    Probing,
     /// The identity does not exist, so it gets keys unless the operation fails.
     Missing,
 }
@@ -38,7 +38,7 @@ impl NewKeys {
     }
 
     /// Returns the probe to send before `operation`, if it needs one.
-    pub(super) fn question(&self, line: u64, operation: &BulkOperation) -> Option<BulkOperation> {
+    pub(super) fn probe(&self, line: u64, operation: &BulkOperation) -> Option<BulkOperation> {
         let BulkOperation::Put { draft, mode, .. } = operation else {
             return None;
         };
@@ -47,8 +47,14 @@ impl NewKeys {
         }
         let identity = draft.identity.clone();
         let is_new = *mode == PutMode::Create;
-        let known = if is_new { Known::Missing } else { Known::Asked };
-        self.state().open.insert((line, identity.clone()), known);
+        let existence = if is_new {
+            Existence::Missing
+        } else {
+            Existence::Probing
+        };
+        self.state()
+            .pending
+            .insert((line, identity.clone()), existence);
         (!is_new).then_some(BulkOperation::UpdateTwin {
             identity,
             precondition: Precondition::Never,
@@ -58,32 +64,32 @@ impl NewKeys {
     }
 
     /// Records a failure for an identity. Returns whether it was the expected failure of a probe.
-    pub(super) fn is_answer(&self, line: u64, identity: &Identity, code: ErrorCode) -> bool {
+    pub(super) fn record_failure(&self, line: u64, identity: &Identity, code: ErrorCode) -> bool {
         let mut state = self.state();
         let key = (line, identity.clone());
-        match state.open.remove(&key) {
-            Some(Known::Asked) => {
-                state.answered += 1;
+        match state.pending.remove(&key) {
+            Some(Existence::Probing) => {
+                state.completed_probes += 1;
                 if matches!(code, ErrorCode::DeviceNotFound | ErrorCode::ModuleNotFound) {
-                    state.open.insert(key, Known::Missing);
+                    state.pending.insert(key, Existence::Missing);
                 }
                 true
             }
-            Some(Known::Missing) | None => false,
+            Some(Existence::Missing) | None => false,
         }
     }
 
     /// Returns the progress excluding probes, and the number of identities with generated keys.
     pub(super) fn count(&self, progress: ImportProgress) -> (ImportProgress, u64) {
         let mut state = self.state();
-        while let Some(first) = state.open.first_entry()
+        while let Some(first) = state.pending.first_entry()
             && first.key().0 <= progress.line
         {
-            let known = first.remove();
-            state.made += u64::from(known == Known::Missing);
+            let existence = first.remove();
+            state.generated += u64::from(existence == Existence::Missing);
         }
-        let failed = progress.failed.saturating_sub(state.answered);
-        (ImportProgress { failed, ..progress }, state.made)
+        let failed = progress.failed.saturating_sub(state.completed_probes);
+        (ImportProgress { failed, ..progress }, state.generated)
     }
 }
 
@@ -114,18 +120,19 @@ mod tests {
     #[test]
     fn only_created_identities_count_as_having_new_keys() {
         let keys = NewKeys::default();
-        let is_answer = |line, id: &str, code| keys.is_answer(line, &id.parse().unwrap(), code);
+        let record_failure =
+            |line, id: &str, code| keys.record_failure(line, &id.parse().unwrap(), code);
         for (line, id) in [(1, "new"), (2, "there"), (3, "refused")] {
-            let question = keys.question(line, &put(id, PutMode::CreateOrUpdate));
-            assert_eq!(question.unwrap().identity().to_string(), id);
+            let probe = keys.probe(line, &put(id, PutMode::CreateOrUpdate));
+            assert_eq!(probe.unwrap().identity().to_string(), id);
         }
-        assert!(keys.question(4, &put("made", PutMode::Create)).is_none());
-        assert!(keys.question(5, &put("old", PutMode::Update)).is_none());
+        assert!(keys.probe(4, &put("made", PutMode::Create)).is_none());
+        assert!(keys.probe(5, &put("old", PutMode::Update)).is_none());
 
-        assert!(is_answer(1, "new", ErrorCode::DeviceNotFound));
-        assert!(is_answer(2, "there", ErrorCode::PreconditionFailed));
-        assert!(is_answer(3, "refused", ErrorCode::DeviceNotFound));
-        assert!(!is_answer(3, "refused", ErrorCode::TooManyDevices));
+        assert!(record_failure(1, "new", ErrorCode::DeviceNotFound));
+        assert!(record_failure(2, "there", ErrorCode::PreconditionFailed));
+        assert!(record_failure(3, "refused", ErrorCode::DeviceNotFound));
+        assert!(!record_failure(3, "refused", ErrorCode::TooManyDevices));
 
         assert_eq!(keys.count(progress(1, 4)), (progress(1, 1), 1));
         assert_eq!(keys.count(progress(5, 4)), (progress(5, 1), 2));

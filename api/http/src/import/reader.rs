@@ -1,7 +1,7 @@
 //! Extracts JSON documents from the body of an import.
 //!
 //! ```text
-//!  bytes ─ UTF-16 is decoded ─► lines ─┬ the first one is a document ─► so is each, as in `devices.txt`
+//!  bytes ─ UTF-16 is decoded ─► lines ─┬ the first line is a document ─► one document per line, as in `devices.txt`
 //!                                      └ otherwise ─► a list, a table, documents over several lines
 //! ```
 
@@ -23,7 +23,7 @@ pub(crate) struct Reader {
     lines: Lines,
     /// The number of the last line that has ended.
     line: u64,
-    form: Form,
+    format: Format,
 }
 
 /// The content of one line.
@@ -36,9 +36,9 @@ pub(crate) struct Item {
 #[derive(Debug)]
 pub(crate) enum Content {
     /// A blank line, or the continuation of a document that was reported with an earlier line.
-    Nothing,
+    Empty,
     Document(String),
-    Wrong(ApiError),
+    Invalid(ApiError),
 }
 
 #[derive(Debug)]
@@ -46,19 +46,19 @@ enum Encoding {
     /// Not detected yet. Holds the bytes received so far.
     Unknown(Vec<u8>),
     /// UTF-8. Invalid bytes are reported line by line.
-    Plain,
-    Wide(Decoder),
+    Utf8,
+    Utf16(Decoder),
 }
 
 #[derive(Debug)]
-enum Form {
+enum Format {
     Unknown,
     /// One document per line.
     Lines,
     /// Documents in any form, and the number of the line before their first one.
-    Loose(Box<Documents>, u64),
+    FreeForm(Box<Documents>, u64),
     /// The rest of the input cannot be parsed.
-    Lost,
+    Failed,
 }
 
 // === impl Reader ===
@@ -70,15 +70,15 @@ impl Reader {
             encoding: Encoding::Unknown(Vec::new()),
             lines: Lines::new(MAX_LINE_BYTES),
             line: first_line.saturating_sub(1),
-            form: Form::Unknown,
+            format: Format::Unknown,
         }
     }
 
     /// Creates a reader for one document on each line, of at most `limit` bytes.
-    pub(crate) fn of_lines(limit: usize) -> Self {
+    pub(crate) fn line_delimited(limit: usize) -> Self {
         Reader {
             lines: Lines::new(limit),
-            form: Form::Lines,
+            format: Format::Lines,
             ..Self::new(1)
         }
     }
@@ -86,38 +86,38 @@ impl Reader {
     /// Consumes bytes, and returns the items that they complete.
     pub(crate) fn push(&mut self, bytes: &[u8]) -> Vec<Item> {
         let decoded = self.encoding.decode(bytes);
-        self.cut(decoded)
+        self.split_lines(decoded)
     }
 
     /// Returns the items after the last line break.
     pub(crate) fn end(mut self) -> Vec<Item> {
         let decoded = self.encoding.finish();
-        let mut items = self.cut(decoded.map(Cow::Owned));
+        let mut items = self.split_lines(decoded.map(Cow::Owned));
         if let Some(line) = self.lines.last() {
             self.line = self.line.saturating_add(1);
-            self.form.read(self.line, line, &mut items);
+            self.format.read(self.line, line, &mut items);
         }
-        self.form.end(&mut items);
+        self.format.end(&mut items);
         let line = self.line;
-        let content = Content::Nothing;
+        let content = Content::Empty;
         items.push(Item { line, content });
         items
     }
 
-    fn cut(&mut self, decoded: Result<Cow<'_, [u8]>, InvalidText>) -> Vec<Item> {
+    fn split_lines(&mut self, decoded: Result<Cow<'_, [u8]>, InvalidText>) -> Vec<Item> {
         let mut items = Vec::new();
         match decoded {
             Ok(bytes) => {
                 let mut rest = &*bytes;
                 while let Some(line) = self.lines.next(&mut rest) {
                     self.line = self.line.saturating_add(1);
-                    self.form.read(self.line, line, &mut items);
+                    self.format.read(self.line, line, &mut items);
                 }
             }
-            Err(error) if !matches!(self.form, Form::Lost) => {
+            Err(error) if !matches!(self.format, Format::Failed) => {
                 let line = self.line.saturating_add(1);
-                self.form = Form::Lost;
-                items.push(Item::wrong(line, ApiError::malformed(error.to_string())));
+                self.format = Format::Failed;
+                items.push(Item::invalid(line, ApiError::malformed(error.to_string())));
             }
             Err(_) => {}
         }
@@ -128,8 +128,8 @@ impl Reader {
 // === impl Item ===
 
 impl Item {
-    fn wrong(line: u64, error: ApiError) -> Self {
-        let content = Content::Wrong(error);
+    fn invalid(line: u64, error: ApiError) -> Self {
+        let content = Content::Invalid(error);
         Item { line, content }
     }
 }
@@ -139,8 +139,8 @@ impl Item {
 impl Encoding {
     fn decode<'a>(&mut self, bytes: &'a [u8]) -> Result<Cow<'a, [u8]>, InvalidText> {
         match self {
-            Encoding::Plain => Ok(bytes.into()),
-            Encoding::Wide(decoder) => {
+            Encoding::Utf8 => Ok(bytes.into()),
+            Encoding::Utf16(decoder) => {
                 let mut text = String::new();
                 decoder.push(bytes, &mut text)?;
                 Ok(text.into_bytes().into())
@@ -151,22 +151,22 @@ impl Encoding {
                     return Ok(Cow::default());
                 }
                 let head = std::mem::take(head);
-                if is_wide(&head) {
-                    *self = Encoding::Wide(Decoder::default());
+                if is_utf16(&head) {
+                    *self = Encoding::Utf16(Decoder::default());
                     let text = self.decode(&head)?;
                     return Ok(text.into_owned().into());
                 }
-                *self = Encoding::Plain;
+                *self = Encoding::Utf8;
                 Ok(head.into())
             }
         }
     }
 
     fn finish(&mut self) -> Result<Vec<u8>, InvalidText> {
-        match std::mem::replace(self, Encoding::Plain) {
-            Encoding::Plain => Ok(Vec::new()),
+        match std::mem::replace(self, Encoding::Utf8) {
+            Encoding::Utf8 => Ok(Vec::new()),
             Encoding::Unknown(head) => Ok(head),
-            Encoding::Wide(decoder) => {
+            Encoding::Utf16(decoder) => {
                 let mut text = String::new();
                 decoder.finish(&mut text)?;
                 Ok(text.into_bytes())
@@ -176,52 +176,52 @@ impl Encoding {
 }
 
 /// Detects UTF-16 by its byte order mark or by zero bytes, which JSON in UTF-8 never has.
-fn is_wide(head: &[u8]) -> bool {
+fn is_utf16(head: &[u8]) -> bool {
     head.starts_with(b"\xff\xfe")
         || head.starts_with(b"\xfe\xff")
         || head[..HEAD_BYTES].contains(&0)
 }
 
-// === impl Form ===
+// === impl Format ===
 
-impl Form {
+impl Format {
     fn read(&mut self, number: u64, line: Line<'_>, items: &mut Vec<Item>) {
         let text = match line {
             Line::Text(bytes) => match std::str::from_utf8(bytes) {
                 Ok(text) => text,
                 Err(_) => {
-                    items.push(Item::wrong(number, no_text(number, bytes)));
+                    items.push(Item::invalid(number, encoding_error(number, bytes)));
                     ""
                 }
             },
             Line::TooLong(limit) => {
                 let text = format!("a line has at most {limit} bytes");
                 let error = ApiError::new(ErrorCode::MessageTooLarge, text);
-                items.push(Item::wrong(number, error));
+                items.push(Item::invalid(number, error));
                 ""
             }
         };
         let trimmed = text.trim_matches(text::is_blank);
-        if matches!(self, Form::Unknown) && !trimmed.is_empty() {
+        if matches!(self, Format::Unknown) && !trimmed.is_empty() {
             let document = text::document(trimmed);
             *self = match document {
-                Ok(document) if document.get().starts_with('{') => Form::Lines,
-                _ => Form::Loose(Box::default(), number.saturating_sub(1)),
+                Ok(document) if document.get().starts_with('{') => Format::Lines,
+                _ => Format::FreeForm(Box::default(), number.saturating_sub(1)),
             };
         }
         match self {
-            Form::Loose(documents, before) => {
+            Format::FreeForm(documents, line_offset) => {
                 documents.push(text);
                 documents.push("\n");
-                if let Some(error) = found(documents, *before, items) {
-                    *self = Form::Lost;
-                    items.push(Item::wrong(number, error));
+                if let Some(error) = drain_documents(documents, *line_offset, items) {
+                    *self = Format::Failed;
+                    items.push(Item::invalid(number, error));
                 }
             }
-            Form::Lines | Form::Unknown | Form::Lost => {
+            Format::Lines | Format::Unknown | Format::Failed => {
                 let content = match self {
-                    Form::Lines if !trimmed.is_empty() => on_a_line(trimmed),
-                    _ => Content::Nothing,
+                    Format::Lines if !trimmed.is_empty() => parse_line(trimmed),
+                    _ => Content::Empty,
                 };
                 let line = number;
                 items.push(Item { line, content });
@@ -230,18 +230,18 @@ impl Form {
     }
 
     fn end(&mut self, items: &mut Vec<Item>) {
-        if let Form::Loose(documents, before) = self {
+        if let Format::FreeForm(documents, line_offset) = self {
             documents.end();
-            if let Some(error) = found(documents, *before, items) {
-                let line = items.last().map_or(*before, |item| item.line);
-                items.push(Item::wrong(line, error));
+            if let Some(error) = drain_documents(documents, *line_offset, items) {
+                let line = items.last().map_or(*line_offset, |item| item.line);
+                items.push(Item::invalid(line, error));
             }
         }
     }
 }
 
 /// Returns the parse error of `text`, or `None` if it is a valid document.
-pub(super) fn fault(text: &str) -> Option<ApiError> {
+pub(super) fn parse_error(text: &str) -> Option<ApiError> {
     text::document(text).err().map(|fault| malformed(&fault))
 }
 
@@ -250,35 +250,39 @@ fn malformed(fault: &InvalidDocument) -> ApiError {
 }
 
 /// Returns the document of a line, which a spreadsheet may have put into quotes.
-fn on_a_line(line: &str) -> Content {
+fn parse_line(line: &str) -> Content {
     if line.starts_with('{') {
         return Content::Document(line.to_owned());
     }
     match text::document(line) {
         Ok(document) => Content::Document(document.get().to_owned()),
-        Err(fault) => Content::Wrong(malformed(&fault)),
+        Err(fault) => Content::Invalid(malformed(&fault)),
     }
 }
 
 /// Moves the complete documents to `items`. Returns an error if the rest of the input cannot be parsed.
-fn found(documents: &mut Documents, before: u64, items: &mut Vec<Item>) -> Option<ApiError> {
+fn drain_documents(
+    documents: &mut Documents,
+    line_offset: u64,
+    items: &mut Vec<Item>,
+) -> Option<ApiError> {
     loop {
         match documents.next_found() {
             Ok(None) => return None,
             Ok(Some(Found::Document(document))) => items.push(Item {
-                line: before.saturating_add(document.line),
+                line: line_offset.saturating_add(document.line),
                 content: Content::Document(document.text),
             }),
             Ok(Some(Found::Fault(fault))) => {
-                let line = before.saturating_add(fault.line);
-                items.push(Item::wrong(line, malformed(&fault)));
+                let line = line_offset.saturating_add(fault.line);
+                items.push(Item::invalid(line, malformed(&fault)));
             }
             Err(error) => return Some(ApiError::malformed(error.to_string())),
         }
     }
 }
 
-fn no_text(line: u64, bytes: &[u8]) -> ApiError {
+fn encoding_error(line: u64, bytes: &[u8]) -> ApiError {
     let error = match text::decode(bytes) {
         Err(InvalidText::Binary(what)) => InvalidText::Binary(what),
         _ => InvalidText::NotUtf8 { line },

@@ -52,7 +52,7 @@ impl Reports {
         Arc::new(move |failure| {
             let code = failure.error.code();
             let new_keys = &reports.new_keys;
-            if new_keys.is_answer(failure.line, &failure.identity, code) {
+            if new_keys.record_failure(failure.line, &failure.identity, code) {
                 return;
             }
             let may_be_applied = Effect::of_failure(code.number()).is_some();
@@ -93,17 +93,17 @@ impl Reports {
         let _ = self.lines.try_send(report.to_line());
     }
 
-    /// Sends the final report and returns the final progress. `broken` is the reason if the request ended early.
+    /// Sends the final report and returns the final progress. `abort_reason` is the reason if the request ended early.
     pub(super) async fn result(
         &self,
         progress: ImportProgress,
-        broken: Option<String>,
+        abort_reason: Option<String>,
     ) -> ImportProgress {
         let unlisted = self.unlisted.load(Ordering::Relaxed);
         let (progress, new_keys) = self.new_keys.count(progress);
-        let report = ImportReport::result(progress, unlisted, new_keys, broken)
+        let report = ImportReport::result(progress, unlisted, new_keys, abort_reason)
             .with_deleted(self.deleted.load(Ordering::Relaxed));
-        // A client that has gone needs no result.
+        // Sending fails only if the client has disconnected.
         let _ = self.lines.send(report.to_line()).await;
         progress
     }

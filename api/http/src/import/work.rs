@@ -10,10 +10,10 @@ use roost_model::twin::check_object_count;
 use roost_model::{Action, Limits};
 use tokio::sync::mpsc;
 
-use super::feed::BodyEnd;
+use super::feed::BodyError;
 use super::reader::{self, Content, Item, Reader};
 use super::report::Reports;
-use crate::audit::{Record, check_room};
+use crate::audit::{Record, check_capacity};
 use crate::call::Caller;
 use crate::dto::{ImportRequest, LineName};
 use crate::error::ApiError;
@@ -24,7 +24,7 @@ use crate::{json, metrics, offload};
 const PROGRESS_INTERVAL: Duration = Duration::from_millis(500);
 
 /// The caller and the parameters of an import.
-pub(super) struct Order {
+pub(super) struct ImportParams {
     pub(super) caller: Caller,
     pub(super) guard: LoginGuard,
     /// The audit record, written when the import ends.
@@ -35,12 +35,12 @@ pub(super) struct Order {
 }
 
 struct ImportTask {
-    order: Order,
+    params: ImportParams,
     reported_at: Instant,
     importer: Importer,
     reports: Reports,
     hub: HubClient,
-    has_twins: bool,
+    can_write_twins: bool,
     slice: TimeSlice,
     /// Lines whose identity was stored, and whose login was not.
     failed_logins: u64,
@@ -48,35 +48,35 @@ struct ImportTask {
 
 /// Imports until the body ends, and reports the result when all operations have finished.
 pub(super) async fn run(
-    mut chunks: mpsc::Receiver<Result<Bytes, BodyEnd>>,
+    mut chunks: mpsc::Receiver<Result<Bytes, BodyError>>,
     importer: Importer,
     reports: Reports,
     hub: HubClient,
-    order: Order,
+    params: ImportParams,
 ) {
-    let mut reader = Reader::new(order.first_line);
-    let has_twins = order.caller.allows(Action::WriteTwins);
+    let mut reader = Reader::new(params.first_line);
+    let can_write_twins = params.caller.allows(Action::WriteTwins);
     let mut work = ImportTask {
-        order,
+        params,
         reported_at: Instant::now(),
         importer,
         reports,
         hub,
-        has_twins,
+        can_write_twins,
         slice: TimeSlice::default(),
         failed_logins: 0,
     };
     let mut tick = tokio::time::interval(PROGRESS_INTERVAL);
-    let broken = loop {
+    let abort_reason = loop {
         tokio::select! {
             chunk = chunks.recv() => match chunk {
                 Some(Ok(bytes)) => {
                     // Always offload, because even a small chunk can complete a long line.
                     let read = offload::always(move || Ok((reader.push(&bytes), reader)));
                     match read.await {
-                        Ok((items, same)) => {
-                            reader = same;
-                            if let Err(reason) = work.take_all(items).await {
+                        Ok((items, returned)) => {
+                            reader = returned;
+                            if let Err(reason) = work.import_items(items).await {
                                 break Some(reason);
                             }
                         }
@@ -85,7 +85,7 @@ pub(super) async fn run(
                 }
                 Some(Err(end)) => break Some(end.to_string()),
                 None => match offload::always(move || Ok(reader.end())).await {
-                    Ok(items) => break work.take_all(items).await.err(),
+                    Ok(items) => break work.import_items(items).await.err(),
                     Err(error) => break Some(error.to_string()),
                 },
             },
@@ -100,10 +100,10 @@ pub(super) async fn run(
     let progress = work.importer.finish().await;
     let progress = store_logins(&reports, &work.hub, progress, &mut work.failed_logins).await;
     let items = reports.finished_items(u64::MAX);
-    let reason = broken.clone();
-    let progress = reports.result(progress, broken).await;
+    let reason = abort_reason.clone();
+    let progress = reports.result(progress, abort_reason).await;
     metrics::imported(progress.succeeded, progress.failed);
-    if let Some(record) = work.order.record {
+    if let Some(record) = work.params.record {
         record
             .with_items(items)
             .end(progress.succeeded, progress.failed, reason.as_deref());
@@ -152,7 +152,7 @@ pub(crate) async fn resolve_line(
 pub(crate) fn operation(
     text: &str,
     limits: &Limits,
-    has_twins: bool,
+    can_write_twins: bool,
 ) -> (LineName, Result<ParsedLine, ApiError>) {
     let max_bytes = limits.max_tags_bytes + limits.max_desired_bytes + limits.max_reported_bytes;
     if let Err(error) = check_object_count(text, max_bytes) {
@@ -164,7 +164,7 @@ pub(crate) fn operation(
     let mut request: ImportRequest = match json::read("the line", text) {
         Ok(request) => request,
         Err(error) => {
-            let error = reader::fault(text).unwrap_or(error);
+            let error = reader::parse_error(text).unwrap_or(error);
             return (LineName::default(), Err(error));
         }
     };
@@ -172,7 +172,7 @@ pub(crate) fn operation(
     let login = request.take_login();
     let has_chosen_type = request.has_chosen_type();
     let operation = request.operation(limits).and_then(|operation| {
-        check_twin(&operation, has_twins)?;
+        check_twin(&operation, can_write_twins)?;
         let is_put = matches!(operation, BulkOperation::Put { .. });
         Ok(ParsedLine {
             operation,
@@ -187,40 +187,40 @@ impl ImportTask {
     /// Imports the items. Yields explicitly, because empty and invalid lines never await anything.
     ///
     /// A throttled chunk can take minutes, so this also reports progress. Fails with the reason to end the import.
-    async fn take_all(&mut self, items: Vec<Item>) -> Result<(), String> {
+    async fn import_items(&mut self, items: Vec<Item>) -> Result<(), String> {
         let mut previous_line = None;
         for item in items {
             // Progress counts whole lines, and a line can hold several documents.
             if previous_line.replace(item.line) != Some(item.line) {
-                if self.order.stop_on_disconnect && self.reports.is_closed() {
+                if self.params.stop_on_disconnect && self.reports.is_closed() {
                     return Err("the client disconnected".to_owned());
                 }
                 if self.reported_at.elapsed() >= PROGRESS_INTERVAL {
                     self.report_progress().await?;
                 }
             }
-            let began = Instant::now();
+            let started = Instant::now();
             self.import_item(item).await;
-            self.slice.spend(began.elapsed()).await;
+            self.slice.spend(started.elapsed()).await;
         }
         Ok(())
     }
 
     /// Completes, audits and reports the finished lines. Fails with the reason to end the import.
     async fn report_progress(&mut self) -> Result<(), String> {
-        if let Err(refusal) = self.order.caller.revalidate() {
+        if let Err(refusal) = self.params.caller.revalidate() {
             return Err(refusal.to_string());
         }
         let progress = self.importer.progress();
         let progress =
             store_logins(&self.reports, &self.hub, progress, &mut self.failed_logins).await;
         let items = self.reports.finished_items(progress.line);
-        if let Some(record) = &self.order.record {
+        if let Some(record) = &self.params.record {
             record.write_items(&items);
         }
         self.reports.progress(progress);
         self.reported_at = Instant::now();
-        if check_room().is_err() {
+        if check_capacity().is_err() {
             return Err("the audit log of this node cannot be written".to_owned());
         }
         Ok(())
@@ -229,22 +229,22 @@ impl ImportTask {
     async fn import_item(&mut self, item: Item) {
         let Item { line, content } = item;
         let text = match content {
-            Content::Nothing => return self.importer.skip(line),
+            Content::Empty => return self.importer.skip(line),
             Content::Document(text) => text,
-            Content::Wrong(error) => return self.refuse(line, &LineName::default(), &error),
+            Content::Invalid(error) => return self.refuse(line, &LineName::default(), &error),
         };
         let size = text.len();
         let limits = self.hub.limits();
-        let has_twins = self.has_twins;
-        let read = offload::run(size, move || Ok(operation(&text, &limits, has_twins))).await;
+        let can_write_twins = self.can_write_twins;
+        let read = offload::run(size, move || Ok(operation(&text, &limits, can_write_twins))).await;
         let (name, operation) = read.unwrap_or_else(|error| (LineName::default(), Err(error)));
         let operation = resolve_line(&self.hub, operation).await;
-        let operation = self.order.guard.check_line(&self.hub, operation).await;
+        let operation = self.params.guard.check_line(&self.hub, operation).await;
         match operation.and_then(|parsed| self.reports.logins.register(&self.hub, line, parsed)) {
             Ok(operation) => {
                 self.reports.items.register(line, &operation);
-                if let Some(question) = self.reports.new_keys.question(line, &operation) {
-                    self.importer.push(line, question, 0).await;
+                if let Some(probe) = self.reports.new_keys.probe(line, &operation) {
+                    self.importer.push(line, probe, 0).await;
                 }
                 self.importer.push(line, operation, size).await;
             }

@@ -9,36 +9,36 @@ use super::UnknownFields;
 use crate::error::ApiError;
 
 /// The state that all parts of one document's deserializer share.
-pub(super) struct Findings {
+pub(super) struct ParseState {
     pub(super) unknown_fields: UnknownFields,
     /// The detailed error, which serde's error type cannot carry.
-    fault: Cell<Option<ApiError>>,
+    detailed_error: Cell<Option<ApiError>>,
     /// The path of the innermost value that could not be read.
     unreadable: OnceCell<String>,
     /// The addresses of ignored values, which are slices of the document's text.
     ignored: RefCell<Vec<Range<usize>>>,
 }
 
-impl Findings {
+impl ParseState {
     pub(super) fn new(unknown_fields: UnknownFields) -> Self {
-        Findings {
+        ParseState {
             unknown_fields,
-            fault: Cell::new(None),
+            detailed_error: Cell::new(None),
             unreadable: OnceCell::new(),
             ignored: RefCell::default(),
         }
     }
 
-    pub(super) fn set_fault(&self, fault: ApiError) {
-        self.fault.set(Some(fault));
+    pub(super) fn set_error(&self, detailed_error: ApiError) {
+        self.detailed_error.set(Some(detailed_error));
     }
 
-    pub(super) fn take_fault(&self) -> Option<ApiError> {
-        self.fault.take()
+    pub(super) fn take_error(&self) -> Option<ApiError> {
+        self.detailed_error.take()
     }
 
     /// Records the path of a value that failed to parse. The error propagates outwards, so only the first path is kept.
-    pub(super) fn note_unreadable(&self, path: impl ToString) {
+    pub(super) fn record_unreadable(&self, path: impl ToString) {
         self.unreadable.get_or_init(|| path.to_string());
     }
 

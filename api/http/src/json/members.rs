@@ -9,38 +9,38 @@ use serde::de::{
 use serde_json::value::RawValue;
 
 use super::UnknownFields;
-use super::findings::Findings;
-use super::names::{Member, Members};
+use super::findings::ParseState;
+use super::names::{Field, FieldSet};
 use crate::error::ApiError;
 
 /// The maximum number of ignored fields that are logged per document.
-const LOGGED_FIELDS: usize = 8;
+const MAX_LOGGED_FIELDS: usize = 8;
 
 /// Wraps a serde deserializer, visitor or seed to validate the objects that it reads.
 pub(super) struct Checked<'a, T> {
     inner: T,
-    at: Place<'a>,
-    findings: &'a Findings,
+    at: ValuePath<'a>,
+    state: &'a ParseState,
 }
 
 /// The path of a value in the document.
 #[derive(Clone, Copy)]
-enum Place<'a> {
-    Top,
-    Member(&'a Place<'a>, &'static str),
-    Element(&'a Place<'a>, usize),
+enum ValuePath<'a> {
+    Root,
+    Field(&'a ValuePath<'a>, &'static str),
+    Element(&'a ValuePath<'a>, usize),
 }
 
 /// The visitor of a struct.
 struct Object<'a, V> {
     visitor: Checked<'a, V>,
-    members: Members,
+    field_set: FieldSet,
 }
 
 /// The fields of a struct that is being read.
 struct Entries<'a, A> {
     map: Checked<'a, A>,
-    members: Members,
+    field_set: FieldSet,
     seen: Vec<&'static str>,
     /// An ignored field, and the field of which it is probably a misspelling.
     misspelt: Option<(String, &'static str)>,
@@ -52,16 +52,16 @@ struct Elements<'a, A> {
     next: usize,
 }
 
-// === impl Place ===
+// === impl ValuePath ===
 
 /// `devices[2].id`
-impl fmt::Display for Place<'_> {
+impl fmt::Display for ValuePath<'_> {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
-            Place::Top => Ok(()),
-            Place::Member(Place::Top, name) => f.write_str(name),
-            Place::Member(object, name) => write!(f, "{object}.{name}"),
-            Place::Element(array, index) => write!(f, "{array}[{index}]"),
+            ValuePath::Root => Ok(()),
+            ValuePath::Field(ValuePath::Root, name) => f.write_str(name),
+            ValuePath::Field(object, name) => write!(f, "{object}.{name}"),
+            ValuePath::Element(array, index) => write!(f, "{array}[{index}]"),
         }
     }
 }
@@ -69,37 +69,29 @@ impl fmt::Display for Place<'_> {
 // === impl Checked ===
 
 impl<'a, T> Checked<'a, T> {
-    pub(super) fn new(inner: T, findings: &'a Findings) -> Self {
-        let at = Place::Top;
-        Checked {
-            inner,
-            at,
-            findings,
-        }
+    pub(super) fn new(inner: T, state: &'a ParseState) -> Self {
+        let at = ValuePath::Root;
+        Checked { inner, at, state }
     }
 
-    /// Wraps `inner` with the same path and findings.
-    fn with<U>(&self, inner: U) -> Checked<'a, U> {
-        let Checked { at, findings, .. } = *self;
-        Checked {
-            inner,
-            at,
-            findings,
-        }
+    /// Wraps `inner` with the same path and state.
+    fn wrap<U>(&self, inner: U) -> Checked<'a, U> {
+        let Checked { at, state, .. } = *self;
+        Checked { inner, at, state }
     }
 
     /// Returns the path of a field of this object.
     fn path(&self, name: &str) -> String {
         let name: String = name.chars().take(64).collect();
         match self.at {
-            Place::Top => name,
+            ValuePath::Root => name,
             object => format!("{object}.{name}"),
         }
     }
 
     fn refuse<E: serde::de::Error>(&self, name: &str, problem: &str) -> E {
         let text = format!("`{}` {problem}", self.path(name));
-        self.findings.set_fault(ApiError::invalid(text));
+        self.state.set_error(ApiError::invalid(text));
         E::custom("invalid field")
     }
 }
@@ -124,19 +116,19 @@ impl<'de, D: Deserializer<'de>> Deserializer<'de> for Checked<'_, D> {
         visitor: V,
     ) -> Result<V::Value, D::Error> {
         let object = Object {
-            visitor: self.with(visitor),
-            members: Members::of(name, fields),
+            visitor: self.wrap(visitor),
+            field_set: FieldSet::of(name, fields),
         };
         self.inner.deserialize_map(object)
     }
 
     fn deserialize_option<V: Visitor<'de>>(self, visitor: V) -> Result<V::Value, D::Error> {
-        let visitor = self.with(visitor);
+        let visitor = self.wrap(visitor);
         self.inner.deserialize_option(visitor)
     }
 
     fn deserialize_seq<V: Visitor<'de>>(self, visitor: V) -> Result<V::Value, D::Error> {
-        let visitor = self.with(visitor);
+        let visitor = self.wrap(visitor);
         self.inner.deserialize_seq(visitor)
     }
 
@@ -173,12 +165,12 @@ impl<'de, V: Visitor<'de>> Visitor<'de> for Checked<'_, V> {
     }
 
     fn visit_some<D: Deserializer<'de>>(self, value: D) -> Result<V::Value, D::Error> {
-        let value = self.with(value);
+        let value = self.wrap(value);
         self.inner.visit_some(value)
     }
 
     fn visit_seq<A: SeqAccess<'de>>(self, sequence: A) -> Result<V::Value, A::Error> {
-        let sequence = self.with(sequence);
+        let sequence = self.wrap(sequence);
         self.inner.visit_seq(Elements { sequence, next: 0 })
     }
 }
@@ -187,9 +179,9 @@ impl<'de, S: DeserializeSeed<'de>> DeserializeSeed<'de> for Checked<'_, S> {
     type Value = S::Value;
 
     fn deserialize<D: Deserializer<'de>>(self, value: D) -> Result<S::Value, D::Error> {
-        let value = self.with(value);
+        let value = self.wrap(value);
         let read = self.inner.deserialize(value);
-        read.inspect_err(|_| self.findings.note_unreadable(self.at))
+        read.inspect_err(|_| self.state.record_unreadable(self.at))
     }
 }
 
@@ -203,10 +195,10 @@ impl<'de, V: Visitor<'de>> Visitor<'de> for Object<'_, V> {
     }
 
     fn visit_map<A: MapAccess<'de>>(self, map: A) -> Result<V::Value, A::Error> {
-        let map = self.visitor.with(map);
+        let map = self.visitor.wrap(map);
         self.visitor.inner.visit_map(Entries {
             map,
-            members: self.members,
+            field_set: self.field_set,
             seen: Vec::new(),
             misspelt: None,
         })
@@ -223,17 +215,17 @@ impl<'de, A: MapAccess<'de>> Entries<'_, A> {
             let advice = "a route that has a dry run takes ?dryRun=true in its query";
             return Err(self.refuse_unknown(&name, advice));
         }
-        if self.map.findings.add_ignored(value) <= LOGGED_FIELDS {
+        if self.map.state.add_ignored(value) <= MAX_LOGGED_FIELDS {
             tracing::debug!(
                 field = ?self.map.path(&name),
                 "an unknown field of the body is ignored: {}",
-                self.members.advice(&name)
+                self.field_set.advice(&name)
             );
         }
         if self.misspelt.is_none()
-            && let Some(meant) = self.members.decisive_field_meant(&name, value)
+            && let Some(intended) = self.field_set.misspelt_critical_field(&name, value)
         {
-            self.misspelt = Some((name, meant));
+            self.misspelt = Some((name, intended));
         }
         Ok(())
     }
@@ -251,30 +243,30 @@ impl<'de, A: MapAccess<'de>> MapAccess<'de> for Entries<'_, A> {
         &mut self,
         seed: K,
     ) -> Result<Option<K::Value>, A::Error> {
-        while let Some(member) = self.map.inner.next_key_seed(&self.members)? {
-            match member {
-                Member::PassedOver => {
-                    self.map.findings.add_ignored(self.map.inner.next_value()?);
+        while let Some(field) = self.map.inner.next_key_seed(&self.field_set)? {
+            match field {
+                Field::Ignored => {
+                    self.map.state.add_ignored(self.map.inner.next_value()?);
                 }
-                Member::Read(name) if self.seen.contains(&name) => {
+                Field::Read(name) if self.seen.contains(&name) => {
                     let problem = "appears more than once, perhaps in another letter case";
                     return Err(self.map.refuse(name, problem));
                 }
-                Member::Read(name) => {
+                Field::Read(name) => {
                     self.seen.push(name);
                     return seed.deserialize(name.into_deserializer()).map(Some);
                 }
-                Member::Unknown(name) => match self.map.findings.unknown_fields {
+                Field::Unknown(name) => match self.map.state.unknown_fields {
                     UnknownFields::Ignore => self.ignore(name)?,
                     UnknownFields::Refuse => {
-                        return Err(self.refuse_unknown(&name, &self.members.advice(&name)));
+                        return Err(self.refuse_unknown(&name, &self.field_set.advice(&name)));
                     }
                 },
             }
         }
         match &self.misspelt {
-            Some((name, meant)) if !self.seen.contains(meant) => {
-                Err(self.refuse_unknown(name, &format!("did you mean `{meant}`?")))
+            Some((name, intended)) if !self.seen.contains(intended) => {
+                Err(self.refuse_unknown(name, &format!("did you mean `{intended}`?")))
             }
             _ => Ok(None),
         }
@@ -286,8 +278,8 @@ impl<'de, A: MapAccess<'de>> MapAccess<'de> for Entries<'_, A> {
         };
         let seed = Checked {
             inner: seed,
-            at: Place::Member(&self.map.at, name),
-            findings: self.map.findings,
+            at: ValuePath::Field(&self.map.at, name),
+            state: self.map.state,
         };
         self.map.inner.next_value_seed(seed)
     }
@@ -304,8 +296,8 @@ impl<'de, A: SeqAccess<'de>> SeqAccess<'de> for Elements<'_, A> {
     ) -> Result<Option<S::Value>, A::Error> {
         let seed = Checked {
             inner: seed,
-            at: Place::Element(&self.sequence.at, self.next),
-            findings: self.sequence.findings,
+            at: ValuePath::Element(&self.sequence.at, self.next),
+            state: self.sequence.state,
         };
         self.next += 1;
         self.sequence.inner.next_element_seed(seed)

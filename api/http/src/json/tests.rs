@@ -37,18 +37,18 @@ fn own_routes_refuse_an_unknown_field_by_its_path() {
         ),
         (
             refusal::<ImportRequest>(r#"{"properties":{"x":1}}"#),
-            "`properties.x` is not known here: there is desired, reported",
+            "`properties.x` is not known here: expected one of desired, reported",
         ),
     ];
-    for (told, expected) in cases {
-        assert_eq!(told, expected);
+    for (message, expected) in cases {
+        assert_eq!(message, expected);
     }
-    for told in [
+    for message in [
         refusal::<PolicyRequest>(r#"{"right":"ServiceConnect"}"#),
         refusal::<CheckpointRequest>(r#"{"sequence_nr":1}"#),
         refusal::<JoinNode>(r#"{"id":1,"adress":"a:1"}"#),
     ] {
-        assert!(told.contains("did you mean"), "{told}");
+        assert!(message.contains("did you mean"), "{message}");
     }
 }
 
@@ -74,16 +74,16 @@ fn routes_of_iot_hub_ignore_unknown_fields_at_any_depth() {
     check::<QueryRequest>(r#"{+"query":"q"}"#);
     check::<RegenerateKeysRequest>(r#"{+"devices":[{+"id":"a"}]}"#);
     let kept = r#"{"n":89490200001234567890,"tags":{"iccid":89490200001234567890}}"#;
-    let told = lenient::<TwinRequest>(kept).unwrap_err();
-    assert!(told.contains("tags.iccid"), "{told}");
+    let message = lenient::<TwinRequest>(kept).unwrap_err();
+    assert!(message.contains("tags.iccid"), "{message}");
 }
 
 #[test]
 fn a_misspelt_import_mode_is_refused_everywhere() {
     for name in ["ImportModee", "import_mode", "imprtMode", "mode"] {
         let json = format!(r#"[{{"id":"a"}},{{"{name}":"delete","id":"b"}}]"#);
-        let told = format!("`[1].{name}` is not known here: did you mean `importMode`?");
-        assert_eq!(lenient::<Vec<ImportRequest>>(&json), Err(told));
+        let message = format!("`[1].{name}` is not known here: did you mean `importMode`?");
+        assert_eq!(lenient::<Vec<ImportRequest>>(&json), Err(message));
     }
     for json in [
         r#"{"id":"a","importDate":"today","importMode":"create"}"#,
@@ -102,10 +102,10 @@ fn fields_are_case_insensitive_and_duplicates_are_refused() {
         r#"{"status":"disabled","Status":"enabled"}"#,
         r#"{"status":"disabled","status":"disabled"}"#,
     ] {
-        let told = refusal::<DeviceRequest>(json);
+        let message = refusal::<DeviceRequest>(json);
         assert!(
-            told.starts_with("`status` appears more than once"),
-            "{told}"
+            message.starts_with("`status` appears more than once"),
+            "{message}"
         );
     }
 }
@@ -113,12 +113,12 @@ fn fields_are_case_insensitive_and_duplicates_are_refused() {
 #[test]
 fn read_only_fields_from_sdks_are_ignored() {
     fn check<T: DeserializeOwned>(name: &str) {
-        let names = extra_members(name).passed_over.iter();
-        let members: Vec<String> = names
+        let names = extra_members(name).ignored.iter();
+        let fields: Vec<String> = names
             .map(|name| format!(r#""{name}":[{{"a":null}}]"#))
             .collect();
-        assert!(!members.is_empty(), "{name}");
-        let json = format!("{{{}}}", members.join(","));
+        assert!(!fields.is_empty(), "{name}");
+        let json = format!("{{{}}}", fields.join(","));
         read::<T>("the body", &json).unwrap();
     }
     check::<ImportRequest>("ImportRequest");
@@ -143,12 +143,12 @@ fn user_defined_names_are_not_checked() {
 }
 
 #[test]
-fn a_whole_number_that_would_lose_digits_is_refused_unless_it_is_passed_on() {
-    let told = refusal::<TwinRequest>(r#"{"tags":{"iccid":89490200001234567890}}"#);
-    assert!(told.contains("tags.iccid"), "{told}");
+fn an_oversized_integer_is_refused_unless_forwarded_verbatim() {
+    let message = refusal::<TwinRequest>(r#"{"tags":{"iccid":89490200001234567890}}"#);
+    assert!(message.contains("tags.iccid"), "{message}");
     let json = r#"{"methodName":"m","payload":89490200001234567890}"#;
     UnknownFields::Ignore
-        .read_to_pass_on::<MethodRequest>("the body", json)
+        .read_verbatim::<MethodRequest>("the body", json)
         .unwrap();
 }
 
@@ -175,26 +175,26 @@ fn a_body_may_be_a_file_that_windows_saved() {
         let city: City = read("the body", &text(&body).unwrap()).unwrap();
         assert_eq!(city.name, "Köln");
     }
-    let told = text(b"{\"name\":\"K\xf6ln\"}").unwrap_err();
-    assert!(told.text().contains("ANSI"), "{told}");
+    let message = text(b"{\"name\":\"K\xf6ln\"}").unwrap_err();
+    assert!(message.text().contains("ANSI"), "{message}");
 }
 
 #[test]
 fn a_value_of_the_wrong_type_is_named_by_its_path() {
-    let told = |json| {
+    let message = |json| {
         let read = read::<roost_model::routing::Routing>("the body", json);
         read.unwrap_err().text().to_owned()
     };
-    let wordy = told(r#"{"endpoints":{"http":[{},{"maxBatchSize":"many"}]}}"#);
+    let not_a_number = message(r#"{"endpoints":{"http":[{},{"maxBatchSize":"many"}]}}"#);
     let expected =
         "`endpoints.http[1].maxBatchSize` in the body cannot be read: expected a whole number";
-    assert!(wordy.starts_with(expected), "{wordy}");
-    let mistyped = told(r#"{"routes":[{"isEnabled":"yes"}]}"#);
+    assert!(not_a_number.starts_with(expected), "{not_a_number}");
+    let mistyped = message(r#"{"routes":[{"isEnabled":"yes"}]}"#);
     assert!(
         mistyped.starts_with("`routes[0].isEnabled` in the body"),
         "{mistyped}"
     );
-    assert!(told(r#"{"routes":[{"#).starts_with("the body cannot be read"));
+    assert!(message(r#"{"routes":[{"#).starts_with("the body cannot be read"));
 }
 
 #[test]

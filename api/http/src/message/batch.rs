@@ -8,7 +8,7 @@ use roost_model::{ErrorCode, Event, Limits};
 use serde::Deserialize;
 
 use super::check_size;
-use super::property::{Property, classify, is_name, system_value};
+use super::property::{Property, classify, is_valid_name, system_value};
 use crate::dto::Properties;
 use crate::error::ApiError;
 use crate::json::{self, UnknownFields};
@@ -72,7 +72,7 @@ pub(crate) fn parse_batch(body: &[u8], limits: &Limits) -> Result<Vec<Event>, Ap
 /// Reads a batch that must hold exactly one message, whatever its size. Only a route of Roost's own takes one.
 ///
 /// Errors: as [`parse_batch`].
-pub(super) fn one_item(body: &[u8]) -> Result<Event, ApiError> {
+pub(super) fn parse_single_item(body: &[u8]) -> Result<Event, ApiError> {
     match <[BatchItem; 1]>::try_from(items(body, UnknownFields::Refuse)?) {
         Ok([item]) => read_item(0, item),
         Err(_) => Err(ApiError::invalid("the batch must hold one message")),
@@ -80,7 +80,7 @@ pub(super) fn one_item(body: &[u8]) -> Result<Event, ApiError> {
 }
 
 fn items(body: &[u8], unknown_fields: UnknownFields) -> Result<Vec<BatchItem>, ApiError> {
-    unknown_fields.read_to_pass_on("the batch", &json::text(body)?)
+    unknown_fields.read_verbatim("the batch", &json::text(body)?)
 }
 
 fn read(index: usize, item: BatchItem, limits: &Limits) -> Result<Event, ApiError> {
@@ -112,10 +112,18 @@ fn read_item(index: usize, item: BatchItem) -> Result<Event, ApiError> {
 }
 
 fn add(index: usize, event: &mut Event, name: &str, value: Option<String>) -> Result<(), ApiError> {
-    let refused = |what: &str| Err(ApiError::invalid(format!("message {index}: {name} {what}")));
+    let refused = |problem: &str| {
+        Err(ApiError::invalid(format!(
+            "message {index}: {name} {problem}"
+        )))
+    };
     match classify(name) {
         Property::System(property) => {
-            if event.system.iter().any(|(given, _)| *given == property) {
+            if event
+                .system
+                .iter()
+                .any(|(existing, _)| *existing == property)
+            {
                 return refused("is given twice");
             }
             // A system property without a value is one that was not set.
@@ -123,17 +131,21 @@ fn add(index: usize, event: &mut Event, name: &str, value: Option<String>) -> Re
             let value = value.transpose()?.flatten();
             event.system.extend(value.map(|value| (property, value)));
         }
-        Property::Application(own) if !is_name(own) => {
+        Property::Application(app_name) if !is_valid_name(app_name) => {
             return refused("is not the name of a property");
         }
-        Property::Application(own) => {
-            if event.properties.iter().any(|(given, _)| given == own) {
+        Property::Application(app_name) => {
+            if event
+                .properties
+                .iter()
+                .any(|(existing, _)| existing == app_name)
+            {
                 return refused("is given twice");
             }
-            event.properties.push((own.to_owned(), value));
+            event.properties.push((app_name.to_owned(), value));
         }
         Property::Ignored => {}
-        Property::Foreign => return refused("is not a property, write iothub-app- before it"),
+        Property::Unrelated => return refused("is not a property, write iothub-app- before it"),
     }
     Ok(())
 }

@@ -7,8 +7,8 @@ use actix_web::web::Bytes;
 use roost_actors::client::MessageDraft;
 use roost_model::{Acknowledge, Event, SystemProperty, Timestamp};
 
-use super::batch::one_item;
-use super::property::is_name;
+use super::batch::parse_single_item;
+use super::property::is_valid_name;
 use super::single::read_single;
 use crate::error::ApiError;
 
@@ -34,7 +34,7 @@ pub(crate) fn parse_devicebound_item(
     headers: &HeaderMap,
     body: &[u8],
 ) -> Result<MessageDraft, ApiError> {
-    let mut content = one_item(body)?;
+    let mut content = parse_single_item(body)?;
     let defaults = read_single(headers, Bytes::new())?;
     for (property, value) in defaults.system {
         if content.system_property(property).is_none() {
@@ -53,7 +53,7 @@ pub(crate) fn parse_devicebound_item(
 fn draft(headers: &HeaderMap, mut content: Event) -> Result<MessageDraft, ApiError> {
     for (name, value) in &content.properties {
         let value = value.as_deref().unwrap_or_default();
-        if !is_name(name) || value.chars().any(char::is_control) {
+        if !is_valid_name(name) || value.chars().any(char::is_control) {
             let text = format!(
                 "the property {name} has an invalid name, or control characters in its value"
             );

@@ -7,14 +7,14 @@ use crate::error::ApiError;
 /// A message property, from a header or from a field of a batch item's `properties`.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) enum Property<'a> {
-    /// A property that the hub knows.
+    /// A system property.
     System(SystemProperty),
     /// An application property, with the prefix removed from its name.
     Application(&'a str),
     /// An IoT Hub header that has no meaning for events, such as `iothub-ack`.
     Ignored,
     /// Not an IoT Hub header.
-    Foreign,
+    Unrelated,
 }
 
 const APPLICATION: &str = "iothub-app-";
@@ -24,10 +24,10 @@ const EXACT_TIME: &str = "2026-11-21T08:00:00.0000000Z";
 
 /// Classifies a name. IoT Hub's names and prefixes are case-insensitive.
 pub(super) fn classify(name: &str) -> Property<'_> {
-    if let Some((prefix, own)) = name.split_at_checked(APPLICATION.len())
+    if let Some((prefix, app_name)) = name.split_at_checked(APPLICATION.len())
         && prefix.eq_ignore_ascii_case(APPLICATION)
     {
-        return Property::Application(own);
+        return Property::Application(app_name);
     }
     let lower = name.to_ascii_lowercase();
     match lower.as_str() {
@@ -45,7 +45,7 @@ pub(super) fn classify(name: &str) -> Property<'_> {
         "iothub-messageschema" => Property::System(SystemProperty::MessageSchema),
         "dt-subject" => Property::System(SystemProperty::Subject),
         _ if lower.starts_with("iothub-") => Property::Ignored,
-        _ => Property::Foreign,
+        _ => Property::Unrelated,
     }
 }
 
@@ -80,7 +80,7 @@ pub(super) fn system_value(
 
 /// Returns whether `name` is a valid property name over HTTPS. Source: IoT Hub developer guide, "Create and read
 /// messages".
-pub(super) fn is_name(name: &str) -> bool {
+pub(super) fn is_valid_name(name: &str) -> bool {
     !name.is_empty()
         && name
             .bytes()
@@ -92,7 +92,7 @@ mod tests {
     use proptest::prelude::*;
     use roost_model::SystemProperty;
 
-    use super::{Property, classify, is_name, system_value};
+    use super::{Property, classify, is_valid_name, system_value};
 
     #[test]
     fn system_properties_are_known_in_any_case() {
@@ -102,7 +102,7 @@ mod tests {
     }
 
     #[test]
-    fn a_time_of_creation_has_one_form_and_two_names() {
+    fn the_creation_time_is_normalized_under_both_header_names() {
         let property = SystemProperty::CreationTimeUtc;
         let read = |value: &str| system_value(property, "x", value.to_owned());
         let exact = "2026-11-21T08:00:00.1234567Z";
@@ -133,7 +133,7 @@ mod tests {
     }
 
     #[test]
-    fn the_device_cannot_set_what_the_hub_stamps() {
+    fn a_device_cannot_set_hub_assigned_properties() {
         for name in [
             "iothub-connection-device-id",
             "iothub-message-source",
@@ -144,21 +144,21 @@ mod tests {
     }
 
     #[test]
-    fn other_headers_are_foreign() {
-        assert_eq!(classify("user-agent"), Property::Foreign);
-        assert_eq!(classify("iothub"), Property::Foreign);
+    fn other_headers_are_unrelated() {
+        assert_eq!(classify("user-agent"), Property::Unrelated);
+        assert_eq!(classify("iothub"), Property::Unrelated);
     }
 
     proptest! {
         #[test]
-        fn every_name_after_the_prefix_is_an_application_property(own in ".{0,40}") {
-            let name = format!("iothub-app-{own}");
-            prop_assert_eq!(classify(&name), Property::Application(&own));
+        fn every_name_after_the_prefix_is_an_application_property(app_name in ".{0,40}") {
+            let name = format!("iothub-app-{app_name}");
+            prop_assert_eq!(classify(&name), Property::Application(&app_name));
         }
 
         #[test]
-        fn no_name_makes_it_panic(name in ".{0,40}") {
-            let _ = (classify(&name), is_name(&name));
+        fn classification_never_panics(name in ".{0,40}") {
+            let _ = (classify(&name), is_valid_name(&name));
         }
     }
 }

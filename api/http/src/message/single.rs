@@ -5,7 +5,7 @@ use actix_web::web::Bytes;
 use roost_model::{Event, Limits};
 
 use super::check_size;
-use super::property::{Property, classify, is_name, system_value};
+use super::property::{Property, classify, is_valid_name, system_value};
 use crate::error::ApiError;
 
 /// Parses a message from a request's headers and body.
@@ -34,7 +34,7 @@ pub(super) fn read_single(headers: &HeaderMap, body: Bytes) -> Result<Event, Api
     for (name, value) in in_order(headers) {
         let name = name.as_str();
         let property = classify(name);
-        if matches!(property, Property::Ignored | Property::Foreign) {
+        if matches!(property, Property::Ignored | Property::Unrelated) {
             continue;
         }
         let value = value
@@ -48,17 +48,17 @@ pub(super) fn read_single(headers: &HeaderMap, body: Bytes) -> Result<Event, Api
                 event.system.extend(value.map(|value| (property, value)));
                 is_new
             }
-            Property::Application(own) if !is_name(own) => {
+            Property::Application(app_name) if !is_valid_name(app_name) => {
                 return Err(ApiError::invalid(format!(
                     "{name} is not the name of a property"
                 )));
             }
-            Property::Application(own) => {
-                let is_new = event.properties.iter().all(|(given, _)| given != own);
-                event.properties.push((own.to_owned(), Some(value)));
+            Property::Application(app_name) => {
+                let is_new = event.properties.iter().all(|(given, _)| given != app_name);
+                event.properties.push((app_name.to_owned(), Some(value)));
                 is_new
             }
-            Property::Ignored | Property::Foreign => true,
+            Property::Ignored | Property::Unrelated => true,
         };
         if !is_new {
             return Err(ApiError::invalid(format!("{name} is given twice")));
@@ -170,7 +170,7 @@ mod tests {
 
     proptest! {
         #[test]
-        fn every_application_property_comes_through(
+        fn application_properties_round_trip(
             pairs in proptest::collection::btree_map("[a-z0-9._-]{1,20}", "[ -~]{0,40}", 0..10)
         ) {
             let given: Vec<_> = pairs

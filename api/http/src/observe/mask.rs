@@ -3,7 +3,7 @@
 use percent_encoding::percent_decode_str;
 use roost_model::job::LinkToken;
 
-/// What precedes a token, in lower case. A client that encodes a whole URL puts its query into the path.
+/// The prefixes that precede a token, in lower case. A client that encodes a whole URL puts its query into the path.
 const PREFIXES: [&str; 2] = ["d/", "sig="];
 /// Tokens have at least 46 characters. One that a client has cut short may still be guessed.
 const MIN_TOKEN_CHARS: usize = 40;

@@ -30,8 +30,8 @@ pub(super) fn generate() -> String {
     ),
     tags(
         (name = "registry", description = "The identity registry: RegistryRead or RegistryWrite"),
-        (name = "service", description = "What back ends do with devices: ServiceConnect"),
-        (name = "device", description = "What a device calls, with its own credential"),
+        (name = "service", description = "Back-end operations on devices: ServiceConnect"),
+        (name = "device", description = "Operations that a device calls with its own credential"),
         (name = "events", description = "Roost's own: the event stream for back ends without \
             AMQP: ServiceConnect"),
         (name = "admin", description = "Roost's own: a hub: every permission, as the policy \
@@ -79,7 +79,8 @@ impl Modify for Security {
             "`Bearer <JWT>` of a user, or the signature of a policy, with a role that has the listed action",
         );
         components.add_security_scheme("Role", SecurityScheme::ApiKey(ApiKey::Header(key)));
-        let description = "A device's certificate, as its identity's record asks for it";
+        let description =
+            "A device's certificate, which must match the identity's authentication settings";
         components.add_security_scheme(
             "ClientCertificate",
             SecurityScheme::MutualTls {
@@ -141,10 +142,10 @@ fn requirements(access: Access) -> Vec<SecurityRequirement> {
     };
     match access {
         Access::Service(action) => service(action),
-        // A device, for its own modules.
+        // A device may also manage its own modules.
         Access::Modules(action) => [service(action), device()].concat(),
         Access::Authenticated => vec![signature(&[]), SecurityRequirement::new("Role", [""; 0])],
-        // The owner only until there is a cluster key.
+        // The owner policy is accepted only until there is a cluster key.
         Access::Operator => vec![owner(), SecurityRequirement::new("ClusterKey", [""; 0])],
         Access::Device | Access::Registration => device(),
         Access::Gateway => vec![signature(&["DeviceConnect"])],
@@ -175,7 +176,7 @@ impl Modify for Descriptions {
             .into_iter()
             .flatten()
         });
-        for (status, response) in operations.flat_map(|one| &mut one.responses.responses) {
+        for (status, response) in operations.flat_map(|entry| &mut entry.responses.responses) {
             if let RefOr::T(response) = response
                 && response.description.is_empty()
             {

@@ -35,7 +35,7 @@ fn the_document_has_exactly_the_routes_of_the_table() {
 }
 
 #[test]
-fn the_tags_tell_who_may_call() {
+fn tags_match_the_required_access() {
     let document = document();
     for route in route::all() {
         let operation = &document["paths"][route.template][route.method.as_str().to_lowercase()];
@@ -61,30 +61,30 @@ fn the_tags_tell_who_may_call() {
 
 /// Checks the committed document, not the generated one.
 #[test]
-fn the_page_names_for_every_route_the_permissions_that_the_guard_asks_for() {
+fn documented_permissions_match_the_route_table() {
     let path = Path::new(env!("CARGO_MANIFEST_DIR")).join("../../docs/openapi.json");
-    let page: Value = serde_json::from_slice(&std::fs::read(path).unwrap()).unwrap();
-    let mut on_the_page = BTreeSet::new();
-    for (path, item) in page["paths"].as_object().unwrap() {
+    let committed: Value = serde_json::from_slice(&std::fs::read(path).unwrap()).unwrap();
+    let mut in_document = BTreeSet::new();
+    for (path, item) in committed["paths"].as_object().unwrap() {
         for (method, operation) in item.as_object().unwrap() {
             let security = operation["security"].as_array().unwrap();
             let roles = security
                 .first()
-                .and_then(|one| one.get("SharedAccessSignature"));
+                .and_then(|entry| entry.get("SharedAccessSignature"));
             let roles = roles.map(|roles| {
                 let roles = roles.as_array().unwrap().iter();
                 let roles =
                     roles.map(|role| role.as_str().unwrap().parse::<Permissions>().unwrap());
                 roles.fold(Permissions::NONE, Permissions::union)
             });
-            on_the_page.insert((
+            in_document.insert((
                 method.to_uppercase(),
                 path.clone(),
                 roles.map(|r| r.to_string()),
             ));
         }
     }
-    let in_the_table: BTreeSet<_> = route::all()
+    let in_table: BTreeSet<_> = route::all()
         .map(|route| {
             let needed = match route.access {
                 Access::Device | Access::Gateway | Access::Registration => {
@@ -105,33 +105,35 @@ fn the_page_names_for_every_route_the_permissions_that_the_guard_asks_for() {
             )
         })
         .collect();
-    assert_eq!(on_the_page, in_the_table);
+    assert_eq!(in_document, in_table);
 }
 
 #[test]
-fn the_page_names_for_every_route_the_parameters_that_its_query_may_have() {
+fn documented_query_parameters_match_the_route_table() {
     let document = document();
     for route in route::all() {
         let operation = &document["paths"][route.template][route.method.as_str().to_lowercase()];
         let parameters = operation["parameters"].as_array().into_iter().flatten();
         let in_query = parameters.filter(|parameter| parameter["in"] == "query");
-        let on_the_page: BTreeSet<_> = in_query.map(|one| one["name"].as_str().unwrap()).collect();
-        let in_the_table: BTreeSet<_> = route.query.iter().copied().collect();
-        assert_eq!(on_the_page, in_the_table, "{route:?}");
+        let in_document: BTreeSet<_> = in_query
+            .map(|entry| entry["name"].as_str().unwrap())
+            .collect();
+        let in_table: BTreeSet<_> = route.query.iter().copied().collect();
+        assert_eq!(in_document, in_table, "{route:?}");
         assert!(operation["responses"]["400"].is_object(), "{route:?}");
     }
 }
 
 #[test]
-fn routes_that_are_not_of_the_service_say_so() {
+fn routes_that_iot_hub_lacks_are_marked_in_their_summary() {
     let document = document();
     for route in route::all() {
         let operation = &document["paths"][route.template][route.method.as_str().to_lowercase()];
-        let said = operation["summary"]
+        let is_marked = operation["summary"]
             .as_str()
             .unwrap_or_default()
             .contains("Roost's own");
-        assert_eq!(said, route.is_own(), "{route:?}");
+        assert_eq!(is_marked, route.is_own(), "{route:?}");
     }
 }
 
@@ -148,7 +150,7 @@ fn every_response_is_described() {
 }
 
 #[test]
-fn every_operation_has_a_name_of_its_own() {
+fn operation_ids_are_unique() {
     let document = document();
     let mut names = BTreeSet::new();
     for item in document["paths"].as_object().unwrap().values() {
@@ -162,7 +164,7 @@ fn every_operation_has_a_name_of_its_own() {
 }
 
 #[test]
-fn the_committed_document_is_the_programs() {
+fn the_committed_document_is_up_to_date() {
     let path = Path::new(env!("CARGO_MANIFEST_DIR")).join("../../docs/openapi.json");
     if std::env::var_os("ROOST_UPDATE").is_some() {
         std::fs::write(&path, generate()).unwrap();

@@ -3,11 +3,11 @@ use std::time::Duration;
 use proptest::prelude::*;
 use roost_model::{PartitionId, SequenceNumber, Timestamp};
 
-use super::{Position, Reading};
+use super::{Position, ReadOptions};
 use crate::query::Query;
 
-fn read(query: &str) -> Result<Reading, crate::error::ApiError> {
-    Reading::parse(&Query::parse(query)?)
+fn read(query: &str) -> Result<ReadOptions, crate::error::ApiError> {
+    ReadOptions::parse(&Query::parse(query)?)
 }
 
 fn position(query: &str) -> Position {
@@ -47,7 +47,7 @@ fn every_start_position_is_parsed() {
 }
 
 #[test]
-fn values_out_of_place_are_refused() {
+fn invalid_parameters_are_refused() {
     for query in [
         "from=middle",
         "from=sequence",
@@ -67,7 +67,7 @@ fn values_out_of_place_are_refused() {
 
 proptest! {
     #[test]
-    fn the_link_to_the_next_page_reads_on_in_the_same_manner(
+    fn the_next_page_link_preserves_the_options(
         group in "[a-zA-Z0-9$._-]{1,20}", max in 1u64..=1000, wait in 0u64..=60, next: u64,
     ) {
         let first = read(&format!("consumerGroup={group}&max={max}&wait={wait}")).unwrap();

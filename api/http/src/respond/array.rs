@@ -8,17 +8,18 @@ use actix_web::web::Bytes;
 use futures::{StreamExt as _, stream};
 use serde::Serialize;
 
-use super::{Answer, json};
+use super::{HandlerResult, json};
 use crate::error::{ApiError, JSON};
 use crate::offload;
 
 /// A chunk ends with the item that reaches this size.
 const CHUNK_BYTES: usize = 256 << 10;
 
-/// 200 with an array whose items are produced on a blocking thread. A client that does not read holds one chunk.
+/// Responds 200 with an array whose items are produced on a blocking thread. A client that does not read holds one
+/// chunk.
 ///
 /// An error after the first chunk aborts the response.
-pub(crate) async fn array<T, I>(items: I) -> Answer
+pub(crate) async fn array<T, I>(items: I) -> HandlerResult
 where
     T: Serialize + 'static,
     I: Iterator<Item = Result<T, ApiError>> + Send + 'static,

@@ -14,7 +14,7 @@ use crate::call::Call;
 use crate::dto::{ErrorBody, RawBody};
 use crate::error::ApiError;
 use crate::headers::if_match;
-use crate::respond::Answer;
+use crate::respond::HandlerResult;
 use crate::{offload, respond};
 
 /// Lists the certificate authorities of devices. Roost's own.
@@ -23,7 +23,7 @@ use crate::{offload, respond};
     responses(
         (status = 200, body = Vec<AuthorityDocument>),
         (status = 400, body = ErrorBody), (status = 401, body = ErrorBody))))]
-pub(crate) async fn list(call: Call) -> Answer {
+pub(crate) async fn list(call: Call) -> HandlerResult {
     let authorities = call.hub().authorities();
     let documents: Vec<_> = authorities.iter().map(describe).collect();
     respond::document(&documents)
@@ -37,7 +37,7 @@ pub(crate) async fn list(call: Call) -> Answer {
         (status = 200, body = AuthorityDocument, headers(("ETag" = String))),
         (status = 400, body = ErrorBody), (status = 401, body = ErrorBody),
         (status = 404, body = ErrorBody))))]
-pub(crate) async fn get(call: Call) -> Answer {
+pub(crate) async fn get(call: Call) -> HandlerResult {
     authority_response(&call.hub().authority(call.params.get("name"))?)
 }
 
@@ -56,7 +56,7 @@ pub(crate) async fn get(call: Call) -> Answer {
             CAs than the limit allows", body = ErrorBody),
         (status = 401, body = ErrorBody), (status = 412, body = ErrorBody),
         (status = 413, body = ErrorBody), (status = 503, body = ErrorBody))))]
-pub(crate) async fn put(call: Call) -> Answer {
+pub(crate) async fn put(call: Call) -> HandlerResult {
     change(call, put_certificate).await
 }
 
@@ -89,11 +89,11 @@ async fn put_certificate(
         (status = 204), (status = 400, body = ErrorBody), (status = 401, body = ErrorBody),
         (status = 404, body = ErrorBody),
         (status = 412, body = ErrorBody), (status = 503, body = ErrorBody))))]
-pub(crate) async fn delete(call: Call) -> Answer {
+pub(crate) async fn delete(call: Call) -> HandlerResult {
     let precondition = if_match(call.headers()).unwrap_or(Precondition::None);
     let name = call.params.get("name");
     call.hub().delete_authority(name, precondition).await?;
-    respond::nothing()
+    respond::no_content()
 }
 
 /// Generates a new verification code for a proof of possession. A verified CA becomes unverified. Roost's own.
@@ -107,7 +107,7 @@ pub(crate) async fn delete(call: Call) -> Answer {
         (status = 400, body = ErrorBody), (status = 401, body = ErrorBody),
         (status = 404, body = ErrorBody),
         (status = 412, body = ErrorBody), (status = 503, body = ErrorBody))))]
-pub(crate) async fn new_code(call: Call) -> Answer {
+pub(crate) async fn new_code(call: Call) -> HandlerResult {
     let precondition = if_match(call.headers()).unwrap_or(Precondition::None);
     let name = call.params.get("name");
     authority_response(&call.hub().ask_for_proof(name, precondition).await?)
@@ -127,7 +127,7 @@ pub(crate) async fn new_code(call: Call) -> Answer {
         (status = 401, body = ErrorBody), (status = 404, body = ErrorBody),
         (status = 412, body = ErrorBody), (status = 413, body = ErrorBody),
         (status = 503, body = ErrorBody))))]
-pub(crate) async fn verify(call: Call) -> Answer {
+pub(crate) async fn verify(call: Call) -> HandlerResult {
     change(call, |hub, name, file, precondition| async move {
         Ok(hub.verify_authority(&name, &file, precondition).await?)
     })
@@ -148,7 +148,7 @@ pub(crate) async fn verify(call: Call) -> Answer {
         (status = 401, body = ErrorBody), (status = 404, body = ErrorBody),
         (status = 412, body = ErrorBody), (status = 413, body = ErrorBody),
         (status = 503, body = ErrorBody))))]
-pub(crate) async fn put_crl(call: Call) -> Answer {
+pub(crate) async fn put_crl(call: Call) -> HandlerResult {
     change(call, |hub, name, file, precondition| async move {
         Ok(hub.put_revocation_list(&name, &file, precondition).await?)
     })
@@ -159,7 +159,7 @@ pub(crate) async fn put_crl(call: Call) -> Answer {
 async fn change<F>(
     mut call: Call,
     change: impl FnOnce(HubClient, String, Bytes, Precondition) -> F,
-) -> Answer
+) -> HandlerResult
 where
     F: Future<Output = Result<CertificateAuthority, ApiError>> + Send + 'static,
 {
@@ -168,7 +168,7 @@ where
     let size = file.len();
     let name = call.params.get("name").to_owned();
     let changed = change(call.hub().clone(), name, file, precondition);
-    let authority = offload::wait(size, changed).await?;
+    let authority = offload::run_async(size, changed).await?;
     Record::set_details(&call.request, &audit_details(&authority));
     authority_response(&authority)
 }
@@ -180,7 +180,7 @@ fn audit_details(authority: &CertificateAuthority) -> String {
     format!("revoked={revoked}; serial={serial}; subject={subject}")
 }
 
-fn authority_response(authority: &CertificateAuthority) -> Answer {
+fn authority_response(authority: &CertificateAuthority) -> HandlerResult {
     let document = describe(authority);
     respond::tagged(StatusCode::OK, &document.etag, &document)
 }

@@ -19,9 +19,9 @@ use crate::call::Call;
 #[cfg(test)]
 use crate::dto::ErrorBody;
 use crate::error::ApiError;
-use crate::respond::Answer;
+use crate::respond::HandlerResult;
 
-const PIECES: &str = "application/octet-stream";
+const OCTET_STREAM: &str = "application/octet-stream";
 const MAX_HOLD_SECONDS: u64 = 600;
 
 /// Reads settings, policies, CAs and consumer groups for `roost backup`. Roost's own.
@@ -30,10 +30,10 @@ const MAX_HOLD_SECONDS: u64 = 600;
 /// complete.
 #[cfg_attr(test, utoipa::path(get, path = "/admin/backup/hub", tag = "admin", operation_id = "backUpHub",
     responses(
-        (status = 200, content_type = PIECES), (status = 400, body = ErrorBody),
+        (status = 200, content_type = OCTET_STREAM), (status = 400, body = ErrorBody),
         (status = 401, body = ErrorBody), (status = 409, body = ErrorBody),
         (status = 503, body = ErrorBody))))]
-pub(crate) async fn hub(call: Call) -> Answer {
+pub(crate) async fn hub(call: Call) -> HandlerResult {
     let reason = "`roost backup` of release 0.2 omits files, configurations, ceilings and all newer settings: \
                   upgrade the command";
     let caller = call.caller();
@@ -49,10 +49,10 @@ pub(crate) async fn hub(call: Call) -> Answer {
 /// The body is framed like that of `/admin/backup/hub`.
 #[cfg_attr(test, utoipa::path(get, path = "/admin/backup/record", tag = "admin", operation_id = "backUpRecord",
     responses(
-        (status = 200, content_type = PIECES), (status = 400, body = ErrorBody),
+        (status = 200, content_type = OCTET_STREAM), (status = 400, body = ErrorBody),
         (status = 401, body = ErrorBody), (status = 409, body = ErrorBody),
         (status = 503, body = ErrorBody))))]
-pub(crate) async fn record(call: Call) -> Answer {
+pub(crate) async fn record(call: Call) -> HandlerResult {
     stream_part(&call, BackupPart::HubWithDocuments).await
 }
 
@@ -64,10 +64,10 @@ pub(crate) async fn record(call: Call) -> Answer {
     params(("p" = u16, Path, description = "Number of the partition, from 0"),
         ("exact" = Option<bool>, Query, description = "Include the indexes, so that the log can be replayed")),
     responses(
-        (status = 200, content_type = PIECES), (status = 400, body = ErrorBody),
+        (status = 200, content_type = OCTET_STREAM), (status = 400, body = ErrorBody),
         (status = 401, body = ErrorBody), (status = 404, body = ErrorBody),
         (status = 409, body = ErrorBody), (status = 503, body = ErrorBody))))]
-pub(crate) async fn rows(call: Call) -> Answer {
+pub(crate) async fn rows(call: Call) -> HandlerResult {
     let partition = call.partition()?;
     if !call.query.flag("exact")? {
         return stream_part(&call, BackupPart::Rows(partition)).await;
@@ -90,10 +90,10 @@ pub(crate) async fn rows(call: Call) -> Answer {
         ("from" = Option<u64>, Query, description = "The first event of a stored batch; the oldest when absent"),
         ("to" = Option<u64>, Query, description = "The end of the stream, from its rows; no events when absent")),
     responses(
-        (status = 200, content_type = PIECES), (status = 400, body = ErrorBody),
+        (status = 200, content_type = OCTET_STREAM), (status = 400, body = ErrorBody),
         (status = 401, body = ErrorBody), (status = 404, body = ErrorBody),
         (status = 409, body = ErrorBody), (status = 503, body = ErrorBody))))]
-pub(crate) async fn events(call: Call) -> Answer {
+pub(crate) async fn events(call: Call) -> HandlerResult {
     let number = |name| call.query.number(name, 0..=u64::MAX, 0).map(SequenceNumber);
     stream_part(
         &call,
@@ -110,10 +110,10 @@ pub(crate) async fn events(call: Call) -> Answer {
     params(("p" = u16, Path, description = "Number of the partition, from 0"),
         ("contents" = Option<String>, Query, description = "The files' contents, 56 bytes each, in base64url")),
     responses(
-        (status = 200, content_type = PIECES), (status = 400, body = ErrorBody),
+        (status = 200, content_type = OCTET_STREAM), (status = 400, body = ErrorBody),
         (status = 401, body = ErrorBody), (status = 404, body = ErrorBody),
         (status = 503, body = ErrorBody))))]
-pub(crate) async fn files(call: Call) -> Answer {
+pub(crate) async fn files(call: Call) -> HandlerResult {
     let partition = call.partition()?;
     let hub = call.hub().clone();
     let listed = URL_SAFE_NO_PAD.decode(call.query.get("contents")?.unwrap_or_default());
@@ -137,7 +137,7 @@ pub(crate) async fn files(call: Call) -> Answer {
     params(("id" = Option<u64>, Query, description = "Chosen by the caller; another call replaces the hold"),
         ("seconds" = Option<u64>, Query, description = "At most 600; 0 ends the hold")),
     responses((status = 204), (status = 400, body = ErrorBody), (status = 401, body = ErrorBody))))]
-pub(crate) async fn hold(call: Call) -> Answer {
+pub(crate) async fn hold(call: Call) -> HandlerResult {
     let id = call.query.number("id", 0..=u64::MAX, 0)?;
     let seconds = call.query.number("seconds", 0..=MAX_HOLD_SECONDS, 0)?;
     call.hub()
@@ -165,7 +165,7 @@ fn file_pieces(
     stream::iter([FilePiece::Begin(content)]).chain(rest)
 }
 
-async fn stream_part(call: &Call, part: BackupPart) -> Answer {
+async fn stream_part(call: &Call, part: BackupPart) -> HandlerResult {
     let mut pieces = call.admin()?.backup(part).await?;
     Ok(respond(
         call,
@@ -188,6 +188,6 @@ pub(super) fn respond(call: &Call, pieces: impl Stream<Item = Bytes> + 'static) 
             )
         });
     HttpResponse::Ok()
-        .insert_header((CONTENT_TYPE, PIECES))
+        .insert_header((CONTENT_TYPE, OCTET_STREAM))
         .streaming(body.map(Ok::<_, Infallible>))
 }

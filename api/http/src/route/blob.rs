@@ -18,10 +18,10 @@ use crate::call::Call;
 #[cfg(test)]
 use crate::dto::RawBody;
 use crate::error::{BLOB_VERSION, BlobCode, FileFailure, REQUEST_ID_HEADER};
-use crate::files::{self, LongBody};
+use crate::files::{self, StreamingBody};
 use crate::offload;
-use crate::respond::Answer;
-use crate::transport::Spelling;
+use crate::respond::HandlerResult;
+use crate::transport::HeaderCase;
 
 /// 50,000 entries with the longest ids take 5.8 MB.
 const MAX_BLOCK_LIST_BYTES: u64 = 8 << 20;
@@ -45,7 +45,7 @@ const STANDARD_HEADERS: [&str; 10] = [
     "Date",
 ];
 
-/// Writes a file, one of its blocks, or the list that makes blocks a file.
+/// Writes a file, one of its blocks, or the block list that commits a file.
 ///
 /// The URL is that of `POST /devices/{id}/files`. 201 means that the bytes are on the disks of a majority. The body may
 /// take any time, but times out after 60 s without data. Errors are those of Blob storage: `x-ms-error-code` and XML.
@@ -61,14 +61,14 @@ const STANDARD_HEADERS: [&str; 10] = [
         (status = 400, description = "`Md5Mismatch`, `InvalidBlockList` and others"), (status = 401),
         (status = 403, description = "The token is unknown, has expired, or is for another file"),
         (status = 409, description = "`BlobAlreadyExists`, with `If-None-Match: *`"), (status = 412),
-        (status = 413, description = "The file is past a limit, or the disks are full"), (status = 503))))]
-pub(crate) async fn put(mut call: Call) -> Answer {
-    let mut body = LongBody::take(&mut call)?;
+        (status = 413, description = "The file exceeds a limit, or the disks are full"), (status = 503))))]
+pub(crate) async fn put(mut call: Call) -> HandlerResult {
+    let mut body = StreamingBody::take(&mut call)?;
     let written = write(&call, &mut body).await;
     if written.is_err() {
         body.discard().await;
     }
-    answer(&call, written)
+    blob_response(&call, written)
 }
 
 /// Reads a file or a range of it, with its upload's token or with a policy. A job's link `d/{token}` needs neither.
@@ -83,8 +83,8 @@ pub(crate) async fn put(mut call: Call) -> Answer {
         (status = 206, content((RawBody = "application/octet-stream")), headers(("Content-Range" = String))),
         (status = 304), (status = 400), (status = 401), (status = 403), (status = 404), (status = 412),
         (status = 416), (status = 503))))]
-pub(crate) async fn get(call: Call) -> Answer {
-    answer(&call, read(&call).await)
+pub(crate) async fn get(call: Call) -> HandlerResult {
+    blob_response(&call, read(&call).await)
 }
 
 /// Reads a file's size, version and properties.
@@ -94,8 +94,8 @@ pub(crate) async fn get(call: Call) -> Answer {
     responses(
         (status = 200, headers(("ETag" = String), ("Content-Length" = u64))), (status = 304), (status = 400),
         (status = 401), (status = 403), (status = 404), (status = 412), (status = 503))))]
-pub(crate) async fn head(call: Call) -> Answer {
-    answer(&call, read(&call).await)
+pub(crate) async fn head(call: Call) -> HandlerResult {
+    blob_response(&call, read(&call).await)
 }
 
 /// Deletes a file. This requires a policy: an upload's token cannot delete.
@@ -104,7 +104,7 @@ pub(crate) async fn head(call: Call) -> Answer {
     responses(
         (status = 202), (status = 400), (status = 401), (status = 403), (status = 404), (status = 412),
         (status = 503))))]
-pub(crate) async fn delete(call: Call) -> Answer {
+pub(crate) async fn delete(call: Call) -> HandlerResult {
     let delete = async {
         if call.principal.is_none() {
             let text = "an upload's token cannot delete: use a policy with ServiceConnect";
@@ -117,11 +117,11 @@ pub(crate) async fn delete(call: Call) -> Answer {
         files::delete(&call).await?;
         Ok(HttpResponse::Accepted().finish())
     };
-    answer(&call, delete.await)
+    blob_response(&call, delete.await)
 }
 
-fn answer(call: &Call, result: Result<HttpResponse, FileFailure>) -> Answer {
-    Spelling::ask(&call.request, STANDARD_HEADERS.map(str::to_owned).to_vec());
+fn blob_response(call: &Call, result: Result<HttpResponse, FileFailure>) -> HandlerResult {
+    HeaderCase::set(&call.request, STANDARD_HEADERS.map(str::to_owned).to_vec());
     let mut response = result.map_err(FileFailure::for_blob_client)?;
     let headers = response.headers_mut();
     headers.insert(
@@ -177,7 +177,7 @@ async fn read(call: &Call) -> Result<HttpResponse, FileFailure> {
     Ok(response)
 }
 
-/// Answers Get Block List, from which a device learns where to resume.
+/// Handles Get Block List, which a device uses to resume an upload.
 async fn get_list(call: &Call) -> Result<HttpResponse, FileFailure> {
     let upload = token::upload(call).await?;
     let kind = call
@@ -193,7 +193,7 @@ async fn get_list(call: &Call) -> Result<HttpResponse, FileFailure> {
     let blocks = Box::pin(upload.block_list()).await?;
     let mut response = HttpResponse::Ok();
     match upload.file() {
-        Some(file) => files::describe_version(&mut response, file),
+        Some(file) => files::add_version_headers(&mut response, file),
         None if blocks.uncommitted.is_empty() => return Err(FileRefusal::NotFound.into()),
         None => {}
     }
@@ -215,7 +215,7 @@ async fn get_list(call: &Call) -> Result<HttpResponse, FileFailure> {
         .body(xml))
 }
 
-async fn write(call: &Call, body: &mut LongBody) -> Result<HttpResponse, FileFailure> {
+async fn write(call: &Call, body: &mut StreamingBody) -> Result<HttpResponse, FileFailure> {
     if call.principal.is_some() {
         let text = "this path is written with an upload's token: a back end stores a file with PUT /admin/files/{name}";
         return Err(FileFailure::new(
@@ -232,7 +232,7 @@ async fn write(call: &Call, body: &mut LongBody) -> Result<HttpResponse, FileFai
 async fn write_to(
     upload: &OpenUpload,
     call: &Call,
-    body: &mut LongBody,
+    body: &mut StreamingBody,
 ) -> Result<HttpResponse, FileFailure> {
     let headers = call.headers();
     let operation = operation(call, &["block", "blocklist"])?;
@@ -246,13 +246,13 @@ async fn write_to(
         }
         Some(_) => {
             let file = Box::pin(put_list(upload, headers, body, md5)).await?;
-            files::describe_version(&mut response, &file);
+            files::add_version_headers(&mut response, &file);
         }
         None => {
             let properties = files::properties(headers, true)?;
             let condition = files::write_condition(headers, upload.file())?;
             let file = Box::pin(upload.put_whole(body.stream(md5), properties, condition)).await?;
-            files::describe_version(&mut response, &file);
+            files::add_version_headers(&mut response, &file);
         }
     }
     if let Some(md5) = md5 {
@@ -266,7 +266,7 @@ async fn write_to(
 async fn put_list(
     upload: &OpenUpload,
     headers: &HeaderMap,
-    body: &mut LongBody,
+    body: &mut StreamingBody,
     md5: Option<[u8; 16]>,
 ) -> Result<StoredFile, FileFailure> {
     let properties = files::properties(headers, false)?;

@@ -14,7 +14,7 @@ use crate::dto::ErrorBody;
 use crate::error::{ApiError, Code};
 use crate::filter;
 use crate::headers::peer;
-use crate::respond::Answer;
+use crate::respond::HandlerResult;
 use crate::transport::{Takeover, connection};
 
 /// Opens one end of a device stream. The hub relays messages with their types and boundaries.
@@ -28,7 +28,7 @@ use crate::transport::{Takeover, connection};
         (status = 101), (status = 400, body = ErrorBody),
         (status = 401, description = "The token is wrong, used or expired", body = ErrorBody),
         (status = 404, body = ErrorBody), (status = 503, body = ErrorBody))))]
-pub(crate) async fn open(call: Call) -> Answer {
+pub(crate) async fn open(call: Call) -> HandlerResult {
     let head = switching_protocols(&call)?;
     let unknown = || ApiError::new(Code::NOT_FOUND, "this is not the URL of a device stream");
     let segments = ["hub", "node", "stream", "side"].map(|name| call.params.get(name));

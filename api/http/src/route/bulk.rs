@@ -17,12 +17,12 @@ use crate::dto::{BulkError, BulkResult, ErrorBody, ImportMode, ImportRequest, Li
 use crate::error::ApiError;
 use crate::json::UnknownFields;
 use crate::login_guard::LoginGuard;
-use crate::respond::Answer;
+use crate::respond::HandlerResult;
 use crate::rights::check_twin;
 use crate::{json, offload, respond, throttle};
 
 /// Without this header, the C# SDK throws one exception instead of returning the individual errors.
-const READ_AS_RESULT: HeaderName = HeaderName::from_static("iothuberrorcode");
+const BULK_ERROR_CODE_HEADER: HeaderName = HeaderName::from_static("iothuberrorcode");
 
 /// A body with more objects is parsed one operation at a time, because each object takes hundreds of bytes.
 const MAX_OBJECTS_AT_ONCE: usize = 10_000;
@@ -37,16 +37,16 @@ const MAX_OBJECTS_AT_ONCE: usize = 10_000;
         (status = 400, description = "Some failed, and the others succeeded. Or the request itself is \
             wrong and nothing was done: `errors` is empty or absent", body = BulkResult),
         (status = 401, body = ErrorBody))))]
-pub(crate) async fn post(mut call: Call) -> Answer {
+pub(crate) async fn post(mut call: Call) -> HandlerResult {
     let limits = call.edge().limits();
-    let has_twins = call.allows(Action::WriteTwins);
+    let can_write_twins = call.allows(Action::WriteTwins);
     let body = call.json_body().await?;
     let size = body.len();
     let unknown_fields = call.unknown_fields;
     let read = move || {
         let text = json::text(&body)?;
         check_count(&text, limits.max_bulk_operations as usize)?;
-        Operations::read(parse(&text, unknown_fields, &limits)?, has_twins)
+        Operations::read(parse(&text, unknown_fields, &limits)?, can_write_twins)
     };
     let Operations {
         names,
@@ -67,7 +67,7 @@ pub(crate) async fn post(mut call: Call) -> Answer {
     let document = result(errors, Some(error.body()));
     let mut response = respond::refusal(StatusCode::BAD_REQUEST, &error, &document)?;
     let name = HeaderValue::from_static(code.name());
-    response.headers_mut().insert(READ_AS_RESULT, name);
+    response.headers_mut().insert(BULK_ERROR_CODE_HEADER, name);
     Ok(response)
 }
 
@@ -128,7 +128,7 @@ fn parse(
 /// Returns a refused item if the operation writes a twin that has too many objects to fit.
 fn refuse_oversized(text: &str, limits: &Limits) -> Option<Item> {
     let raw: RawItem = UnknownFields::Ignore
-        .read_to_pass_on("the operation", text)
+        .read_verbatim("the operation", text)
         .ok()?;
     let mode = raw
         .import_mode
@@ -168,9 +168,9 @@ struct Operations {
 }
 
 impl Operations {
-    /// Completes credentials, and turns the operations that would hand out a forbidden MQTT login into errors.
+    /// Completes credentials, and turns the operations that would grant a forbidden MQTT login into errors.
     async fn check_logins(mut self, call: &Call) -> Self {
-        let guard = LoginGuard::of_call(call);
+        let guard = LoginGuard::for_call(call);
         let names = std::mem::take(&mut self.names);
         let operations = std::mem::take(&mut self.operations);
         for (name, mut operation) in names.into_iter().zip(operations) {
@@ -193,7 +193,7 @@ impl Operations {
     }
 
     /// Errors: ArgumentNull or DeviceDefinedMultipleTimes when the call as a whole is wrong.
-    fn read(items: Vec<Item>, has_twins: bool) -> Result<Self, ApiError> {
+    fn read(items: Vec<Item>, can_write_twins: bool) -> Result<Self, ApiError> {
         if items.is_empty() {
             return Err(ApiError::missing("the request has no operations"));
         }
@@ -207,7 +207,7 @@ impl Operations {
         } in items
         {
             let permitted = operation.and_then(|operation| {
-                check_twin(&operation, has_twins)?;
+                check_twin(&operation, can_write_twins)?;
                 Ok(operation)
             });
             match permitted {
@@ -218,7 +218,7 @@ impl Operations {
                 Err(error) => errors.push(BulkError::new(&name, &error)),
             }
         }
-        once_each(&operations)?;
+        check_no_duplicates(&operations)?;
         Ok(Operations {
             with_chosen_type,
             names,
@@ -247,13 +247,13 @@ async fn run(call: &Call, operations: Vec<BulkOperation>, names: &[LineName]) ->
 }
 
 /// Fails with DeviceDefinedMultipleTimes if an identity has more than one operation.
-fn once_each(operations: &[BulkOperation]) -> Result<(), ApiError> {
+fn check_no_duplicates(operations: &[BulkOperation]) -> Result<(), ApiError> {
     let mut seen: HashSet<&Identity> = HashSet::new();
-    let twice = operations
+    let duplicate = operations
         .iter()
         .map(BulkOperation::identity)
         .find(|identity| !seen.insert(identity));
-    match twice {
+    match duplicate {
         None => Ok(()),
         Some(identity) => Err(ApiError::new(
             ErrorCode::DeviceDefinedMultipleTimes,
@@ -275,7 +275,7 @@ fn result(errors: Vec<BulkError>, error: Option<ErrorBody>) -> BulkResult {
 ///
 /// Errors: ArgumentInvalid for more than `limit`, DeserializationError if the body is not an array.
 fn check_count(text: &str, limit: usize) -> Result<(), ApiError> {
-    let operations: Vec<IgnoredAny> = UnknownFields::Ignore.read_to_pass_on("the body", text)?;
+    let operations: Vec<IgnoredAny> = UnknownFields::Ignore.read_verbatim("the body", text)?;
     if operations.len() > limit {
         let text = format!("a call has at most {limit} operations");
         return Err(ApiError::invalid(text));
@@ -304,7 +304,7 @@ mod tests {
     }
 
     #[test]
-    fn operations_are_counted_whatever_they_hold() {
+    fn operations_are_counted_without_validation() {
         let text = r#"[{}, {"unknown": [1, 2]}, 3]"#;
         assert!(check_count(text, 3).is_ok());
         assert_eq!(check_count(text, 2).unwrap_err().code().number, 400_004);

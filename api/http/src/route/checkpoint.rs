@@ -7,7 +7,7 @@ use crate::call::Call;
 use crate::dto::ErrorBody;
 use crate::dto::{CheckpointDocument, CheckpointRequest};
 use crate::error::{ApiError, Code};
-use crate::respond::Answer;
+use crate::respond::HandlerResult;
 use crate::{group, respond};
 
 /// Reads a consumer group's checkpoint in a partition. Roost's own.
@@ -20,7 +20,7 @@ use crate::{group, respond};
         (status = 200, body = CheckpointDocument), (status = 400, body = ErrorBody),
         (status = 401, body = ErrorBody),
         (status = 404, description = "No such group, or it has no checkpoint", body = ErrorBody))))]
-pub(crate) async fn get(call: Call) -> Answer {
+pub(crate) async fn get(call: Call) -> HandlerResult {
     let partition = call.partition()?;
     let name = group::existing(call.hub(), call.params.get("cg"))?;
     match call.hub().checkpoint(&name, partition).await? {
@@ -44,7 +44,7 @@ pub(crate) async fn get(call: Call) -> Answer {
     responses(
         (status = 200, body = CheckpointDocument), (status = 400, body = ErrorBody),
         (status = 401, body = ErrorBody), (status = 404, body = ErrorBody))))]
-pub(crate) async fn put(mut call: Call) -> Answer {
+pub(crate) async fn put(mut call: Call) -> HandlerResult {
     let partition = call.partition()?;
     let request: CheckpointRequest = call.json().await?;
     let Some(sequence) = request.sequence_number else {

@@ -12,7 +12,7 @@ use crate::call::Call;
 use crate::dto::ErrorBody;
 use crate::error::{ApiError, JSON, REQUEST_ID_HEADER};
 use crate::json;
-use crate::respond::Answer;
+use crate::respond::HandlerResult;
 
 /// Invokes a command of a Plug and Play device.
 #[cfg_attr(test, utoipa::path(post, path = "/digitaltwins/{id}/commands/{command}", tag = "service",
@@ -27,7 +27,7 @@ use crate::respond::Answer;
         (status = 400, body = ErrorBody), (status = 401, body = ErrorBody), (status = 403, body = ErrorBody),
         (status = 404, body = ErrorBody), (status = 413, body = ErrorBody), (status = 502, body = ErrorBody),
         (status = 504, body = ErrorBody))))]
-pub(crate) async fn of_device(call: Call) -> Answer {
+pub(crate) async fn of_device(call: Call) -> HandlerResult {
     let name = call.params.get("command").to_owned();
     invoke(call, name).await
 }
@@ -46,13 +46,13 @@ pub(crate) async fn of_device(call: Call) -> Answer {
         (status = 400, body = ErrorBody), (status = 401, body = ErrorBody), (status = 403, body = ErrorBody),
         (status = 404, body = ErrorBody), (status = 413, body = ErrorBody), (status = 502, body = ErrorBody),
         (status = 504, body = ErrorBody))))]
-pub(crate) async fn of_component(call: Call) -> Answer {
+pub(crate) async fn of_component(call: Call) -> HandlerResult {
     let params = &call.params;
     let name = format!("{}*{}", params.get("component"), params.get("command"));
     invoke(call, name).await
 }
 
-async fn invoke(mut call: Call, name: String) -> Answer {
+async fn invoke(mut call: Call, name: String) -> HandlerResult {
     let device = call.device()?;
     let request = MethodRequest {
         method_name: Some(name),
@@ -60,15 +60,15 @@ async fn invoke(mut call: Call, name: String) -> Answer {
         response_timeout_in_seconds: seconds(&call, "responseTimeoutInSeconds")?,
         connect_timeout_in_seconds: seconds(&call, "connectTimeoutInSeconds")?,
     };
-    let answer = method::call_device(&call, &device, request).await?;
+    let response = method::call_device(&call, &device, request).await?;
     Ok(HttpResponse::Ok()
         .insert_header((header::CONTENT_TYPE, JSON))
-        .insert_header(("x-ms-command-statuscode", answer.status.to_string()))
+        .insert_header(("x-ms-command-statuscode", response.status.to_string()))
         .insert_header((REQUEST_ID_HEADER, Uuid::new_v4().to_string()))
-        .body(answer.payload.get().to_owned()))
+        .body(response.payload.get().to_owned()))
 }
 
-/// A command without an argument has no body.
+/// Parses the payload. A command without an argument has no body.
 fn payload(body: &[u8]) -> Result<Option<Box<RawValue>>, ApiError> {
     let text = json::text(body)?;
     let given = Some(text.trim()).filter(|text| !text.is_empty());

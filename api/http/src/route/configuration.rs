@@ -18,7 +18,7 @@ use crate::dto::configuration::{
     ConfigurationContent, ConfigurationDocument, ConfigurationRequest,
 };
 use crate::error::ApiError;
-use crate::respond::{self, Answer};
+use crate::respond::{self, HandlerResult};
 use crate::{headers, offload};
 
 #[derive(Deserialize)]
@@ -41,7 +41,7 @@ struct Explanation {
     responses(
         (status = 200, body = Vec<ConfigurationDocument>), (status = 400, body = ErrorBody),
         (status = 401, body = ErrorBody), (status = 503, body = ErrorBody))))]
-pub(crate) async fn list(call: Call) -> Answer {
+pub(crate) async fn list(call: Call) -> HandlerResult {
     let top = call
         .query
         .number("top", 0..=u32::MAX.into(), u32::MAX.into())?;
@@ -60,7 +60,7 @@ pub(crate) async fn list(call: Call) -> Answer {
         (status = 200, body = ConfigurationDocument, headers(("ETag" = String))), (status = 400, body = ErrorBody),
         (status = 401, body = ErrorBody),
         (status = 404, body = ErrorBody), (status = 503, body = ErrorBody))))]
-pub(crate) async fn get(call: Call) -> Answer {
+pub(crate) async fn get(call: Call) -> HandlerResult {
     let view = call.hub().device_configuration(call.params.get("id"))?;
     let mut results = BTreeMap::new();
     for (name, query) in &view.configuration.metrics {
@@ -82,14 +82,14 @@ pub(crate) async fn get(call: Call) -> Answer {
 #[cfg_attr(test, utoipa::path(put, path = "/configurations/{id}", tag = "service", operation_id = "putConfiguration",
     params(("id" = String, Path, description = "Configuration id, in lower case"),
         ("If-Match" = Option<String>, Header, description = "An entity tag or `*`, for an update"),
-        ("dryRun" = Option<bool>, Query, description = "Roost's own: counts the targets, and stores nothing")),
+        ("dryRun" = Option<bool>, Query, description = "Roost extension: counts the targets, and stores nothing")),
     request_body = ConfigurationRequest,
     responses(
         (status = 200, body = ConfigurationDocument, headers(("ETag" = String))), (status = 400, body = ErrorBody),
         (status = 401, body = ErrorBody), (status = 404, body = ErrorBody), (status = 409, body = ErrorBody),
         (status = 412, body = ErrorBody), (status = 503, body = ErrorBody))))]
-pub(crate) async fn put(mut call: Call) -> Answer {
-    let request: ConfigurationRequest = call.json_to_pass_on().await?;
+pub(crate) async fn put(mut call: Call) -> HandlerResult {
+    let request: ConfigurationRequest = call.json_verbatim().await?;
     let hub = call.hub().clone();
     let id = call.params.get("id").to_owned();
     let draft = request.into_draft(&id)?;
@@ -113,7 +113,7 @@ pub(crate) async fn put(mut call: Call) -> Answer {
             }
             Ok::<_, ApiError>(preview)
         });
-        return respond::document(&offload::wait(bytes, preview).await?);
+        return respond::document(&offload::run_async(bytes, preview).await?);
     }
     let precondition = precondition(&call);
     let stored = Box::pin(async move {
@@ -122,7 +122,7 @@ pub(crate) async fn put(mut call: Call) -> Answer {
             .await;
         stored.map_err(ApiError::from)
     });
-    let view = offload::wait(bytes, stored).await?;
+    let view = offload::run_async(bytes, stored).await?;
     // The configuration is already stored, so a partition without a leader must not fail the request.
     let counts = call.hub().configuration_counts().await.unwrap_or_default();
     let document = ConfigurationDocument::new(view, &counts, BTreeMap::new());
@@ -133,17 +133,17 @@ pub(crate) async fn put(mut call: Call) -> Answer {
 #[cfg_attr(test, utoipa::path(delete, path = "/configurations/{id}", tag = "service", operation_id = "deleteConfiguration",
     params(("id" = String, Path, description = "Configuration id, in lower case"),
         ("If-Match" = Option<String>, Header),
-        ("removeSettings" = Option<bool>, Query, description = "Roost's own: removes its paths from the twins")),
+        ("removeSettings" = Option<bool>, Query, description = "Roost extension: removes its paths from the twins")),
     responses(
         (status = 204), (status = 400, body = ErrorBody), (status = 401, body = ErrorBody),
         (status = 404, body = ErrorBody), (status = 412, body = ErrorBody), (status = 503, body = ErrorBody))))]
-pub(crate) async fn delete(call: Call) -> Answer {
+pub(crate) async fn delete(call: Call) -> HandlerResult {
     let id = call.params.get("id");
     let removes = call.query.flag("removeSettings")?;
     call.hub()
         .delete_device_configuration(id, precondition(&call), removes)
         .await?;
-    respond::nothing()
+    respond::no_content()
 }
 
 /// Sets the modules of one IoT Edge device: creates those that are missing, and writes their desired properties.
@@ -158,16 +158,16 @@ pub(crate) async fn delete(call: Call) -> Answer {
         (status = 404, body = ErrorBody),
         (status = 409, description = "The cluster's upgrade is not finished", body = ErrorBody),
         (status = 413, body = ErrorBody), (status = 503, body = ErrorBody))))]
-pub(crate) async fn apply(mut call: Call) -> Answer {
+pub(crate) async fn apply(mut call: Call) -> HandlerResult {
     let device = call.device_id()?;
-    let content: ConfigurationContent = call.json_to_pass_on().await?;
-    let Some((ContentKind::Modules, content)) = content.into_filled()? else {
+    let content: ConfigurationContent = call.json_verbatim().await?;
+    let Some((ContentKind::Modules, content)) = content.into_non_empty()? else {
         return Err(ApiError::invalid("the body must have modulesContent"));
     };
     call.hub()
         .apply_configuration_content(&device, &content)
         .await?;
-    respond::nothing()
+    respond::no_content()
 }
 
 /// Checks a target condition and the queries of metrics.
@@ -176,7 +176,7 @@ pub(crate) async fn apply(mut call: Call) -> Answer {
     responses(
         (status = 200, description = "`targetConditionError` and `customMetricQueryErrors`", body = serde_json::Value),
         (status = 400, body = ErrorBody), (status = 401, body = ErrorBody))))]
-pub(crate) async fn test_queries(mut call: Call) -> Answer {
+pub(crate) async fn test_queries(mut call: Call) -> HandlerResult {
     Ok(respond::json(call.json_as(check_queries).await?))
 }
 
@@ -200,7 +200,7 @@ fn check_queries(queries: ConfigurationQueries) -> Result<Vec<u8>, ApiError> {
     responses(
         (status = 200, description = "`configurations` and `paths`", body = serde_json::Value), (status = 400, body = ErrorBody),
         (status = 401, body = ErrorBody), (status = 404, body = ErrorBody), (status = 503, body = ErrorBody))))]
-pub(crate) async fn explain_device(call: Call) -> Answer {
+pub(crate) async fn explain_device(call: Call) -> HandlerResult {
     explain(&call, call.device()?).await
 }
 
@@ -211,22 +211,22 @@ pub(crate) async fn explain_device(call: Call) -> Answer {
     responses(
         (status = 200, description = "`configurations` and `paths`", body = serde_json::Value), (status = 400, body = ErrorBody),
         (status = 401, body = ErrorBody), (status = 404, body = ErrorBody), (status = 503, body = ErrorBody))))]
-pub(crate) async fn explain_module(call: Call) -> Answer {
+pub(crate) async fn explain_module(call: Call) -> HandlerResult {
     explain(&call, call.module()?).await
 }
 
-async fn explain(call: &Call, identity: Identity) -> Answer {
+async fn explain(call: &Call, identity: Identity) -> HandlerResult {
     let found = call.hub().explain_configurations(&identity).await?;
-    let matches = found.matches.iter().map(|one| {
-        json!({"id": one.id, "status": one.status, "isDeployment": one.is_deployment,
-            "isOverwritten": one.is_overwritten()})
+    let matches = found.matches.iter().map(|entry| {
+        json!({"id": entry.id, "status": entry.status, "isDeployment": entry.is_deployment,
+            "isOverwritten": entry.is_overwritten()})
     });
     let document = Explanation {
         configurations: matches.collect(),
         paths: found.paths,
     };
-    let bytes = document.paths.iter().map(|one| one.path.len()).sum();
-    respond::long_document(bytes, move || Ok(document)).await
+    let bytes = document.paths.iter().map(|entry| entry.path.len()).sum();
+    respond::large_document(bytes, move || Ok(document)).await
 }
 
 fn precondition(call: &Call) -> Precondition {

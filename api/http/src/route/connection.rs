@@ -15,7 +15,7 @@ use crate::call::Call;
 #[cfg(test)]
 use crate::dto::ErrorBody;
 use crate::error::ApiError;
-use crate::respond::{self, Answer};
+use crate::respond::{self, HandlerResult};
 
 /// The connection state of an identity. It is current as of the request, whichever node responds.
 // Extends `roost_admin::monitor::Connection`, which cannot gain fields.
@@ -48,7 +48,7 @@ pub(crate) struct Connection {
 pub(crate) struct LastDisconnect {
     #[serde(flatten)]
     ending: ConnectionEnding,
-    /// Why it was closed, if the hub knows more than `reason`.
+    /// Why it was closed, if there is more detail than `reason`.
     #[serde(skip_serializing_if = "Option::is_none")]
     cause: Option<String>,
 }
@@ -60,12 +60,12 @@ pub(crate) struct LastDisconnect {
 pub(crate) struct ConnectionHistoryEntry {
     #[serde(flatten)]
     record: ConnectionRecord,
-    /// Why it was closed, if the hub knows more than `reason`.
+    /// Why it was closed, if there is more detail than `reason`.
     #[serde(skip_serializing_if = "Option::is_none")]
     cause: Option<String>,
 }
 
-/// Shows whether a device is connected, since when, where, how its last 20 connections ended, and what went wrong.
+/// Shows whether a device is connected, since when, where, how its last 20 connections ended, and its recent errors.
 /// Roost's own.
 #[cfg_attr(test, utoipa::path(get, path = "/devices/{id}/connection", tag = "registry",
     operation_id = "getDeviceConnection",
@@ -74,12 +74,12 @@ pub(crate) struct ConnectionHistoryEntry {
         (status = 200, body = Connection),
         (status = 400, body = ErrorBody), (status = 401, body = ErrorBody),
         (status = 404, body = ErrorBody))))]
-pub(crate) async fn device(call: Call) -> Answer {
+pub(crate) async fn device(call: Call) -> HandlerResult {
     let identity = call.device()?;
     connection_response(&call, &identity).await
 }
 
-/// Shows whether a module is connected, since when, where, how its last 20 connections ended, and what went wrong.
+/// Shows whether a module is connected, since when, where, how its last 20 connections ended, and its recent errors.
 /// Roost's own.
 #[cfg_attr(test, utoipa::path(get, path = "/devices/{id}/modules/{mid}/connection", tag = "registry",
     operation_id = "getModuleConnection",
@@ -90,23 +90,23 @@ pub(crate) async fn device(call: Call) -> Answer {
         (status = 200, body = Connection),
         (status = 400, body = ErrorBody), (status = 401, body = ErrorBody),
         (status = 404, body = ErrorBody))))]
-pub(crate) async fn module(call: Call) -> Answer {
+pub(crate) async fn module(call: Call) -> HandlerResult {
     let identity = call.module()?;
     connection_response(&call, &identity).await
 }
 
-async fn connection_response(call: &Call, identity: &Identity) -> Answer {
+async fn connection_response(call: &Call, identity: &Identity) -> HandlerResult {
     let mut view = call.hub().connection(identity).await?;
     let troubles = call.hub().troubles(identity).await?;
     let history = call.hub().connection_history(identity).await?;
     let causes = call.hub().close_causes(identity).await?;
-    let cause = |one: &history::Connection| causes.get(&one.epoch).cloned();
+    let cause = |entry: &history::Connection| causes.get(&entry.epoch).cloned();
     let last_ended = history
         .iter()
         .rev()
-        .filter_map(|one| Some((one, ending(one)?)))
+        .filter_map(|entry| Some((entry, ending(entry)?)))
         .max_by_key(|(_, (at, _))| *at);
-    if view.session.is_none() && history.iter().any(|one| one.client.is_some()) {
+    if view.session.is_none() && history.iter().any(|entry| entry.client.is_some()) {
         if let Some((connection, (at, ending))) = last_ended {
             view.changed_at = view.changed_at.max(at);
             view.last_activity_at = view.last_activity_at.max(connection.from);
@@ -136,9 +136,9 @@ async fn connection_response(call: &Call, identity: &Identity) -> Answer {
         trouble: troubles.into_iter().map(trouble).collect(),
         history: history
             .iter()
-            .map(|one| ConnectionHistoryEntry {
-                record: one.into(),
-                cause: cause(one),
+            .map(|entry| ConnectionHistoryEntry {
+                record: entry.into(),
+                cause: cause(entry),
             })
             .collect(),
     })
@@ -167,7 +167,7 @@ async fn add_clients(
         // The module is gone if its client has just disconnected.
         if view.session.is_none()
             && let Ok(client) = call.hub().connection(&module.record.identity).await
-            && let Some(session) = client.session.filter(|one| is_plain(one.protocol))
+            && let Some(session) = client.session.filter(|entry| is_plain(entry.protocol))
         {
             view.session = Some(session);
             view.changed_at = client.changed_at;

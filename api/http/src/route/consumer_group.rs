@@ -8,7 +8,7 @@ use crate::dto::ConsumerGroupDocument;
 #[cfg(test)]
 use crate::dto::ErrorBody;
 use crate::error::{ApiError, Code};
-use crate::respond::Answer;
+use crate::respond::HandlerResult;
 use crate::{group, respond};
 
 /// Checks whether a consumer group exists. Roost's own.
@@ -18,7 +18,7 @@ use crate::{group, respond};
     responses(
         (status = 200, body = ConsumerGroupDocument), (status = 400, body = ErrorBody),
         (status = 401, body = ErrorBody), (status = 404, body = ErrorBody))))]
-pub(crate) async fn get(call: Call) -> Answer {
+pub(crate) async fn get(call: Call) -> HandlerResult {
     let name = group::existing(call.hub(), call.params.get("cg"))?;
     respond::document(&ConsumerGroupDocument { name })
 }
@@ -31,7 +31,7 @@ pub(crate) async fn get(call: Call) -> Answer {
         (status = 200, description = "It already exists", body = ConsumerGroupDocument),
         (status = 201, description = "Created", body = ConsumerGroupDocument),
         (status = 400, body = ErrorBody), (status = 401, body = ErrorBody))))]
-pub(crate) async fn put(call: Call) -> Answer {
+pub(crate) async fn put(call: Call) -> HandlerResult {
     let name = call.params.get("cg");
     match group::existing(call.hub(), name) {
         Ok(name) => return respond::document(&ConsumerGroupDocument { name }),
@@ -53,11 +53,11 @@ pub(crate) async fn put(call: Call) -> Answer {
     responses(
         (status = 204), (status = 400, body = ErrorBody), (status = 401, body = ErrorBody),
         (status = 404, body = ErrorBody))))]
-pub(crate) async fn delete(call: Call) -> Answer {
+pub(crate) async fn delete(call: Call) -> HandlerResult {
     let name = group::existing(call.hub(), call.params.get("cg"))?;
     if name == DEFAULT_CONSUMER_GROUP {
         return Err(ApiError::invalid(format!("{name} cannot be deleted")));
     }
     call.hub().delete_consumer_group(&name).await?;
-    respond::nothing()
+    respond::no_content()
 }

@@ -13,7 +13,7 @@ use crate::dto::{AuthenticationRequest, DeviceDocument, DeviceFields, DeviceRequ
 use crate::error::ApiError;
 use crate::headers::{CONTINUATION_HEADER, continuation, if_match, if_none_match};
 use crate::login_guard::LoginGuard;
-use crate::respond::Answer;
+use crate::respond::HandlerResult;
 use crate::{credentials, respond, throttle};
 
 /// Back ends ask for `i32::MAX` devices. That is accepted, and capped at the hub's list limit.
@@ -32,7 +32,7 @@ const DOCUMENT_BYTES: usize = 800;
         (status = 200, body = Vec<DeviceDocument>,
             headers(("x-ms-continuation" = String, description = "There may be more"))),
         (status = 400, body = ErrorBody), (status = 401, body = ErrorBody))))]
-pub(crate) async fn list(call: Call) -> Answer {
+pub(crate) async fn list(call: Call) -> HandlerResult {
     let limit = u64::from(call.edge().limits().max_list_identities);
     let top = call.query.number("top", 1..=MAX_TOP, limit)?.min(limit);
     let top = usize::try_from(top).unwrap_or(usize::MAX);
@@ -49,12 +49,12 @@ pub(crate) async fn list(call: Call) -> Answer {
         Ok(views
             .iter()
             .map(|view| {
-                let sent = times.get(&view.record.identity.device).copied();
-                DeviceDocument::new(view, with_keys).with_last_message(sent)
+                let last_message_at = times.get(&view.record.identity.device).copied();
+                DeviceDocument::new(view, with_keys).with_last_message(last_message_at)
             })
             .collect::<Vec<_>>())
     };
-    let mut response = respond::long_document(views_bytes, documents).await?;
+    let mut response = respond::large_document(views_bytes, documents).await?;
     if let Some(last) = last {
         let token = HeaderValue::from_str(last.as_str()).map_err(ApiError::internal)?;
         response.headers_mut().insert(CONTINUATION_HEADER, token);
@@ -72,7 +72,7 @@ pub(crate) async fn list(call: Call) -> Answer {
         (status = 304, description = "The ETag still matches"),
         (status = 400, body = ErrorBody), (status = 401, body = ErrorBody),
         (status = 404, body = ErrorBody))))]
-pub(crate) async fn get(call: Call) -> Answer {
+pub(crate) async fn get(call: Call) -> HandlerResult {
     let view = call.hub().identity(&call.device()?).await?;
     if if_none_match(call.headers(), view.record.etag) {
         return respond::not_modified(&view.record.etag.to_string());
@@ -95,7 +95,7 @@ pub(crate) async fn get(call: Call) -> Answer {
         (status = 412, description = "The ETag does not match", body = ErrorBody),
         (status = 413, description = "The hub has reached its limit of devices and modules",
             body = ErrorBody))))]
-pub(crate) async fn put(mut call: Call) -> Answer {
+pub(crate) async fn put(mut call: Call) -> HandlerResult {
     let id = call.device_id()?;
     let precondition = if_match(call.headers());
     let mut request: DeviceRequest = call.json().await?;
@@ -115,11 +115,11 @@ pub(crate) async fn put(mut call: Call) -> Answer {
         &call.request,
         &format!("status={}", view.record.status.name()),
     );
-    let sent = match precondition {
+    let last_message_at = match precondition {
         None => (call.hub().level() >= Level::V0_4).then_some(Timestamp::NEVER),
         Some(_) => last_message_time(&call, &view).await,
     };
-    device_response(&call, &view, sent)
+    device_response(&call, &view, last_message_at)
 }
 
 /// Deletes a device, its modules and its keys; its connections end.
@@ -131,12 +131,12 @@ pub(crate) async fn put(mut call: Call) -> Answer {
         (status = 204), (status = 400, body = ErrorBody), (status = 401, body = ErrorBody),
         (status = 404, body = ErrorBody),
         (status = 412, body = ErrorBody))))]
-pub(crate) async fn delete(call: Call) -> Answer {
+pub(crate) async fn delete(call: Call) -> HandlerResult {
     let precondition = if_match(call.headers()).unwrap_or(Precondition::None);
     call.hub()
         .delete_identity(&call.device()?, precondition)
         .await?;
-    respond::nothing()
+    respond::no_content()
 }
 
 async fn create(
@@ -164,7 +164,7 @@ async fn update(
     let authentication = credentials::for_update(call, &identity, authentication).await?;
     throttle::check_update(call, &identity, fields.status, authentication.as_ref()).await?;
     let draft = draft(identity, fields, authentication);
-    LoginGuard::of_call(call).check_update(hub, &draft).await?;
+    LoginGuard::for_call(call).check_update(hub, &draft).await?;
     Ok(hub.update_identity(draft, precondition).await?)
 }
 
@@ -186,7 +186,12 @@ async fn last_message_time(call: &Call, view: &IdentityView) -> Option<Timestamp
     times.into_values().next()
 }
 
-fn device_response(call: &Call, view: &IdentityView, sent: Option<Timestamp>) -> Answer {
-    let document = DeviceDocument::new(view, call.allows(Action::ReadKeys)).with_last_message(sent);
+fn device_response(
+    call: &Call,
+    view: &IdentityView,
+    last_message_at: Option<Timestamp>,
+) -> HandlerResult {
+    let document =
+        DeviceDocument::new(view, call.allows(Action::ReadKeys)).with_last_message(last_message_at);
     respond::tagged(StatusCode::OK, &document.etag, &document)
 }

@@ -6,7 +6,7 @@ use crate::dto::ErrorBody;
 use crate::dto::{DeadLetterDocument, PurgeDocument, WaitingMessageDocument};
 use crate::error::{ApiError, Code};
 use crate::query::Query;
-use crate::respond::{self, Answer};
+use crate::respond::{self, HandlerResult};
 
 const MAX_PAGE_MESSAGES: u64 = 100;
 
@@ -18,13 +18,13 @@ const MAX_PAGE_MESSAGES: u64 = 100;
         (status = 200, body = PurgeDocument),
         (status = 400, body = ErrorBody), (status = 401, body = ErrorBody),
         (status = 404, body = ErrorBody))))]
-pub(crate) async fn purge(call: Call) -> Answer {
+pub(crate) async fn purge(call: Call) -> HandlerResult {
     let device = call.device()?;
     let purged = call.hub().purge(&device).await?;
     respond::document(&PurgeDocument::new(&device, purged))
 }
 
-/// Lists the messages that wait for a device, in order, without locking them. Roost's own.
+/// Lists the messages queued for a device, in order, without locking them. Roost's own.
 #[cfg_attr(test, utoipa::path(get, path = "/devices/{id}/messages/queue", tag = "service",
     operation_id = "listDeviceMessages",
     params(
@@ -35,7 +35,7 @@ pub(crate) async fn purge(call: Call) -> Answer {
     responses(
         (status = 200, body = Vec<WaitingMessageDocument>), (status = 400, body = ErrorBody),
         (status = 401, body = ErrorBody), (status = 404, body = ErrorBody))))]
-pub(crate) async fn list(call: Call) -> Answer {
+pub(crate) async fn list(call: Call) -> HandlerResult {
     let (after, limit) = page(&call.query)?;
     let device = call.device()?;
     let waiting = call.hub().waiting_messages(&device, after, limit).await?;
@@ -44,7 +44,7 @@ pub(crate) async fn list(call: Call) -> Answer {
         let documents = waiting.iter().map(WaitingMessageDocument::from);
         Ok(documents.collect::<Vec<_>>())
     };
-    respond::long_document(size, documents).await
+    respond::large_document(size, documents).await
 }
 
 /// Lists the dead letters of a device, oldest message first. Roost's own.
@@ -58,16 +58,16 @@ pub(crate) async fn list(call: Call) -> Answer {
     responses(
         (status = 200, body = Vec<DeadLetterDocument>), (status = 400, body = ErrorBody),
         (status = 401, body = ErrorBody), (status = 404, body = ErrorBody))))]
-pub(crate) async fn dead_letters(call: Call) -> Answer {
+pub(crate) async fn dead_letters(call: Call) -> HandlerResult {
     let (after, limit) = page(&call.query)?;
     let device = call.device()?;
     let letters = call.hub().dead_letters(&device, after, limit).await?;
-    let size = letters.iter().map(|kept| kept.content.size()).sum();
+    let size = letters.iter().map(|letter| letter.content.size()).sum();
     let documents = move || {
         let documents = letters.iter().map(DeadLetterDocument::from);
         Ok(documents.collect::<Vec<_>>())
     };
-    respond::long_document(size, documents).await
+    respond::large_document(size, documents).await
 }
 
 /// Deletes all dead letters of a device. Roost's own.
@@ -77,10 +77,10 @@ pub(crate) async fn dead_letters(call: Call) -> Answer {
     responses(
         (status = 204), (status = 400, body = ErrorBody), (status = 401, body = ErrorBody),
         (status = 404, body = ErrorBody))))]
-pub(crate) async fn delete_all(call: Call) -> Answer {
+pub(crate) async fn delete_all(call: Call) -> HandlerResult {
     let device = call.device()?;
     call.hub().delete_dead_letters(&device, None).await?;
-    respond::nothing()
+    respond::no_content()
 }
 
 /// Deletes a dead letter. Roost's own.
@@ -92,7 +92,7 @@ pub(crate) async fn delete_all(call: Call) -> Answer {
     responses(
         (status = 204), (status = 400, body = ErrorBody), (status = 401, body = ErrorBody),
         (status = 404, description = "No such device or dead letter", body = ErrorBody))))]
-pub(crate) async fn delete(call: Call) -> Answer {
+pub(crate) async fn delete(call: Call) -> HandlerResult {
     let device = call.device()?;
     let sequence = sequence(&call)?;
     let deleted = call
@@ -100,9 +100,9 @@ pub(crate) async fn delete(call: Call) -> Answer {
         .delete_dead_letters(&device, Some(sequence))
         .await?;
     if deleted == 0 {
-        return Err(no_letter(sequence));
+        return Err(dead_letter_not_found(sequence));
     }
-    respond::nothing()
+    respond::no_content()
 }
 
 /// Puts a dead letter back into its device's queue, to be delivered as if it had just been sent.
@@ -116,13 +116,13 @@ pub(crate) async fn delete(call: Call) -> Answer {
         (status = 204), (status = 400, body = ErrorBody), (status = 401, body = ErrorBody),
         (status = 403, description = "The device's queue is full", body = ErrorBody),
         (status = 404, description = "No such device or dead letter", body = ErrorBody))))]
-pub(crate) async fn resubmit(call: Call) -> Answer {
+pub(crate) async fn resubmit(call: Call) -> HandlerResult {
     let device = call.device()?;
     let sequence = sequence(&call)?;
     if !call.hub().resubmit(&device, sequence).await? {
-        return Err(no_letter(sequence));
+        return Err(dead_letter_not_found(sequence));
     }
-    respond::nothing()
+    respond::no_content()
 }
 
 /// Parses the start and the size of a page.
@@ -140,7 +140,7 @@ fn sequence(call: &Call) -> Result<u64, ApiError> {
         .map_err(|_| ApiError::invalid(format!("{text} is not a sequence number")))
 }
 
-fn no_letter(sequence: u64) -> ApiError {
+fn dead_letter_not_found(sequence: u64) -> ApiError {
     let text = format!("the device has no dead letter {sequence}");
     ApiError::new(Code::NOT_FOUND, text)
 }

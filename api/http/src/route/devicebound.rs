@@ -16,8 +16,8 @@ use crate::error::ApiError;
 #[cfg(test)]
 use crate::message::BatchItem;
 use crate::message::{BATCH_CONTENT_TYPE, describe, parse_devicebound, parse_devicebound_item};
-use crate::respond::Answer;
-use crate::transport::Spelling;
+use crate::respond::HandlerResult;
+use crate::transport::HeaderCase;
 use crate::{certificate, offload, respond};
 
 /// The header or query parameter with the lock duration that a device requests.
@@ -48,7 +48,7 @@ const LOCK_TIMEOUT_PARAMETER: &str = "iothub-messagelocktimeout";
         (status = 403, description = "The device's queue is full (403004), or the expiry is \
             too far in the future (403009)", body = ErrorBody),
         (status = 404, body = ErrorBody), (status = 413, body = ErrorBody))))]
-pub(crate) async fn post(mut call: Call) -> Answer {
+pub(crate) async fn post(mut call: Call) -> HandlerResult {
     let identity = call.device()?;
     let body = call.body().await?;
     let content_type = call.request.content_type();
@@ -73,7 +73,7 @@ pub(crate) async fn post(mut call: Call) -> Answer {
 /// Receives the next message as a device, and locks it.
 ///
 /// `ETag` is the token, in quotes, with which the device settles the message; until then, or until the lock expires,
-/// nobody else gets it.
+/// it is not delivered again.
 #[cfg_attr(test, utoipa::path(get, path = "/devices/{id}/messages/devicebound", tag = "device",
     operation_id = "receiveDeviceMessage",
     params(
@@ -85,17 +85,17 @@ pub(crate) async fn post(mut call: Call) -> Answer {
         (status = 204, description = "No message is available"), (status = 400, body = ErrorBody),
         (status = 401, body = ErrorBody), (status = 403, body = ErrorBody),
         (status = 404, body = ErrorBody))))]
-pub(crate) async fn get(call: Call) -> Answer {
-    let hold = hold(&call)?;
-    let request = request(&call, Receive(hold))?;
+pub(crate) async fn get(call: Call) -> HandlerResult {
+    let lock_duration = lock_duration(&call)?;
+    let request = request(&call, Receive(lock_duration))?;
     let identity = request.identity.clone();
     let received = call.edge().receive(request).await;
     match received.inspect_err(|refusal| record_refusal(&call, &identity, refusal))? {
-        None => respond::nothing(),
+        None => respond::no_content(),
         Some(message) => {
             let mut response = HttpResponse::Ok();
             let names = describe(call.headers(), &mut response, &identity, &message);
-            Spelling::ask(&call.request, names);
+            HeaderCase::set(&call.request, names);
             response.content_type("application/octet-stream");
             Ok(response.body(message.content.body))
         }
@@ -115,7 +115,7 @@ pub(crate) async fn get(call: Call) -> Answer {
         (status = 404, body = ErrorBody),
         (status = 412, description = "The device does not hold the message's lock",
             body = ErrorBody))))]
-pub(crate) async fn delete(call: Call) -> Answer {
+pub(crate) async fn delete(call: Call) -> HandlerResult {
     let rejects = call.query.get("reject")?.map(str::to_owned);
     let how = match rejects {
         Some(value) if !value.eq_ignore_ascii_case("false") => Settlement::Reject,
@@ -133,17 +133,17 @@ pub(crate) async fn delete(call: Call) -> Answer {
     responses(
         (status = 204), (status = 400, body = ErrorBody), (status = 401, body = ErrorBody),
         (status = 404, body = ErrorBody), (status = 412, body = ErrorBody))))]
-pub(crate) async fn abandon(call: Call) -> Answer {
+pub(crate) async fn abandon(call: Call) -> HandlerResult {
     settle(call, Settlement::Abandon).await
 }
 
-async fn settle(call: Call, how: Settlement) -> Answer {
+async fn settle(call: Call, how: Settlement) -> HandlerResult {
     let lock = lock(&call)?;
     let request = request(&call, Settle { lock, how })?;
     let identity = request.identity.clone();
     let settled = call.edge().settle(request).await;
     settled.inspect_err(|refusal| record_refusal(&call, &identity, refusal))?;
-    respond::nothing()
+    respond::no_content()
 }
 
 /// Records a refusal in the feed if it is about the credential.
@@ -171,7 +171,7 @@ fn request<W>(call: &Call, what: W) -> Result<QueueRequest<W>, ApiError> {
     })
 }
 
-fn hold(call: &Call) -> Result<Option<Duration>, ApiError> {
+fn lock_duration(call: &Call) -> Result<Option<Duration>, ApiError> {
     let (min, max) = DEVICEBOUND_LOCK_RANGE;
     let header = call.headers().get(LOCK_TIMEOUT_PARAMETER);
     let header = header.map(|value| value.to_str().unwrap_or_default());

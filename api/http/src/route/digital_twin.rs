@@ -14,7 +14,7 @@ use crate::dto::ErrorBody;
 use crate::error::ApiError;
 use crate::headers::if_match;
 use crate::offload;
-use crate::respond::{self, Answer};
+use crate::respond::{self, HandlerResult};
 
 /// The maximum attempts at a patch while other requests keep changing the twin.
 const MAX_ATTEMPTS: usize = 32;
@@ -25,10 +25,10 @@ const MAX_ATTEMPTS: usize = 32;
     responses(
         (status = 200, body = serde_json::Value, headers(("ETag" = String))),
         (status = 400, body = ErrorBody), (status = 401, body = ErrorBody), (status = 404, body = ErrorBody))))]
-pub(crate) async fn get(call: Call) -> Answer {
+pub(crate) async fn get(call: Call) -> HandlerResult {
     let view = call.hub().twin(&call.device()?).await?;
     let etag = view.etag().to_string();
-    let response = respond::long_document(size(&view), move || {
+    let response = respond::large_document(size(&view), move || {
         let model = view.record.model_id.as_deref().unwrap_or_default();
         Ok(digital_twin::view(
             &view.record.identity.device,
@@ -36,7 +36,7 @@ pub(crate) async fn get(call: Call) -> Answer {
             &view.twin.view(),
         ))
     });
-    respond::with_tag(response.await?, &etag)
+    respond::with_etag(response.await?, &etag)
 }
 
 /// Writes desired properties with a JSON Patch: all of its operations in one version, or none.
@@ -52,15 +52,15 @@ pub(crate) async fn get(call: Call) -> Answer {
         (status = 412, description = "The ETag does not match", body = ErrorBody),
         (status = 413, description = "The desired properties would be too large", body = ErrorBody),
         (status = 503, body = ErrorBody))))]
-pub(crate) async fn patch(mut call: Call) -> Answer {
+pub(crate) async fn patch(mut call: Call) -> HandlerResult {
     let device = call.device()?;
-    let given = if_match(call.headers()).filter(|given| *given != Precondition::Any);
+    let expected = if_match(call.headers()).filter(|expected| *expected != Precondition::Any);
     let body = call.json_body().await?;
     let unknown_fields = call.unknown_fields;
     for _ in 0..MAX_ATTEMPTS {
         let view = call.hub().twin(&device).await?;
-        let read = Precondition::Matches(view.etag());
-        if given.is_some_and(|given| given != read) {
+        let current = Precondition::Matches(view.etag());
+        if expected.is_some_and(|expected| expected != current) {
             let text = format!(
                 "If-Match is not the tag of the digital twin, which is {}",
                 view.etag()
@@ -81,7 +81,7 @@ pub(crate) async fn patch(mut call: Call) -> Answer {
             changed => {
                 let location = (header::LOCATION, call.request.path());
                 let response = HttpResponse::Accepted().insert_header(location).finish();
-                return respond::with_tag(response, &changed?.etag().to_string());
+                return respond::with_etag(response, &changed?.etag().to_string());
             }
         }
     }

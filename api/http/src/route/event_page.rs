@@ -12,8 +12,8 @@ use crate::dto::{EventDocument, EventPageDocument};
 use crate::error::ApiError;
 #[cfg(test)]
 use crate::reading::Start;
-use crate::reading::{self, Reading};
-use crate::respond::Answer;
+use crate::reading::{self, ReadOptions};
+use crate::respond::HandlerResult;
 use crate::{group, headers, respond, sse};
 
 /// Reads events of a partition. Roost's own, for back ends without AMQP.
@@ -42,9 +42,9 @@ use crate::{group, headers, respond, sse};
             (EventDocument = "text/event-stream"))),
         (status = 400, body = ErrorBody), (status = 401, body = ErrorBody),
         (status = 404, body = ErrorBody), (status = 503, body = ErrorBody))))]
-pub(crate) async fn get(call: Call) -> Answer {
+pub(crate) async fn get(call: Call) -> HandlerResult {
     let partition = call.partition()?;
-    let mut reading = Reading::parse(&call.query)?;
+    let mut reading = ReadOptions::parse(&call.query)?;
     reading.group = group::existing(call.hub(), &reading.group)?;
     if headers::wants_event_stream(call.headers()) {
         stream(&call, partition, &reading).await
@@ -53,14 +53,14 @@ pub(crate) async fn get(call: Call) -> Answer {
     }
 }
 
-async fn page(call: &Call, partition: PartitionId, reading: &Reading) -> Answer {
+async fn page(call: &Call, partition: PartitionId, reading: &ReadOptions) -> HandlerResult {
     let from = reading::resolve(call.hub(), partition, reading).await?;
     let max = reading.max;
     let wait = reading.wait;
     let read = reading::read(call.hub(), partition, from, max, wait);
     let caller = call.caller();
     let page = tokio::select! {
-        page = caller.within_token(read) => page??,
+        page = caller.while_authorized(read) => page??,
         () = call.shutdown().cancelled() => {
             let text = "this node is shutting down";
             return Err(ApiError::new(ErrorCode::ServiceUnavailable, text));
@@ -81,10 +81,10 @@ async fn page(call: &Call, partition: PartitionId, reading: &Reading) -> Answer 
             next: next_page,
         })
     };
-    respond::long_document(size, document).await
+    respond::large_document(size, document).await
 }
 
-async fn stream(call: &Call, partition: PartitionId, reading: &Reading) -> Answer {
+async fn stream(call: &Call, partition: PartitionId, reading: &ReadOptions) -> HandlerResult {
     let from = match headers::last_event_id(call.headers())? {
         Some(sequence) => ReadFrom::After(sequence),
         None => reading::resolve(call.hub(), partition, reading).await?,

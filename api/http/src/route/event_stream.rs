@@ -7,7 +7,7 @@ use crate::call::Call;
 #[cfg(test)]
 use crate::dto::ErrorBody;
 use crate::dto::{EventStreamDocument, PartitionDocument};
-use crate::respond::{self, Answer};
+use crate::respond::{self, HandlerResult};
 
 /// The number of partitions queried concurrently.
 const CONCURRENCY: usize = 16;
@@ -17,7 +17,7 @@ const CONCURRENCY: usize = 16;
     responses(
         (status = 200, body = EventStreamDocument), (status = 400, body = ErrorBody),
         (status = 401, body = ErrorBody), (status = 503, body = ErrorBody))))]
-pub(crate) async fn get(call: Call) -> Answer {
+pub(crate) async fn get(call: Call) -> HandlerResult {
     let hub = call.hub();
     let partitions = stream::iter((0..hub.partition_count()).map(PartitionId))
         .map(|partition| async move {

@@ -10,7 +10,7 @@ use crate::call::Call;
 use crate::dto::ErrorBody;
 use crate::dto::FeedbackDocument;
 use crate::error::ApiError;
-use crate::respond::{self, Answer};
+use crate::respond::{self, HandlerResult};
 
 const CONTENT_TYPE: &str = "application/vnd.microsoft.iothub.feedback.json";
 
@@ -25,9 +25,9 @@ const CONTENT_TYPE: &str = "application/vnd.microsoft.iothub.feedback.json";
             "application/vnd.microsoft.iothub.feedback.json")), headers(("ETag" = String))),
         (status = 204, description = "There is none"),
         (status = 400, body = ErrorBody), (status = 401, body = ErrorBody))))]
-pub(crate) async fn get(call: Call) -> Answer {
+pub(crate) async fn get(call: Call) -> HandlerResult {
     let Some(feedback) = call.hub().receive_feedback().await? else {
-        return respond::nothing();
+        return respond::no_content();
     };
     let records: Vec<_> = feedback
         .batch
@@ -56,7 +56,7 @@ pub(crate) async fn get(call: Call) -> Answer {
         (status = 204), (status = 400, body = ErrorBody), (status = 401, body = ErrorBody),
         (status = 412, description = "The batch is not, or no longer, locked under the token",
             body = ErrorBody))))]
-pub(crate) async fn delete(call: Call) -> Answer {
+pub(crate) async fn delete(call: Call) -> HandlerResult {
     settle(&call, Settlement::Complete).await
 }
 
@@ -67,12 +67,12 @@ pub(crate) async fn delete(call: Call) -> Answer {
     responses(
         (status = 204), (status = 400, body = ErrorBody), (status = 401, body = ErrorBody),
         (status = 412, body = ErrorBody))))]
-pub(crate) async fn abandon(call: Call) -> Answer {
+pub(crate) async fn abandon(call: Call) -> HandlerResult {
     settle(&call, Settlement::Abandon).await
 }
 
-async fn settle(call: &Call, how: Settlement) -> Answer {
+async fn settle(call: &Call, settlement: Settlement) -> HandlerResult {
     let lock = lock(call)?;
-    call.hub().settle_feedback(lock, how).await?;
-    respond::nothing()
+    call.hub().settle_feedback(lock, settlement).await?;
+    respond::no_content()
 }

@@ -9,9 +9,9 @@ use crate::call::Call;
 #[cfg(test)]
 use crate::dto::{ErrorBody, RawBody};
 use crate::error::{ApiError, FileFailure};
-use crate::files::{self, LongBody};
+use crate::files::{self, StreamingBody};
 use crate::query::Query;
-use crate::respond::{self, Answer};
+use crate::respond::{self, HandlerResult};
 
 /// The default and maximum page size.
 const PAGE_FILES: u64 = 250;
@@ -24,7 +24,7 @@ const PAGE_FILES: u64 = 250;
     responses(
         (status = 200, body = FilePage), (status = 400, body = ErrorBody), (status = 401, body = ErrorBody),
         (status = 503, body = ErrorBody))))]
-pub(crate) async fn list(call: Call) -> Answer {
+pub(crate) async fn list(call: Call) -> HandlerResult {
     // Names may contain spaces, which HTTP libraries encode as plus signs.
     let query = Query::parse(&call.request.query_string().replace('+', "%20"))?;
     let prefix = query.get("prefix")?.unwrap_or_default();
@@ -52,7 +52,7 @@ pub(crate) async fn list(call: Call) -> Answer {
         (status = 404, body = ErrorBody), (status = 412, body = ErrorBody), (status = 416, body = ErrorBody),
         (status = 502, description = "The object store that has the file cannot be read", body = ErrorBody),
         (status = 503, body = ErrorBody))))]
-pub(crate) async fn get(call: Call) -> Answer {
+pub(crate) async fn get(call: Call) -> HandlerResult {
     let file = files::find(&call).await?;
     Ok(files::download(&call, &file).await?)
 }
@@ -69,8 +69,8 @@ pub(crate) async fn get(call: Call) -> Answer {
         (status = 201, body = File), (status = 400, body = ErrorBody), (status = 401, body = ErrorBody),
         (status = 403, description = "The hub has no room", body = ErrorBody), (status = 409, body = ErrorBody),
         (status = 412, body = ErrorBody), (status = 413, body = ErrorBody), (status = 503, body = ErrorBody))))]
-pub(crate) async fn put(mut call: Call) -> Answer {
-    let mut body = LongBody::take(&mut call)?;
+pub(crate) async fn put(mut call: Call) -> HandlerResult {
+    let mut body = StreamingBody::take(&mut call)?;
     let file = match Box::pin(store(&call, &mut body)).await {
         Ok(file) => File::new(file, &call.edge().hub()),
         Err(failure) => {
@@ -92,12 +92,12 @@ pub(crate) async fn put(mut call: Call) -> Answer {
     responses(
         (status = 204), (status = 400, body = ErrorBody), (status = 401, body = ErrorBody),
         (status = 404, body = ErrorBody), (status = 412, body = ErrorBody), (status = 503, body = ErrorBody))))]
-pub(crate) async fn delete(call: Call) -> Answer {
+pub(crate) async fn delete(call: Call) -> HandlerResult {
     files::delete(&call).await?;
-    respond::nothing()
+    respond::no_content()
 }
 
-async fn store(call: &Call, body: &mut LongBody) -> Result<StoredFile, FileFailure> {
+async fn store(call: &Call, body: &mut StreamingBody) -> Result<StoredFile, FileFailure> {
     let name = files::name(call)?;
     let headers = call.headers();
     let condition = files::write_condition(headers, call.hub().file(&name).await?.as_ref())?;

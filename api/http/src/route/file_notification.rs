@@ -9,7 +9,7 @@ use super::devicebound::lock;
 use crate::call::Call;
 #[cfg(test)]
 use crate::dto::ErrorBody;
-use crate::respond::{self, Answer};
+use crate::respond::{self, HandlerResult};
 
 /// Receives the next notification of an uploaded file, and locks it.
 ///
@@ -22,9 +22,9 @@ use crate::respond::{self, Answer};
             headers(("ETag" = String))),
         (status = 204, description = "There is none"),
         (status = 400, body = ErrorBody), (status = 401, body = ErrorBody), (status = 503, body = ErrorBody))))]
-pub(crate) async fn get(call: Call) -> Answer {
+pub(crate) async fn get(call: Call) -> HandlerResult {
     let Some(received) = call.hub().receive_file_notification().await? else {
-        return respond::nothing();
+        return respond::no_content();
     };
     let notification = &received.notification;
     let hub = call.edge().hub();
@@ -49,7 +49,7 @@ pub(crate) async fn get(call: Call) -> Answer {
         (status = 204), (status = 400, body = ErrorBody), (status = 401, body = ErrorBody),
         (status = 412, description = "The notification is not, or no longer, locked under the token",
             body = ErrorBody))))]
-pub(crate) async fn delete(call: Call) -> Answer {
+pub(crate) async fn delete(call: Call) -> HandlerResult {
     settle(&call, Settlement::Complete).await
 }
 
@@ -60,13 +60,13 @@ pub(crate) async fn delete(call: Call) -> Answer {
     responses(
         (status = 204), (status = 400, body = ErrorBody), (status = 401, body = ErrorBody),
         (status = 412, body = ErrorBody))))]
-pub(crate) async fn abandon(call: Call) -> Answer {
+pub(crate) async fn abandon(call: Call) -> HandlerResult {
     settle(&call, Settlement::Abandon).await
 }
 
-async fn settle(call: &Call, how: Settlement) -> Answer {
+async fn settle(call: &Call, settlement: Settlement) -> HandlerResult {
     call.hub()
-        .settle_file_notification(lock(call)?, how)
+        .settle_file_notification(lock(call)?, settlement)
         .await?;
-    respond::nothing()
+    respond::no_content()
 }

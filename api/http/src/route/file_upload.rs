@@ -13,7 +13,7 @@ use crate::call::Call;
 use crate::dto::ErrorBody;
 use crate::error::ApiError;
 use crate::headers;
-use crate::respond::{self, Answer};
+use crate::respond::{self, HandlerResult};
 
 #[derive(Deserialize)]
 #[cfg_attr(test, derive(utoipa::ToSchema))]
@@ -62,7 +62,7 @@ struct FileUploadResult {
         (status = 403, description = "The device has too many unfinished uploads (403006), or the hub has no room \
             (403002)", body = ErrorBody),
         (status = 503, body = ErrorBody))))]
-pub(crate) async fn start(mut call: Call) -> Answer {
+pub(crate) async fn start(mut call: Call) -> HandlerResult {
     let (_, credential) = call.admit(&call.device()?).await?;
     let device = call.device_id()?;
     let request: FileUploadRequest = call.json().await?;
@@ -88,7 +88,7 @@ pub(crate) async fn start(mut call: Call) -> Answer {
         (status = 400, description = "The upload is unknown (400015), has expired (400016), or is reported as a \
             success although its name has no file", body = ErrorBody),
         (status = 401, body = ErrorBody), (status = 503, body = ErrorBody))))]
-pub(crate) async fn finish(mut call: Call) -> Answer {
+pub(crate) async fn finish(mut call: Call) -> HandlerResult {
     call.admit(&call.device()?).await?;
     let device = call.device_id()?;
     let result: FileUploadResult = call.json().await?;
@@ -104,13 +104,14 @@ pub(crate) async fn finish(mut call: Call) -> Answer {
         .finish_upload(&device, upload, result.is_success)
         .await?;
     if !result.is_success {
-        let short = |value: Option<Value>| value.map(|value| format!("{:.200}", value.to_string()));
-        let status = short(result.status_code);
-        let description = short(result.status_description);
+        let truncate =
+            |value: Option<Value>| value.map(|value| format!("{:.200}", value.to_string()));
+        let status = truncate(result.status_code);
+        let description = truncate(result.status_description);
         let hub = call.edge().hub_label();
         tracing::info!(hub, %device, %upload, status, description, "a device reports a failed upload");
     }
-    respond::nothing()
+    respond::no_content()
 }
 
 /// Reports the result of the upload that the path names.
@@ -122,16 +123,16 @@ pub(crate) async fn finish(mut call: Call) -> Answer {
     responses(
         (status = 204), (status = 400, body = ErrorBody), (status = 401, body = ErrorBody),
         (status = 503, body = ErrorBody))))]
-pub(crate) async fn finish_named(call: Call) -> Answer {
+pub(crate) async fn finish_named(call: Call) -> HandlerResult {
     finish(call).await
 }
 
 /// Returns the host that the device connected to, which it is known to reach. An upload's token names no hub, so a host
 /// that would select another hub is replaced by this hub's name.
 fn upload_host(call: &Call) -> String {
-    let dialed = headers::host(&call.request);
-    match call.state().edge.for_request(&dialed, None) {
-        Ok(edge) if !dialed.is_empty() && edge.unit().id() == call.edge().unit().id() => dialed,
+    let host = headers::host(&call.request);
+    match call.state().edge.for_request(&host, None) {
+        Ok(edge) if !host.is_empty() && edge.unit().id() == call.edge().unit().id() => host,
         _ => call.edge().hub().to_string(),
     }
 }

@@ -1,4 +1,4 @@
-//! `/devices/{id}/modules/$edgeHub/…`: what an IoT Edge gateway asks for itself and for the devices below it.
+//! `/devices/{id}/modules/$edgeHub/…`: the requests that an IoT Edge gateway makes for itself and its descendants.
 //!
 //! The guard has checked the token of `$edgeHub`. A request names a chain of ids from its target up to the gateway,
 //! such as `leaf;child;top`, which must agree with the parents in the registry.
@@ -37,17 +37,17 @@ routes! {
 /// Returns the first device of a chain, if it is the calling gateway or below it.
 ///
 /// Errors: IotHubUnauthorized for a wrong chain, and for a device that is unknown or not below the gateway.
-async fn target_of(call: &Call, chain: &str) -> Result<DeviceId, ApiError> {
+async fn authorize_target(call: &Call, chain: &str) -> Result<DeviceId, ApiError> {
     let first = chain.split(';').find(|id| !id.is_empty());
     let target = DeviceId::parse(first.unwrap_or_default());
     let target = target.map_err(|error| ApiError::invalid(format!("authChain: {error}")))?;
-    check_below(call, &call.device_id()?, &target, Some(chain)).await?;
+    check_descendant(call, &call.device_id()?, &target, Some(chain)).await?;
     Ok(target)
 }
 
-/// Errors: IotHubUnauthorized unless the target is the gateway or below it. The cause stays in the log, so that a
+/// Errors: IotHubUnauthorized unless the target is the gateway or below it. The cause is only logged, so that a
 /// gateway cannot probe for device ids.
-async fn check_below(
+async fn check_descendant(
     call: &Call,
     gateway: &DeviceId,
     target: &DeviceId,

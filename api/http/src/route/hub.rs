@@ -13,7 +13,7 @@ use crate::dto::{ErrorBody, HubSchema};
 use crate::error::{ApiError, Code};
 use crate::filter;
 use crate::headers::if_match;
-use crate::respond::{self, Answer};
+use crate::respond::{self, HandlerResult};
 
 /// Reads the configuration of the hub. Roost's own.
 #[cfg_attr(test, utoipa::path(get, path = "/admin/hub", tag = "admin", operation_id = "getHub",
@@ -21,7 +21,7 @@ use crate::respond::{self, Answer};
         (status = 200, body = HubSchema, headers(("ETag" = String))),
         (status = 400, body = ErrorBody),
         (status = 401, body = ErrorBody), (status = 503, body = ErrorBody))))]
-pub(crate) async fn get(call: Call) -> Answer {
+pub(crate) async fn get(call: Call) -> HandlerResult {
     hub_response(&call.hub().settings()?)
 }
 
@@ -36,11 +36,11 @@ pub(crate) async fn get(call: Call) -> Answer {
             body = ErrorBody),
         (status = 401, body = ErrorBody), (status = 409, body = ErrorBody),
         (status = 412, body = ErrorBody), (status = 503, body = ErrorBody))))]
-pub(crate) async fn patch(mut call: Call) -> Answer {
+pub(crate) async fn patch(mut call: Call) -> HandlerResult {
     let precondition = if_match(call.headers()).unwrap_or(Precondition::None);
     let changes: Map<String, Value> = call.json().await?;
-    let (present, _) = call.hub().settings()?;
-    let changes = named(changes, &present, "")?;
+    let (current, _) = call.hub().settings()?;
+    let changes = normalize_names(changes, &current, "")?;
     Record::set_details(&call.request, &assignments(&changes, "").join("; "));
     check_new_name(&call, &changes)?;
     if !call.query.flag("force")?
@@ -50,7 +50,7 @@ pub(crate) async fn patch(mut call: Call) -> Answer {
     }
     if changes
         .get("name")
-        .is_some_and(|name| *name != present["name"])
+        .is_some_and(|name| *name != current["name"])
     {
         Box::pin(store_original_name(&call)).await?;
     }
@@ -97,7 +97,7 @@ fn check_lock_out(call: &Call, changes: &Value) -> Result<(), ApiError> {
     )))
 }
 
-/// Returns whether some credential opens the routes about the cluster under `access`.
+/// Returns whether any credential is authorized for the cluster routes under `access`.
 fn has_operator(call: &Call, access: &AccessSettings) -> bool {
     let meta = call.edge().unit().cluster().meta();
     let has_cluster_key = meta.borrow().cluster_key.is_some();
@@ -144,12 +144,12 @@ fn check_new_name(call: &Call, changes: &Map<String, Value>) -> Result<(), ApiEr
 /// Normalizes the setting names in `changes`. `section` is their prefix, including the trailing dot.
 ///
 /// Errors: ArgumentInvalid for an unknown or duplicate setting.
-fn named(
+fn normalize_names(
     changes: Map<String, Value>,
-    present: &Value,
+    current: &Value,
     section: &str,
 ) -> Result<Map<String, Value>, ApiError> {
-    let known: Vec<&str> = present
+    let known: Vec<&str> = current
         .as_object()
         .into_iter()
         .flat_map(Map::keys)
@@ -158,20 +158,21 @@ fn named(
     let mut all = Map::new();
     for (given, value) in changes {
         let Some(name) = known.iter().find(|name| name.eq_ignore_ascii_case(&given)) else {
-            let meant = nearest(&given, known.iter().copied(), Reach::Qualified);
-            let meant = meant.map_or_else(String::new, |meant| {
-                format!(", did you mean {section}{meant}?")
+            let suggestion = nearest(&given, known.iter().copied(), Reach::Qualified);
+            let suggestion = suggestion.map_or_else(String::new, |suggestion| {
+                format!(", did you mean {section}{suggestion}?")
             });
             let given: String = given.chars().take(64).collect();
-            let text = format!("{section}{given} is no setting of a hub{meant}");
+            let text = format!("{section}{given} is no setting of a hub{suggestion}");
             return Err(ApiError::invalid(text));
         };
-        let value = match value {
-            Value::Object(inner) if present[*name].is_object() => {
-                Value::Object(named(inner, &present[*name], &format!("{section}{name}."))?)
-            }
-            value => value,
-        };
+        let value =
+            match value {
+                Value::Object(inner) if current[*name].is_object() => Value::Object(
+                    normalize_names(inner, &current[*name], &format!("{section}{name}."))?,
+                ),
+                value => value,
+            };
         if all.insert((*name).to_owned(), value).is_some() {
             let text = format!("{section}{name} appears more than once, in another letter case");
             return Err(ApiError::invalid(text));
@@ -190,7 +191,7 @@ fn assignments(changes: &Map<String, Value>, section: &str) -> Vec<String> {
     assignments.collect()
 }
 
-fn hub_response((settings, etag): &(Value, ETag)) -> Answer {
+fn hub_response((settings, etag): &(Value, ETag)) -> HandlerResult {
     respond::tagged(StatusCode::OK, &etag.to_string(), settings)
 }
 
@@ -201,10 +202,9 @@ mod tests {
     use super::*;
 
     fn read(changes: &Value) -> Result<Value, String> {
-        let present = json!({"name": "h", "limits": {"max_policies": 64}});
+        let current = json!({"name": "h", "limits": {"max_policies": 64}});
         let changes = changes.as_object().cloned().unwrap();
-        let named = named(changes, &present, "");
-        named
+        normalize_names(changes, &current, "")
             .map(Value::Object)
             .map_err(|error| error.text().to_owned())
     }
@@ -224,17 +224,24 @@ mod tests {
         let changes = json!({"Name": null, "limits": {"MAX_POLICIES": 3}});
         let expected = json!({"name": null, "limits": {"max_policies": 3}});
         assert_eq!(read(&changes), Ok(expected));
-        let told = read(&json!({"name": "a", "Name": "b"})).unwrap_err();
-        assert!(told.contains("more than once"), "{told}");
-        let told = read(&json!({"limits": {"max_policy": 3}})).unwrap_err();
-        assert!(told.contains("did you mean limits.max_policies?"), "{told}");
+        let message = read(&json!({"name": "a", "Name": "b"})).unwrap_err();
+        assert!(message.contains("more than once"), "{message}");
+        let message = read(&json!({"limits": {"max_policy": 3}})).unwrap_err();
+        assert!(
+            message.contains("did you mean limits.max_policies?"),
+            "{message}"
+        );
     }
 
     #[test]
-    fn a_long_name_above_many_fields_is_logged_once() {
-        let members: Map<_, _> = (0..1000).map(|n| (n.to_string(), json!(0))).collect();
-        let changes = json!({"aliases": {"x".repeat(10_000): members}});
-        let told = assignments(changes.as_object().unwrap(), "").concat();
-        assert!(told.len() < changes.to_string().len(), "{}", told.len());
+    fn a_long_parent_name_is_logged_once() {
+        let fields: Map<_, _> = (0..1000).map(|n| (n.to_string(), json!(0))).collect();
+        let changes = json!({"aliases": {"x".repeat(10_000): fields}});
+        let message = assignments(changes.as_object().unwrap(), "").concat();
+        assert!(
+            message.len() < changes.to_string().len(),
+            "{}",
+            message.len()
+        );
     }
 }

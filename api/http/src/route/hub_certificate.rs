@@ -8,7 +8,7 @@ use crate::call::Call;
 #[cfg(test)]
 use crate::dto::ErrorBody;
 use crate::error::{ApiError, Code};
-use crate::respond::{self, Answer};
+use crate::respond::{self, HandlerResult};
 
 /// Describes the hub's own server certificate; its key is never shown. Roost's own.
 #[cfg_attr(test, utoipa::path(get, path = "/admin/hub/certificate", tag = "admin",
@@ -16,7 +16,7 @@ use crate::respond::{self, Answer};
     responses(
         (status = 200, body = HubCertificate), (status = 400, body = ErrorBody),
         (status = 401, body = ErrorBody), (status = 404, body = ErrorBody))))]
-pub(crate) async fn get(call: Call) -> Answer {
+pub(crate) async fn get(call: Call) -> HandlerResult {
     let text = "the hub has no certificate of its own: clients see the node's";
     let summary = call
         .edge()
@@ -30,7 +30,7 @@ pub(crate) async fn get(call: Call) -> Answer {
     operation_id = "getServedCertificate",
     responses((status = 200, body = HubCertificate), (status = 400, body = ErrorBody),
         (status = 401, body = ErrorBody), (status = 404, body = ErrorBody))))]
-pub(crate) async fn get_served(call: Call) -> Answer {
+pub(crate) async fn get_served(call: Call) -> HandlerResult {
     let summary = call.edge().served_certificate();
     let summary =
         summary.ok_or_else(|| ApiError::new(Code::NOT_FOUND, "this node has no certificate"))?;
@@ -47,7 +47,7 @@ pub(crate) async fn get_served(call: Call) -> Answer {
         (status = 200, body = HubCertificate), (status = 400, body = ErrorBody),
         (status = 401, body = ErrorBody), (status = 409, body = ErrorBody),
         (status = 503, body = ErrorBody))))]
-pub(crate) async fn put(mut call: Call) -> Answer {
+pub(crate) async fn put(mut call: Call) -> HandlerResult {
     let request: NewHubCertificate = call.json().await?;
     let (Some(chain_pem), Some(key_pem)) = (request.certificate, request.key) else {
         return Err(ApiError::missing(
@@ -72,9 +72,9 @@ pub(crate) async fn put(mut call: Call) -> Answer {
     responses(
         (status = 204), (status = 400, body = ErrorBody), (status = 401, body = ErrorBody),
         (status = 409, body = ErrorBody), (status = 503, body = ErrorBody))))]
-pub(crate) async fn delete(call: Call) -> Answer {
+pub(crate) async fn delete(call: Call) -> HandlerResult {
     store_certificate(&call, None).await?;
-    respond::nothing()
+    respond::no_content()
 }
 
 async fn store_certificate(

@@ -17,7 +17,7 @@ use crate::dto::ErrorBody;
 use crate::error::ApiError;
 use crate::json::UnknownFields;
 use crate::offload;
-use crate::respond::{self, Answer};
+use crate::respond::{self, HandlerResult};
 
 const MAX_PAGE_JOBS: u32 = 100;
 /// A page ends early once its jobs reach this size.
@@ -36,14 +36,14 @@ const STATUSES: [&str; 8] = [
 /// Schedules a twin update or a direct method for many devices.
 #[cfg_attr(test, utoipa::path(put, path = "/jobs/v2/{id}", tag = "service", operation_id = "createJob",
     params(("id" = String, Path, description = "Job id, case-sensitive"),
-        ("dryRun" = Option<bool>, Query, description = "Roost's own: counts the targets, and stores nothing")),
+        ("dryRun" = Option<bool>, Query, description = "Roost extension: counts the targets, and stores nothing")),
     request_body = JobRequest,
     responses(
         (status = 200, body = JobDocument), (status = 400, body = ErrorBody), (status = 401, body = ErrorBody),
         (status = 409, description = "The id is taken (409104), or the upgrade is unfinished", body = ErrorBody),
         (status = 429, description = "Too many jobs are queued or running", body = ErrorBody),
         (status = 503, body = ErrorBody))))]
-pub(crate) async fn put(mut call: Call) -> Answer {
+pub(crate) async fn put(mut call: Call) -> HandlerResult {
     let id = id(&call)?;
     let is_dry_run = call.query.flag("dryRun")?;
     let body = call.json_body().await?;
@@ -51,7 +51,7 @@ pub(crate) async fn put(mut call: Call) -> Answer {
     let path_id = id.clone();
     let parsed = offload::run(body.len(), move || {
         let body = crate::json::text(&body)?;
-        let request: JobRequest = UnknownFields::Ignore.read_to_pass_on("the body", &body)?;
+        let request: JobRequest = UnknownFields::Ignore.read_verbatim("the body", &body)?;
         let draft = request.into_draft(&path_id, &limits)?;
         let warnings = ignored::warnings(&body, draft.action.kind());
         Ok::<_, ApiError>((draft, warnings))
@@ -81,13 +81,13 @@ pub(crate) async fn put(mut call: Call) -> Answer {
     respond::document(&document)
 }
 
-/// Reads a job with its present counts. For an import or export job the status is `unknown`.
+/// Reads a job with its current counts. For an import or export job the status is `unknown`.
 #[cfg_attr(test, utoipa::path(get, path = "/jobs/v2/{id}", tag = "service", operation_id = "getJob",
     params(("id" = String, Path, description = "Job id, case-sensitive")),
     responses(
         (status = 200, body = JobDocument), (status = 400, body = ErrorBody), (status = 401, body = ErrorBody),
         (status = 404, body = ErrorBody), (status = 503, body = ErrorBody))))]
-pub(crate) async fn get(call: Call) -> Answer {
+pub(crate) async fn get(call: Call) -> HandlerResult {
     let id = id(&call)?;
     if let Some(view) = call.hub().job(&id).await? {
         return respond_with(&call, view);
@@ -117,13 +117,15 @@ pub(crate) async fn get(call: Call) -> Answer {
     responses(
         (status = 200, body = Vec<JobDocument>, headers(("x-ms-continuation" = String))),
         (status = 400, body = ErrorBody), (status = 401, body = ErrorBody), (status = 503, body = ErrorBody))))]
-pub(crate) async fn list(call: Call) -> Answer {
-    let given = |name| Ok::<_, ApiError>(call.query.get(name)?.filter(|text| !text.is_empty()));
-    let kind = given("jobType")?.map(|text| parse_kind("jobType", text).ok());
-    let status = given("jobStatus")?;
-    if let Some(status) =
-        status.filter(|text| !STATUSES.iter().any(|one| one.eq_ignore_ascii_case(text)))
-    {
+pub(crate) async fn list(call: Call) -> HandlerResult {
+    let parameter = |name| Ok::<_, ApiError>(call.query.get(name)?.filter(|text| !text.is_empty()));
+    let kind = parameter("jobType")?.map(|text| parse_kind("jobType", text).ok());
+    let status = parameter("jobStatus")?;
+    if let Some(status) = status.filter(|text| {
+        !STATUSES
+            .iter()
+            .any(|entry| entry.eq_ignore_ascii_case(text))
+    }) {
         return Err(ApiError::unknown_value("jobStatus", status, &STATUSES));
     }
     let mut limit = page_size(call.headers(), MAX_PAGE_JOBS)? as usize;
@@ -173,7 +175,7 @@ pub(crate) async fn list(call: Call) -> Answer {
         (status = 200, body = JobDocument), (status = 400, body = ErrorBody), (status = 401, body = ErrorBody),
         (status = 404, body = ErrorBody),
         (status = 503, description = "Not every partition has logged it; repeat the request", body = ErrorBody))))]
-pub(crate) async fn cancel(call: Call) -> Answer {
+pub(crate) async fn cancel(call: Call) -> HandlerResult {
     respond_with(&call, call.hub().cancel_job(&id(&call)?).await?)
 }
 
@@ -184,7 +186,7 @@ pub(crate) async fn cancel(call: Call) -> Answer {
         (status = 200, body = JobDocument), (status = 400, body = ErrorBody), (status = 401, body = ErrorBody),
         (status = 404, body = ErrorBody), (status = 409, description = "The job has ended", body = ErrorBody),
         (status = 503, description = "Not every partition has logged it; repeat the request", body = ErrorBody))))]
-pub(crate) async fn pause(call: Call) -> Answer {
+pub(crate) async fn pause(call: Call) -> HandlerResult {
     respond_with(&call, call.hub().pause_job(&id(&call)?).await?)
 }
 
@@ -195,11 +197,11 @@ pub(crate) async fn pause(call: Call) -> Answer {
         (status = 200, body = JobDocument), (status = 400, body = ErrorBody), (status = 401, body = ErrorBody),
         (status = 404, body = ErrorBody), (status = 409, description = "The job has ended", body = ErrorBody),
         (status = 503, description = "Not every partition has logged it; repeat the request", body = ErrorBody))))]
-pub(crate) async fn resume(call: Call) -> Answer {
+pub(crate) async fn resume(call: Call) -> HandlerResult {
     respond_with(&call, call.hub().resume_job(&id(&call)?).await?)
 }
 
-fn respond_with(call: &Call, view: JobView) -> Answer {
+fn respond_with(call: &Call, view: JobView) -> HandlerResult {
     respond::document(&JobDocument::new(view, now(call)))
 }
 

@@ -8,7 +8,7 @@ use crate::call::Call;
 use crate::dto::ErrorBody;
 use crate::error::ApiError;
 use crate::files;
-use crate::respond::{self, Answer};
+use crate::respond::{self, HandlerResult};
 
 /// Issues a new link to a file that a job has handed to the device. Roost's own.
 #[cfg_attr(test, utoipa::path(get, path = "/devices/{id}/jobs/{jobId}/files/{path}", tag = "device", operation_id = "renewDeviceLink",
@@ -18,7 +18,7 @@ use crate::respond::{self, Answer};
         (status = 200, description = "`url`, `size`, `sha256` and `expires`", body = serde_json::Value),
         (status = 400, body = ErrorBody), (status = 401, body = ErrorBody), (status = 403, body = ErrorBody),
         (status = 404, body = ErrorBody), (status = 503, body = ErrorBody))))]
-pub(crate) async fn device(call: Call) -> Answer {
+pub(crate) async fn device(call: Call) -> HandlerResult {
     renew(&call, call.device()?).await
 }
 
@@ -31,11 +31,11 @@ pub(crate) async fn device(call: Call) -> Answer {
         (status = 200, description = "`url`, `size`, `sha256` and `expires`", body = serde_json::Value),
         (status = 400, body = ErrorBody), (status = 401, body = ErrorBody), (status = 403, body = ErrorBody),
         (status = 404, body = ErrorBody), (status = 503, body = ErrorBody))))]
-pub(crate) async fn module(call: Call) -> Answer {
+pub(crate) async fn module(call: Call) -> HandlerResult {
     renew(&call, call.module()?).await
 }
 
-async fn renew(call: &Call, identity: Identity) -> Answer {
+async fn renew(call: &Call, identity: Identity) -> HandlerResult {
     let (_, credential) = call.admit(&identity).await?;
     let job = JobId::parse(call.params.get("jobId"))
         .map_err(|error| ApiError::invalid(error.to_string()))?;

@@ -9,7 +9,7 @@ use crate::call::Call;
 use crate::dto::ErrorBody;
 use crate::dto::{RegenerateKeysRequest, RegenerateKeysResult};
 use crate::error::ApiError;
-use crate::respond::{self, Answer};
+use crate::respond::{self, HandlerResult};
 
 /// Replaces or swaps the keys of up to 100 devices and modules; connections that use a replaced key are closed.
 #[cfg_attr(test, utoipa::path(post, path = "/devices/keys/regenerate", tag = "registry",
@@ -21,7 +21,7 @@ use crate::respond::{self, Answer};
         (status = 400, description = "All failed, or the request itself is wrong",
             body = RegenerateKeysResult),
         (status = 401, body = ErrorBody))))]
-pub(crate) async fn regenerate(mut call: Call) -> Answer {
+pub(crate) async fn regenerate(mut call: Call) -> HandlerResult {
     let request: RegenerateKeysRequest = call.json().await?;
     let which = request.which()?;
     let devices = request.devices.unwrap_or_default();
@@ -56,7 +56,7 @@ pub(crate) async fn regenerate(mut call: Call) -> Answer {
             Ok(_) => changed.push(item),
             Err(error) => changed.extend(item.after_failure(error.code().number())),
         }
-        result.take(&identity, outcome);
+        result.add_outcome(&identity, outcome);
     }
     Record::set_items(&call.request, changed);
     let rotated = result.rotated_keys.len();

@@ -9,8 +9,8 @@ use crate::call::Call;
 #[cfg(test)]
 use crate::dto::ErrorBody;
 use crate::error::ApiError;
-use crate::respond::{self, Answer};
-use answer::MethodAnswerDocument;
+use crate::respond::{self, HandlerResult};
+use answer::MethodResponseDocument;
 pub(crate) use request::MethodRequest;
 
 /// Invokes a direct method on a device and waits for its response.
@@ -19,18 +19,18 @@ pub(crate) use request::MethodRequest;
     params(("id" = String, Path, description = "Device id, case-sensitive")),
     request_body = MethodRequest,
     responses(
-        (status = 200, description = "The device has answered, with whatever status it chose",
-            body = MethodAnswerDocument),
+        (status = 200, description = "The device responded, with any status",
+            body = MethodResponseDocument),
         (status = 400, body = ErrorBody), (status = 401, body = ErrorBody),
         (status = 403, description = "The device is disabled, or too many calls wait for it",
             body = ErrorBody),
         (status = 404, description = "404001: no such device. 404103: it is not online",
             body = ErrorBody),
         (status = 413, description = "The payload is too large", body = ErrorBody),
-        (status = 502, description = "The device's answer is not JSON, or too large",
+        (status = 502, description = "The device's response is not JSON, or too large",
             body = ErrorBody),
         (status = 504, description = "The device did not answer in time", body = ErrorBody))))]
-pub(crate) async fn invoke_device(call: Call) -> Answer {
+pub(crate) async fn invoke_device(call: Call) -> HandlerResult {
     let device = call.device()?;
     invoke(call, device).await
 }
@@ -43,24 +43,24 @@ pub(crate) async fn invoke_device(call: Call) -> Answer {
         ("mid" = String, Path, description = "Module id, case-sensitive")),
     request_body = MethodRequest,
     responses(
-        (status = 200, description = "The module has answered, with whatever status it chose",
-            body = MethodAnswerDocument),
+        (status = 200, description = "The module responded, with any status",
+            body = MethodResponseDocument),
         (status = 400, body = ErrorBody), (status = 401, body = ErrorBody),
         (status = 403, description = "The device is disabled, or too many calls wait for the module",
             body = ErrorBody),
         (status = 404, description = "404010: no such module. 404103: it is not online",
             body = ErrorBody),
         (status = 413, description = "The payload is too large", body = ErrorBody),
-        (status = 502, description = "The module's answer is not JSON, or too large",
+        (status = 502, description = "The module's response is not JSON, or too large",
             body = ErrorBody),
         (status = 504, description = "The module did not answer in time", body = ErrorBody))))]
-pub(crate) async fn invoke_module(call: Call) -> Answer {
+pub(crate) async fn invoke_module(call: Call) -> HandlerResult {
     let module = call.module()?;
     invoke(call, module).await
 }
 
-async fn invoke(mut call: Call, identity: Identity) -> Answer {
-    let request: MethodRequest = call.json_to_pass_on().await?;
+async fn invoke(mut call: Call, identity: Identity) -> HandlerResult {
+    let request: MethodRequest = call.json_verbatim().await?;
     respond::document(&call_device(&call, &identity, request).await?)
 }
 
@@ -68,11 +68,11 @@ pub(super) async fn call_device(
     call: &Call,
     identity: &Identity,
     request: MethodRequest,
-) -> Result<MethodAnswerDocument, ApiError> {
+) -> Result<MethodResponseDocument, ApiError> {
     let max_payload_bytes = call.edge().limits().max_method_payload_bytes;
     let method = request.into_call(max_payload_bytes)?;
-    let answer = call.hub().invoke_method(identity, method).await;
+    let result = call.hub().invoke_method(identity, method).await;
     // Always report the actual reason: "try again" is bad advice if the device may have run the method.
-    let answer = answer.map_err(|error| ApiError::new(error.code(), error.to_string()))?;
-    MethodAnswerDocument::new(answer)
+    let response = result.map_err(|error| ApiError::new(error.code(), error.to_string()))?;
+    MethodResponseDocument::new(response)
 }

@@ -10,7 +10,7 @@ use crate::dto::ErrorBody;
 use crate::dto::{AuthenticationRequest, ModuleDocument, ModuleRequest};
 use crate::error::ApiError;
 use crate::headers::{if_match, if_none_match};
-use crate::respond::Answer;
+use crate::respond::HandlerResult;
 use crate::{credentials, respond, throttle};
 
 /// The `api-version` of IoT Edge's identity service, which treats every status but 200 as a failure. Source:
@@ -26,7 +26,7 @@ const IDENTITY_SERVICE_VERSION: &str = "2017-11-08-preview";
         (status = 200, body = Vec<ModuleDocument>),
         (status = 400, body = ErrorBody), (status = 401, body = ErrorBody),
         (status = 404, body = ErrorBody))))]
-pub(crate) async fn list(call: Call) -> Answer {
+pub(crate) async fn list(call: Call) -> HandlerResult {
     let views = call.hub().modules(&call.device()?).await?;
     respond::document(
         &views
@@ -48,7 +48,7 @@ pub(crate) async fn list(call: Call) -> Answer {
         (status = 304, description = "The ETag still matches"),
         (status = 400, body = ErrorBody), (status = 401, body = ErrorBody),
         (status = 404, body = ErrorBody))))]
-pub(crate) async fn get(call: Call) -> Answer {
+pub(crate) async fn get(call: Call) -> HandlerResult {
     let view = call.hub().identity(&call.module()?).await?;
     if if_none_match(call.headers(), view.record.etag) {
         return respond::not_modified(&view.record.etag.to_string());
@@ -73,7 +73,7 @@ pub(crate) async fn get(call: Call) -> Answer {
         (status = 409, description = "The module to create already exists", body = ErrorBody),
         (status = 412, description = "The ETag does not match", body = ErrorBody),
         (status = 413, description = "The device or the hub has reached its limit of identities", body = ErrorBody))))]
-pub(crate) async fn put(mut call: Call) -> Answer {
+pub(crate) async fn put(mut call: Call) -> HandlerResult {
     let (device, module) = call.module_id()?;
     let request: ModuleRequest = call.json().await?;
     let view = store(&call, device, module, request).await?;
@@ -127,15 +127,15 @@ pub(super) async fn store(
         (status = 204), (status = 400, body = ErrorBody), (status = 401, body = ErrorBody),
         (status = 404, body = ErrorBody),
         (status = 412, body = ErrorBody))))]
-pub(crate) async fn delete(call: Call) -> Answer {
+pub(crate) async fn delete(call: Call) -> HandlerResult {
     let precondition = if_match(call.headers()).unwrap_or(Precondition::None);
     call.hub()
         .delete_identity(&call.module()?, precondition)
         .await?;
-    respond::nothing()
+    respond::no_content()
 }
 
-/// A module has neither status nor scope.
+/// Builds the draft of a module, which has neither status nor scope.
 fn draft(
     identity: Identity,
     authentication: Option<Authentication>,
@@ -156,7 +156,11 @@ fn document(call: &Call, view: &IdentityView) -> ModuleDocument {
     )
 }
 
-pub(super) fn module_response(call: &Call, status: StatusCode, view: &IdentityView) -> Answer {
+pub(super) fn module_response(
+    call: &Call,
+    status: StatusCode,
+    view: &IdentityView,
+) -> HandlerResult {
     let document = document(call, view);
     respond::tagged(status, &document.etag, &document)
 }

@@ -12,14 +12,14 @@ use crate::dto::ErrorBody;
 use crate::dto::check_policy;
 use crate::error::{ApiError, Code};
 use crate::headers::if_match;
-use crate::respond::{self, Answer};
+use crate::respond::{self, HandlerResult};
 
 /// Lists the shared access policies, without their keys. Roost's own.
 #[cfg_attr(test, utoipa::path(get, path = "/admin/policies", tag = "admin", operation_id = "listPolicies",
     responses(
         (status = 200, body = Vec<PolicyDocument>),
         (status = 400, body = ErrorBody), (status = 401, body = ErrorBody))))]
-pub(crate) async fn list(call: Call) -> Answer {
+pub(crate) async fn list(call: Call) -> HandlerResult {
     let policies = call.hub().policies();
     let documents: Vec<_> = policies.iter().map(PolicyDocument::without_keys).collect();
     respond::document(&documents)
@@ -32,7 +32,7 @@ pub(crate) async fn list(call: Call) -> Answer {
         (status = 200, body = PolicyDocument, headers(("ETag" = String))),
         (status = 400, body = ErrorBody), (status = 401, body = ErrorBody),
         (status = 404, body = ErrorBody))))]
-pub(crate) async fn get(call: Call) -> Answer {
+pub(crate) async fn get(call: Call) -> HandlerResult {
     policy_response(&call, StatusCode::OK, &existing(&call)?)
 }
 
@@ -51,7 +51,7 @@ pub(crate) async fn get(call: Call) -> Answer {
             change policies any more", body = ErrorBody),
         (status = 401, body = ErrorBody), (status = 412, body = ErrorBody),
         (status = 503, body = ErrorBody))))]
-pub(crate) async fn put(mut call: Call) -> Answer {
+pub(crate) async fn put(mut call: Call) -> HandlerResult {
     let precondition = if_match(call.headers()).unwrap_or(Precondition::None);
     let request: PolicyRequest = call.json().await?;
     let name = call.params.get("name");
@@ -75,11 +75,11 @@ pub(crate) async fn put(mut call: Call) -> Answer {
         (status = 204), (status = 400, body = ErrorBody), (status = 401, body = ErrorBody),
         (status = 404, body = ErrorBody), (status = 412, body = ErrorBody),
         (status = 503, body = ErrorBody))))]
-pub(crate) async fn delete(call: Call) -> Answer {
+pub(crate) async fn delete(call: Call) -> HandlerResult {
     let precondition = if_match(call.headers()).unwrap_or(Precondition::None);
     let policy = existing(&call)?;
     call.hub().delete_policy(&policy.name, precondition).await?;
-    respond::nothing()
+    respond::no_content()
 }
 
 /// Regenerates one key of a shared access policy. Device sessions that were opened with the old key are closed before
@@ -95,7 +95,7 @@ pub(crate) async fn delete(call: Call) -> Answer {
         (status = 400, body = ErrorBody), (status = 401, body = ErrorBody),
         (status = 404, body = ErrorBody), (status = 412, body = ErrorBody),
         (status = 503, body = ErrorBody))))]
-pub(crate) async fn regenerate(call: Call) -> Answer {
+pub(crate) async fn regenerate(call: Call) -> HandlerResult {
     let precondition = if_match(call.headers()).unwrap_or(Precondition::None);
     let slot = KeySlot::parse(call.params.get("key"))
         .ok_or_else(|| ApiError::invalid("the key to regenerate is primary or secondary"))?;
@@ -131,7 +131,7 @@ fn existing(call: &Call) -> Result<SharedAccessPolicy, ApiError> {
     })
 }
 
-fn policy_response(call: &Call, status: StatusCode, policy: &SharedAccessPolicy) -> Answer {
+fn policy_response(call: &Call, status: StatusCode, policy: &SharedAccessPolicy) -> HandlerResult {
     let document = if call.allows(Action::ReadKeys) {
         PolicyDocument::with_keys(policy)
     } else {

@@ -19,7 +19,7 @@ use crate::error::ApiError;
 use crate::headers::{self, CONTINUATION_HEADER};
 use crate::json;
 use crate::login_guard::LoginGuard;
-use crate::respond::{self, Answer};
+use crate::respond::{self, HandlerResult};
 
 /// The maximum page size.
 const MAX_PAGE: u32 = 1000;
@@ -90,9 +90,9 @@ fn service(call: &Call) -> Administration {
     let permissions = call
         .principal
         .as_ref()
-        .map_or(Permissions::NONE, |one| one.permissions);
+        .map_or(Permissions::NONE, |principal| principal.permissions);
     let service = Administration::new(call.edge().clone(), permissions);
-    let service = LoginGuard::of_call(call).restrict(service);
+    let service = LoginGuard::for_call(call).restrict(service);
     if call.allows(Action::ReadKeys) {
         service
     } else {
@@ -123,8 +123,11 @@ async fn query_text(call: &mut Call) -> Result<String, ApiError> {
     Ok(request.query.unwrap_or_default())
 }
 
-/// A page as an array. The SDKs for C# and Java choose its class by `item_type`.
-async fn page<T: Serialize + Send + 'static>(item_type: &'static str, page: Page<T>) -> Answer {
+/// Responds with a page as an array. The SDKs for C# and Java choose its class by `item_type`.
+async fn page<T: Serialize + Send + 'static>(
+    item_type: &'static str,
+    page: Page<T>,
+) -> HandlerResult {
     let items = page.items;
     let text =
         crate::offload::always(move || serde_json::to_vec(&items).map_err(ApiError::internal));

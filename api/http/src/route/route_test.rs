@@ -18,7 +18,7 @@ use crate::call::Call;
 use crate::dto::ErrorBody;
 use crate::error::{ApiError, Code};
 use crate::offload;
-use crate::respond::{self, Answer};
+use crate::respond::{self, HandlerResult};
 
 #[derive(Deserialize)]
 #[cfg_attr(test, derive(utoipa::ToSchema))]
@@ -35,13 +35,13 @@ struct TestRequest {
     /// With `tags` and `properties`.
     #[cfg_attr(test, schema(value_type = Option<Object>))]
     twin: Option<Json>,
-    /// Instead of `message` and `twin`: `{partition}-{sequence}` or `latest`, with its sender's present twin.
+    /// Instead of `message` and `twin`: `{partition}-{sequence}` or `latest`, with its sender's current twin.
     event: Option<String>,
 }
 
-/// A message to try conditions on.
-enum Trial {
-    MadeUp(Sample, EventKind),
+/// The message on which conditions are tested.
+enum TestMessage {
+    Synthetic(Sample, EventKind),
     Stored(Box<Message>),
 }
 
@@ -51,27 +51,27 @@ enum Trial {
     responses(
         (status = 200, body = RouteTestResult), (status = 400, body = ErrorBody), (status = 401, body = ErrorBody),
         (status = 404, description = "There is no such event", body = ErrorBody), (status = 503, body = ErrorBody))))]
-pub(crate) async fn one(mut call: Call) -> Answer {
-    let mut request: TestRequest = call.json_to_pass_on().await?;
+pub(crate) async fn one(mut call: Call) -> HandlerResult {
+    let mut request: TestRequest = call.json_verbatim().await?;
     let route = request
         .route
         .take()
         .ok_or_else(|| ApiError::missing("`route` is missing"))?;
     request.routing_source = Some(route.input());
-    let (trial, twin) = Trial::of(request, call.hub()).await?;
-    respond::long_document(usize::MAX, move || Ok(try_one(&route, &trial, &twin))).await
+    let (input, twin) = TestMessage::of(request, call.hub()).await?;
+    respond::large_document(usize::MAX, move || Ok(test_route(&route, &input, &twin))).await
 }
 
-fn try_one(route: &Route, trial: &Trial, twin: &Json) -> RouteTestResult {
+fn test_route(route: &Route, input: &TestMessage, twin: &Json) -> RouteTestResult {
     let details = route.compile().err().map(|error| {
         let location = BTreeMap::<_, Place>::from([("start", error.start), ("end", error.end)]);
         let error = serde_json::json!({"message": error.message, "severity": "error", "location": location});
         serde_json::json!({"compilationErrors": [error]})
     });
     RouteTestResult {
-        result: Some(variant_name(trial.evaluate(route, twin))),
+        result: Some(variant_name(input.evaluate(route, twin))),
         details,
-        ..trial.describe()
+        ..input.describe()
     }
 }
 
@@ -81,25 +81,25 @@ fn try_one(route: &Route, trial: &Trial, twin: &Json) -> RouteTestResult {
     responses(
         (status = 200, body = RouteTestResult), (status = 400, body = ErrorBody), (status = 401, body = ErrorBody),
         (status = 404, description = "There is no such event", body = ErrorBody), (status = 503, body = ErrorBody))))]
-pub(crate) async fn all(mut call: Call) -> Answer {
-    let request: TestRequest = call.json_to_pass_on().await?;
+pub(crate) async fn all(mut call: Call) -> HandlerResult {
+    let request: TestRequest = call.json_verbatim().await?;
     if request.route.is_some() {
         return Err(ApiError::invalid("`route` is for $testnew"));
     }
-    let (trial, twin) = Trial::of(request, call.hub()).await?;
+    let (input, twin) = TestMessage::of(request, call.hub()).await?;
     let routing = call.hub().routing();
-    let try_all = move || {
+    let test_all = move || {
         let mut results = BTreeMap::new();
         let mut matched = Vec::new();
         for routes in [
             &routing.document.routes[..],
             routing.document.fallback_route.as_slice(),
         ] {
-            let is_open = matched.is_empty();
+            let has_no_match = matched.is_empty();
             for route in routes.iter().filter(|route| {
-                is_open && route.is_enabled && route.input().events() == trial.source()
+                has_no_match && route.is_enabled && route.input().events() == input.source()
             }) {
-                let result = trial.evaluate(route, &twin);
+                let result = input.evaluate(route, &twin);
                 results.insert(route.name.clone(), variant_name(result));
                 matched.extend(
                     (result == Truth::True).then(|| serde_json::json!({"properties": route})),
@@ -109,13 +109,13 @@ pub(crate) async fn all(mut call: Call) -> Answer {
         Ok(RouteTestResult {
             routes: Some(matched),
             results,
-            ..trial.describe()
+            ..input.describe()
         })
     };
-    respond::long_document(usize::MAX, try_all).await
+    respond::large_document(usize::MAX, test_all).await
 }
 
-impl Trial {
+impl TestMessage {
     /// Returns the message to test and its sender's twin.
     async fn of(request: TestRequest, hub: &HubClient) -> Result<(Self, Json), ApiError> {
         let Some(event) = request.event else {
@@ -133,7 +133,7 @@ impl Trial {
             let sample = sample.await?;
             let source = request.routing_source.unwrap_or_default().events();
             return Ok((
-                Self::MadeUp(sample, source),
+                Self::Synthetic(sample, source),
                 request.twin.unwrap_or_default(),
             ));
         };
@@ -159,7 +159,7 @@ impl Trial {
 
     fn source(&self) -> EventKind {
         match self {
-            Self::MadeUp(_, source) => *source,
+            Self::Synthetic(_, source) => *source,
             Self::Stored(message) => message.kind(),
         }
     }
@@ -173,7 +173,7 @@ impl Trial {
                 .filter(|_| route.input().events() == self.source()),
             self,
         ) {
-            (Some(condition), Self::MadeUp(sample, _)) => condition.evaluate(sample, twin),
+            (Some(condition), Self::Synthetic(sample, _)) => condition.evaluate(sample, twin),
             (Some(condition), Self::Stored(message)) => condition.evaluate(&**message, twin),
             (None, _) => Truth::False,
         }
@@ -181,16 +181,17 @@ impl Trial {
 
     fn describe(&self) -> RouteTestResult {
         let (fault, stored) = match self {
-            Self::MadeUp(sample, _) => (sample.body_fault(), None),
+            Self::Synthetic(sample, _) => (sample.body_fault(), None),
             Self::Stored(message) => (message.body_fault(), Some(message)),
         };
         let message = stored.map(|message| {
-            let own = message.event.properties.iter();
+            let application = message.event.properties.iter();
             let system = message.system_properties();
             RouteTestMessage {
                 body: message.text().map(Into::into),
                 app_properties: Some(
-                    own.map(|(name, value)| (name.clone(), value.clone().unwrap_or_default()))
+                    application
+                        .map(|(name, value)| (name.clone(), value.clone().unwrap_or_default()))
                         .collect(),
                 ),
                 system_properties: Some(
@@ -210,17 +211,17 @@ impl Trial {
 }
 
 async fn read_event(hub: &HubClient, name: &str) -> Result<Message, ApiError> {
-    let place = if name.eq_ignore_ascii_case("latest") {
+    let position = if name.eq_ignore_ascii_case("latest") {
         latest_event(hub).await?
     } else {
         Some(parse_event(name).ok_or_else(|| {
             ApiError::invalid("`event` is latest, or partition and sequence number as in 2-1041")
         })?)
     };
-    let absent = || ApiError::new(Code::NOT_FOUND, format!("the stream has no event {name}"));
-    let (partition, sequence) = place
+    let not_found = || ApiError::new(Code::NOT_FOUND, format!("the stream has no event {name}"));
+    let (partition, sequence) = position
         .filter(|(partition, _)| partition.get() < hub.partition_count())
-        .ok_or_else(absent)?;
+        .ok_or_else(not_found)?;
     let page = hub
         .read_events(partition, ReadFrom::Sequence(sequence), 1, Duration::ZERO)
         .await?;
@@ -228,7 +229,7 @@ async fn read_event(hub: &HubClient, name: &str) -> Result<Message, ApiError> {
         .events
         .first()
         .filter(|event| event.sequence == sequence)
-        .ok_or_else(absent)?;
+        .ok_or_else(not_found)?;
     Message::decode(partition, sequence, event.enqueued_at, &event.record)
         .map_err(ApiError::internal)
 }

@@ -10,14 +10,14 @@ use crate::call::Call;
 use crate::dto::ErrorBody;
 use crate::headers::if_match;
 use crate::offload;
-use crate::respond::{self, Answer};
+use crate::respond::{self, HandlerResult};
 
 /// Reads the hub's routing. Roost's own.
 #[cfg_attr(test, utoipa::path(get, path = "/admin/routing", tag = "admin", operation_id = "getRouting",
     responses(
         (status = 200, body = roost_admin::Routing, headers(("ETag" = String))),
         (status = 400, body = ErrorBody), (status = 401, body = ErrorBody))))]
-pub(crate) async fn get(call: Call) -> Answer {
+pub(crate) async fn get(call: Call) -> HandlerResult {
     routing_response(&call.hub().routing())
 }
 
@@ -30,7 +30,7 @@ pub(crate) async fn get(call: Call) -> Answer {
         (status = 400, description = "The first error, with its location; nothing was changed", body = ErrorBody),
         (status = 401, body = ErrorBody), (status = 409, body = ErrorBody),
         (status = 412, body = ErrorBody), (status = 503, body = ErrorBody))))]
-pub(crate) async fn put(mut call: Call) -> Answer {
+pub(crate) async fn put(mut call: Call) -> HandlerResult {
     let precondition = if_match(call.headers()).unwrap_or(Precondition::None);
     let document: Routing = call.json().await?;
     let hub = call.hub().clone();
@@ -45,12 +45,12 @@ pub(crate) async fn put(mut call: Call) -> Answer {
         let saved = hub.set_routing(document, precondition).await?;
         Ok((new_servers(&saved.document, &before.document), saved))
     };
-    let (servers, saved) = offload::wait(usize::MAX, save).await?;
+    let (servers, saved) = offload::run_async(usize::MAX, save).await?;
     Record::set_details(&call.request, &[servers, routes].concat().join("; "));
     routing_response(&saved)
 }
 
-/// For the audit log: the servers of new endpoints, and of those whose servers have changed.
+/// Returns audit details with the servers of new endpoints, and of those whose servers have changed.
 fn new_servers(document: &Routing, before: &Routing) -> Vec<String> {
     let all = document.endpoints.iter().filter_map(|(_, endpoint)| {
         let before = before
@@ -64,6 +64,6 @@ fn new_servers(document: &Routing, before: &Routing) -> Vec<String> {
     all.collect()
 }
 
-fn routing_response(routing: &HubRouting) -> Answer {
+fn routing_response(routing: &HubRouting) -> HandlerResult {
     respond::tagged(StatusCode::OK, &routing.etag.to_string(), &routing.document)
 }

@@ -9,7 +9,7 @@ use crate::call::Call;
 #[cfg(test)]
 use crate::dto::ErrorBody;
 use crate::error::{ApiError, Code};
-use crate::respond::{self, Answer};
+use crate::respond::{self, HandlerResult};
 
 /// Dead-letters a pending event, so that the endpoint continues with the next one. Roost's own.
 #[cfg_attr(test, utoipa::path(post, path = "/admin/routing/endpoints/{name}/skip", tag = "admin", operation_id = "skipRoutedEvent",
@@ -19,24 +19,24 @@ use crate::respond::{self, Answer};
         (status = 204, description = "The event is a dead letter"), (status = 400, body = ErrorBody),
         (status = 401, body = ErrorBody),
         (status = 409, body = ErrorBody), (status = 503, body = ErrorBody))))]
-pub(crate) async fn skip(call: Call) -> Answer {
+pub(crate) async fn skip(call: Call) -> HandlerResult {
     let (partition, sequence) =
         event(&call, "event")?.ok_or_else(|| ApiError::missing("`event` is missing"))?;
     Record::set_details(&call.request, &format!("{partition}-{sequence}"));
     call.hub()
         .skip_routed_event(call.params.get("name"), partition, sequence)
         .await?;
-    respond::nothing()
+    respond::no_content()
 }
 
-/// Lists an endpoint's dead letters whose events retention still keeps. Roost's own.
+/// Lists an endpoint's dead letters whose events are still retained. Roost's own.
 #[cfg_attr(test, utoipa::path(get, path = "/admin/routing/endpoints/{name}/deadLetters", tag = "admin", operation_id = "listEndpointDeadLetters",
     params(("name" = String, Path, description = "The endpoint"),
         ("from" = Option<String>, Query, description = "`next` of the previous page")),
     responses(
         (status = 200, body = EndpointDeadLetters), (status = 400, body = ErrorBody), (status = 401, body = ErrorBody),
         (status = 409, body = ErrorBody), (status = 503, body = ErrorBody))))]
-pub(crate) async fn list(call: Call) -> Answer {
+pub(crate) async fn list(call: Call) -> HandlerResult {
     let from = event(&call, "from")?.unwrap_or((PartitionId(0), SequenceNumber::FIRST));
     let Some((partition, page)) = call
         .hub()
@@ -64,11 +64,11 @@ pub(crate) async fn list(call: Call) -> Answer {
         (status = 204, description = "They are being sent"), (status = 400, body = ErrorBody),
         (status = 401, body = ErrorBody), (status = 404, description = "There is no such dead letter", body = ErrorBody),
         (status = 409, body = ErrorBody), (status = 503, body = ErrorBody))))]
-pub(crate) async fn resend(call: Call) -> Answer {
+pub(crate) async fn resend(call: Call) -> HandlerResult {
     let name = call.params.get("name");
     let event = event(&call, "event")?;
     if call.hub().resend_routed_dead_letters(name, event).await? {
-        return respond::nothing();
+        return respond::no_content();
     }
     let which = event.map_or_else(String::new, |(partition, sequence)| {
         format!(" {partition}-{sequence}")
@@ -94,7 +94,7 @@ fn event(
         .transpose()
 }
 
-/// `{partition}-{sequence}`
+/// Parses `{partition}-{sequence}`.
 pub(super) fn parse_event(text: &str) -> Option<(PartitionId, SequenceNumber)> {
     let (partition, sequence) = text.split_once('-')?;
     Some((

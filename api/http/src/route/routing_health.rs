@@ -14,7 +14,7 @@ use serde_json::Value;
 use crate::call::Call;
 #[cfg(test)]
 use crate::dto::ErrorBody;
-use crate::respond::{self, Answer};
+use crate::respond::{self, HandlerResult};
 
 /// The end of the year 9999, after which HTTP has no dates.
 const LAST_SECOND: u64 = 253_402_300_799;
@@ -27,7 +27,7 @@ pub(super) const WITHHELD_REASON: &str = "only an owner can read the reason";
     responses(
         (status = 200, body = RoutingHealth), (status = 400, body = ErrorBody),
         (status = 401, body = ErrorBody), (status = 503, body = ErrorBody))))]
-pub(crate) async fn get(call: Call) -> Answer {
+pub(crate) async fn get(call: Call) -> HandlerResult {
     let all = call.hub().routing_health().await?.into_iter();
     let mut value: Vec<_> = all.map(endpoint_health).collect();
     if !call.allows(Action::ManageHub) {
@@ -91,7 +91,9 @@ fn endpoint_partition((partition, report): (usize, LaneReport)) -> EndpointParti
         failing_since: record.failing_since.map(Timestamp::to_iso),
         lost_count: record.lost_count,
         dead_letter_count: record.set_aside_count,
-        dead_letters: letters.map(|one| dead_letter(partition, one)).collect(),
+        dead_letters: letters
+            .map(|letter| dead_letter(partition, letter))
+            .collect(),
     }
 }
 

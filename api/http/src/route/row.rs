@@ -15,7 +15,7 @@ use roost_model::{Action, Actions};
 use crate::bounds::Bounds;
 use crate::call::Call;
 use crate::json::UnknownFields;
-use crate::respond::Answer;
+use crate::respond::HandlerResult;
 
 /// One row of a table.
 pub(crate) struct Route {
@@ -25,7 +25,7 @@ pub(crate) struct Route {
     /// The parameters that its query has, besides `api-version`.
     pub(crate) query: &'static [&'static str],
     pub(crate) options: Options,
-    pub(crate) handler: fn(Call) -> LocalBoxFuture<'static, Answer>,
+    pub(crate) handler: fn(Call) -> LocalBoxFuture<'static, HandlerResult>,
 }
 
 /// The options in a row's braces.
@@ -118,7 +118,7 @@ impl std::fmt::Debug for Route {
     }
 }
 
-/// Who may call a route.
+/// The authorization that a route requires.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) enum Access {
     /// A policy or user with the action.
@@ -131,7 +131,7 @@ pub(crate) enum Access {
     Public,
     /// The cluster key; until there is one, the owner of the only hub.
     Operator,
-    /// The device itself; the edge checks the credential where the identity lives.
+    /// The device itself; the edge checks the credential at the identity's partition.
     Device,
     /// The `$edgeHub` of the IoT Edge gateway in the path. A policy's token is not accepted.
     Gateway,

@@ -14,7 +14,7 @@ use crate::call::Call;
 #[cfg(test)]
 use crate::dto::ErrorBody;
 use crate::error::ApiError;
-use crate::respond::{self, Answer};
+use crate::respond::{self, HandlerResult};
 
 const MAX_WAIT_SECONDS: u64 = 30;
 
@@ -22,7 +22,7 @@ const MAX_WAIT_SECONDS: u64 = 30;
 #[cfg_attr(test, utoipa::path(get, path = "/admin/backup/slots", tag = "admin", operation_id = "listSlots",
     responses((status = 200, body = Vec<Slot>),
         (status = 400, body = ErrorBody), (status = 401, body = ErrorBody), (status = 503, body = ErrorBody))))]
-pub(crate) async fn list(call: Call) -> Answer {
+pub(crate) async fn list(call: Call) -> HandlerResult {
     let hub = call.edge().unit().clone();
     let slots = call
         .on_cluster(|_| async move { hub.slots().await })
@@ -35,7 +35,7 @@ pub(crate) async fn list(call: Call) -> Answer {
     params(("name" = String, Path, description = "1 to 64 letters, digits, `-`, `.` or `_`")),
     responses((status = 200, body = Slot), (status = 404, body = ErrorBody), (status = 409, body = ErrorBody),
         (status = 400, body = ErrorBody), (status = 401, body = ErrorBody), (status = 503, body = ErrorBody))))]
-pub(crate) async fn get(call: Call) -> Answer {
+pub(crate) async fn get(call: Call) -> HandlerResult {
     let hub = call.edge().unit().clone();
     let name = call.params.get("name").to_owned();
     let slot = call
@@ -52,7 +52,7 @@ pub(crate) async fn get(call: Call) -> Answer {
         (status = 403, description = "The hub has `backup.max_slots` slots", body = ErrorBody),
         (status = 412, description = "The slot is lost, or the hub has another timeline", body = ErrorBody),
         (status = 400, body = ErrorBody), (status = 401, body = ErrorBody), (status = 503, body = ErrorBody))))]
-pub(crate) async fn put(mut call: Call) -> Answer {
+pub(crate) async fn put(mut call: Call) -> HandlerResult {
     let request: SlotRequest = call.json().await?;
     let hub = call.edge().unit().clone();
     let name = call.params.get("name").to_owned();
@@ -92,12 +92,12 @@ pub(crate) async fn put(mut call: Call) -> Answer {
     params(("name" = String, Path, description = "1 to 64 letters, digits, `-`, `.` or `_`")),
     responses((status = 204), (status = 404, body = ErrorBody), (status = 409, body = ErrorBody),
         (status = 400, body = ErrorBody), (status = 401, body = ErrorBody), (status = 503, body = ErrorBody))))]
-pub(crate) async fn delete(call: Call) -> Answer {
+pub(crate) async fn delete(call: Call) -> HandlerResult {
     let hub = call.edge().unit().clone();
     let name = call.params.get("name").to_owned();
     call.on_cluster(|_| async move { hub.delete_slot(&name).await })
         .await??;
-    respond::nothing()
+    respond::no_content()
 }
 
 /// Reads a page of a partition's log, for `roost backup --follow`. Roost's own.
@@ -114,7 +114,7 @@ pub(crate) async fn delete(call: Call) -> Answer {
         (status = 404, body = ErrorBody), (status = 409, body = ErrorBody),
         (status = 412, description = "The slot is lost, or the hub has another timeline", body = ErrorBody),
         (status = 400, body = ErrorBody), (status = 401, body = ErrorBody), (status = 503, body = ErrorBody))))]
-pub(crate) async fn log(call: Call) -> Answer {
+pub(crate) async fn log(call: Call) -> HandlerResult {
     let partition = call.partition()?;
     let slot = required(&call, "slot")?.to_owned();
     let timeline = parse_timeline(required(&call, "timeline")?)?;

@@ -4,7 +4,7 @@ use crate::call::Call;
 #[cfg(test)]
 use crate::dto::ErrorBody;
 use crate::dto::{RegistryStatisticsDocument, ServiceStatisticsDocument};
-use crate::respond::{self, Answer};
+use crate::respond::{self, HandlerResult};
 
 /// Counts the devices of the registry.
 #[cfg_attr(test, utoipa::path(get, path = "/statistics/devices", tag = "registry",
@@ -12,7 +12,7 @@ use crate::respond::{self, Answer};
     responses(
         (status = 200, body = RegistryStatisticsDocument),
         (status = 400, body = ErrorBody), (status = 401, body = ErrorBody))))]
-pub(crate) async fn devices(call: Call) -> Answer {
+pub(crate) async fn devices(call: Call) -> HandlerResult {
     let statistics = call.hub().statistics().await?;
     respond::document(&RegistryStatisticsDocument {
         total_device_count: statistics.total_devices,
@@ -27,7 +27,7 @@ pub(crate) async fn devices(call: Call) -> Answer {
     responses(
         (status = 200, body = ServiceStatisticsDocument),
         (status = 400, body = ErrorBody), (status = 401, body = ErrorBody))))]
-pub(crate) async fn service(call: Call) -> Answer {
+pub(crate) async fn service(call: Call) -> HandlerResult {
     let statistics = call.hub().statistics().await?;
     respond::document(&ServiceStatisticsDocument {
         connected_device_count: statistics.connected_devices,

@@ -15,12 +15,12 @@ use crate::call::Call;
 use crate::dto::ErrorBody;
 use crate::error::{ApiError, Code};
 use crate::headers;
-use crate::respond::{self, Answer};
+use crate::respond::{self, HandlerResult};
 
 const CONNECT_TIMEOUT_HEADER: &str = "iothub-streaming-connect-timeout-in-seconds";
 const RESPONSE_TIMEOUT_HEADER: &str = "iothub-streaming-response-timeout-in-seconds";
 const ACCEPTED_HEADER: &str = "iothub-streaming-is-accepted";
-/// As for direct methods.
+/// The same limit as for direct methods.
 const MAX_TIMEOUT_SECONDS: u64 = 300;
 
 /// Asks a device for a stream and waits for its response.
@@ -32,7 +32,7 @@ const MAX_TIMEOUT_SECONDS: u64 = 300;
         ("iothub-streaming-connect-timeout-in-seconds" = Option<u32>, Header,
             description = "How long to wait for a device that is not online; 0 by default, at most 300"),
         ("iothub-streaming-response-timeout-in-seconds" = Option<u32>, Header,
-            description = "How long the device may take to answer; the hub waits 60 at most, and by default")),
+            description = "How long the device may take to answer; 60 by default, which is also the maximum wait")),
     responses(
         (status = 200, description = "The device has accepted or rejected the stream", headers(
             ("iothub-streaming-is-accepted" = String, description = "`True` or `False`"),
@@ -44,7 +44,7 @@ const MAX_TIMEOUT_SECONDS: u64 = 300;
         (status = 409, description = "The cluster's upgrade is not finished", body = ErrorBody),
         (status = 429, description = "A limit in the settings `tunnels` is reached", body = ErrorBody),
         (status = 504, description = "The device did not answer in time", body = ErrorBody))))]
-pub(crate) async fn request_device(call: Call) -> Answer {
+pub(crate) async fn request_device(call: Call) -> HandlerResult {
     let device = call.device()?;
     request(call, device).await
 }
@@ -61,7 +61,7 @@ pub(crate) async fn request_device(call: Call) -> Answer {
         (status = 400, body = ErrorBody), (status = 401, body = ErrorBody), (status = 403, body = ErrorBody),
         (status = 404, description = "404010: no such module. 404103: it is not online", body = ErrorBody),
         (status = 409, body = ErrorBody), (status = 429, body = ErrorBody), (status = 504, body = ErrorBody))))]
-pub(crate) async fn request_module(call: Call) -> Answer {
+pub(crate) async fn request_module(call: Call) -> HandlerResult {
     let module = call.module()?;
     request(call, module).await
 }
@@ -71,7 +71,7 @@ pub(crate) async fn request_module(call: Call) -> Answer {
     responses(
         (status = 200, body = Vec<DeviceStream>), (status = 400, body = ErrorBody),
         (status = 401, body = ErrorBody))))]
-pub(crate) async fn list(call: Call) -> Answer {
+pub(crate) async fn list(call: Call) -> HandlerResult {
     let streams = call.hub().list_streams().await.into_iter();
     respond::document(&Vec::from_iter(streams.map(DeviceStream::from)))
 }
@@ -82,17 +82,17 @@ pub(crate) async fn list(call: Call) -> Answer {
     responses(
         (status = 204), (status = 400, body = ErrorBody), (status = 401, body = ErrorBody),
         (status = 404, body = ErrorBody))))]
-pub(crate) async fn close(call: Call) -> Answer {
+pub(crate) async fn close(call: Call) -> HandlerResult {
     let id = call.params.get("stream").parse::<StreamId>();
     let id = id.map_err(|error| ApiError::invalid(error.to_string()))?;
     if call.hub().close_stream(id).await {
-        return respond::nothing();
+        return respond::no_content();
     }
     let text = format!("there is no open stream {id}");
     Err(ApiError::new(Code::NOT_FOUND, text))
 }
 
-async fn request(call: Call, target: Identity) -> Answer {
+async fn request(call: Call, target: Identity) -> HandlerResult {
     let principal = call.principal.as_ref();
     let principal = principal.ok_or_else(|| ApiError::internal("the caller is not known"))?;
     let response_seconds = seconds(&call, RESPONSE_TIMEOUT_HEADER)?.filter(|seconds| *seconds > 0);

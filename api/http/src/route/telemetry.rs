@@ -11,7 +11,7 @@ use crate::error::ApiError;
 #[cfg(test)]
 use crate::message::BatchItem;
 use crate::message::{BATCH_CONTENT_TYPE, parse_batch, parse_single};
-use crate::respond::Answer;
+use crate::respond::HandlerResult;
 use crate::{headers, offload, respond};
 
 /// Sends a message, or a batch of them, as a device.
@@ -31,7 +31,7 @@ use crate::{headers, offload, respond};
         (status = 403, body = ErrorBody), (status = 404, body = ErrorBody),
         (status = 413, body = ErrorBody), (status = 415, body = ErrorBody),
         (status = 503, body = ErrorBody))))]
-pub(crate) async fn post_device(call: Call) -> Answer {
+pub(crate) async fn post_device(call: Call) -> HandlerResult {
     let identity = call.device()?;
     post(call, identity).await
 }
@@ -50,12 +50,12 @@ pub(crate) async fn post_device(call: Call) -> Answer {
         (status = 403, body = ErrorBody), (status = 404, body = ErrorBody),
         (status = 413, body = ErrorBody), (status = 415, body = ErrorBody),
         (status = 503, body = ErrorBody))))]
-pub(crate) async fn post_module(call: Call) -> Answer {
+pub(crate) async fn post_module(call: Call) -> HandlerResult {
     let identity = call.module()?;
     post(call, identity).await
 }
 
-async fn post(mut call: Call, identity: Identity) -> Answer {
+async fn post(mut call: Call, identity: Identity) -> HandlerResult {
     let (host, credential) = call.admit(&identity).await?;
     let events = events(&mut call).await;
     let events = events.inspect_err(|error| {
@@ -71,7 +71,7 @@ async fn post(mut call: Call, identity: Identity) -> Answer {
         events,
     };
     call.edge().send_once(request).await?;
-    respond::nothing()
+    respond::no_content()
 }
 
 async fn events(call: &mut Call) -> Result<Vec<Event>, ApiError> {

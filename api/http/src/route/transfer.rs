@@ -9,13 +9,13 @@ use crate::call::Call;
 use crate::dto::Contents;
 #[cfg(test)]
 use crate::dto::{ErrorBody, ExportLine, ImportReport, ImportRequest};
-use crate::respond::Answer;
+use crate::respond::HandlerResult;
 use crate::{body, export, import};
 
 /// One JSON document per line.
-const LINES: &str = "application/x-ndjson";
-/// Lists what an export omits because the caller lacks permission.
-const LEFT_OUT: HeaderName = HeaderName::from_static("roost-left-out");
+const NDJSON: &str = "application/x-ndjson";
+/// Lists the parts that an export omits because the caller lacks permission.
+const OMITTED_HEADER: HeaderName = HeaderName::from_static("roost-left-out");
 /// A header, because earlier releases refuse unknown query parameters.
 const STOP_ON_DISCONNECT: &str = "roost-stop-on-disconnect";
 
@@ -27,12 +27,12 @@ const STOP_ON_DISCONNECT: &str = "roost-stop-on-disconnect";
     params(("excludeKeys" = Option<bool>, Query,
         description = "Leaves out keys and thumbprints; false when absent")),
     responses(
-        (status = 200, description = "Lines that end with CR LF", content_type = LINES,
+        (status = 200, description = "Lines that end with CR LF", content_type = NDJSON,
             body = ExportLine, headers(("roost-left-out" = String,
                 description = "`twins` for a policy without ServiceConnect"))),
         (status = 400, body = ErrorBody), (status = 401, body = ErrorBody),
         (status = 503, body = ErrorBody))))]
-pub(crate) async fn export(mut call: Call) -> Answer {
+pub(crate) async fn export(mut call: Call) -> HandlerResult {
     call.rely_on(Action::ReadTwins.into());
     let caller = call.caller();
     let contents = Contents {
@@ -45,12 +45,12 @@ pub(crate) async fn export(mut call: Call) -> Answer {
     let details = format!("keys={}; twins={}", contents.keys, contents.twins);
     Record::set_details(&call.request, &details);
     let stream = export::start(call.hub(), caller, contents)?;
-    let mut answer = HttpResponse::Ok();
-    answer.insert_header((CONTENT_TYPE, LINES));
+    let mut response = HttpResponse::Ok();
+    response.insert_header((CONTENT_TYPE, NDJSON));
     if !contents.twins {
-        answer.insert_header((LEFT_OUT, "twins"));
+        response.insert_header((OMITTED_HEADER, "twins"));
     }
-    Ok(answer.streaming(stream))
+    Ok(response.streaming(stream))
 }
 
 /// Runs any number of registry operations, one per line of the body, in large batches. Roost's own.
@@ -63,14 +63,14 @@ pub(crate) async fn export(mut call: Call) -> Answer {
         description = "The number of the body's first line; 1 when absent"),
         ("roost-stop-on-disconnect" = Option<bool>, Header,
         description = "Whether a disconnect also drops the lines that were received and have not started")),
-    request_body(content = ImportRequest, content_type = LINES,
+    request_body(content = ImportRequest, content_type = NDJSON,
         description = "One document per line, as `devices.txt` has them"),
     responses(
         (status = 200, description = "One document per line; the last one has the type `result`",
-            content_type = LINES, body = ImportReport),
+            content_type = NDJSON, body = ImportReport),
         (status = 400, body = ErrorBody), (status = 401, body = ErrorBody),
         (status = 503, body = ErrorBody))))]
-pub(crate) async fn import(mut call: Call) -> Answer {
+pub(crate) async fn import(mut call: Call) -> HandlerResult {
     call.rely_on(Actions::of(&[
         Action::WriteTwins,
         Action::ReadEvents,
@@ -86,6 +86,6 @@ pub(crate) async fn import(mut call: Call) -> Answer {
     let shutdown = call.shutdown().clone();
     let stream = import::start(&call, payload, first, stop_on_disconnect, shutdown)?;
     Ok(HttpResponse::Ok()
-        .insert_header((CONTENT_TYPE, LINES))
+        .insert_header((CONTENT_TYPE, NDJSON))
         .streaming(stream))
 }

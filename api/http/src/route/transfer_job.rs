@@ -13,7 +13,7 @@ use crate::call::Call;
 #[cfg(test)]
 use crate::dto::ErrorBody;
 use crate::error::ApiError;
-use crate::respond::{self, Answer};
+use crate::respond::{self, HandlerResult};
 use crate::transfer_jobs::{file_names, will_write};
 
 const MAX_NAME_BYTES: usize = 4096;
@@ -71,7 +71,7 @@ struct TransferJobDocument {
     responses(
         (status = 200, body = TransferJobDocument), (status = 400, body = ErrorBody), (status = 401, body = ErrorBody),
         (status = 403, description = "Too many are enqueued", body = ErrorBody), (status = 503, body = ErrorBody))))]
-pub(crate) async fn create(mut call: Call) -> Answer {
+pub(crate) async fn create(mut call: Call) -> HandlerResult {
     let request: TransferJobRequest = call.json().await?;
     let id = Uuid::new_v4().to_string();
     let spec = request.into_spec(&mut call)?;
@@ -119,7 +119,7 @@ fn audited_host(field: &str, url: Option<&Secret>) -> String {
         (status = 200, body = Vec<TransferJobDocument>), (status = 400, body = ErrorBody),
         (status = 401, body = ErrorBody),
         (status = 503, body = ErrorBody))))]
-pub(crate) async fn list(call: Call) -> Answer {
+pub(crate) async fn list(call: Call) -> HandlerResult {
     let jobs = call.hub().transfers().await?.into_iter();
     respond::document(&Vec::from_iter(jobs.map(TransferJobDocument::from)))
 }
@@ -131,7 +131,7 @@ pub(crate) async fn list(call: Call) -> Answer {
         (status = 200, body = TransferJobDocument), (status = 400, body = ErrorBody),
         (status = 401, body = ErrorBody), (status = 404, body = ErrorBody),
         (status = 503, body = ErrorBody))))]
-pub(crate) async fn get(call: Call) -> Answer {
+pub(crate) async fn get(call: Call) -> HandlerResult {
     respond::document(&TransferJobDocument::from(find(&call).await?))
 }
 
@@ -142,7 +142,7 @@ pub(crate) async fn get(call: Call) -> Answer {
         (status = 200, body = TransferJobDocument), (status = 400, body = ErrorBody),
         (status = 401, body = ErrorBody), (status = 404, body = ErrorBody),
         (status = 503, body = ErrorBody))))]
-pub(crate) async fn cancel(call: Call) -> Answer {
+pub(crate) async fn cancel(call: Call) -> HandlerResult {
     let mut job = find(&call).await?;
     while !job.has_ended() {
         let now = call.edge().unit().cluster().clock().now();

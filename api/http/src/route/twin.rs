@@ -11,7 +11,7 @@ use crate::dto::TwinRequest;
 use crate::dto::{ErrorBody, TwinDocumentSchema};
 use crate::error::ApiError;
 use crate::headers::if_match;
-use crate::respond::Answer;
+use crate::respond::HandlerResult;
 use crate::{json, offload, respond};
 
 /// Reads a device's twin.
@@ -21,7 +21,7 @@ use crate::{json, offload, respond};
         (status = 200, body = TwinDocumentSchema, headers(("ETag" = String))),
         (status = 400, body = ErrorBody), (status = 401, body = ErrorBody),
         (status = 404, body = ErrorBody))))]
-pub(crate) async fn get_device(call: Call) -> Answer {
+pub(crate) async fn get_device(call: Call) -> HandlerResult {
     let device = call.device()?;
     get(&call, &device).await
 }
@@ -36,7 +36,7 @@ pub(crate) async fn get_device(call: Call) -> Answer {
         (status = 200, body = TwinDocumentSchema, headers(("ETag" = String))),
         (status = 400, body = ErrorBody), (status = 401, body = ErrorBody),
         (status = 404, body = ErrorBody))))]
-pub(crate) async fn get_module(call: Call) -> Answer {
+pub(crate) async fn get_module(call: Call) -> HandlerResult {
     let module = call.module()?;
     get(&call, &module).await
 }
@@ -55,7 +55,7 @@ pub(crate) async fn get_module(call: Call) -> Answer {
         (status = 401, body = ErrorBody), (status = 404, body = ErrorBody),
         (status = 412, description = "The ETag does not match", body = ErrorBody),
         (status = 413, description = "A section would exceed its size limit", body = ErrorBody))))]
-pub(crate) async fn patch_device(call: Call) -> Answer {
+pub(crate) async fn patch_device(call: Call) -> HandlerResult {
     let device = call.device()?;
     change(call, device, false).await
 }
@@ -76,7 +76,7 @@ pub(crate) async fn patch_device(call: Call) -> Answer {
         (status = 401, body = ErrorBody), (status = 404, body = ErrorBody),
         (status = 412, description = "The ETag does not match", body = ErrorBody),
         (status = 413, description = "A section would exceed its size limit", body = ErrorBody))))]
-pub(crate) async fn patch_module(call: Call) -> Answer {
+pub(crate) async fn patch_module(call: Call) -> HandlerResult {
     let module = call.module()?;
     change(call, module, false).await
 }
@@ -95,7 +95,7 @@ pub(crate) async fn patch_module(call: Call) -> Answer {
         (status = 401, body = ErrorBody), (status = 404, body = ErrorBody),
         (status = 412, description = "The ETag does not match", body = ErrorBody),
         (status = 413, description = "A section would exceed its size limit", body = ErrorBody))))]
-pub(crate) async fn put_device(call: Call) -> Answer {
+pub(crate) async fn put_device(call: Call) -> HandlerResult {
     let device = call.device()?;
     change(call, device, true).await
 }
@@ -116,12 +116,12 @@ pub(crate) async fn put_device(call: Call) -> Answer {
         (status = 401, body = ErrorBody), (status = 404, body = ErrorBody),
         (status = 412, description = "The ETag does not match", body = ErrorBody),
         (status = 413, description = "A section would exceed its size limit", body = ErrorBody))))]
-pub(crate) async fn put_module(call: Call) -> Answer {
+pub(crate) async fn put_module(call: Call) -> HandlerResult {
     let module = call.module()?;
     change(call, module, true).await
 }
 
-async fn get(call: &Call, identity: &Identity) -> Answer {
+async fn get(call: &Call, identity: &Identity) -> HandlerResult {
     let hub = call.hub();
     let (view, configurations) = futures::future::join(
         hub.twin(identity),
@@ -131,7 +131,7 @@ async fn get(call: &Call, identity: &Identity) -> Answer {
     twin_response(view?, configurations?).await
 }
 
-async fn change(mut call: Call, identity: Identity, replace: bool) -> Answer {
+async fn change(mut call: Call, identity: Identity, replace: bool) -> HandlerResult {
     let precondition = if_match(call.headers()).unwrap_or(Precondition::None);
     let limits = call.edge().limits();
     let unknown_fields = call.unknown_fields;
@@ -145,7 +145,7 @@ async fn change(mut call: Call, identity: Identity, replace: bool) -> Answer {
     twin_response(call.hub().update_twin(&identity, change).await?, Vec::new()).await
 }
 
-async fn twin_response(view: TwinView, configurations: Vec<AppliedConfiguration>) -> Answer {
+async fn twin_response(view: TwinView, configurations: Vec<AppliedConfiguration>) -> HandlerResult {
     let etag = view.etag().to_string();
     let size = view.twin.bytes().map_or(0, Bytes::len);
     let statuses = AppliedConfiguration::twin_field(configurations);
@@ -153,5 +153,5 @@ async fn twin_response(view: TwinView, configurations: Vec<AppliedConfiguration>
         serde_json::to_vec(&view.document().with_configurations(statuses))
             .map_err(ApiError::internal)
     };
-    respond::with_tag(respond::json(offload::run(size, text).await?), &etag)
+    respond::with_etag(respond::json(offload::run(size, text).await?), &etag)
 }

@@ -13,12 +13,12 @@ use crate::dto::ErrorBody;
 use crate::dto::QueryRequest;
 use crate::error::{ApiError, JSON};
 use crate::offload;
-use crate::respond::Answer;
+use crate::respond::HandlerResult;
 
 const MAX_ITEM_COUNT: &str = "x-ms-max-item-count";
 pub(super) const CONTINUATION: HeaderName = HeaderName::from_static("x-ms-continuation");
 pub(super) const ITEM_TYPE: HeaderName = HeaderName::from_static("x-ms-item-type");
-/// Roost's own.
+/// The header with the query plan. A Roost extension.
 const PLAN: HeaderName = HeaderName::from_static("roost-query-plan");
 /// How much faster copying rows is than serializing them. Scales the size that decides whether to offload.
 const COPY_SPEEDUP: usize = 64;
@@ -40,11 +40,11 @@ const UNPRINTABLE: &AsciiSet = &CONTROLS.add(b'%');
             ("x-ms-item-type" = String, description = "`Twin` for whole twins, `DeviceJob` for whole job records, else `Raw`"),
             ("x-ms-continuation" = String, description = "Only if there is more"),
             ("roost-query-plan" = String,
-                description = "Roost's own: how rows were found, and how many were looked at"))),
+                description = "Roost extension: how rows were found, and how many were looked at"))),
         (status = 400, body = ErrorBody,
             description = "An invalid query; the message gives the position of the error"),
         (status = 401, body = ErrorBody), (status = 503, body = ErrorBody))))]
-pub(crate) async fn post(mut call: Call) -> Answer {
+pub(crate) async fn post(mut call: Call) -> HandlerResult {
     let limit = page_size(call.headers(), call.hub().limits().max_query_page)?;
     let continuation = text(call.headers(), &CONTINUATION)?;
     let QueryRequest { query } = call.json().await?;
@@ -57,7 +57,7 @@ pub(crate) async fn post(mut call: Call) -> Answer {
     response
         .insert_header((header::CONTENT_TYPE, JSON))
         .insert_header((ITEM_TYPE, item_type(page.twins, &query)))
-        .insert_header((PLAN, explained(&page.plan)));
+        .insert_header((PLAN, plan_header(&page.plan)));
     if let Some(token) = page.continuation {
         response.insert_header((CONTINUATION, token));
     }
@@ -102,13 +102,13 @@ pub(super) fn text(headers: &HeaderMap, name: &HeaderName) -> Result<Option<Stri
     Ok(Some(text.to_owned()))
 }
 
-fn explained(plan: &QueryExplanation) -> HeaderValue {
-    let ways: Vec<_> = plan
+fn plan_header(plan: &QueryExplanation) -> HeaderValue {
+    let plans: Vec<_> = plan
         .plans
         .keys()
         .map(|plan| utf8_percent_encode(plan, UNPRINTABLE).to_string())
         .collect();
-    let text = format!("{}; looked-at={}", ways.join(", "), plan.looked_at);
+    let text = format!("{}; looked-at={}", plans.join(", "), plan.looked_at);
     HeaderValue::from_str(&text).unwrap_or(HeaderValue::from_static("unprintable"))
 }
 
@@ -138,7 +138,7 @@ mod tests {
     }
 
     #[test]
-    fn a_page_has_a_hundred_rows_or_as_many_as_asked_up_to_the_limit() {
+    fn the_page_size_defaults_to_100_and_is_capped() {
         assert_eq!(page_size(&HeaderMap::new(), 1000).unwrap(), 100);
         assert_eq!(page_size(&HeaderMap::new(), 10).unwrap(), 10);
         assert_eq!(page_size(&headers(""), 1000).unwrap(), 100);
@@ -151,18 +151,18 @@ mod tests {
     }
 
     #[test]
-    fn rows_are_put_into_an_array_as_they_are() {
+    fn rows_are_joined_verbatim() {
         assert_eq!(array(&[], 2), b"[]");
         let rows = [b"{\"a\":1}".to_vec(), b"{}".to_vec()];
         assert_eq!(array(&rows, 12), b"[{\"a\":1},{}]");
     }
 
     #[test]
-    fn a_plan_fits_into_a_header_whatever_paths_are_named() {
+    fn the_plan_header_is_percent_encoded() {
         let plan = QueryExplanation {
             plans: [("index tags.\u{e4}\n".to_owned(), 3)].into(),
             looked_at: 7,
         };
-        assert_eq!(explained(&plan), "index tags.%C3%A4%0A; looked-at=7");
+        assert_eq!(plan_header(&plan), "index tags.%C3%A4%0A; looked-at=7");
     }
 }

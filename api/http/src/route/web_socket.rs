@@ -3,7 +3,7 @@
 use crate::call::Call;
 #[cfg(test)]
 use crate::dto::ErrorBody;
-use crate::respond::Answer;
+use crate::respond::HandlerResult;
 use crate::tunnel;
 
 /// Opens a WebSocket that carries MQTT or AMQP. The client authenticates inside, as it would without
@@ -14,8 +14,8 @@ use crate::tunnel;
     security(()),
     responses(
         (status = 101), (status = 400, body = ErrorBody), (status = 503, body = ErrorBody))))]
-pub(crate) async fn open(call: Call) -> Answer {
-    tunnelled(call).await
+pub(crate) async fn open(call: Call) -> HandlerResult {
+    open_tunnel(call).await
 }
 
 /// Opens an AMQP WebSocket at the path that Event Hubs and Service Bus clients use.
@@ -25,21 +25,21 @@ pub(crate) async fn open(call: Call) -> Answer {
     security(()),
     responses(
         (status = 101), (status = 400, body = ErrorBody), (status = 503, body = ErrorBody))))]
-pub(crate) async fn open_for_readers(call: Call) -> Answer {
-    tunnelled(call).await
+pub(crate) async fn open_for_readers(call: Call) -> HandlerResult {
+    open_tunnel(call).await
 }
 
-async fn tunnelled(mut call: Call) -> Answer {
+async fn open_tunnel(mut call: Call) -> HandlerResult {
     let payload = call.take_payload()?;
     let tunnels = &call.state().tunnels;
-    let longest = call.edge().largest_payload();
+    let max_payload = call.edge().largest_payload();
     let shutdown = call.shutdown().clone();
     tunnel::open(
         &call.request,
         payload,
         tunnels,
         call.edge().files(),
-        longest,
+        max_payload,
         shutdown,
     )
     .await

@@ -6,14 +6,14 @@ use crate::call::Call;
 #[cfg(test)]
 use crate::dto::ErrorBody;
 use crate::error::ApiError;
-use crate::respond::{self, Answer};
+use crate::respond::{self, HandlerResult};
 
 /// Describes the calling policy or user, with its roles and actions. Needs no permission. Roost's own.
 #[cfg_attr(test, utoipa::path(get, path = "/admin/whoami", tag = "admin", operation_id = "whoAmI",
     responses(
         (status = 200, body = WhoAmI),
         (status = 400, body = ErrorBody), (status = 401, body = ErrorBody))))]
-pub(crate) async fn get(call: Call) -> Answer {
+pub(crate) async fn get(call: Call) -> HandlerResult {
     let principal = call.principal.as_ref();
     let principal = principal.ok_or_else(|| ApiError::internal("the caller is not known"))?;
     let permissions = principal.permissions;

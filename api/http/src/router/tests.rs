@@ -68,7 +68,7 @@ fn an_unknown_path_is_404() {
 fn a_wrong_method_is_405() {
     let error = find(&Method::PATCH, "/devices/a").unwrap_err();
     assert_eq!(error.code().number, 405_000);
-    assert_eq!(error.to_string(), "this path answers GET, PUT, DELETE");
+    assert_eq!(error.to_string(), "this path allows only GET, PUT, DELETE");
 }
 
 #[test]
@@ -92,7 +92,7 @@ fn the_resource_of_a_token_is_the_path_with_the_ids_filled_in() {
 }
 
 #[test]
-fn a_token_for_a_device_never_covers_what_is_about_all_of_them() {
+fn a_device_token_never_covers_registry_wide_routes() {
     for path in ["/devices/query", "/devices/keys/regenerate"] {
         let found = find(&Method::POST, path).unwrap();
         let resource = resource(found.route.template, &found.params);
@@ -104,7 +104,7 @@ fn a_token_for_a_device_never_covers_what_is_about_all_of_them() {
 }
 
 #[test]
-fn no_two_lines_of_the_table_answer_the_same_request() {
+fn routes_are_unique() {
     for (n, a) in route::all().enumerate() {
         for b in route::all().skip(n + 1) {
             assert!(
@@ -117,7 +117,7 @@ fn no_two_lines_of_the_table_answer_the_same_request() {
 
 proptest! {
     #[test]
-    fn every_id_comes_through_as_it_was_encoded(id in ".{1,128}") {
+    fn encoded_ids_round_trip(id in ".{1,128}") {
         let path = format!("/devices/{}/modules/m", utf8_percent_encode(&id, NON_ALPHANUMERIC));
         let found = find(&Method::GET, &path).unwrap();
         prop_assert_eq!(found.params.get("id"), id);

@@ -25,7 +25,7 @@ use tokio_util::sync::CancellationToken;
 
 use crate::observe::observe;
 use crate::transport::TlsConnection;
-use crate::transport::connection::{self, Accepted, Ended};
+use crate::transport::connection::{self, Accepted, ConnectionError};
 use crate::{HttpConfig, certificate};
 
 /// How long a client may take to close its side after a response that ends the connection.
@@ -36,14 +36,14 @@ type Routes = BoxServiceFactory<(), Request, ServiceResponse<Body>, HttpResponse
 
 /// The parts from which each worker builds its service.
 #[derive(Clone)]
-pub(super) struct Front<R> {
+pub(super) struct ServiceStack<R> {
     pub(super) config: HttpConfig,
     pub(super) routes: R,
     pub(super) files: FileBudget,
     pub(super) shutdown: CancellationToken,
 }
 
-impl<R> Front<R>
+impl<R> ServiceStack<R>
 where
     R: Fn(&mut ServiceConfig) + Clone + 'static,
 {
@@ -53,19 +53,19 @@ where
     ) -> impl ServiceFactory<Accepted, Config = (), Response = (), InitError = ()> + use<R> {
         let proxies = Arc::new(self.config.proxies.clone());
         let limit = self.config.handshake_timeout;
-        let arrived = fn_service(move |mut socket: TcpStream| {
+        let proxy_stage = fn_service(move |mut socket: TcpStream| {
             let proxies = Arc::clone(&proxies);
             async move {
                 if !proxies.from.is_empty() {
-                    socket = connection::arrive(socket, &proxies, limit).await?;
+                    socket = connection::read_proxy_header(socket, &proxies, limit).await?;
                 }
-                // fails only if the connection is closing
+                // This fails only if the connection is closing
                 let _ = socket.set_nodelay(true);
                 let peer = connection::client().or_else(|| socket.peer_addr().ok());
-                Ok::<_, Ended>((socket, Protocol::Http1, peer))
+                Ok::<_, ConnectionError>((socket, Protocol::Http1, peer))
             }
         });
-        self.watched(arrived.and_then(self.http().map_err(TlsError::Service)))
+        self.with_refusal_logging(proxy_stage.and_then(self.http().map_err(TlsError::Service)))
     }
 
     /// Builds the HTTPS service.
@@ -82,7 +82,7 @@ where
                 .map_err(TlsError::into_service_error)
                 .map(|stream: TlsStream<TcpStream>| {
                     let (socket, _) = stream.get_ref();
-                    // fails only if the connection is closing
+                    // This fails only if the connection is closing
                     let _ = socket.set_nodelay(true);
                     let peer = connection::client().or_else(|| socket.peer_addr().ok());
                     (TlsConnection::new(stream), Protocol::Http1, peer)
@@ -90,12 +90,12 @@ where
         let proxies = self.config.proxies.clone();
         let limit = self.config.handshake_timeout;
         let proxies = Arc::new(proxies);
-        let arrived = fn_service(move |socket: TcpStream| {
+        let proxy_stage = fn_service(move |socket: TcpStream| {
             let proxies = Arc::clone(&proxies);
-            async move { connection::arrive(socket, &proxies, limit).await }
+            async move { connection::read_proxy_header(socket, &proxies, limit).await }
         });
-        self.watched(
-            arrived
+        self.with_refusal_logging(
+            proxy_stage
                 .and_then(accepted)
                 .and_then(self.http().map_err(TlsError::Service)),
         )
@@ -122,12 +122,18 @@ where
             .finish(boxed::factory(map_config(app, |()| AppConfig::default())))
     }
 
-    fn watched<S>(
+    fn with_refusal_logging<S>(
         &self,
         service: S,
     ) -> impl ServiceFactory<Accepted, Config = (), Response = (), InitError = ()> + use<R, S>
     where
-        S: ServiceFactory<TcpStream, Config = (), Response = (), Error = Ended, InitError = ()>,
+        S: ServiceFactory<
+                TcpStream,
+                Config = (),
+                Response = (),
+                Error = ConnectionError,
+                InitError = (),
+            >,
     {
         let request_timeout = self.config.request_timeout;
         apply_fn_factory(service, move |accepted: Accepted, service: &S::Service| {

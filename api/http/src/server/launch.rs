@@ -13,7 +13,7 @@ use rustls::ServerConfig;
 use tokio::sync::mpsc;
 use tokio_util::sync::CancellationToken;
 
-use super::front::Front;
+use super::front::ServiceStack;
 use super::{StartError, worker_thread};
 use crate::HttpConfig;
 
@@ -21,7 +21,7 @@ use crate::HttpConfig;
 const BACKLOG: u32 = 1024;
 
 /// The parameters of a listener besides its routes.
-pub(crate) struct Launch {
+pub(crate) struct ListenerSettings {
     /// The prefix of the thread names.
     pub(crate) name: &'static str,
     pub(crate) listen: Vec<SocketAddr>,
@@ -56,27 +56,27 @@ impl ServerHandle {
 }
 
 /// Starts a listener with the routes that `routes` adds. It is bound when this returns.
-pub(crate) fn launch<R>(settings: Launch, routes: R) -> Result<ServerHandle, StartError>
+pub(crate) fn launch<R>(settings: ListenerSettings, routes: R) -> Result<ServerHandle, StartError>
 where
     R: Fn(&mut ServiceConfig) + Clone + Send + 'static,
 {
     check(&settings)?;
     let (addresses, listeners) = bind(&settings.listen)?;
     max_concurrent_tls_connect(settings.config.max_handshakes);
-    let front = Front {
+    let stack = ServiceStack {
         config: settings.config,
         routes,
         files: settings.files,
         shutdown: settings.shutdown,
     };
-    let (finish, finished) = mpsc::channel(front.config.workers);
-    for number in 0..front.config.workers {
-        let front = front.clone();
+    let (finish, finished) = mpsc::channel(stack.config.workers);
+    for number in 0..stack.config.workers {
+        let stack = stack.clone();
         let tls = settings.tls.clone();
         let listeners = listeners.clone();
         let finish = finish.clone();
         let body = move || {
-            let run = || worker_thread::run(&front, tls.as_deref(), listeners);
+            let run = || worker_thread::run(&stack, tls.as_deref(), listeners);
             let outcome = catch_unwind(AssertUnwindSafe(run));
             let panicked = |_| Err(io::Error::other("a thread of the listener panicked"));
             // The channel has room for every worker, so this fails only if the receiver is gone.
@@ -104,7 +104,7 @@ fn bind(all: &[SocketAddr]) -> Result<(Vec<SocketAddr>, Vec<Listener>), StartErr
     all.iter().map(bind).collect()
 }
 
-fn check(settings: &Launch) -> Result<(), StartError> {
+fn check(settings: &ListenerSettings) -> Result<(), StartError> {
     if settings.listen.is_empty() {
         return Err(StartError::NoAddress);
     }

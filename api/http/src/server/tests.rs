@@ -8,12 +8,12 @@ use rustls::pki_types::PrivateKeyDer;
 use rustls::{ClientConfig, ClientConnection, RootCertStore, ServerConfig, StreamOwned};
 use tokio_util::sync::CancellationToken;
 
-use super::{Launch, StartError, launch};
+use super::{ListenerSettings, StartError, launch};
 use crate::HttpConfig;
 use crate::dispatch::dispatch;
 use crate::testing::{Client, Response, start};
 
-fn hub(service: &mut web::ServiceConfig) {
+fn routes(service: &mut web::ServiceConfig) {
     service.default_service(web::to(dispatch)).route(
         "/echo",
         web::post().to(|body: web::Bytes| async move { body }),
@@ -39,7 +39,7 @@ fn assert_refusal(response: &Response, status: u16, name: &str) {
 
 #[tokio::test]
 async fn an_unknown_path_and_a_wrong_method_get_the_error_body_on_one_connection() {
-    let listener = start(hub);
+    let listener = start(routes);
     let mut client = Client::connect(listener.address).await;
     assert_refusal(&client.get("/nothing").await, 404, "GenericNotFound");
     client
@@ -63,8 +63,8 @@ async fn a_refusal_of_the_framework_gets_the_error_body_too() {
 }
 
 #[tokio::test]
-async fn a_body_is_asked_for_when_the_client_waits_for_100_continue() {
-    let listener = start(hub);
+async fn expect_100_continue_is_supported() {
+    let listener = start(routes);
     let mut client = Client::connect(listener.address).await;
     client
         .send(
@@ -79,7 +79,7 @@ async fn a_body_is_asked_for_when_the_client_waits_for_100_continue() {
 
 #[tokio::test]
 async fn a_chunked_body_is_read() {
-    let listener = start(hub);
+    let listener = start(routes);
     let mut client = Client::connect(listener.address).await;
     client
         .send("POST /echo HTTP/1.1\r\nHost: hub\r\nTransfer-Encoding: chunked\r\n\r\n")
@@ -90,15 +90,15 @@ async fn a_chunked_body_is_read() {
 
 #[tokio::test]
 async fn the_listener_ends_when_shutdown_fires() {
-    let listener = start(hub);
+    let listener = start(routes);
     listener.shutdown.cancel();
     listener.handle.finished().await.unwrap();
 }
 
 #[tokio::test]
-async fn an_address_in_use_is_reported_with_what_to_do() {
-    let listener = start(hub);
-    let settings = Launch {
+async fn an_address_in_use_is_reported_with_advice() {
+    let listener = start(routes);
+    let settings = ListenerSettings {
         name: "test",
         listen: vec![listener.address],
         tls: None,
@@ -106,7 +106,7 @@ async fn an_address_in_use_is_reported_with_what_to_do() {
         files: FileBudget::default(),
         shutdown: CancellationToken::new(),
     };
-    let error = launch(settings, hub).unwrap_err();
+    let error = launch(settings, routes).unwrap_err();
     assert!(matches!(error, StartError::Bind { .. }));
     let text = error.to_string();
     assert!(text.contains(&listener.address.to_string()), "{text}");
@@ -115,7 +115,7 @@ async fn an_address_in_use_is_reported_with_what_to_do() {
 
 #[test]
 fn no_address_is_an_error() {
-    let settings = Launch {
+    let settings = ListenerSettings {
         name: "test",
         listen: Vec::new(),
         tls: None,
@@ -123,22 +123,25 @@ fn no_address_is_an_error() {
         files: FileBudget::default(),
         shutdown: CancellationToken::new(),
     };
-    assert!(matches!(launch(settings, hub), Err(StartError::NoAddress)));
+    assert!(matches!(
+        launch(settings, routes),
+        Err(StartError::NoAddress)
+    ));
 }
 
-/// A TLS configuration for `localhost` and a client's that trusts it.
+/// Returns a server configuration for `localhost`, and a client configuration that trusts it.
 fn tls() -> (Arc<ServerConfig>, Arc<ClientConfig>) {
-    let made = rcgen::generate_simple_self_signed(["localhost".to_owned()]).unwrap();
+    let generated = rcgen::generate_simple_self_signed(["localhost".to_owned()]).unwrap();
     let provider = Arc::new(rustls::crypto::ring::default_provider());
-    let key = PrivateKeyDer::try_from(made.signing_key.serialize_der()).unwrap();
+    let key = PrivateKeyDer::try_from(generated.signing_key.serialize_der()).unwrap();
     let server = ServerConfig::builder_with_provider(Arc::clone(&provider))
         .with_safe_default_protocol_versions()
         .unwrap()
         .with_no_client_auth()
-        .with_single_cert(vec![made.cert.der().clone()], key)
+        .with_single_cert(vec![generated.cert.der().clone()], key)
         .unwrap();
     let mut roots = RootCertStore::empty();
-    roots.add(made.cert.der().clone()).unwrap();
+    roots.add(generated.cert.der().clone()).unwrap();
     let client = ClientConfig::builder_with_provider(provider)
         .with_safe_default_protocol_versions()
         .unwrap()
@@ -151,7 +154,7 @@ fn tls() -> (Arc<ServerConfig>, Arc<ClientConfig>) {
 fn the_listener_speaks_tls_to_clients_without_alpn() {
     let (server, client) = tls();
     let shutdown = CancellationToken::new();
-    let settings = Launch {
+    let settings = ListenerSettings {
         name: "test",
         listen: vec![SocketAddr::from(([127, 0, 0, 1], 0))],
         tls: Some(server),
@@ -159,16 +162,16 @@ fn the_listener_speaks_tls_to_clients_without_alpn() {
         files: FileBudget::default(),
         shutdown: shutdown.clone(),
     };
-    let handle = launch(settings, hub).unwrap();
+    let handle = launch(settings, routes).unwrap();
     let connection = ClientConnection::new(client, "localhost".try_into().unwrap()).unwrap();
     let socket = std::net::TcpStream::connect(handle.addresses()[0]).unwrap();
     let mut stream = StreamOwned::new(connection, socket);
     stream
         .write_all(b"GET /nothing HTTP/1.1\r\nHost: hub\r\nConnection: close\r\n\r\n")
         .unwrap();
-    let mut answer = Vec::new();
+    let mut response = Vec::new();
     // Whether the server sends a TLS close_notify before it closes does not matter here.
-    let _ = stream.read_to_end(&mut answer);
-    assert!(answer.starts_with(b"HTTP/1.1 404 Not Found\r\n"));
+    let _ = stream.read_to_end(&mut response);
+    assert!(response.starts_with(b"HTTP/1.1 404 Not Found\r\n"));
     shutdown.cancel();
 }

@@ -1,4 +1,4 @@
-//! A thread that accepts HTTP connections and serves them to their end.
+//! A thread that accepts HTTP connections and serves them until they close.
 
 use std::future::poll_fn;
 use std::io;
@@ -14,7 +14,7 @@ use rustls::ServerConfig;
 use tokio::sync::Semaphore;
 use tokio_util::task::TaskTracker;
 
-use super::front::Front;
+use super::front::ServiceStack;
 use crate::transport::connection::Accepted;
 
 /// Threads of one worker that parse and write large documents.
@@ -30,7 +30,7 @@ struct Connections<S> {
 
 /// Serves on the calling thread until shutdown, then waits up to the drain timeout for open connections.
 pub(super) fn run<R>(
-    front: &Front<R>,
+    stack: &ServiceStack<R>,
     tls: Option<&ServerConfig>,
     listeners: Vec<Listener>,
 ) -> io::Result<()>
@@ -43,22 +43,26 @@ where
         .build()?;
     System::with_tokio_rt(|| runtime).block_on(async {
         match tls {
-            Some(tls) => serve(front, front.secure(tls), listeners).await,
-            None => serve(front, front.plain(), listeners).await,
+            Some(tls) => serve(stack, stack.secure(tls), listeners).await,
+            None => serve(stack, stack.plain(), listeners).await,
         }
     })
 }
 
-async fn serve<R, F>(front: &Front<R>, factory: F, listeners: Vec<Listener>) -> io::Result<()>
+async fn serve<R, F>(
+    stack: &ServiceStack<R>,
+    factory: F,
+    listeners: Vec<Listener>,
+) -> io::Result<()>
 where
     F: ServiceFactory<Accepted, Config = (), InitError = ()>,
     <F::Service as Service<Accepted>>::Future: 'static,
 {
     let service = factory.new_service(()).await;
-    let slots = front.config.max_connections.min(Semaphore::MAX_PERMITS);
+    let slots = stack.config.max_connections.min(Semaphore::MAX_PERMITS);
     let connections = Connections {
         service: service.map_err(|()| io::Error::other("the routes cannot be set up"))?,
-        files: front.files.clone(),
+        files: stack.files.clone(),
         slots: Arc::new(Semaphore::new(slots)),
         tasks: TaskTracker::new(),
     };
@@ -66,10 +70,10 @@ where
     for listener in listeners {
         loops.push(connections.accept(listener.register()?));
     }
-    front.shutdown.run_until_cancelled(join_all(loops)).await;
+    stack.shutdown.run_until_cancelled(join_all(loops)).await;
     connections.tasks.close();
     // Connections that are still open then are closed.
-    let _ = tokio::time::timeout(front.config.drain, connections.tasks.wait()).await;
+    let _ = tokio::time::timeout(stack.config.drain, connections.tasks.wait()).await;
     Ok(())
 }
 
@@ -79,7 +83,7 @@ impl<S: Service<Accepted, Future: 'static>> Connections<S> {
         loop {
             // The slot is not kept while waiting: another listener may need the last one.
             drop(self.slots.acquire().await);
-            // The service has no way to fail here.
+            // The readiness check cannot fail.
             let _ = poll_fn(|context| self.service.poll_ready(context)).await;
             let (socket, file) = acceptor
                 .accept(|| self.files.acquire_or_spare("https"))
@@ -95,7 +99,7 @@ impl<S: Service<Accepted, Future: 'static>> Connections<S> {
             let is_spare = file.is_spare();
             let served = self.service.call(Accepted { socket, is_spare });
             spawn(self.tasks.track_future(async move {
-                // The service has logged why it ended.
+                // The service has already logged any error.
                 let _ = served.await;
                 drop((slot, file));
             }));

@@ -11,7 +11,7 @@ use roost_model::limits::MAX_DOCUMENT_BYTES;
 use roost_model::{ErrorCode, Precondition};
 use serde_json::{Value, json};
 
-use super::{Stop, failed};
+use super::{JobError, io_error};
 use crate::dto::configuration::{ConfigurationDocument, ConfigurationRequest};
 use crate::error::ApiError;
 use crate::import::{Content, Reader};
@@ -24,7 +24,7 @@ const MAX_FILE_BYTES: u64 = 64 << 20;
 /// Fits the largest configuration, with the fields that an export adds.
 const MAX_LINE_BYTES: usize = 2 * MAX_DOCUMENT_BYTES;
 
-pub(super) async fn export(hub: &HubClient, job: &TransferJob) -> Result<(), Stop> {
+pub(super) async fn export(hub: &HubClient, job: &TransferJob) -> Result<(), JobError> {
     let Some(name) = name(&job.spec) else {
         return Ok(());
     };
@@ -33,7 +33,7 @@ pub(super) async fn export(hub: &HubClient, job: &TransferJob) -> Result<(), Sto
         .boxed();
     hub.write_job_output(job, name, lines)
         .await
-        .map_err(failed("write", name))
+        .map_err(io_error("write", name))
 }
 
 async fn export_line(view: ConfigurationView) -> io::Result<Bytes> {
@@ -48,22 +48,22 @@ async fn export_line(view: ConfigurationView) -> io::Result<Bytes> {
 }
 
 /// Applies each configuration in the file, and returns the errors. Safe to repeat.
-pub(super) async fn import(hub: &HubClient, job: &TransferJob) -> Result<Vec<Value>, Stop> {
+pub(super) async fn import(hub: &HubClient, job: &TransferJob) -> Result<Vec<Value>, JobError> {
     let Some(name) = name(&job.spec) else {
         return Ok(Vec::new());
     };
     let file = hub.read_job_input(job, name).await;
-    let file = file.map_err(failed("read", name))?;
+    let file = file.map_err(io_error("read", name))?;
     if file.size > MAX_FILE_BYTES {
-        return Err(Stop::Failed(format!(
+        return Err(JobError::Failed(format!(
             "{name} must have at most {MAX_FILE_BYTES} bytes"
         )));
     }
     let mut chunks = file.bytes;
     let mut errors = Vec::new();
-    let mut next = Some(Reader::of_lines(MAX_LINE_BYTES));
+    let mut next = Some(Reader::line_delimited(MAX_LINE_BYTES));
     while let Some(mut reader) = next {
-        let chunk = chunks.try_next().await.map_err(failed("read", name))?;
+        let chunk = chunks.try_next().await.map_err(io_error("read", name))?;
         let split = offload::always(move || match chunk {
             Some(bytes) => Ok((reader.push(&bytes), Some(reader))),
             None => Ok((reader.end(), None)),
@@ -71,14 +71,14 @@ pub(super) async fn import(hub: &HubClient, job: &TransferJob) -> Result<Vec<Val
         let items;
         (items, next) = split
             .await
-            .map_err(|error| Stop::Failed(error.to_string()))?;
+            .map_err(|error| JobError::Failed(error.to_string()))?;
         for item in items {
             let applied = match item.content {
-                Content::Nothing => Ok(()),
-                Content::Wrong(error) => Err(error),
+                Content::Empty => Ok(()),
+                Content::Invalid(error) => Err(error),
                 Content::Document(line) => {
                     let hub = hub.clone();
-                    offload::wait(
+                    offload::run_async(
                         line.len(),
                         Box::pin(async move { apply(&hub, &line).await }),
                     )
@@ -97,7 +97,7 @@ pub(super) async fn import(hub: &HubClient, job: &TransferJob) -> Result<Vec<Val
 }
 
 async fn apply(hub: &HubClient, line: &str) -> Result<(), ApiError> {
-    let request: ConfigurationRequest = UnknownFields::Ignore.read_to_pass_on("the line", line)?;
+    let request: ConfigurationRequest = UnknownFields::Ignore.read_verbatim("the line", line)?;
     let id = request
         .id
         .clone()

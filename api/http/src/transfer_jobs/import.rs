@@ -14,9 +14,9 @@ use serde_json::{Value, json};
 use tokio::sync::mpsc;
 
 use super::{
-    DEVICES_BLOB, MAX_LISTED, POLL_INTERVAL, Stop, configurations, failed, save, write_small,
+    DEVICES_BLOB, JobError, MAX_LISTED, POLL_INTERVAL, configurations, io_error, save, write_small,
 };
-use crate::audit::{JobAudit, PendingItems, check_room};
+use crate::audit::{JobAudit, PendingItems, check_capacity};
 use crate::dto::{ImportReport, LineName};
 use crate::error::ApiError;
 use crate::import::{Content, Item, PendingLogins, Reader, operation};
@@ -58,12 +58,12 @@ struct Checkpoint {
     done: u64,
     /// The number of items that were started, and so may have been applied.
     begun: u64,
-    errors: Findings,
-    warnings: Findings,
+    errors: ReportList,
+    warnings: ReportList,
 }
 
 #[derive(Debug, Default, Serialize, Deserialize)]
-struct Findings {
+struct ReportList {
     listed: Vec<Value>,
     /// The size of `listed` as JSON.
     #[serde(default)]
@@ -87,18 +87,18 @@ pub(super) async fn run(
     hub: &HubClient,
     job: &mut TransferJob,
     audit: &JobAudit,
-) -> Result<(), Stop> {
+) -> Result<(), JobError> {
     let spec = job.spec.clone();
     let name = spec.input_blob.as_deref().unwrap_or(DEVICES_BLOB);
     let file = hub.read_job_input(job, name).await;
-    let mut file = file.map_err(failed("read", name))?;
+    let mut file = file.map_err(io_error("read", name))?;
     let checkpoint = serde_json::from_slice(&job.runner_state());
     let checkpoint = checkpoint.unwrap_or(Checkpoint {
         version: file.version.clone(),
         ..Checkpoint::default()
     });
     if checkpoint.version != file.version {
-        return Err(Stop::Failed(format!(
+        return Err(JobError::Failed(format!(
             "{name} has changed while it was imported"
         )));
     }
@@ -115,16 +115,21 @@ pub(super) async fn run(
     };
     let mut reader = Reader::new(1);
     let mut offset = 0;
-    while let Some(bytes) = file.bytes.try_next().await.map_err(failed("read", name))? {
+    while let Some(bytes) = file
+        .bytes
+        .try_next()
+        .await
+        .map_err(io_error("read", name))?
+    {
         offset += bytes.len() as u64;
         let items;
         (items, reader) = offload::always(move || Ok((reader.push(&bytes), reader)))
             .await
             .map_err(internal)?;
-        import.take(items).await?;
+        import.add_items(items).await?;
         import.job.progress = (offset * 99 / file.size.max(1)) as u8;
     }
-    import.take(reader.end()).await?;
+    import.add_items(reader.end()).await?;
     import.run_batch().await?;
     import.save().await?;
     let Checkpoint {
@@ -142,7 +147,7 @@ pub(super) async fn run(
 }
 
 impl Import<'_> {
-    async fn take(&mut self, items: Vec<Item>) -> Result<(), Stop> {
+    async fn add_items(&mut self, items: Vec<Item>) -> Result<(), JobError> {
         for item in items {
             self.seen += 1;
             if self.seen <= self.checkpoint.done {
@@ -160,8 +165,8 @@ impl Import<'_> {
     }
 
     /// Runs the current batch. A single checkpoint marks the previous batch as done and this one as started.
-    async fn run_batch(&mut self) -> Result<(), Stop> {
-        while check_room().is_err() {
+    async fn run_batch(&mut self) -> Result<(), JobError> {
+        while check_capacity().is_err() {
             tokio::time::sleep(POLL_INTERVAL).await;
         }
         let is_repeated = self.checkpoint.done < self.repeated_until;
@@ -169,14 +174,14 @@ impl Import<'_> {
         self.save().await?;
         let batch = std::mem::take(&mut self.batch);
         let limits = self.hub.limits();
-        let has_twins = self.job.spec.has_twins;
+        let can_write_twins = self.job.spec.has_twins;
         self.batch_bytes = 0;
         let parse = move |Item { line, content }| match content {
-            Content::Nothing => None,
+            Content::Empty => None,
             Content::Document(text) => {
-                Some((line, text.len(), operation(&text, &limits, has_twins)))
+                Some((line, text.len(), operation(&text, &limits, can_write_twins)))
             }
-            Content::Wrong(error) => Some((line, 0, (LineName::default(), Err(error)))),
+            Content::Invalid(error) => Some((line, 0, (LineName::default(), Err(error)))),
         };
         let lines =
             offload::always(move || Ok(Vec::from_iter(batch.into_iter().filter_map(parse))));
@@ -186,7 +191,7 @@ impl Import<'_> {
             .importer(Arc::new(move |failure| drop(send.try_send(failure))))?;
         let mut refused = Vec::new();
         let logins = PendingLogins::default();
-        let guard = LoginGuard::of_job(self.hub, self.job.origin().unwrap_or_default());
+        let guard = LoginGuard::for_job(self.hub, self.job.origin().unwrap_or_default());
         let items = PendingItems::default();
         for (line, size, (name, operation)) in lines.await.map_err(internal)? {
             let operation = crate::import::resolve_line(self.hub, operation).await;
@@ -211,21 +216,21 @@ impl Import<'_> {
             if error.is_transient() {
                 return Err(error.into());
             }
-            let may_be_own = matches!(error.code().number() / 1000, 404 | 409 | 412)
+            let may_be_replay_conflict = matches!(error.code().number() / 1000, 404 | 409 | 412)
                 && error.code() != ErrorCode::IotHubNotFound;
             let name = LineName {
                 device: identity.device.to_string(),
                 module: identity.module.as_ref().map(ToString::to_string),
                 mode: String::new(),
             };
-            if !(is_repeated && may_be_own) {
+            if !(is_repeated && may_be_replay_conflict) {
                 logins.cancel(line, &identity);
             }
             refused.push(RefusedLine {
                 line,
                 name,
                 error: error.into(),
-                is_warning: is_repeated && may_be_own,
+                is_warning: is_repeated && may_be_replay_conflict,
             });
         }
         for (line, name, error) in logins.store(self.hub, u64::MAX).await {
@@ -241,12 +246,12 @@ impl Import<'_> {
     fn record_refusals(&mut self, mut refused: Vec<RefusedLine>) {
         refused.sort_by_key(|refusal| refusal.line);
         for refusal in refused {
-            let findings = if refusal.is_warning {
+            let reports = if refusal.is_warning {
                 &mut self.checkpoint.warnings
             } else {
                 &mut self.checkpoint.errors
             };
-            findings.add(&ImportReport::error(
+            reports.add(&ImportReport::error(
                 refusal.line,
                 &refusal.name,
                 &refusal.error,
@@ -264,14 +269,14 @@ impl Import<'_> {
             .write(self.hub, &self.job.id, &items.drain(u64::MAX));
     }
 
-    async fn save(&mut self) -> Result<(), Stop> {
+    async fn save(&mut self) -> Result<(), JobError> {
         self.job
             .set_runner_state(serde_json::to_vec(&self.checkpoint).unwrap_or_default());
         save(self.hub, self.job).await
     }
 }
 
-impl Findings {
+impl ReportList {
     fn add(&mut self, report: &ImportReport) {
         match serde_json::to_value(report) {
             Ok(line) if self.listed.len() < MAX_LISTED && self.bytes < MAX_LISTED_BYTES => {
@@ -294,6 +299,6 @@ impl Findings {
     }
 }
 
-fn internal(error: ApiError) -> Stop {
-    Stop::Failed(error.to_string())
+fn internal(error: ApiError) -> JobError {
+    JobError::Failed(error.to_string())
 }

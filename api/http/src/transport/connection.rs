@@ -15,7 +15,7 @@ use roost_edge::{Arrival, ArrivalError, ProxyConfig};
 use crate::metrics;
 
 /// The framework's error for a failed connection.
-pub(crate) type Ended = TlsError<io::Error, DispatchError>;
+pub(crate) type ConnectionError = TlsError<io::Error, DispatchError>;
 
 /// The framework's clock may lag by this much, so its timeouts may fire early.
 const CLOCK_STEP: Duration = Duration::from_millis(500);
@@ -66,11 +66,11 @@ pub(crate) fn client() -> Option<SocketAddr> {
 }
 
 /// Waits for a connection's first bytes, and consumes any PROXY header but no TLS data.
-pub(crate) async fn arrive(
+pub(crate) async fn read_proxy_header(
     mut socket: TcpStream,
     proxies: &ProxyConfig,
     limit: Duration,
-) -> Result<TcpStream, Ended> {
+) -> Result<TcpStream, ConnectionError> {
     let peer = socket.peer_addr().map_err(TlsError::Tls)?;
     let arrival = tokio::time::timeout(limit, proxies.receive(&mut socket, peer)).await;
     let arrival = match arrival.map_err(|_| TlsError::Timeout)? {
@@ -87,37 +87,37 @@ pub(crate) async fn watch(
     peer: io::Result<SocketAddr>,
     is_spare: bool,
     request_timeout: Duration,
-    serving: impl Future<Output = Result<(), Ended>>,
-) -> Result<(), Ended> {
+    serving: impl Future<Output = Result<(), ConnectionError>>,
+) -> Result<(), ConnectionError> {
     let connection = Connection {
         is_spare,
         ..Connection::default()
     };
-    let began = Instant::now();
+    let started = Instant::now();
     let connection = Rc::new(connection);
-    let ended = CONNECTION.scope(Rc::clone(&connection), serving).await;
+    let outcome = CONNECTION.scope(Rc::clone(&connection), serving).await;
     if let Some(successor) = connection.successor.take() {
         successor.await;
         return Ok(());
     }
-    let is_late = !connection.requested.get() && began.elapsed() + CLOCK_STEP >= request_timeout;
+    let is_late = !connection.requested.get() && started.elapsed() + CLOCK_STEP >= request_timeout;
     let arrival = connection.arrival.get();
-    if let Some((kind, reason)) = refusal(&ended, is_late, arrival) {
+    if let Some((kind, reason)) = refusal(&outcome, is_late, arrival) {
         let peer = arrival.map_or(peer, |arrival| Ok(arrival.client));
         let peer = peer.map_or_else(|_| "unknown".to_owned(), |peer| peer.to_string());
         metrics::refused(kind);
         tracing::warn!(peer, "connection refused: {reason}");
     }
-    ended
+    outcome
 }
 
 /// Returns the label and the cause of a refusal; `None` for a connection that ended normally.
 fn refusal(
-    ended: &Result<(), Ended>,
+    outcome: &Result<(), ConnectionError>,
     is_late: bool,
     arrival: Option<Arrival>,
 ) -> Option<(&'static str, String)> {
-    match ended {
+    match outcome {
         // Port scanners and health checks.
         Err(TlsError::Tls(error))
             if matches!(
@@ -134,10 +134,13 @@ fn refusal(
         Err(TlsError::Timeout) => Some(("TlsHandshake", "TLS took too long".to_owned())),
         // Answered with 400, or 431 when it was too long.
         Err(TlsError::Service(DispatchError::Parse(error))) => {
-            Some(("Protocol", format!("no request of HTTP: {error}")))
+            Some(("Protocol", format!("invalid HTTP request: {error}")))
         }
         // Answered with 408.
-        _ if is_late => Some(("RequestTimeout", "no request in time".to_owned())),
+        _ if is_late => Some((
+            "RequestTimeout",
+            "timed out waiting for a request".to_owned(),
+        )),
         _ => None,
     }
 }

@@ -4,7 +4,7 @@
 //! But the C SDK matches `ETag` exactly, takes property names verbatim, and reads properties by position.
 //!
 //! ```text
-//!  handler ─ names ─► Spelling ◄─ connection ─► Head: the next answer's first bytes, up to its empty line
+//!  handler ─ names ─► HeaderCase ◄─ connection ─► Head: the next response's first bytes, up to its empty line
 //!  framework ─ bytes ─────────────────────────► the same number of bytes, however few the socket takes at once
 //! ```
 
@@ -18,22 +18,22 @@ const EMPTY_LINE: &[u8] = b"\r\n\r\n";
 
 /// The header names for a connection's next response. Shared by the connection and its requests.
 #[derive(Debug, Clone, Default)]
-pub(crate) struct Spelling(Rc<RefCell<Vec<String>>>);
+pub(crate) struct HeaderCase(Rc<RefCell<Vec<String>>>);
 
 /// The head of a response on its way to the socket.
 #[derive(Debug, Default)]
 pub(super) struct Head {
-    spelling: Spelling,
+    spelling: HeaderCase,
     /// The unwritten rest of a head whose names were changed.
-    left: Vec<u8>,
+    pending: Vec<u8>,
 }
 
-// === impl Spelling ===
+// === impl HeaderCase ===
 
-impl Spelling {
+impl HeaderCase {
     /// Makes the response use this case and order for these headers. Has no effect on connections without TLS.
-    pub(crate) fn ask(request: &HttpRequest, names: Vec<String>) {
-        if let Some(spelling) = request.conn_data::<Spelling>() {
+    pub(crate) fn set(request: &HttpRequest, names: Vec<String>) {
+        if let Some(spelling) = request.conn_data::<HeaderCase>() {
             spelling.0.replace(names);
         }
     }
@@ -42,39 +42,39 @@ impl Spelling {
 // === impl Head ===
 
 impl Head {
-    pub(super) fn spelling(&self) -> Spelling {
+    pub(super) fn spelling(&self) -> HeaderCase {
         self.spelling.clone()
     }
 
     /// Returns the bytes to write: the rewritten head, which replaces a prefix of `bytes`, or else `bytes` unchanged.
     ///
     /// `bytes` must continue where the previous write ended, as `AsyncWrite` requires.
-    pub(super) fn spelt<'a>(&'a mut self, bytes: &'a [u8]) -> &'a [u8] {
-        if self.left.is_empty() {
+    pub(super) fn rewritten<'a>(&'a mut self, bytes: &'a [u8]) -> &'a [u8] {
+        if self.pending.is_empty() {
             let names = self.spelling.0.take();
             if !names.is_empty() {
-                self.left = respelt(bytes, &names).unwrap_or_default();
+                self.pending = rewrite_head(bytes, &names).unwrap_or_default();
             }
         }
-        if self.left.is_empty() {
+        if self.pending.is_empty() {
             bytes
         } else {
-            &self.left
+            &self.pending
         }
     }
 
     /// Records that `count` bytes were written.
     pub(super) fn written(&mut self, count: usize) {
-        self.left.drain(..count.min(self.left.len()));
+        self.pending.drain(..count.min(self.pending.len()));
     }
 }
 
 /// Rewrites the head at the start of `bytes`, with the headers in `names` first and in that order. Returns `None` if
 /// there is no complete head; the unchanged bytes work for every conforming client.
-fn respelt(bytes: &[u8], names: &[String]) -> Option<Vec<u8>> {
+fn rewrite_head(bytes: &[u8], names: &[String]) -> Option<Vec<u8>> {
     let end = bytes
         .windows(EMPTY_LINE.len())
-        .position(|four| four == EMPTY_LINE)?;
+        .position(|window| window == EMPTY_LINE)?;
     let given = bytes.get(..end + EMPTY_LINE.len())?;
     let mut lines = given.split_inclusive(|byte| *byte == b'\n');
     let status = lines.next().filter(|line| line.starts_with(b"HTTP/"))?;
@@ -100,10 +100,10 @@ mod tests {
 
     use super::*;
 
-    const ANSWER: &[u8] =
+    const RESPONSE: &[u8] =
         b"HTTP/1.1 200 OK\r\niothub-app-ab: 0\r\niothub-app-a: 1\r\niothub-app-a: 2\r\ndate: x\r\n\
         contenttype: text/plain\r\netag: \"etag: x\"\r\n\r\nHTTP/1.1 200 OK\r\netag: \"y\"\r\n\r\n";
-    const SPELT: &[u8] =
+    const REWRITTEN: &[u8] =
         b"HTTP/1.1 200 OK\r\nETag: \"etag: x\"\r\nContentType: text/plain\r\niothub-app-A: 1\r\n\
         iothub-app-ab: 0\r\niothub-app-a: 2\r\ndate: x\r\n\r\nHTTP/1.1 200 OK\r\netag: \"y\"\r\n\r\n";
 
@@ -119,14 +119,14 @@ mod tests {
         .into()
     }
 
-    /// Returns what the client receives if successive writes accept the byte counts in `takes`.
-    fn written(head: &mut Head, bytes: &[u8], takes: &[usize]) -> Vec<u8> {
+    /// Returns the bytes that the client receives if successive writes accept the byte counts in `write_sizes`.
+    fn written(head: &mut Head, bytes: &[u8], write_sizes: &[usize]) -> Vec<u8> {
         let mut arrived = Vec::new();
         let mut rest = bytes;
-        for take in takes.iter().cycle() {
-            let spelt = head.spelt(rest);
-            let count = (*take).min(spelt.len());
-            arrived.extend_from_slice(&spelt[..count]);
+        for take in write_sizes.iter().cycle() {
+            let rewritten = head.rewritten(rest);
+            let count = (*take).min(rewritten.len());
+            arrived.extend_from_slice(&rewritten[..count]);
             head.written(count);
             rest = &rest[count..];
             if rest.is_empty() {
@@ -137,12 +137,12 @@ mod tests {
     }
 
     #[test]
-    fn nothing_is_changed_unless_a_handler_asks_for_it_and_then_once() {
+    fn only_the_requested_response_is_rewritten() {
         let mut head = Head::default();
-        assert_eq!(written(&mut head, ANSWER, &[usize::MAX]), ANSWER);
+        assert_eq!(written(&mut head, RESPONSE, &[usize::MAX]), RESPONSE);
         head.spelling().0.replace(names());
-        assert_eq!(written(&mut head, ANSWER, &[usize::MAX]), SPELT);
-        assert_eq!(written(&mut head, ANSWER, &[usize::MAX]), ANSWER);
+        assert_eq!(written(&mut head, RESPONSE, &[usize::MAX]), REWRITTEN);
+        assert_eq!(written(&mut head, RESPONSE, &[usize::MAX]), RESPONSE);
     }
 
     #[test]
@@ -152,19 +152,19 @@ mod tests {
             b"HTTP/1.1 200 OK\r\netag: 1\r\n",
             b"",
         ] {
-            assert_eq!(respelt(bytes, &names()), None);
+            assert_eq!(rewrite_head(bytes, &names()), None);
         }
     }
 
     proptest! {
         #[test]
-        fn it_does_not_matter_how_much_the_socket_takes(
-            takes in prop::collection::vec(0usize..40, 0..9),
+        fn partial_writes_produce_the_same_output(
+            write_sizes in prop::collection::vec(0usize..40, 0..9),
         ) {
             let mut head = Head::default();
             head.spelling().0.replace(names());
-            let takes = [takes, vec![7]].concat();
-            prop_assert_eq!(written(&mut head, ANSWER, &takes), SPELT);
+            let write_sizes = [write_sizes, vec![7]].concat();
+            prop_assert_eq!(written(&mut head, RESPONSE, &write_sizes), REWRITTEN);
         }
     }
 }

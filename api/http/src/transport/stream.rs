@@ -15,7 +15,7 @@ use roost_model::x509::InvalidChain;
 use tokio::io::{AsyncRead, AsyncWrite, ReadBuf};
 use tokio::time::{Sleep, sleep};
 
-use super::spelling::{Head, Spelling};
+use super::spelling::{Head, HeaderCase};
 
 /// A client that reads nothing from its full socket for this long is disconnected.
 const WRITE_TIMEOUT: Duration = Duration::from_secs(60);
@@ -40,7 +40,7 @@ pub(crate) struct Takeover(Weak<SharedStream>);
 /// Enforces [`WRITE_TIMEOUT`], because the framework would wait forever.
 #[derive(Default)]
 struct WriteTimeout {
-    end: Option<Pin<Box<Sleep>>>,
+    deadline: Option<Pin<Box<Sleep>>>,
 }
 
 // === impl Takeover ===
@@ -64,7 +64,7 @@ impl TlsConnection {
     }
 
     /// Returns the handle through which handlers set the spelling of response headers.
-    pub(crate) fn spelling(&self) -> Spelling {
+    pub(crate) fn spelling(&self) -> HeaderCase {
         self.head.spelling()
     }
 
@@ -72,11 +72,11 @@ impl TlsConnection {
         Takeover(Rc::downgrade(&self.stream))
     }
 
-    /// Returns the certificates that the client showed, if any.
+    /// Returns the certificates that the client presented, if any.
     pub(crate) fn client_chain(&self) -> Option<Result<CertificateChain, InvalidChain>> {
         let stream = self.stream.borrow();
-        let shown = stream.as_ref()?.get_ref().1.peer_certificates()?;
-        (!shown.is_empty()).then(|| CertificateChain::new(shown))
+        let certificates = stream.as_ref()?.get_ref().1.peer_certificates()?;
+        (!certificates.is_empty()).then(|| CertificateChain::new(certificates))
     }
 
     /// Polls the stream; succeeds at once after a takeover.
@@ -118,21 +118,21 @@ impl AsyncWrite for TlsConnection {
             cx.waker().wake_by_ref();
             return Poll::Ready(Ok(bytes.len()));
         };
-        let written = Pin::new(stream).poll_write(cx, this.head.spelt(bytes));
+        let written = Pin::new(stream).poll_write(cx, this.head.rewritten(bytes));
         if let Poll::Ready(Ok(count)) = written {
             this.head.written(count);
         }
-        this.write_timeout.bound(cx, written)
+        this.write_timeout.apply(cx, written)
     }
 
     fn poll_flush(mut self: Pin<&mut Self>, cx: &mut Context<'_>) -> Poll<io::Result<()>> {
         let flushed = self.poll_stream(|stream| stream.poll_flush(cx));
-        self.write_timeout.bound(cx, flushed)
+        self.write_timeout.apply(cx, flushed)
     }
 
     fn poll_shutdown(mut self: Pin<&mut Self>, cx: &mut Context<'_>) -> Poll<io::Result<()>> {
         let shut = self.poll_stream(|stream| stream.poll_shutdown(cx));
-        self.write_timeout.bound(cx, shut)
+        self.write_timeout.apply(cx, shut)
     }
 }
 
@@ -140,19 +140,19 @@ impl AsyncWrite for TlsConnection {
 
 impl WriteTimeout {
     /// Passes the result of a write on, or fails when writes have stalled for too long.
-    fn bound<T>(
+    fn apply<T>(
         &mut self,
         cx: &mut Context<'_>,
         write: Poll<io::Result<T>>,
     ) -> Poll<io::Result<T>> {
         if write.is_ready() {
-            self.end = None;
+            self.deadline = None;
             return write;
         }
-        let end = self
-            .end
+        let deadline = self
+            .deadline
             .get_or_insert_with(|| Box::pin(sleep(WRITE_TIMEOUT)));
-        ready!(end.as_mut().poll(cx));
+        ready!(deadline.as_mut().poll(cx));
         Poll::Ready(Err(ErrorKind::TimedOut.into()))
     }
 }
@@ -168,14 +168,14 @@ mod tests {
     #[tokio::test(start_paused = true)]
     async fn a_stalled_write_times_out() {
         let mut write_timeout = WriteTimeout::default();
-        let mut write = async |becomes: fn() -> Poll<io::Result<()>>| {
-            let written = poll_fn(|cx| write_timeout.bound(cx, becomes()));
+        let mut write = async |result: fn() -> Poll<io::Result<()>>| {
+            let written = poll_fn(|cx| write_timeout.apply(cx, result()));
             timeout(2 * WRITE_TIMEOUT, written).await.unwrap()
         };
         write(|| Poll::Ready(Ok(()))).await.unwrap();
         let begin = Instant::now();
-        let stuck = write(|| Poll::Pending).await.unwrap_err();
-        assert_eq!(stuck.kind(), ErrorKind::TimedOut);
+        let error = write(|| Poll::Pending).await.unwrap_err();
+        assert_eq!(error.kind(), ErrorKind::TimedOut);
         assert_eq!(begin.elapsed(), WRITE_TIMEOUT);
     }
 }

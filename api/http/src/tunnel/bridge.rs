@@ -17,7 +17,7 @@ const CLOSE_TIMEOUT: Duration = Duration::from_secs(2);
 
 /// Why no more bytes come from the device.
 enum Inbound {
-    /// It closed the WebSocket, vanished, or broke the protocol.
+    /// The device closed the WebSocket, disconnected, or violated the protocol.
     Ended(CloseCode),
     /// The local side accepts no more bytes, but may still have some to send.
     Refused,
@@ -25,14 +25,14 @@ enum Inbound {
 
 /// Copies bytes both ways until one side closes. At shutdown that is the protocol listener, which closes its
 /// connections one by one.
-pub(super) async fn carry(
+pub(super) async fn relay(
     session: Session,
     messages: MessageStream,
     local: UnixStream,
     shutdown: CancellationToken,
 ) {
     let (reader, writer) = local.into_split();
-    let ended = match both_ways(session.clone(), messages, reader, writer).await {
+    let ended = match copy_bidirectional(session.clone(), messages, reader, writer).await {
         CloseCode::Normal if shutdown.is_cancelled() => CloseCode::Away,
         code => code,
     };
@@ -41,7 +41,7 @@ pub(super) async fn carry(
     let _ = tokio::time::timeout(CLOSE_TIMEOUT, close).await;
 }
 
-async fn both_ways(
+async fn copy_bidirectional(
     session: Session,
     messages: MessageStream,
     reader: OwnedReadHalf,

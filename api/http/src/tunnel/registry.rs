@@ -5,7 +5,7 @@ use std::path::{Path, PathBuf};
 
 use actix_web::http::header::{HeaderMap, SEC_WEBSOCKET_PROTOCOL};
 
-/// Which sub-protocol of a WebSocket goes to which local listener.
+/// A map from WebSocket subprotocols to local listeners.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct WebSocketTunnels(BTreeMap<String, PathBuf>);
 
@@ -75,7 +75,7 @@ mod tests {
 
     proptest! {
         #[test]
-        fn no_offer_makes_it_panic(offer in "[ -~]{0,40}") {
+        fn protocol_selection_never_panics(offer in "[ -~]{0,40}") {
             let _ = chosen(&[&offer]);
         }
     }

@@ -155,9 +155,9 @@ async fn frames_are_a_stream_of_bytes_both_ways() {
         (PONG, b"are you there".to_vec())
     );
 
-    let answer = vec![7; 100_000];
-    pair.local.write_all(&answer).await.unwrap();
-    assert_eq!(read_bytes(&mut pair.client, answer.len()).await, answer);
+    let response = vec![7; 100_000];
+    pair.local.write_all(&response).await.unwrap();
+    assert_eq!(read_bytes(&mut pair.client, response.len()).await, response);
 }
 
 #[tokio::test]
@@ -173,7 +173,7 @@ async fn the_last_bytes_of_the_hub_arrive_before_the_close() {
 }
 
 #[tokio::test]
-async fn the_hub_learns_when_the_device_closes_or_vanishes() {
+async fn the_local_socket_closes_when_the_device_disconnects() {
     let mut closing = connect("mqtt").await;
     closing
         .client
@@ -183,22 +183,22 @@ async fn the_hub_learns_when_the_device_closes_or_vanishes() {
     closing.local.read_to_end(&mut rest).await.unwrap();
     assert_eq!(read_frame(&mut closing.client).await.0, CLOSE);
 
-    let mut vanishing = connect("mqtt").await;
-    drop(vanishing.client);
-    vanishing.local.read_to_end(&mut rest).await.unwrap();
+    let mut dropping = connect("mqtt").await;
+    drop(dropping.client);
+    dropping.local.read_to_end(&mut rest).await.unwrap();
     assert!(rest.is_empty());
 }
 
 #[tokio::test]
-async fn the_last_bytes_of_a_vanishing_device_arrive() {
+async fn bytes_sent_before_an_abrupt_disconnect_arrive() {
     for _ in 0..20 {
         let mut pair = connect("mqtt").await;
-        let words: Vec<u8> = (0..5).flat_map(|_| frame(BINARY, true, b"done")).collect();
-        pair.client.send(words).await;
+        let frames: Vec<u8> = (0..5).flat_map(|_| frame(BINARY, true, b"done")).collect();
+        pair.client.send(frames).await;
         drop(pair.client);
-        let mut heard = Vec::new();
-        pair.local.read_to_end(&mut heard).await.unwrap();
-        assert_eq!(heard, b"done".repeat(5));
+        let mut received = Vec::new();
+        pair.local.read_to_end(&mut received).await.unwrap();
+        assert_eq!(received, b"done".repeat(5));
     }
 }
 
@@ -255,7 +255,7 @@ proptest! {
     #![proptest_config(ProptestConfig::with_cases(16))]
 
     #[test]
-    fn no_bytes_after_the_handshake_harm_the_listener(
+    fn the_listener_survives_garbage_after_the_handshake(
         garbage in proptest::collection::vec(any::<u8>(), 0..200)
     ) {
         let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build().unwrap();

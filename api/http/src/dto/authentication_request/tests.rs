@@ -1,23 +1,25 @@
 use proptest::prelude::*;
 use roost_model::Authentication;
 
-use super::{AuthenticationRequest, Wanted};
+use super::{AuthenticationRequest, RequestedCredentials};
 
 const KEY: &str = "MDEyMzQ1Njc4OWFiY2RlZg==";
 const SHA1: &str = "0123456789abcdef0123456789ABCDEF01234567";
 
-fn wanted(json: &str) -> Result<Wanted, u32> {
+fn parse(json: &str) -> Result<RequestedCredentials, u32> {
     let request: AuthenticationRequest = serde_json::from_str(json).unwrap();
-    request.wanted().map_err(|error| error.code().number)
+    request.parse().map_err(|error| error.code().number)
 }
 
 fn kind(json: &str) -> &'static str {
-    match wanted(json) {
-        Ok(Wanted::SasWithAnyKeys) => "any keys",
-        Ok(Wanted::Exactly(Authentication::Sas(_))) => "sas",
-        Ok(Wanted::Exactly(Authentication::SelfSigned(_))) => "selfSigned",
-        Ok(Wanted::Exactly(Authentication::CertificateAuthority)) => "certificateAuthority",
-        Ok(Wanted::Exactly(Authentication::None)) => "none",
+    match parse(json) {
+        Ok(RequestedCredentials::SasWithAnyKeys) => "any keys",
+        Ok(RequestedCredentials::Exactly(Authentication::Sas(_))) => "sas",
+        Ok(RequestedCredentials::Exactly(Authentication::SelfSigned(_))) => "selfSigned",
+        Ok(RequestedCredentials::Exactly(Authentication::CertificateAuthority)) => {
+            "certificateAuthority"
+        }
+        Ok(RequestedCredentials::Exactly(Authentication::None)) => "none",
         Err(400_004) => "invalid",
         Err(400_005) => "missing",
         Err(_) => "another error",
@@ -27,14 +29,14 @@ fn kind(json: &str) -> &'static str {
 #[test]
 fn a_missing_type_is_inferred_from_the_fields() {
     let keys = format!(r#""symmetricKey":{{"primaryKey":"{KEY}","secondaryKey":"{KEY}"}}"#);
-    let prints = format!(r#""x509Thumbprint":{{"primaryThumbprint":"{SHA1}"}}"#);
+    let thumbprints = format!(r#""x509Thumbprint":{{"primaryThumbprint":"{SHA1}"}}"#);
     let no_keys = r#""symmetricKey":{"primaryKey":null,"secondaryKey":""}"#;
     assert_eq!(kind("{}"), "any keys");
     assert_eq!(kind(&format!("{{{no_keys}}}")), "any keys");
     assert_eq!(kind(&format!("{{{keys}}}")), "sas");
-    assert_eq!(kind(&format!("{{{prints}}}")), "selfSigned");
-    assert_eq!(kind(&format!("{{{prints},{no_keys}}}")), "selfSigned");
-    assert_eq!(kind(&format!("{{{prints},{keys}}}")), "invalid");
+    assert_eq!(kind(&format!("{{{thumbprints}}}")), "selfSigned");
+    assert_eq!(kind(&format!("{{{thumbprints},{no_keys}}}")), "selfSigned");
+    assert_eq!(kind(&format!("{{{thumbprints},{keys}}}")), "invalid");
 }
 
 #[test]
@@ -82,10 +84,10 @@ fn thumbprints_must_be_digests() {
 
 proptest! {
     #[test]
-    fn no_values_make_the_check_panic(
+    fn validation_never_panics(
         primary in proptest::option::of(".{0,90}"),
         secondary in proptest::option::of(".{0,90}"),
-        print in proptest::option::of("[0-9a-fg]{0,70}"),
+        thumbprint in proptest::option::of("[0-9a-fg]{0,70}"),
         kind in proptest::option::of("sas|selfSigned|certificateAuthority|none|.{0,8}"),
     ) {
         let request = AuthenticationRequest {
@@ -95,11 +97,11 @@ proptest! {
             }),
             repeated_key: None,
             x509_thumbprint: Some(super::ThumbprintRequest {
-                primary_thumbprint: print,
+                primary_thumbprint: thumbprint,
                 secondary_thumbprint: None,
             }),
             kind,
         };
-        let _ = request.wanted();
+        let _ = request.parse();
     }
 }

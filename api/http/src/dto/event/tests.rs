@@ -30,7 +30,7 @@ fn document(identity: &str, event: &Event) -> Value {
 }
 
 #[test]
-fn an_event_shows_what_the_hub_knows_and_what_the_device_said() {
+fn an_event_has_hub_and_device_properties() {
     let event = Event {
         system: vec![
             (SystemProperty::MessageId, "m1".to_owned()),
@@ -66,7 +66,7 @@ fn an_event_shows_what_the_hub_knows_and_what_the_device_said() {
 }
 
 #[test]
-fn a_body_that_is_not_text_has_no_text() {
+fn a_binary_body_has_no_body_text() {
     let event = Event {
         body: Bytes::from_static(b"\xff\x00"),
         ..Event::default()

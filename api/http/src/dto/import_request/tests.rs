@@ -19,7 +19,7 @@ fn put(json: &str) -> (IdentityDraft, PutMode, Precondition) {
             precondition,
             ..
         } => (*draft, mode, precondition),
-        other => panic!("no put: {other:?}"),
+        other => panic!("expected a put: {other:?}"),
     }
 }
 
@@ -48,7 +48,7 @@ fn modes_are_read_in_any_case() {
 }
 
 #[test]
-fn a_mode_that_asks_for_a_version_needs_one() {
+fn if_match_modes_require_an_etag() {
     let json = r#"{"id":"d","importMode":"updateIfMatchETag","eTag":"AAAAAAAAAAE="}"#;
     assert_eq!(put(json).2, Precondition::Matches(ETag(1)));
     let foreign = r#"{"id":"d","importMode":"updateIfMatchETag","eTag":"MTIz"}"#;
@@ -62,13 +62,13 @@ fn a_mode_that_asks_for_a_version_needs_one() {
 }
 
 #[test]
-fn other_modes_do_not_look_at_the_version() {
+fn other_modes_ignore_the_etag() {
     let json = r#"{"id":"d","importMode":"createOrUpdate","eTag":"MTIz"}"#;
     assert_eq!(put(json).2, Precondition::None);
 }
 
 #[test]
-fn a_member_that_a_module_cannot_have_is_skipped_in_its_line() {
+fn device_fields_are_ignored_for_a_module() {
     let json = r#"{"id":"d","moduleId":"$edgeAgent","status":"enabled","statusReason":"x",
         "capabilities":{"iotEdge":false},"deviceScope":"","managedBy":"iotEdge"}"#;
     let (draft, ..) = put(json);
@@ -78,7 +78,7 @@ fn a_member_that_a_module_cannot_have_is_skipped_in_its_line() {
 }
 
 #[test]
-fn a_line_as_the_service_exports_it_is_read() {
+fn a_line_exported_by_iot_hub_is_parsed() {
     let json = r#"{"id":"gate","eTag":"MTIz","status":"disabled","statusReason":"lost",
         "authentication":{"symmetricKey":{"primaryKey":"MDEyMzQ1Njc4OWFiY2RlZg==",
         "secondaryKey":"MDEyMzQ1Njc4OWFiY2RlZg=="},"x509Thumbprint":{"primaryThumbprint":null,
@@ -124,7 +124,7 @@ fn a_line_of_an_export_carries_its_twin_with_versions() {
             "$lastUpdatedVersion":4}},
         "reported":{"t":1}}}"#;
     let BulkOperation::Put { twin, .. } = operation(json).unwrap() else {
-        panic!("no put")
+        panic!("expected a put")
     };
     let twin = twin.unwrap();
     // Only the `IfMatchETag` modes check the ETag.

@@ -34,7 +34,7 @@ fn patch_merges_and_put_replaces() {
 }
 
 #[test]
-fn a_read_only_member_is_skipped() {
+fn read_only_fields_are_ignored() {
     let change = read(
         r#"{"deviceId":"x","etag":"e","version":9,"status":"disabled","tags":{"$version":1,"a":1},
             "properties":{"reported":{"not.a.key":[null]},"desired":{"$metadata":{},"$version":4}}}"#,
@@ -46,7 +46,7 @@ fn a_read_only_member_is_skipped() {
 }
 
 #[test]
-fn a_key_that_no_twin_may_hold_is_named() {
+fn the_error_names_an_invalid_twin_key() {
     let refused = read(r#"{"properties":{"desired":{"a":{"b.c":1}}}}"#, false).unwrap_err();
     assert_eq!(refused.code().number, 400_004);
     let text = refused.to_string();

@@ -2,22 +2,22 @@ use proptest::prelude::*;
 
 use super::*;
 
-const TWO: &str = "{\"id\":\"Köln\"}\n\n{\"id\":\"b\"}";
+const TWO_DOCUMENTS: &str = "{\"id\":\"Köln\"}\n\n{\"id\":\"b\"}";
 
 /// Returns each line number with its document, or with `!` and the error.
-fn read(bytes: &[u8], piece: usize) -> Vec<(u64, String)> {
+fn read(bytes: &[u8], chunk_size: usize) -> Vec<(u64, String)> {
     let mut reader = Reader::new(1);
     let mut items: Vec<Item> = bytes
-        .chunks(piece)
+        .chunks(chunk_size)
         .flat_map(|bytes| reader.push(bytes))
         .collect();
     items.extend(reader.end());
-    let told = items.into_iter().filter_map(|item| match item.content {
-        Content::Nothing => None,
+    let results = items.into_iter().filter_map(|item| match item.content {
+        Content::Empty => None,
         Content::Document(text) => Some((item.line, text)),
-        Content::Wrong(error) => Some((item.line, format!("!{}", error.text()))),
+        Content::Invalid(error) => Some((item.line, format!("!{}", error.text()))),
     });
-    told.collect()
+    results.collect()
 }
 
 fn lines(expected: &[(u64, &str)]) -> Vec<(u64, String)> {
@@ -32,21 +32,30 @@ fn utf16(text: &str) -> Vec<u8> {
 }
 
 #[test]
-fn a_document_a_line_is_read_however_the_file_was_saved() {
+fn json_lines_are_read_in_every_supported_encoding() {
     let expected = lines(&[(1, "{\"id\":\"Köln\"}"), (3, "{\"id\":\"b\"}")]);
-    for (saved, bytes) in [
-        ("plain", TWO.as_bytes().to_vec()),
-        ("with a mark", [b"\xef\xbb\xbf", TWO.as_bytes()].concat()),
-        ("by Windows", TWO.replace('\n', "\r\n").into_bytes()),
-        ("UTF-16", [b"\xff\xfe".to_vec(), utf16(TWO)].concat()),
-        ("UTF-16 without a mark", utf16(TWO)),
+    for (case, bytes) in [
+        ("plain", TWO_DOCUMENTS.as_bytes().to_vec()),
+        (
+            "with a BOM",
+            [b"\xef\xbb\xbf", TWO_DOCUMENTS.as_bytes()].concat(),
+        ),
+        (
+            "by Windows",
+            TWO_DOCUMENTS.replace('\n', "\r\n").into_bytes(),
+        ),
+        (
+            "UTF-16",
+            [b"\xff\xfe".to_vec(), utf16(TWO_DOCUMENTS)].concat(),
+        ),
+        ("UTF-16 without a BOM", utf16(TWO_DOCUMENTS)),
         (
             "by a spreadsheet",
             b"\"{\"\"id\"\":\"\"K\xc3\xb6ln\"\"}\"\r\n\r\n\"{\"\"id\"\":\"\"b\"\"}\"".to_vec(),
         ),
     ] {
-        for piece in [1, 3, 1000] {
-            assert_eq!(read(&bytes, piece), expected, "{saved}, {piece}");
+        for chunk_size in [1, 3, 1000] {
+            assert_eq!(read(&bytes, chunk_size), expected, "{case}, {chunk_size}");
         }
     }
 }
@@ -85,7 +94,7 @@ fn the_last_item_has_the_number_of_the_last_line() {
 
 proptest! {
     #[test]
-    fn no_bytes_make_it_panic(bytes: Vec<u8>, piece in 1usize..9) {
-        read(&bytes, piece);
+    fn the_reader_never_panics(bytes: Vec<u8>, chunk_size in 1usize..9) {
+        read(&bytes, chunk_size);
     }
 }

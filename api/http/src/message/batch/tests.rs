@@ -14,7 +14,7 @@ fn code(json: &str) -> u32 {
 }
 
 #[test]
-fn a_body_is_base64_unless_it_says_otherwise() {
+fn a_body_is_base64_by_default() {
     let json = r#"[{"body":"aGk="},{"body":"aGk=","base64Encoded":true},
         {"body":"aGk=","base64Encoded":false},{"body":"aGk"}]"#;
     let events = parse_batch(json.as_bytes(), &Limits::default()).unwrap();
@@ -23,7 +23,7 @@ fn a_body_is_base64_unless_it_says_otherwise() {
 }
 
 #[test]
-fn properties_are_those_of_headers_and_keep_their_case() {
+fn properties_use_header_names_and_keep_their_case() {
     let json = r#"[{"body":"","properties":{"iothub-messageid":"m","iothub-app-Key":"v",
         "iothub-app-none":null,"iothub-operation":"d2c"}}]"#;
     let events = parse_batch(json.as_bytes(), &Limits::default()).unwrap();
@@ -85,7 +85,7 @@ fn too_many_messages_and_too_many_bytes_are_413() {
 
 proptest! {
     #[test]
-    fn bodies_come_through_with_and_without_padding(
+    fn bodies_round_trip_with_and_without_padding(
         bodies in proptest::collection::vec(any::<Vec<u8>>(), 1..20),
         padded: bool,
     ) {

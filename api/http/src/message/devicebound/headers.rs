@@ -40,12 +40,12 @@ pub(crate) fn describe(
 ) -> Vec<String> {
     let agent = request.get(USER_AGENT);
     let reads_latin_1 = agent.is_some_and(|agent| agent.as_bytes().starts_with(NODE_SDK));
-    let mut spelt = Vec::new();
+    let mut header_names = Vec::new();
     let mut set = |name: &str, value: &str| {
         if let Some(pair) = pair(name, value, reads_latin_1) {
             // Two properties may differ in letter case alone.
             response.append_header(pair);
-            spelt.push(name.to_owned());
+            header_names.push(name.to_owned());
         }
     };
     set("ETag", &format!("\"{}\"", message.lock));
@@ -67,7 +67,7 @@ pub(crate) fn describe(
         let name = utf8_percent_encode(name, NOT_IN_NAMES);
         set(&format!("iothub-app-{name}"), value);
     }
-    spelt
+    header_names
 }
 
 /// Returns the `to` property of a message for `identity`.
@@ -100,7 +100,7 @@ fn name(property: SystemProperty) -> Option<&'static str> {
 fn pair(name: &str, value: &str, in_latin_1: bool) -> Option<(HeaderName, HeaderValue)> {
     let name = HeaderName::from_bytes(name.as_bytes()).ok()?;
     let exact = if in_latin_1 {
-        value.chars().map(|one| u8::try_from(one).ok()).collect()
+        value.chars().map(|c| u8::try_from(c).ok()).collect()
     } else {
         Some(value.as_bytes().to_vec())
     };

@@ -30,8 +30,8 @@ fn headers_become_a_message() {
     ])
     .unwrap();
     assert_eq!(draft.acknowledge, Acknowledge::Full);
-    let eight = Timestamp::parse_iso("2026-11-21T08:00:00Z").unwrap();
-    assert_eq!(draft.expires_at, Some(eight));
+    let expected = Timestamp::parse_iso("2026-11-21T08:00:00Z").unwrap();
+    assert_eq!(draft.expires_at, Some(expected));
     let written = draft
         .content
         .system_property(SystemProperty::AbsoluteExpiryTime);
@@ -89,7 +89,7 @@ fn a_batch_of_one_keeps_the_case_of_names() {
 }
 
 #[test]
-fn headers_supply_what_a_batch_of_one_lacks() {
+fn headers_supply_defaults_for_a_single_item_batch() {
     let body =
         br#"[{"body":"","properties":{"iothub-app-Color":"red","iothub-messageid":"item"}}]"#;
     let headers = headers(&[
@@ -115,7 +115,7 @@ fn headers_supply_what_a_batch_of_one_lacks() {
 }
 
 #[test]
-fn a_device_finds_everything_in_the_headers() {
+fn all_message_properties_become_headers() {
     let message = ReceivedMessage {
         lock: LockToken::new(1, 0, 7),
         sequence: 12,
@@ -139,7 +139,7 @@ fn a_device_finds_everything_in_the_headers() {
         },
     };
     let mut response = HttpResponse::Ok();
-    let spelt = describe(
+    let header_names = describe(
         &Default::default(),
         &mut response,
         &"dev".parse().unwrap(),
@@ -151,7 +151,10 @@ fn a_device_finds_everything_in_the_headers() {
         "iothub-messageid",
         "iothub-app-Color",
     ] {
-        assert!(spelt.iter().any(|spelt| spelt == name), "{name}: {spelt:?}");
+        assert!(
+            header_names.iter().any(|header_names| header_names == name),
+            "{name}: {header_names:?}"
+        );
     }
     let response = response.finish();
     let header = |name: &str| {

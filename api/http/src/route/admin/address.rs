@@ -5,20 +5,20 @@ use std::net::IpAddr;
 use roost_admin::{AddressMove, AddressStatus};
 use roost_model::NodeId;
 
-use super::hubs::select_hub_of_path;
+use super::hubs::select_hub_from_path;
 use crate::audit::Record;
 use crate::call::Call;
 #[cfg(test)]
 use crate::dto::ErrorBody;
 use crate::error::ApiError;
-use crate::respond::{self, Answer};
+use crate::respond::{self, HandlerResult};
 
 /// Lists the addresses of all hubs. Roost's own.
 #[cfg_attr(test, utoipa::path(get, path = "/admin/addresses", tag = "admin", operation_id = "listAddresses",
     responses(
         (status = 200, body = Vec<AddressStatus>), (status = 400, body = ErrorBody),
         (status = 401, body = ErrorBody), (status = 503, body = ErrorBody))))]
-pub(crate) async fn list(call: Call) -> Answer {
+pub(crate) async fn list(call: Call) -> HandlerResult {
     let addresses = call.on_cluster(|cluster| async move { cluster.addresses().await });
     let addresses = addresses.await?.into_iter().map(|status| AddressStatus {
         address: status.address,
@@ -39,9 +39,9 @@ pub(crate) async fn list(call: Call) -> Answer {
     responses(
         (status = 200, body = Vec<AddressStatus>), (status = 400, body = ErrorBody), (status = 401, body = ErrorBody),
         (status = 404, body = ErrorBody), (status = 409, body = ErrorBody), (status = 503, body = ErrorBody))))]
-pub(crate) async fn add(mut call: Call) -> Answer {
-    let unit = select_hub_of_path(&mut call)?;
-    let ip = address_of_path(&call)?;
+pub(crate) async fn add(mut call: Call) -> HandlerResult {
+    let unit = select_hub_from_path(&mut call)?;
+    let ip = address_from_path(&call)?;
     call.on_cluster(|cluster| async move {
         cluster
             .add_address(unit, ip)
@@ -59,12 +59,12 @@ pub(crate) async fn add(mut call: Call) -> Answer {
     responses(
         (status = 204), (status = 400, body = ErrorBody), (status = 401, body = ErrorBody),
         (status = 404, body = ErrorBody), (status = 409, body = ErrorBody), (status = 503, body = ErrorBody))))]
-pub(crate) async fn remove(mut call: Call) -> Answer {
-    let unit = select_hub_of_path(&mut call)?;
-    let ip = address_of_path(&call)?;
+pub(crate) async fn remove(mut call: Call) -> HandlerResult {
+    let unit = select_hub_from_path(&mut call)?;
+    let ip = address_from_path(&call)?;
     call.on_cluster(|cluster| async move { cluster.remove_address(unit, ip).await })
         .await??;
-    respond::nothing()
+    respond::no_content()
 }
 
 /// Moves an address to another of its hub's nodes; returns all addresses once it is there. Roost's own.
@@ -77,9 +77,9 @@ pub(crate) async fn remove(mut call: Call) -> Answer {
     responses(
         (status = 200, body = Vec<AddressStatus>), (status = 400, body = ErrorBody), (status = 401, body = ErrorBody),
         (status = 404, body = ErrorBody), (status = 409, body = ErrorBody), (status = 503, body = ErrorBody))))]
-pub(crate) async fn relocate(mut call: Call) -> Answer {
-    let unit = select_hub_of_path(&mut call)?;
-    let ip = address_of_path(&call)?;
+pub(crate) async fn relocate(mut call: Call) -> HandlerResult {
+    let unit = select_hub_from_path(&mut call)?;
+    let ip = address_from_path(&call)?;
     let to = call.json::<AddressMove>().await?.to.map(NodeId);
     if let Some(to) = to {
         Record::set_details(&call.request, &format!("to={to}"));
@@ -94,13 +94,13 @@ pub(crate) async fn relocate(mut call: Call) -> Answer {
     responses(
         (status = 200, body = Vec<AddressStatus>), (status = 400, body = ErrorBody), (status = 401, body = ErrorBody),
         (status = 404, body = ErrorBody), (status = 409, body = ErrorBody), (status = 503, body = ErrorBody))))]
-pub(crate) async fn spread(call: Call) -> Answer {
+pub(crate) async fn spread(call: Call) -> HandlerResult {
     call.on_cluster(|cluster| async move { cluster.spread_addresses().await })
         .await??;
     list(call).await
 }
 
-fn address_of_path(call: &Call) -> Result<IpAddr, ApiError> {
+fn address_from_path(call: &Call) -> Result<IpAddr, ApiError> {
     let given = call.params.get("ip");
     given.parse().map_err(|_| {
         let given: String = given.chars().take(64).collect();

@@ -12,12 +12,12 @@ use crate::credentials::connection_string;
 #[cfg(test)]
 use crate::dto::ErrorBody;
 use crate::error::ApiError;
-use crate::respond::{self, Answer};
+use crate::respond::{self, HandlerResult};
 
 /// Longest `host:port`: a DNS name of 253 characters, a colon and five digits.
 const MAX_ADDRESS_CHARS: usize = 259;
 
-/// Shows the cluster as the leaders of its groups know it. Roost's own.
+/// Returns the cluster's status, as reported by the leaders of its Raft groups. Roost's own.
 ///
 /// `problems` lists faults, and `notes` lists warnings. `needed` says why a node must not be stopped now, and is null
 /// if it may be.
@@ -27,7 +27,7 @@ const MAX_ADDRESS_CHARS: usize = 259;
         (status = 200, body = ClusterStatus),
         (status = 400, body = ErrorBody), (status = 401, body = ErrorBody),
         (status = 404, body = ErrorBody), (status = 503, body = ErrorBody))))]
-pub(crate) async fn status(mut call: Call) -> Answer {
+pub(crate) async fn status(mut call: Call) -> HandlerResult {
     select_queried_hub(&mut call)?;
     respond::document(&call.admin()?.status().await?)
 }
@@ -44,7 +44,7 @@ pub(crate) async fn status(mut call: Call) -> Answer {
         (status = 200, body = Verification), (status = 400, body = ErrorBody),
         (status = 401, body = ErrorBody), (status = 404, body = ErrorBody),
         (status = 503, body = ErrorBody))))]
-pub(crate) async fn compare(mut call: Call) -> Answer {
+pub(crate) async fn compare(mut call: Call) -> HandlerResult {
     select_queried_hub(&mut call)?;
     let partition = call.partition()?;
     respond::document(&call.admin()?.compare(partition).await?)
@@ -59,7 +59,7 @@ pub(crate) async fn compare(mut call: Call) -> Answer {
         (status = 200, body = ClusterStatus), (status = 400, body = ErrorBody),
         (status = 401, body = ErrorBody), (status = 409, body = ErrorBody),
         (status = 503, body = ErrorBody))))]
-pub(crate) async fn join(mut call: Call) -> Answer {
+pub(crate) async fn join(mut call: Call) -> HandlerResult {
     let request: JoinNode = call.json().await?;
     let (Some(id), Some(address)) = (request.id, request.address) else {
         return Err(ApiError::missing("id and address are required"));
@@ -80,13 +80,13 @@ pub(crate) async fn join(mut call: Call) -> Answer {
         (status = 204), (status = 400, body = ErrorBody), (status = 401, body = ErrorBody),
         (status = 404, body = ErrorBody), (status = 409, body = ErrorBody),
         (status = 503, body = ErrorBody))))]
-pub(crate) async fn remove(call: Call) -> Answer {
+pub(crate) async fn remove(call: Call) -> HandlerResult {
     let text = call.params.get("id");
     let id = text
         .parse()
         .map_err(|_| ApiError::invalid(format!("{text} is not the id of a node")))?;
     call.admin()?.remove(NodeId(id)).await?;
-    respond::nothing()
+    respond::no_content()
 }
 
 /// Finishes an upgrade; returns the cluster's new level. Roost's own.
@@ -98,7 +98,7 @@ pub(crate) async fn remove(call: Call) -> Answer {
         (status = 200, body = ClusterLevel), (status = 400, body = ErrorBody),
         (status = 401, body = ErrorBody), (status = 409, body = ErrorBody),
         (status = 503, body = ErrorBody))))]
-pub(crate) async fn upgrade(call: Call) -> Answer {
+pub(crate) async fn upgrade(call: Call) -> HandlerResult {
     respond::document(&call.admin()?.upgrade().await?)
 }
 
@@ -110,7 +110,7 @@ pub(crate) async fn upgrade(call: Call) -> Answer {
         (status = 200, body = ClusterKey), (status = 400, body = ErrorBody),
         (status = 401, body = ErrorBody), (status = 409, body = ErrorBody),
         (status = 503, body = ErrorBody))))]
-pub(crate) async fn replace_key(call: Call) -> Answer {
+pub(crate) async fn replace_key(call: Call) -> HandlerResult {
     let key = new_cluster_key();
     let connection_string = connection_string(&call.edge().hub(), &key);
     call.on_cluster(|cluster| async move { cluster.set_cluster_key(key).await })
@@ -163,7 +163,7 @@ mod tests {
 
     proptest! {
         #[test]
-        fn no_address_makes_it_panic(address in ".{0,40}") {
+        fn the_address_check_never_panics(address in ".{0,40}") {
             let _ = check_address(&address);
         }
     }

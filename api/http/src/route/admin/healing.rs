@@ -10,13 +10,13 @@ use crate::call::Call;
 #[cfg(test)]
 use crate::dto::ErrorBody;
 use crate::error::ApiError;
-use crate::respond::{self, Answer};
+use crate::respond::{self, HandlerResult};
 
 /// Reads the setting for self-healing. Roost's own.
 #[cfg_attr(test, utoipa::path(get, path = "/admin/cluster/healing", tag = "admin", operation_id = "getHealing",
     responses(
         (status = 200, body = Healing), (status = 400, body = ErrorBody), (status = 401, body = ErrorBody))))]
-pub(crate) async fn get(call: Call) -> Answer {
+pub(crate) async fn get(call: Call) -> HandlerResult {
     respond::document(&healing_document(call.edge().unit().cluster().healing()))
 }
 
@@ -28,7 +28,7 @@ pub(crate) async fn get(call: Call) -> Answer {
     responses(
         (status = 200, body = Healing), (status = 400, body = ErrorBody), (status = 401, body = ErrorBody),
         (status = 409, body = ErrorBody), (status = 503, body = ErrorBody))))]
-pub(crate) async fn put(mut call: Call) -> Answer {
+pub(crate) async fn put(mut call: Call) -> HandlerResult {
     let HealingChange {
         enabled,
         after_seconds,

@@ -4,14 +4,14 @@ use actix_web::http::StatusCode;
 use roost_admin::{AcceptedMove, HubMove, MoveProgress};
 use roost_cluster::{DEFAULT_MOVE_RATE, HubAdminError, MetaRejection};
 
-use super::hubs::{node_set, select_hub_of_path};
+use super::hubs::{node_set, select_hub_from_path};
 use crate::admin::move_phase;
 use crate::audit::Record;
 use crate::call::Call;
 #[cfg(test)]
 use crate::dto::ErrorBody;
 use crate::error::ApiError;
-use crate::respond::{self, Answer};
+use crate::respond::{self, HandlerResult};
 
 /// In bytes per second. A smaller number probably lacks its unit.
 const MIN_RATE: u64 = 64 << 10;
@@ -24,8 +24,8 @@ const MIN_RATE: u64 = 64 << 10;
     responses(
         (status = 200, body = MoveProgress), (status = 400, body = ErrorBody), (status = 401, body = ErrorBody),
         (status = 404, body = ErrorBody), (status = 503, body = ErrorBody))))]
-pub(crate) async fn get(mut call: Call) -> Answer {
-    let unit = select_hub_of_path(&mut call)?;
+pub(crate) async fn get(mut call: Call) -> HandlerResult {
+    let unit = select_hub_from_path(&mut call)?;
     let progress = call.on_cluster(|cluster| async move { cluster.move_progress(unit).await });
     let progress = progress
         .await?
@@ -45,16 +45,16 @@ pub(crate) async fn get(mut call: Call) -> Answer {
 /// Starts moving a hub and its floating IPs to other nodes, while it stays online. Roost's own.
 ///
 /// Refused with 409 while another move is in progress, if a partition has no leader, and if a new node is down or lacks
-/// room. The same `to` with a `rate` changes the rate of the move that is in progress. A hub that lives on these nodes
-/// already is only confined to them.
+/// room. The same `to` with a `rate` changes the rate of the move that is in progress. If the hub is already on these
+/// nodes, they become its home and nothing is copied.
 #[cfg_attr(test, utoipa::path(post, path = "/admin/hubs/{name}/move", tag = "admin", operation_id = "moveHub",
     params(("name" = String, Path, description = "Name or alias of the hub")),
     request_body = HubMove,
     responses(
         (status = 202, body = AcceptedMove), (status = 400, body = ErrorBody), (status = 401, body = ErrorBody),
         (status = 404, body = ErrorBody), (status = 409, body = ErrorBody), (status = 503, body = ErrorBody))))]
-pub(crate) async fn begin(mut call: Call) -> Answer {
-    let unit = select_hub_of_path(&mut call)?;
+pub(crate) async fn begin(mut call: Call) -> HandlerResult {
+    let unit = select_hub_from_path(&mut call)?;
     let request: HubMove = call.json().await?;
     if request.to.is_none() {
         return Err(ApiError::missing(
@@ -95,9 +95,9 @@ pub(crate) async fn begin(mut call: Call) -> Answer {
     responses(
         (status = 204), (status = 400, body = ErrorBody), (status = 401, body = ErrorBody),
         (status = 404, body = ErrorBody), (status = 409, body = ErrorBody), (status = 503, body = ErrorBody))))]
-pub(crate) async fn abort(mut call: Call) -> Answer {
-    let unit = select_hub_of_path(&mut call)?;
+pub(crate) async fn abort(mut call: Call) -> HandlerResult {
+    let unit = select_hub_from_path(&mut call)?;
     call.on_cluster(|cluster| async move { cluster.abort_move(unit).await })
         .await??;
-    respond::nothing()
+    respond::no_content()
 }

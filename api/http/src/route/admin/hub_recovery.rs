@@ -12,7 +12,7 @@ use roost_model::{HubName, NodeId};
 use tokio::sync::mpsc;
 use tokio::time::timeout;
 
-use super::hubs::select_hub_of_path;
+use super::hubs::select_hub_from_path;
 use crate::admin::RestoreOptions;
 #[cfg(test)]
 use crate::admin::RestoredHub;
@@ -23,7 +23,7 @@ use crate::call::Call;
 use crate::dto::ErrorBody;
 use crate::error::ApiError;
 use crate::query::Query;
-use crate::respond::{self, Answer};
+use crate::respond::{self, HandlerResult};
 
 /// An upload that is idle for this long is treated as truncated.
 const UPLOAD_IDLE_TIMEOUT: Duration = Duration::from_secs(60);
@@ -32,8 +32,8 @@ const READ_AHEAD: usize = 16;
 
 /// Adds a hub to the cluster from the bytes of its backup, which must not be encrypted. Roost's own.
 ///
-/// Refused with 400 if the backup is damaged or holds what no request could store, and with 409 if another hub has one
-/// of its names. The cluster is unchanged then.
+/// Refused with 400 if the backup is damaged or contains data that fails validation, and with 409 if another hub has
+/// one of its names. The cluster is unchanged then.
 #[cfg_attr(test, utoipa::path(post, path = "/admin/restore", tag = "admin", operation_id = "restoreHub",
     params(("name" = Option<String>, Query, description = "Another name; the hub then has no aliases"),
         ("nodes" = Option<String>, Query, description = "The nodes that may host it, such as `4,5,6`"),
@@ -44,7 +44,7 @@ const READ_AHEAD: usize = 16;
     responses(
         (status = 201, body = RestoredHub), (status = 400, body = ErrorBody), (status = 401, body = ErrorBody),
         (status = 409, body = ErrorBody), (status = 503, body = ErrorBody))))]
-pub(crate) async fn restore(mut call: Call) -> Answer {
+pub(crate) async fn restore(mut call: Call) -> HandlerResult {
     let options = restore_options(&call.query)?;
     body::refuse_compressed(&call.request)?;
     let admin = call.admin()?;
@@ -94,8 +94,8 @@ fn restore_options(query: &Query) -> Result<RestoreOptions, ApiError> {
     responses(
         (status = 200, body = RescuePlan), (status = 400, body = ErrorBody), (status = 401, body = ErrorBody),
         (status = 404, body = ErrorBody), (status = 409, body = ErrorBody), (status = 503, body = ErrorBody))))]
-pub(crate) async fn plan_rescue(mut call: Call) -> Answer {
-    let unit = select_hub_of_path(&mut call)?;
+pub(crate) async fn plan_rescue(mut call: Call) -> HandlerResult {
+    let unit = select_hub_from_path(&mut call)?;
     let plan =
         call.on_cluster(|cluster| async move { recovery::HubRescue::plan(&cluster, unit).await });
     respond::document(&describe(plan.await??))
@@ -110,30 +110,34 @@ pub(crate) async fn plan_rescue(mut call: Call) -> Answer {
     responses(
         (status = 200, body = RescuePlan), (status = 400, body = ErrorBody), (status = 401, body = ErrorBody),
         (status = 404, body = ErrorBody), (status = 409, body = ErrorBody), (status = 503, body = ErrorBody))))]
-pub(crate) async fn rescue(mut call: Call) -> Answer {
-    let unit = select_hub_of_path(&mut call)?;
+pub(crate) async fn rescue(mut call: Call) -> HandlerResult {
+    let unit = select_hub_from_path(&mut call)?;
     let request: HubRescue = call.json().await?;
-    let missing =
-        || ApiError::missing("a rescue needs `lost`, the list of the nodes that are gone for good");
+    let missing = || {
+        ApiError::missing("a rescue needs `lost`, the list of the nodes that are permanently lost")
+    };
     let lost = BTreeSet::from_iter(request.lost.ok_or_else(missing)?);
     let accepted = BTreeSet::from_iter(request.accept_loss.unwrap_or_default());
     Record::set_details(
         &call.request,
         &format!("lost={lost:?}; acceptLoss={accepted:?}"),
     );
-    let done = call.on_cluster(|cluster| async move {
+    let outcome = call.on_cluster(|cluster| async move {
         recovery::HubRescue::run(&cluster, unit, &lost, &accepted).await
     });
-    respond::document(&describe(done.await??))
+    respond::document(&describe(outcome.await??))
 }
 
 fn describe(rescue: recovery::HubRescue) -> RescuePlan {
-    let partitions = rescue.partitions.into_iter().map(|one| RescuedPartition {
-        id: one.id,
-        node: one.node,
-        last_entry: one.last_entry,
-        is_complete: one.is_complete,
-    });
+    let partitions = rescue
+        .partitions
+        .into_iter()
+        .map(|partition| RescuedPartition {
+            id: partition.id,
+            node: partition.node,
+            last_entry: partition.last_entry,
+            is_complete: partition.is_complete,
+        });
     RescuePlan {
         lost: rescue.lost.into_iter().collect(),
         partitions: partitions.collect(),

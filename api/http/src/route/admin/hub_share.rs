@@ -6,13 +6,13 @@ use roost_admin::Ceilings;
 use roost_model::{HubName, Precondition};
 use serde_json::{Map, Value, json};
 
-use super::hubs::select_hub_of_path;
+use super::hubs::select_hub_from_path;
 use crate::audit::Record;
 use crate::call::Call;
 #[cfg(test)]
 use crate::dto::ErrorBody;
 use crate::error::{ApiError, Code};
-use crate::respond::{self, Answer};
+use crate::respond::{self, HandlerResult};
 
 /// Reads the highest retention and limits that the hub's owner may set, by the names of the settings. Roost's own.
 #[cfg_attr(test, utoipa::path(get, path = "/admin/hubs/{name}/ceilings", tag = "admin", operation_id = "getHubCeilings",
@@ -20,8 +20,8 @@ use crate::respond::{self, Answer};
     responses(
         (status = 200, body = Ceilings), (status = 400, body = ErrorBody), (status = 401, body = ErrorBody),
         (status = 404, body = ErrorBody), (status = 503, body = ErrorBody))))]
-pub(crate) async fn get_ceilings(mut call: Call) -> Answer {
-    select_hub_of_path(&mut call)?;
+pub(crate) async fn get_ceilings(mut call: Call) -> HandlerResult {
+    select_hub_from_path(&mut call)?;
     ceilings_response(call.hub().ceilings()?.to_json())
 }
 
@@ -32,8 +32,8 @@ pub(crate) async fn get_ceilings(mut call: Call) -> Answer {
     responses(
         (status = 200, body = Ceilings), (status = 400, body = ErrorBody), (status = 401, body = ErrorBody),
         (status = 404, body = ErrorBody), (status = 409, body = ErrorBody), (status = 503, body = ErrorBody))))]
-pub(crate) async fn set_ceilings(mut call: Call) -> Answer {
-    select_hub_of_path(&mut call)?;
+pub(crate) async fn set_ceilings(mut call: Call) -> HandlerResult {
+    select_hub_from_path(&mut call)?;
     let changes: Map<String, Value> = call.json().await?;
     let details = changes
         .iter()
@@ -42,7 +42,7 @@ pub(crate) async fn set_ceilings(mut call: Call) -> Answer {
     ceilings_response(call.hub().set_ceilings(&changes).await?.to_json())
 }
 
-fn ceilings_response(ceilings: Map<String, Value>) -> Answer {
+fn ceilings_response(ceilings: Map<String, Value>) -> HandlerResult {
     let ceilings = serde_json::from_value::<Ceilings>(ceilings.into());
     respond::document(&ceilings.map_err(ApiError::internal)?)
 }
@@ -57,8 +57,8 @@ fn ceilings_response(ceilings: Map<String, Value>) -> Answer {
         (status = 204), (status = 400, body = ErrorBody), (status = 401, body = ErrorBody),
         (status = 404, body = ErrorBody), (status = 409, body = ErrorBody), (status = 412, body = ErrorBody),
         (status = 503, body = ErrorBody))))]
-pub(crate) async fn remove_alias(mut call: Call) -> Answer {
-    select_hub_of_path(&mut call)?;
+pub(crate) async fn remove_alias(mut call: Call) -> HandlerResult {
+    select_hub_from_path(&mut call)?;
     let alias = HubName::parse(call.params.get("alias"))
         .map_err(|error| ApiError::invalid(error.to_string()))?;
     let (hub, mut version) = call.hub().configuration()?;
@@ -73,7 +73,7 @@ pub(crate) async fn remove_alias(mut call: Call) -> Answer {
         let text = format!("{alias} is the only name of its hub; deleting the hub frees it");
         return Err(ApiError::new(Code::CONFLICT, text));
     };
-    let change = |member: &str, value: Value| Map::from_iter([(member.to_owned(), value)]);
+    let change = |field: &str, value: Value| Map::from_iter([(field.to_owned(), value)]);
     if **name != hub.name {
         // A renamed hub keeps its old name as an alias, which the next change removes.
         let renamed = change("name", json!(name));
@@ -86,5 +86,5 @@ pub(crate) async fn remove_alias(mut call: Call) -> Answer {
     call.hub()
         .configure(&aliases, Precondition::Matches(version))
         .await?;
-    respond::nothing()
+    respond::no_content()
 }

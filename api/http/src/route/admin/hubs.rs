@@ -16,14 +16,14 @@ use crate::credentials::{connection_string, new_policies};
 use crate::dto::ErrorBody;
 use crate::dto::check_new_hub;
 use crate::error::ApiError;
-use crate::respond::{self, Answer};
+use crate::respond::{self, HandlerResult};
 
 /// Lists the hubs of the cluster. Roost's own.
 #[cfg_attr(test, utoipa::path(get, path = "/admin/hubs", tag = "admin", operation_id = "listHubs",
     responses(
         (status = 200, body = Vec<HubStatus>), (status = 400, body = ErrorBody),
         (status = 401, body = ErrorBody), (status = 503, body = ErrorBody))))]
-pub(crate) async fn list(call: Call) -> Answer {
+pub(crate) async fn list(call: Call) -> HandlerResult {
     let survey = call.on_cluster(|cluster| async move { cluster.first_hub().survey().await });
     respond::document(&status_document(survey.await?).hubs)
 }
@@ -37,10 +37,10 @@ pub(crate) async fn list(call: Call) -> Answer {
         (status = 201, body = CreatedHub), (status = 400, body = ErrorBody),
         (status = 401, body = ErrorBody), (status = 409, body = ErrorBody),
         (status = 503, body = ErrorBody))))]
-pub(crate) async fn create(mut call: Call) -> Answer {
+pub(crate) async fn create(mut call: Call) -> HandlerResult {
     let mut request: NewHub = call.json().await?;
     let home = node_set(request.nodes.take());
-    let unit = check_new_hub(request, first_replication(&call)?, new_policies()?)?;
+    let unit = check_new_hub(request, first_hub_replication(&call)?, new_policies()?)?;
     let name = &unit.settings.configuration.name;
     Record::set_subject(&call.request, name.as_str());
     Record::set_hub(&call.request, name.as_str());
@@ -76,8 +76,8 @@ pub(crate) async fn create(mut call: Call) -> Answer {
         (status = 204), (status = 400, body = ErrorBody), (status = 401, body = ErrorBody),
         (status = 404, body = ErrorBody), (status = 409, body = ErrorBody),
         (status = 503, body = ErrorBody))))]
-pub(crate) async fn delete(mut call: Call) -> Answer {
-    let id = select_hub_of_path(&mut call)?;
+pub(crate) async fn delete(mut call: Call) -> HandlerResult {
+    let id = select_hub_from_path(&mut call)?;
     let given = call.params.get("name");
     let name = call.edge().hub();
     if !name.matches(given) {
@@ -86,11 +86,11 @@ pub(crate) async fn delete(mut call: Call) -> Answer {
     }
     call.on_cluster(|cluster| async move { cluster.delete_hub(id).await })
         .await??;
-    respond::nothing()
+    respond::no_content()
 }
 
 /// Selects the hub with the name or alias in the path, also for the audit log.
-pub(super) fn select_hub_of_path(call: &mut Call) -> Result<UnitId, ApiError> {
+pub(super) fn select_hub_from_path(call: &mut Call) -> Result<UnitId, ApiError> {
     let given = call.params.get("name").to_owned();
     call.select_hub(&given)?;
     Record::set_hub(&call.request, call.edge().hub().as_str());
@@ -101,7 +101,7 @@ pub(super) fn node_set(ids: Option<Vec<u64>>) -> BTreeSet<NodeId> {
     ids.into_iter().flatten().map(NodeId).collect()
 }
 
-fn first_replication(call: &Call) -> Result<u8, ApiError> {
+fn first_hub_replication(call: &Call) -> Result<u8, ApiError> {
     let first = call.edge().unit();
     let meta = first.cluster().meta();
     let replication = meta

@@ -9,7 +9,7 @@ use crate::call::Call;
 #[cfg(test)]
 use crate::dto::ErrorBody;
 use crate::error::ApiError;
-use crate::respond::{self, Answer};
+use crate::respond::{self, HandlerResult};
 
 /// Lists the open alarms. Roost's own.
 #[cfg_attr(test, utoipa::path(get, path = "/alarms", tag = "service", operation_id = "listAlarms",
@@ -21,7 +21,7 @@ use crate::respond::{self, Answer};
     responses(
         (status = 200, body = AlarmPage), (status = 400, body = ErrorBody), (status = 401, body = ErrorBody),
         (status = 404, body = ErrorBody), (status = 503, body = ErrorBody))))]
-pub(crate) async fn list(call: Call) -> Answer {
+pub(crate) async fn list(call: Call) -> HandlerResult {
     let rule = call.query.get("rule")?;
     let device = call.query.get("device")?;
     // A cursor begins with the filter, so that it cannot continue another list.
@@ -47,12 +47,13 @@ pub(crate) async fn list(call: Call) -> Answer {
     page.cursor =
         last.map(|last| URL_SAFE_NO_PAD.encode(format!("{filter}{}/{}", last.device, last.rule)));
     for alarm in alarms {
-        let sent = alarm.last_message_at;
+        let last_message_at = alarm.last_message_at;
         let mut document = Alarm::default();
         document.device_id = alarm.device.to_string();
         document.rule = alarm.rule;
         document.since = alarm.since.to_iso();
-        document.last_message_time = (sent != Timestamp::NEVER).then(|| sent.to_iso());
+        document.last_message_time =
+            (last_message_at != Timestamp::NEVER).then(|| last_message_at.to_iso());
         page.alarms.push(document);
     }
     respond::document(&page)

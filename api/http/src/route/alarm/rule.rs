@@ -12,7 +12,7 @@ use crate::call::Call;
 #[cfg(test)]
 use crate::dto::ErrorBody;
 use crate::error::ApiError;
-use crate::respond::{self, Answer};
+use crate::respond::{self, HandlerResult};
 
 /// The fields that only a response has. A request may repeat them, so that a rule can be read, edited and written.
 const READ_ONLY_FIELDS: [&str; 4] = ["name", "createdTime", "matchedDevices", "openAlarms"];
@@ -22,7 +22,7 @@ const READ_ONLY_FIELDS: [&str; 4] = ["name", "createdTime", "matchedDevices", "o
     responses(
         (status = 200, body = Vec<AlarmRule>), (status = 400, body = ErrorBody),
         (status = 401, body = ErrorBody), (status = 503, body = ErrorBody))))]
-pub(crate) async fn list(call: Call) -> Answer {
+pub(crate) async fn list(call: Call) -> HandlerResult {
     let rules = call.hub().alarm_rules()?;
     let counts = call.hub().alarm_counts().await?;
     let rules = rules
@@ -37,7 +37,7 @@ pub(crate) async fn list(call: Call) -> Answer {
     responses(
         (status = 200, body = AlarmRule), (status = 400, body = ErrorBody), (status = 401, body = ErrorBody),
         (status = 404, body = ErrorBody), (status = 503, body = ErrorBody))))]
-pub(crate) async fn get(call: Call) -> Answer {
+pub(crate) async fn get(call: Call) -> HandlerResult {
     let name = call.params.get("name");
     let rule = call.hub().alarm_rule(name)?;
     let counts = call.hub().alarm_counts().await?;
@@ -54,7 +54,7 @@ pub(crate) async fn get(call: Call) -> Answer {
         (status = 200, body = AlarmRule), (status = 400, body = ErrorBody), (status = 401, body = ErrorBody),
         (status = 403, description = "The hub has `alarms.max_rules` rules", body = ErrorBody),
         (status = 409, body = ErrorBody), (status = 503, body = ErrorBody))))]
-pub(crate) async fn put(mut call: Call) -> Answer {
+pub(crate) async fn put(mut call: Call) -> HandlerResult {
     let request = parse_request(call.json().await?)?;
     let silent_for = request
         .silent_for
@@ -80,9 +80,9 @@ pub(crate) async fn put(mut call: Call) -> Answer {
     responses(
         (status = 204), (status = 400, body = ErrorBody), (status = 401, body = ErrorBody),
         (status = 404, body = ErrorBody), (status = 503, body = ErrorBody))))]
-pub(crate) async fn delete(call: Call) -> Answer {
+pub(crate) async fn delete(call: Call) -> HandlerResult {
     Box::pin(call.hub().delete_alarm_rule(call.params.get("name"))).await?;
-    respond::nothing()
+    respond::no_content()
 }
 
 /// Refuses unknown fields, because a mistyped `targetCondition` would select all devices.
@@ -111,14 +111,12 @@ fn describe(
     counts: &BTreeMap<Timestamp, AlarmCounts>,
 ) -> AlarmRule {
     let counts = counts.get(&rule.created_at).copied().unwrap_or_default();
-    let mut described = AlarmRule::default();
-    name.clone_into(&mut described.name);
-    described.silent_for = duration::to_text(rule.silent_for);
-    described
-        .target_condition
-        .clone_from(&rule.target_condition);
-    described.created_time = rule.created_at.to_iso();
-    described.matched_devices = counts.matched;
-    described.open_alarms = counts.open;
-    described
+    let mut response = AlarmRule::default();
+    name.clone_into(&mut response.name);
+    response.silent_for = duration::to_text(rule.silent_for);
+    response.target_condition.clone_from(&rule.target_condition);
+    response.created_time = rule.created_at.to_iso();
+    response.matched_devices = counts.matched;
+    response.open_alarms = counts.open;
+    response
 }

@@ -1,5 +1,5 @@
 //! Parses block ids, and the XML of Put Block List: `<BlockList><Latest>id</Latest>…</BlockList>`.
-//! Writes that of Get Block List.
+//! Also writes the XML of Get Block List.
 
 use base64::engine::{DecodePaddingMode, GeneralPurpose, GeneralPurposeConfig};
 use base64::{Engine as _, alphabet};
@@ -94,7 +94,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_list_is_read_as_each_client_writes_it() {
+    fn every_client_format_of_a_list_is_parsed() {
         let id = |text: &str| BlockId::new(text.as_bytes()).unwrap();
         let list = "\u{feff}<?xml version='1.0' encoding=\"utf-8\"?>\r\n<BlockList xmlns=\"\">\r\n <!-- a > b -->\
             <Latest>YQ==</Latest><Committed> Yg </Committed>\n<Uncommitted>ICAgICAw</Uncommitted ></BlockList>\n";
@@ -110,7 +110,7 @@ mod tests {
     }
 
     #[test]
-    fn a_list_that_is_cut_or_something_else_is_refused() {
+    fn a_truncated_or_malformed_list_is_refused() {
         for (list, code) in [
             ("", "InvalidXmlDocument"),
             ("{}", "InvalidXmlDocument"),

@@ -27,7 +27,7 @@ pub(super) async fn upload(call: &Call) -> Result<OpenUpload, FileFailure> {
         .hub()
         .upload(&token.ok_or(FileRefusal::UnknownUpload)?)
         .await?;
-    if !is_spelling_of(call.params.get("path"), upload.name().as_str()) {
+    if !is_url_form_of(call.params.get("path"), upload.name().as_str()) {
         let text = format!(
             "the token is for another file: it allows only {}",
             upload.name()
@@ -39,20 +39,20 @@ pub(super) async fn upload(call: &Call) -> Result<OpenUpload, FileFailure> {
 
 /// Returns whether `path` is how some client writes `name` in a URL. Clients encode a name any number of times, cut it
 /// at a question mark, merge slashes, or repeat the container. The C SDK encodes each byte as a Latin-1 character.
-fn is_spelling_of(path: &str, name: &str) -> bool {
+fn is_url_form_of(path: &str, name: &str) -> bool {
     let path = decode(path);
     let in_container = path
         .strip_prefix(CONTAINER)
         .and_then(|rest| rest.strip_prefix('/'));
     let before_query = name.split('?').next().unwrap_or(name);
     let segments = Vec::from_iter(name.split(['/', '\\']).filter(|part| !part.is_empty()));
-    let spellings = [
+    let variants = [
         decode(name),
         decode(before_query.trim_end_matches('/')),
         decode(&segments.join("/")),
         decode(&String::from_iter(name.bytes().map(char::from))),
     ];
-    spellings
+    variants
         .iter()
         .any(|name| is_same(&path, name) || in_container.is_some_and(|path| is_same(path, name)))
 }
@@ -76,10 +76,10 @@ fn decode(text: &str) -> String {
 
 #[cfg(test)]
 mod tests {
-    use super::is_spelling_of;
+    use super::is_url_form_of;
 
     #[test]
-    fn a_path_may_be_spelled_as_any_client_does_but_not_name_another_file() {
+    fn client_encodings_of_a_name_match_but_other_names_do_not() {
         for (path, name) in [
             ("d/a+b.txt", "d/a b.txt"),
             ("d/M%C3%A4rz", "d/März"),
@@ -92,7 +92,7 @@ mod tests {
             ("files/a", "files/a"),
             ("d/why", "d/why?.txt"),
         ] {
-            assert!(is_spelling_of(path, name), "{path} for {name}");
+            assert!(is_url_form_of(path, name), "{path} for {name}");
         }
         for (path, name) in [
             ("d/湿度.csv", "d/温度.csv"),
@@ -102,10 +102,10 @@ mod tests {
             ("d/a b", "d/a+b"),
             ("filesd/a", "d/a"),
         ] {
-            assert!(!is_spelling_of(path, name), "{path} for {name}");
+            assert!(!is_url_form_of(path, name), "{path} for {name}");
         }
         for path in ["e/a.txt", "d/b.txt", "d/a.txt.bak", "dd/a.txt", "d"] {
-            assert!(!is_spelling_of(path, "d/a.txt"), "{path}");
+            assert!(!is_url_form_of(path, "d/a.txt"), "{path}");
         }
     }
 }

@@ -4,13 +4,13 @@ use actix_web::http::StatusCode;
 use roost_model::{Identity, Precondition};
 use serde::Deserialize;
 
-use super::{module_id, target_of};
+use super::{authorize_target, module_id};
 use crate::audit::Record;
 use crate::call::Call;
 #[cfg(test)]
 use crate::dto::ErrorBody;
 use crate::dto::{ModuleDocument, ModuleRequest};
-use crate::respond::{self, Answer};
+use crate::respond::{self, HandlerResult};
 use crate::route::module::{module_response, store};
 
 #[derive(Debug, Deserialize)]
@@ -57,9 +57,9 @@ struct DeleteModuleOnBehalf {
     responses(
         (status = 200, body = Vec<ModuleDocument>), (status = 400, body = ErrorBody),
         (status = 401, body = ErrorBody), (status = 503, body = ErrorBody))))]
-pub(crate) async fn list(mut call: Call) -> Answer {
+pub(crate) async fn list(mut call: Call) -> HandlerResult {
     let request: ListModulesOnBehalf = call.json().await?;
-    let device = Identity::device(target_of(&call, &request.auth_chain).await?);
+    let device = Identity::device(authorize_target(&call, &request.auth_chain).await?);
     let views = call.hub().modules(&device).await?;
     respond::document(&Vec::from_iter(views.iter().map(ModuleDocument::with_keys)))
 }
@@ -72,9 +72,9 @@ pub(crate) async fn list(mut call: Call) -> Answer {
     responses(
         (status = 200, body = ModuleDocument, headers(("ETag" = String))), (status = 400, body = ErrorBody),
         (status = 401, body = ErrorBody), (status = 404, body = ErrorBody), (status = 503, body = ErrorBody))))]
-pub(crate) async fn get(mut call: Call) -> Answer {
+pub(crate) async fn get(mut call: Call) -> HandlerResult {
     let request: GetModuleOnBehalf = call.json().await?;
-    let device = target_of(&call, &request.auth_chain).await?;
+    let device = authorize_target(&call, &request.auth_chain).await?;
     let module = module_id("targetModuleId", &request.target_module_id)?;
     let view = call
         .hub()
@@ -94,9 +94,9 @@ pub(crate) async fn get(mut call: Call) -> Answer {
         (status = 200, body = ModuleDocument, headers(("ETag" = String))), (status = 400, body = ErrorBody),
         (status = 401, body = ErrorBody), (status = 404, body = ErrorBody), (status = 409, body = ErrorBody),
         (status = 412, body = ErrorBody), (status = 503, body = ErrorBody))))]
-pub(crate) async fn put(mut call: Call) -> Answer {
+pub(crate) async fn put(mut call: Call) -> HandlerResult {
     let request: PutModuleOnBehalf = call.json().await?;
-    let device = target_of(&call, &request.auth_chain).await?;
+    let device = authorize_target(&call, &request.auth_chain).await?;
     let module = request.module.module_id.as_deref().unwrap_or_default();
     let module = module_id("moduleId", module)?;
     Record::set_subject(&call.request, &format!("{device}/{module}"));
@@ -113,13 +113,13 @@ pub(crate) async fn put(mut call: Call) -> Answer {
     responses(
         (status = 204), (status = 400, body = ErrorBody), (status = 401, body = ErrorBody),
         (status = 404, body = ErrorBody), (status = 503, body = ErrorBody))))]
-pub(crate) async fn delete(mut call: Call) -> Answer {
+pub(crate) async fn delete(mut call: Call) -> HandlerResult {
     let request: DeleteModuleOnBehalf = call.json().await?;
-    let device = target_of(&call, &request.auth_chain).await?;
+    let device = authorize_target(&call, &request.auth_chain).await?;
     let module = Identity::module(device, module_id("moduleId", &request.module_id)?);
     Record::set_subject(&call.request, &module.to_string());
     call.hub()
         .delete_identity(&module, Precondition::None)
         .await?;
-    respond::nothing()
+    respond::no_content()
 }

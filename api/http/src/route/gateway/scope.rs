@@ -1,17 +1,18 @@
-//! The identities in a gateway's scope. They have their keys: a gateway authenticates its children while it is offline.
+//! The identities in a gateway's scope. Keys are included, because a gateway authenticates its children while it is
+//! offline.
 
 use percent_encoding::{NON_ALPHANUMERIC, utf8_percent_encode};
 use roost_actors::client::IdentityView;
 use roost_model::{Authentication, DeviceId, Identity, Status};
 use serde::{Deserialize, Serialize};
 
-use super::{check_below, module_id, target_of};
+use super::{authorize_target, check_descendant, module_id};
 use crate::call::Call;
 #[cfg(test)]
 use crate::dto::ErrorBody;
 use crate::dto::{DeviceDocument, ModuleDocument};
 use crate::error::ApiError;
-use crate::respond::{self, Answer};
+use crate::respond::{self, HandlerResult};
 
 /// Children per page. The runtime asks for ten, each over a new connection, but accepts any number.
 const PAGE_SIZE: usize = 1_000;
@@ -54,9 +55,9 @@ struct Scope {
     responses(
         (status = 200, body = Scope), (status = 400, body = ErrorBody), (status = 401, body = ErrorBody),
         (status = 503, body = ErrorBody))))]
-pub(crate) async fn list_of_target(mut call: Call) -> Answer {
+pub(crate) async fn list_of_target(mut call: Call) -> HandlerResult {
     let request: ScopeRequest = call.json().await?;
-    let target = target_of(&call, &request.auth_chain).await?;
+    let target = authorize_target(&call, &request.auth_chain).await?;
     let after = position("continuationLink", request.continuation_link.as_deref())?;
     respond::document(&page(&call, &target, after).await?)
 }
@@ -69,7 +70,7 @@ pub(crate) async fn list_of_target(mut call: Call) -> Answer {
     responses(
         (status = 200, body = Scope), (status = 400, body = ErrorBody), (status = 401, body = ErrorBody),
         (status = 503, body = ErrorBody))))]
-pub(crate) async fn list(call: Call) -> Answer {
+pub(crate) async fn list(call: Call) -> HandlerResult {
     let after = position("continuationToken", call.query.get("continuationToken")?)?;
     let mut scope = page(&call, &call.device_id()?, after).await?;
     scope.continuation_link = scope.continuation_link.map(|last| {
@@ -87,9 +88,9 @@ pub(crate) async fn list(call: Call) -> Answer {
     responses(
         (status = 200, body = Scope), (status = 400, body = ErrorBody), (status = 401, body = ErrorBody),
         (status = 404, description = "No such module", body = ErrorBody), (status = 503, body = ErrorBody))))]
-pub(crate) async fn get_on_behalf(mut call: Call) -> Answer {
+pub(crate) async fn get_on_behalf(mut call: Call) -> HandlerResult {
     let request: ScopeIdentityRequest = call.json().await?;
-    let gateway = target_of(&call, &request.auth_chain).await?;
+    let gateway = authorize_target(&call, &request.auth_chain).await?;
     let module = request.target_module_id.as_deref();
     identity(&call, &gateway, &request.target_device_id, module).await
 }
@@ -102,16 +103,16 @@ pub(crate) async fn get_on_behalf(mut call: Call) -> Answer {
     responses(
         (status = 200, body = Scope), (status = 400, body = ErrorBody), (status = 401, body = ErrorBody),
         (status = 404, description = "No such module", body = ErrorBody), (status = 503, body = ErrorBody))))]
-pub(crate) async fn get(call: Call) -> Answer {
+pub(crate) async fn get(call: Call) -> HandlerResult {
     let device = call.query.get("targetDeviceId")?.unwrap_or_default();
     let module = call.query.get("targetModuleId")?;
     identity(&call, &call.device_id()?, device, module).await
 }
 
 /// Parses a continuation token: the last child of the previous page.
-fn position(field: &str, given: Option<&str>) -> Result<Option<DeviceId>, ApiError> {
-    let given = given.filter(|given| !given.is_empty());
-    given.map(|given| device_id(field, given)).transpose()
+fn position(field: &str, token: Option<&str>) -> Result<Option<DeviceId>, ApiError> {
+    let token = token.filter(|token| !token.is_empty());
+    token.map(|token| device_id(field, token)).transpose()
 }
 
 fn device_id(field: &str, text: &str) -> Result<DeviceId, ApiError> {
@@ -119,12 +120,12 @@ fn device_id(field: &str, text: &str) -> Result<DeviceId, ApiError> {
 }
 
 /// Repeats an identity's only thumbprint. `$edgeHub` discards the whole scope if one of the two is null.
-fn for_runtime(mut view: IdentityView) -> IdentityView {
-    if let Authentication::SelfSigned(known) = &mut view.record.authentication {
-        if known.primary.is_none() {
-            known.primary.clone_from(&known.secondary);
-        } else if known.secondary.is_none() {
-            known.secondary.clone_from(&known.primary);
+fn with_both_thumbprints(mut view: IdentityView) -> IdentityView {
+    if let Authentication::SelfSigned(thumbprints) = &mut view.record.authentication {
+        if thumbprints.primary.is_none() {
+            thumbprints.primary.clone_from(&thumbprints.secondary);
+        } else if thumbprints.secondary.is_none() {
+            thumbprints.secondary.clone_from(&thumbprints.primary);
         }
     }
     view
@@ -135,17 +136,19 @@ fn for_runtime(mut view: IdentityView) -> IdentityView {
 async fn page(call: &Call, gateway: &DeviceId, after: Option<DeviceId>) -> Result<Scope, ApiError> {
     let hub = call.hub();
     let mut scope = Scope::default();
-    let own = Identity::device(gateway.clone());
-    let device = hub.identity(&own).await?;
+    let gateway_identity = Identity::device(gateway.clone());
+    let device = hub.identity(&gateway_identity).await?;
     if after.is_none() {
         scope
             .devices
-            .push(DeviceDocument::with_keys(&for_runtime(device.clone())));
+            .push(DeviceDocument::with_keys(&with_both_thumbprints(
+                device.clone(),
+            )));
         scope.modules = hub
-            .modules(&own)
+            .modules(&gateway_identity)
             .await?
             .into_iter()
-            .map(|view| ModuleDocument::with_keys(&for_runtime(view)))
+            .map(|view| ModuleDocument::with_keys(&with_both_thumbprints(view)))
             .collect();
     }
     if device.record.status != Status::Enabled {
@@ -157,14 +160,19 @@ async fn page(call: &Call, gateway: &DeviceId, after: Option<DeviceId>) -> Resul
     scope.devices.extend(
         children
             .into_iter()
-            .map(|view| DeviceDocument::with_keys(&for_runtime(view))),
+            .map(|view| DeviceDocument::with_keys(&with_both_thumbprints(view))),
     );
     Ok(scope)
 }
 
-async fn identity(call: &Call, gateway: &DeviceId, device: &str, module: Option<&str>) -> Answer {
+async fn identity(
+    call: &Call,
+    gateway: &DeviceId,
+    device: &str,
+    module: Option<&str>,
+) -> HandlerResult {
     let device = device_id("targetDeviceId", device)?;
-    check_below(call, gateway, &device, None).await?;
+    check_descendant(call, gateway, &device, None).await?;
     let mut scope = Scope::default();
     let view = call
         .hub()
@@ -172,13 +180,13 @@ async fn identity(call: &Call, gateway: &DeviceId, device: &str, module: Option<
         .await?;
     scope
         .devices
-        .push(DeviceDocument::with_keys(&for_runtime(view)));
+        .push(DeviceDocument::with_keys(&with_both_thumbprints(view)));
     if let Some(module) = module.filter(|module| !module.is_empty()) {
         let module = Identity::module(device, module_id("targetModuleId", module)?);
         let view = call.hub().identity(&module).await?;
         scope
             .modules
-            .push(ModuleDocument::with_keys(&for_runtime(view)));
+            .push(ModuleDocument::with_keys(&with_both_thumbprints(view)));
     }
     respond::document(&scope)
 }

@@ -25,20 +25,20 @@ pub(crate) struct JobRequest {
     /// `scheduleUpdateTwin` or `scheduleDeviceMethod`.
     #[serde(rename = "type")]
     kind: Option<String>,
-    /// What follows WHERE in a query, or `*`. It may begin with `FROM devices.modules WHERE`.
+    /// The WHERE clause of a query, or `*`. It may begin with `FROM devices.modules WHERE`.
     query_condition: Option<String>,
-    /// Roost's own, in place of a condition.
+    /// The target devices, instead of a condition. A Roost extension.
     device_ids: Option<Vec<String>>,
-    /// Roost's own, in place of a condition: the targets for which that job has failed.
+    /// The id of a job whose failed targets are retried, instead of a condition. A Roost extension.
     retry_of: Option<String>,
     update_twin: Option<JobTwin>,
     cloud_to_device_method: Option<MethodRequest>,
-    /// Now, if it is absent or empty.
+    /// Defaults to the current time if absent or empty.
     start_time: Option<String>,
     /// An hour by default; 30 days for a rollout.
     #[cfg_attr(test, schema(value_type = Option<u32>))]
     max_execution_time_in_seconds: Option<Value>,
-    /// Roost's own; the guide to jobs has its fields.
+    /// A Roost extension; the jobs guide describes its fields.
     #[cfg_attr(test, schema(value_type = Option<Value>))]
     rollout: Option<Box<RawValue>>,
 }
@@ -102,19 +102,20 @@ pub(crate) struct JobDocument {
     cloud_to_device_method: Option<JobMethod>,
     #[serde(skip_serializing_if = "Option::is_none")]
     failure_reason: Option<String>,
-    /// `deviceCount`, `succeededCount`, `failedCount`, `runningCount`, `pendingCount`; Roost's own `canceledCount`.
+    /// `deviceCount`, `succeededCount`, `failedCount`, `runningCount`, `pendingCount`; the Roost extension
+    /// `canceledCount`.
     device_job_statistics: Value,
     #[serde(skip_serializing_if = "Option::is_none")]
     #[cfg_attr(test, schema(value_type = Option<Value>))]
     rollout: Option<Rollout>,
-    /// Roost's own: `state`, `wave`, `reason`, and `nextWindowTime` while the window is closed.
+    /// A Roost extension: `state`, `wave`, `reason`, and `nextWindowTime` while the window is closed.
     rollout_status: Value,
-    /// Roost's own: why the job may not do what was meant. Only the response to its creation names ignored fields.
+    /// A Roost extension: likely mistakes in the job. Only the response to its creation names ignored fields.
     pub(super) warnings: Vec<String>,
 }
 
 impl JobRequest {
-    /// Errors: ArgumentInvalid or ArgumentNull, with the field.
+    /// Errors: ArgumentInvalid or ArgumentNull, naming the field.
     pub(crate) fn into_draft(self, id: &JobId, limits: &Limits) -> Result<JobDraft, ApiError> {
         if self
             .job_id
@@ -214,17 +215,17 @@ fn rollout(raw: &RawValue) -> Result<Rollout, ApiError> {
         Err(_) => {}
     }
     let value = serde_json::from_str(raw.get()).map_err(|error| invalid(&error))?;
-    let text = with_integers(value).to_string();
+    let text = normalize_integers(value).to_string();
     crate::json::read("the rollout", &text).map_err(|error| invalid(&error))
 }
 
 /// Converts numbers such as `10.0`, which many languages write for a computed count, to integers.
-fn with_integers(value: Value) -> Value {
+fn normalize_integers(value: Value) -> Value {
     match value {
-        Value::Array(values) => values.into_iter().map(with_integers).collect(),
+        Value::Array(values) => values.into_iter().map(normalize_integers).collect(),
         Value::Object(fields) => fields
             .into_iter()
-            .map(|(name, value)| (name, with_integers(value)))
+            .map(|(name, value)| (name, normalize_integers(value)))
             .collect(),
         other => match other.as_f64() {
             Some(number) if f64::from(number as u32) == number => (number as u32).into(),
@@ -235,7 +236,7 @@ fn with_integers(value: Value) -> Value {
 
 /// Parses `maxExecutionTimeInSeconds`, which the Azure CLI sends as a string.
 fn duration(given: Option<Value>) -> Result<Option<Duration>, ApiError> {
-    let seconds = match given.map(with_integers) {
+    let seconds = match given.map(normalize_integers) {
         None => return Ok(None),
         Some(Value::String(text)) if text.is_empty() => return Ok(None),
         Some(Value::String(text)) => text.trim().parse::<u32>().ok(),

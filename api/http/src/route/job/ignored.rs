@@ -45,7 +45,7 @@ pub(super) fn warnings(body: &str, kind: JobKind) -> Vec<String> {
     let mut ignored = Vec::new();
     collect(body, "", &known, &mut ignored);
     let warning = |path: &String| match nearest(path, known.iter().copied(), Reach::Mistyped) {
-        Some(meant) => format!("`{path:.100}` is ignored: did you mean `{meant}`?"),
+        Some(suggestion) => format!("`{path:.100}` is ignored: did you mean `{suggestion}`?"),
         None => format!(
             "`{path:.100}` is ignored: this job reads {}",
             action.join(", ")
@@ -59,7 +59,7 @@ fn collect(object: &str, prefix: &str, known: &[&str], ignored: &mut Vec<String>
     for (name, value) in fields {
         let path = format!("{prefix}{name}");
         let is_among = |paths: &[&str]| {
-            !name.contains('.') && paths.iter().any(|one| one.eq_ignore_ascii_case(&path))
+            !name.contains('.') && paths.iter().any(|entry| entry.eq_ignore_ascii_case(&path))
         };
         let is_empty = matches!(value.get(), "null" | "{}" | "[]" | "\"\"" | "0");
         if is_among(&["updateTwin", "updateTwin.properties", "cloudToDeviceMethod"]) {

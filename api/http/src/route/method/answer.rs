@@ -11,7 +11,7 @@ use crate::error::ApiError;
 #[derive(Debug, Serialize)]
 #[cfg_attr(test, derive(utoipa::ToSchema))]
 #[cfg_attr(test, schema(as = DirectMethodResponse))]
-pub(crate) struct MethodAnswerDocument {
+pub(crate) struct MethodResponseDocument {
     /// The status code that the device chose.
     pub(crate) status: i32,
     /// The device's JSON.
@@ -19,20 +19,20 @@ pub(crate) struct MethodAnswerDocument {
     pub(crate) payload: Box<RawValue>,
 }
 
-impl MethodAnswerDocument {
+impl MethodResponseDocument {
     /// Errors: bad gateway when the device's payload is not JSON.
-    pub(crate) fn new(answer: MethodAnswer) -> Result<Self, ApiError> {
-        let payload = if answer.payload.iter().all(u8::is_ascii_whitespace) {
+    pub(crate) fn new(response: MethodAnswer) -> Result<Self, ApiError> {
+        let payload = if response.payload.iter().all(u8::is_ascii_whitespace) {
             Ok(RawValue::NULL.to_owned())
         } else {
-            serde_json::from_slice(&answer.payload)
+            serde_json::from_slice(&response.payload)
         };
         let not_json = |error| {
-            let text = format!("the device's answer is not JSON: {error}");
+            let text = format!("the device's response is not JSON: {error}");
             ApiError::new(ErrorCode::GenericBadGateway, text)
         };
         Ok(Self {
-            status: answer.status,
+            status: response.status,
             payload: payload.map_err(not_json)?,
         })
     }
@@ -43,33 +43,33 @@ mod tests {
     use super::*;
 
     fn document(payload: &[u8]) -> Result<String, u32> {
-        let answer = MethodAnswer {
+        let response = MethodAnswer {
             status: -1,
             payload: payload.to_vec(),
         };
-        MethodAnswerDocument::new(answer)
+        MethodResponseDocument::new(response)
             .map(|document| serde_json::to_string(&document).unwrap())
             .map_err(|error| error.code().number)
     }
 
     #[test]
-    fn the_devices_json_is_passed_on_as_it_is() {
+    fn the_device_payload_is_forwarded_verbatim() {
         let expected = r#"{"status":-1,"payload":{"b":1.0,"a":2}}"#;
         assert_eq!(document(br#"{"b":1.0,"a":2}"#), Ok(expected.to_owned()));
     }
 
     #[test]
     fn an_empty_payload_is_null() {
-        for nothing in [&b""[..], b" ", b"null"] {
+        for empty in [&b""[..], b" ", b"null"] {
             let null = r#"{"status":-1,"payload":null}"#;
-            assert_eq!(document(nothing), Ok(null.to_owned()));
+            assert_eq!(document(empty), Ok(null.to_owned()));
         }
     }
 
     #[test]
-    fn invalid_json_is_the_devices_fault() {
-        for broken in [&b"{"[..], b"yes", b"\xff"] {
-            assert_eq!(document(broken), Err(502_000));
+    fn invalid_json_from_the_device_is_502() {
+        for invalid in [&b"{"[..], b"yes", b"\xff"] {
+            assert_eq!(document(invalid), Err(502_000));
         }
     }
 }

@@ -19,7 +19,7 @@ pub(crate) struct MethodRequest {
     /// A name that the device defines.
     pub(crate) method_name: Option<String>,
     /// Any JSON, up to 128 KiB. Absent: the device gets an empty body, and for `null` it gets `null`.
-    #[serde(default, deserialize_with = "given")]
+    #[serde(default, deserialize_with = "deserialize_nullable")]
     #[cfg_attr(test, schema(value_type = Option<serde_json::Value>))]
     pub(crate) payload: Option<Box<RawValue>>,
     /// How long the device may take to answer, 5 to 300; 30 when absent or null.
@@ -33,7 +33,9 @@ pub(crate) struct MethodRequest {
 }
 
 /// Distinguishes an explicit `null` from an absent field.
-fn given<'de, D: Deserializer<'de>>(deserializer: D) -> Result<Option<Box<RawValue>>, D::Error> {
+fn deserialize_nullable<'de, D: Deserializer<'de>>(
+    deserializer: D,
+) -> Result<Option<Box<RawValue>>, D::Error> {
     Box::deserialize(deserializer).map(Some)
 }
 
@@ -41,14 +43,14 @@ fn given<'de, D: Deserializer<'de>>(deserializer: D) -> Result<Option<Box<RawVal
 fn number<'de, D: Deserializer<'de>>(deserializer: D) -> Result<Option<u32>, D::Error> {
     #[derive(Deserialize)]
     #[serde(untagged, expecting = "a whole number of seconds is needed")]
-    enum Given {
+    enum NumberOrString {
         Number(u32),
         Text(String),
     }
     Option::deserialize(deserializer)?
-        .map(|given| match given {
-            Given::Number(number) => Ok(number),
-            Given::Text(text) => text.trim().parse().map_err(|_| {
+        .map(|value| match value {
+            NumberOrString::Number(number) => Ok(number),
+            NumberOrString::Text(text) => text.trim().parse().map_err(|_| {
                 D::Error::custom(format_args!("{text:?} is not a whole number of seconds"))
             }),
         })
@@ -98,11 +100,11 @@ impl MethodRequest {
     }
 }
 
-fn seconds(name: &str, given: Option<u32>, default: u32, min: u32) -> Result<Duration, ApiError> {
+fn seconds(name: &str, value: Option<u32>, default: u32, min: u32) -> Result<Duration, ApiError> {
     let max = limits::MAX_METHOD_TIMEOUT_SECONDS;
-    let given = given.unwrap_or(default);
-    if (min..=max).contains(&given) {
-        Ok(Duration::from_secs(u64::from(given)))
+    let value = value.unwrap_or(default);
+    if (min..=max).contains(&value) {
+        Ok(Duration::from_secs(u64::from(value)))
     } else {
         Err(ApiError::invalid(format!(
             "{name} must be from {min} to {max}"

@@ -13,7 +13,7 @@ use crate::call::Call;
 use crate::dto::ErrorBody;
 use crate::dto::EventDocument;
 use crate::error::ApiError;
-use crate::respond::{self, Answer};
+use crate::respond::{self, HandlerResult};
 use crate::{headers, offload};
 
 /// The approximate size of an event in JSON, without its record.
@@ -71,7 +71,7 @@ struct SeriesQuery {
         (status = 200, body = PageSchema),
         (status = 400, body = ErrorBody), (status = 401, body = ErrorBody), (status = 404, body = ErrorBody),
         (status = 429, body = ErrorBody), (status = 503, body = ErrorBody))))]
-pub(crate) async fn device_page(call: Call) -> Answer {
+pub(crate) async fn device_page(call: Call) -> HandlerResult {
     page(&call, &call.device()?).await
 }
 
@@ -84,7 +84,7 @@ pub(crate) async fn device_page(call: Call) -> Answer {
         (status = 200, body = PageSchema),
         (status = 400, body = ErrorBody), (status = 401, body = ErrorBody), (status = 404, body = ErrorBody),
         (status = 429, body = ErrorBody), (status = 503, body = ErrorBody))))]
-pub(crate) async fn module_page(call: Call) -> Answer {
+pub(crate) async fn module_page(call: Call) -> HandlerResult {
     page(&call, &call.module()?).await
 }
 
@@ -96,7 +96,7 @@ pub(crate) async fn module_page(call: Call) -> Answer {
         (status = 200, body = LatestTelemetry),
         (status = 400, body = ErrorBody), (status = 401, body = ErrorBody), (status = 404, body = ErrorBody),
         (status = 429, body = ErrorBody), (status = 503, body = ErrorBody))))]
-pub(crate) async fn device_latest(call: Call) -> Answer {
+pub(crate) async fn device_latest(call: Call) -> HandlerResult {
     latest(&call, &call.device()?).await
 }
 
@@ -109,7 +109,7 @@ pub(crate) async fn device_latest(call: Call) -> Answer {
         (status = 200, body = LatestTelemetry),
         (status = 400, body = ErrorBody), (status = 401, body = ErrorBody), (status = 404, body = ErrorBody),
         (status = 429, body = ErrorBody), (status = 503, body = ErrorBody))))]
-pub(crate) async fn module_latest(call: Call) -> Answer {
+pub(crate) async fn module_latest(call: Call) -> HandlerResult {
     latest(&call, &call.module()?).await
 }
 
@@ -121,7 +121,7 @@ pub(crate) async fn module_latest(call: Call) -> Answer {
         (status = 200, content((TelemetrySeries = "application/json"), (String = "text/csv"))),
         (status = 400, body = ErrorBody), (status = 401, body = ErrorBody), (status = 404, body = ErrorBody),
         (status = 429, body = ErrorBody), (status = 503, body = ErrorBody))))]
-pub(crate) async fn device_series(call: Call) -> Answer {
+pub(crate) async fn device_series(call: Call) -> HandlerResult {
     series(&call, &call.device()?).await
 }
 
@@ -134,11 +134,11 @@ pub(crate) async fn device_series(call: Call) -> Answer {
         (status = 200, content((TelemetrySeries = "application/json"), (String = "text/csv"))),
         (status = 400, body = ErrorBody), (status = 401, body = ErrorBody), (status = 404, body = ErrorBody),
         (status = 429, body = ErrorBody), (status = 503, body = ErrorBody))))]
-pub(crate) async fn module_series(call: Call) -> Answer {
+pub(crate) async fn module_series(call: Call) -> HandlerResult {
     series(&call, &call.module()?).await
 }
 
-async fn page(call: &Call, identity: &Identity) -> Answer {
+async fn page(call: &Call, identity: &Identity) -> HandlerResult {
     let parameters = PageParameters::parse(&call.query)?;
     let limit = parameters.limit;
     let queries = parameters.apply(call.hub().history_queries(identity).await?)?;
@@ -165,7 +165,7 @@ async fn page(call: &Call, identity: &Identity) -> Answer {
         .iter()
         .map(|(_, event)| event.record.raw().len() + EVENT_OVERHEAD_BYTES)
         .sum();
-    respond::long_document(bytes, move || {
+    respond::large_document(bytes, move || {
         let documents: Result<Vec<_>, _> = events
             .iter()
             .map(|(partition, event)| EventDocument::new(*partition, event))
@@ -176,12 +176,12 @@ async fn page(call: &Call, identity: &Identity) -> Answer {
     .await
 }
 
-async fn latest(call: &Call, identity: &Identity) -> Answer {
+async fn latest(call: &Call, identity: &Identity) -> HandlerResult {
     let values = call.hub().history_latest(identity).await?;
     respond::document(&LatestTelemetry::from(&values))
 }
 
-async fn series(call: &Call, identity: &Identity) -> Answer {
+async fn series(call: &Call, identity: &Identity) -> HandlerResult {
     let SeriesParameters {
         times,
         empty,

@@ -10,12 +10,12 @@ use roost_model::{Actions, Permissions};
 use roost_monitor::{Batch, FeedFilter, FeedReader};
 
 use super::merged::{self, Records};
-use super::parameters::{Parameters, named};
+use super::parameters::{Parameters, parse_by_name};
 use crate::call::Call;
 #[cfg(test)]
 use crate::dto::ErrorBody;
 use crate::error::ApiError;
-use crate::respond::Answer;
+use crate::respond::HandlerResult;
 
 const LEVELS: [Severity; 3] = [Severity::Information, Severity::Warning, Severity::Error];
 
@@ -47,12 +47,16 @@ const LEVELS: [Severity; 3] = [Severity::Information, Severity::Warning, Severit
     responses(
         (status = 200, content((OperationPage = "application/json"), (Operation = "text/event-stream"))),
         (status = 400, body = ErrorBody), (status = 401, body = ErrorBody), (status = 429, body = ErrorBody))))]
-pub(crate) async fn get(mut call: Call) -> Answer {
-    // The visible categories are chosen once, from all that the caller may do.
+pub(crate) async fn get(mut call: Call) -> HandlerResult {
+    // The visible categories are chosen once, from all of the caller's permissions.
     call.rely_on(Actions::ALL);
     let parameters = Parameters::of(&call)?;
-    let category = |given| named("category", given, &Category::ALL, |one| format!("{one:?}"));
-    let level = |given| named("level", given, &LEVELS, |one| format!("{one:?}"));
+    let category = |given| {
+        parse_by_name("category", given, &Category::ALL, |value| {
+            format!("{value:?}")
+        })
+    };
+    let level = |given| parse_by_name("level", given, &LEVELS, |value| format!("{value:?}"));
     let filter = FeedFilter {
         devices: parameters.devices.clone(),
         categories: call
@@ -64,7 +68,9 @@ pub(crate) async fn get(mut call: Call) -> Answer {
         text: parameters.text.clone(),
     };
     let principal = call.principal.as_ref();
-    let permissions = principal.map_or(Permissions::REGISTRY_READ, |one| one.permissions);
+    let permissions = principal.map_or(Permissions::REGISTRY_READ, |principal| {
+        principal.permissions
+    });
     let opening = call.monitor().feed(
         call.edge(),
         permissions,
@@ -73,7 +79,7 @@ pub(crate) async fn get(mut call: Call) -> Answer {
         parameters.rate,
     );
     let reader = Box::pin(opening).await?;
-    Box::pin(merged::answer(&call, reader, &parameters)).await
+    Box::pin(merged::serve(&call, reader, &parameters)).await
 }
 
 impl Records for FeedReader {

@@ -6,7 +6,7 @@ use crate::call::Call;
 #[cfg(test)]
 use crate::dto::ErrorBody;
 use crate::group;
-use crate::respond::{self, Answer};
+use crate::respond::{self, HandlerResult};
 
 /// Shows each consumer group's unread events, and the age of the oldest, for each partition. Roost's own.
 #[cfg_attr(test, utoipa::path(get, path = "/messages/events/lag", tag = "events", operation_id = "getConsumerLag",
@@ -14,7 +14,7 @@ use crate::respond::{self, Answer};
     responses(
         (status = 200, body = ConsumerLag), (status = 400, body = ErrorBody),
         (status = 401, body = ErrorBody), (status = 404, body = ErrorBody))))]
-pub(crate) async fn get(call: Call) -> Answer {
+pub(crate) async fn get(call: Call) -> HandlerResult {
     let name = call.query.get("consumerGroup")?;
     let name = name
         .map(|name| group::existing(call.hub(), name))

@@ -5,7 +5,7 @@ use serde::Serialize;
 use crate::call::Call;
 #[cfg(test)]
 use crate::dto::ErrorBody;
-use crate::respond::{self, Answer};
+use crate::respond::{self, HandlerResult};
 
 /// A limit that the hub's owner or the cluster's operator has set.
 #[derive(Debug, Serialize)]
@@ -25,7 +25,7 @@ pub(crate) struct HubLimit {
 #[cfg_attr(test, utoipa::path(get, path = "/admin/limits", tag = "registry", operation_id = "listLimits",
     responses((status = 200, body = Vec<HubLimit>), (status = 400, body = ErrorBody),
         (status = 401, body = ErrorBody))))]
-pub(crate) async fn get(call: Call) -> Answer {
+pub(crate) async fn get(call: Call) -> HandlerResult {
     let overview = Box::pin(call.monitor().overview(call.edge())).await;
     let mut limits = Vec::new();
     for (name, limit, enforced) in call.hub().throttle_limits() {
@@ -41,8 +41,8 @@ pub(crate) async fn get(call: Call) -> Answer {
             overview
                 .throttles
                 .iter()
-                .find(|one| one.class == name)
-                .map(|one| one.demand)
+                .find(|entry| entry.class == name)
+                .map(|entry| entry.demand)
         };
         limits.push(HubLimit {
             name,

@@ -1,4 +1,4 @@
-//! Answers with a merged stream: as one page, or as server-sent events.
+//! Responds with a merged stream: as one page, or as server-sent events.
 //!
 //! ```text
 //!  id: CURSOR      one for each record
@@ -26,7 +26,7 @@ use roost_monitor::Batch;
 use super::parameters::Parameters;
 use crate::call::{Call, Caller};
 use crate::error::ApiError;
-use crate::respond::{self, Answer};
+use crate::respond::{self, HandlerResult};
 use crate::{headers, metrics};
 
 /// The idle time after which the position is sent: proxies drop silent connections.
@@ -44,17 +44,17 @@ pub(super) trait Records: 'static {
     async fn read(&mut self, max: usize, wait: Duration) -> Result<Batch<String>, ApiError>;
 }
 
-pub(super) async fn answer<R: Records>(
+pub(super) async fn serve<R: Records>(
     call: &Call,
     mut reader: R,
     parameters: &Parameters,
-) -> Answer {
+) -> HandlerResult {
     if headers::wants_event_stream(call.headers()) {
         return Ok(event_stream(call, reader));
     }
     let caller = call.caller();
     let batch = tokio::select! {
-        batch = caller.within_token(reader.read(parameters.max, parameters.wait)) => batch??,
+        batch = caller.while_authorized(reader.read(parameters.max, parameters.wait)) => batch??,
         () = call.shutdown().cancelled() => {
             return Err(ApiError::new(ErrorCode::ServiceUnavailable, "this node is shutting down"));
         }
@@ -90,8 +90,8 @@ fn event_stream<R: Records>(call: &Call, mut reader: R) -> HttpResponse {
 }
 
 async fn next_events<R: Records>(reader: &mut R, caller: &Caller) -> Result<String, ApiError> {
-    let read = caller.within_token(reader.read(BATCH_RECORDS, KEEP_ALIVE_INTERVAL));
-    // The caller was authenticated earlier, so it may learn why its credential is no longer valid.
+    let read = caller.while_authorized(reader.read(BATCH_RECORDS, KEEP_ALIVE_INTERVAL));
+    // The caller was authenticated earlier, so the error may reveal why its credential is no longer valid.
     let batch = read
         .await
         .map_err(|refusal| ApiError::new(refusal.code(), refusal.to_string()))??;

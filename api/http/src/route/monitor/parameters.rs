@@ -74,7 +74,7 @@ impl Parameters {
     }
 }
 
-/// A cursor wins over `from` and `last`, so that a client can add it to the query that it began with.
+/// Parses the start position. A cursor overrides `from` and `last`, so a client can append it to its original query.
 fn start(query: &Query) -> Result<Start, ApiError> {
     let start = match (
         query.get("from")?,
@@ -102,7 +102,7 @@ fn start(query: &Query) -> Result<Start, ApiError> {
 /// Finds a value by its name, case-insensitively.
 ///
 /// Errors: ArgumentInvalid, listing the valid names.
-pub(super) fn named<T: Copy>(
+pub(super) fn parse_by_name<T: Copy>(
     parameter: &str,
     given: &str,
     values: &[T],
@@ -127,7 +127,7 @@ mod tests {
     }
 
     #[test]
-    fn the_last_event_id_wins_over_a_cursor_and_that_over_the_rest() {
+    fn last_event_id_overrides_cursor_which_overrides_last() {
         let cursor = |text: &str| Start::Cursor(text.parse().unwrap());
         let start = |query, id| parse(query, id).unwrap().start;
         assert_eq!(start("", None), Start::Latest);
@@ -137,7 +137,7 @@ mod tests {
     }
 
     #[test]
-    fn text_is_read_as_forms_encode_it() {
+    fn the_text_parameter_is_form_decoded() {
         let text = parse("text=a+b%2Bc%20d", None).unwrap().text;
         assert_eq!(text.as_deref(), Some("a b+c d"));
     }

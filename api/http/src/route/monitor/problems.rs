@@ -1,4 +1,4 @@
-//! `/admin/problems`: what needs attention in a hub.
+//! `/admin/problems`: the current problems of a hub.
 
 use std::time::Duration;
 
@@ -12,7 +12,7 @@ use tokio::time::timeout;
 use crate::call::Call;
 #[cfg(test)]
 use crate::dto::ErrorBody;
-use crate::respond::{self, Answer};
+use crate::respond::{self, HandlerResult};
 use crate::route::routing_health::WITHHELD_REASON;
 
 const STATUS_TIMEOUT: Duration = Duration::from_secs(1);
@@ -21,7 +21,7 @@ const STATUS_TIMEOUT: Duration = Duration::from_secs(1);
 #[cfg_attr(test, utoipa::path(get, path = "/admin/problems", tag = "registry", operation_id = "listProblems",
     responses((status = 200, body = HubProblems), (status = 400, body = ErrorBody),
         (status = 401, body = ErrorBody))))]
-pub(crate) async fn get(call: Call) -> Answer {
+pub(crate) async fn get(call: Call) -> HandlerResult {
     let found = Box::pin(call.monitor().problems(call.edge())).await;
     let mut problems = found.problems;
     problems.retain(|problem| {
@@ -42,7 +42,7 @@ pub(crate) async fn get(call: Call) -> Answer {
     // The status would wait for missing nodes, and repeat their problems.
     let is_degraded = problems
         .iter()
-        .any(|one| matches!(one.kind, ProblemKind::Node | ProblemKind::Partition));
+        .any(|entry| matches!(entry.kind, ProblemKind::Node | ProblemKind::Partition));
     if !is_degraded && let Some(status) = cluster_status(&call).await {
         let title = |text: String| format!("Cluster: {text}");
         // The hub's slots are listed already, if they need attention.

@@ -7,7 +7,7 @@ use serde::Serialize;
 use crate::call::Call;
 #[cfg(test)]
 use crate::dto::ErrorBody;
-use crate::respond::{self, Answer};
+use crate::respond::{self, HandlerResult};
 
 /// The samples that running nodes have taken.
 #[derive(Debug, Serialize)]
@@ -37,11 +37,11 @@ pub(crate) struct OverviewSample {
 #[cfg_attr(test, utoipa::path(get, path = "/admin/overview/history", tag = "registry", operation_id = "getOverviewHistory",
     responses((status = 200, body = OverviewHistory), (status = 400, body = ErrorBody),
         (status = 401, body = ErrorBody))))]
-pub(crate) async fn get(call: Call) -> Answer {
-    let kept = call.hub().samples().await;
+pub(crate) async fn get(call: Call) -> HandlerResult {
+    let stored = call.hub().samples().await;
     let shows_lag = call.allows(Action::ReadEvents);
-    let predecessors = std::iter::once(None).chain(kept.iter().map(Some));
-    let samples = kept
+    let predecessors = std::iter::once(None).chain(stored.iter().map(Some));
+    let samples = stored
         .iter()
         .zip(predecessors)
         .map(|(sample, previous)| OverviewSample {

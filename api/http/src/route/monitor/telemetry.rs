@@ -9,13 +9,13 @@ use roost_model::{PartitionId, RecordError};
 use roost_monitor::{Batch, TelemetryFilter, TelemetryReader};
 
 use super::merged::{self, Records};
-use super::parameters::{Parameters, named};
+use super::parameters::{Parameters, parse_by_name};
 use crate::call::Call;
 #[cfg(test)]
 use crate::dto::ErrorBody;
 use crate::dto::EventDocument;
 use crate::error::ApiError;
-use crate::respond::Answer;
+use crate::respond::HandlerResult;
 
 /// Events of all partitions, the oldest first.
 #[cfg(test)]
@@ -56,9 +56,13 @@ pub(crate) struct MergedEventPage {
         (status = 200, content((MergedEventPage = "application/json"), (EventDocument = "text/event-stream"))),
         (status = 400, body = ErrorBody), (status = 401, body = ErrorBody),
         (status = 429, body = ErrorBody), (status = 503, body = ErrorBody))))]
-pub(crate) async fn get(call: Call) -> Answer {
+pub(crate) async fn get(call: Call) -> HandlerResult {
     let parameters = Parameters::of(&call)?;
-    let source = |given| named("source", given, EventKind::ALL, |one| one.name().to_owned());
+    let source = |given| {
+        parse_by_name("source", given, EventKind::ALL, |value| {
+            value.name().to_owned()
+        })
+    };
     let kinds = call
         .query
         .all("source")
@@ -82,7 +86,7 @@ pub(crate) async fn get(call: Call) -> Answer {
         parameters.rate,
     );
     let reader = Box::pin(opening).await?;
-    Box::pin(merged::answer(&call, reader, &parameters)).await
+    Box::pin(merged::serve(&call, reader, &parameters)).await
 }
 
 fn partition(given: &str) -> Result<PartitionId, ApiError> {

@@ -8,14 +8,14 @@ use crate::call::Call;
 #[cfg(test)]
 use crate::dto::ErrorBody;
 use crate::error::{ApiError, Code};
-use crate::respond::{self, Answer};
+use crate::respond::{self, HandlerResult};
 
 /// Lists the blocked users. Roost's own.
 #[cfg_attr(test, utoipa::path(get, path = "/admin/blocked-users", tag = "admin", operation_id = "listBlockedUsers",
     responses(
         (status = 200, body = Vec<BlockedUser>),
         (status = 400, body = ErrorBody), (status = 401, body = ErrorBody))))]
-pub(crate) async fn list(call: Call) -> Answer {
+pub(crate) async fn list(call: Call) -> HandlerResult {
     let directory = call.hub().user_directory();
     let mut documents = Vec::new();
     for (name, issuer) in &directory.issuers {
@@ -36,7 +36,7 @@ pub(crate) async fn list(call: Call) -> Answer {
         (status = 204),
         (status = 400, description = "An unknown issuer, or too many blocked users", body = ErrorBody),
         (status = 401, body = ErrorBody), (status = 503, body = ErrorBody))))]
-pub(crate) async fn create(mut call: Call) -> Answer {
+pub(crate) async fn create(mut call: Call) -> HandlerResult {
     let user: BlockedUser = call.json().await?;
     audit(&call, &user.issuer, &user.subject);
     call.hub()
@@ -44,7 +44,7 @@ pub(crate) async fn create(mut call: Call) -> Answer {
             directory.with_block(&user.issuer, &user.subject)
         })
         .await?;
-    respond::nothing()
+    respond::no_content()
 }
 
 /// Unblocks a user. Roost's own.
@@ -55,7 +55,7 @@ pub(crate) async fn create(mut call: Call) -> Answer {
     responses(
         (status = 204), (status = 400, body = ErrorBody), (status = 401, body = ErrorBody),
         (status = 404, body = ErrorBody), (status = 503, body = ErrorBody))))]
-pub(crate) async fn delete(call: Call) -> Answer {
+pub(crate) async fn delete(call: Call) -> HandlerResult {
     let (Some(name), Some(subject)) = (call.query.get("issuer")?, call.query.get("subject")?)
     else {
         return Err(ApiError::invalid("issuer and subject are required"));
@@ -71,7 +71,7 @@ pub(crate) async fn delete(call: Call) -> Answer {
             Ok(directory.without_block(name, subject))
         })
         .await?;
-    respond::nothing()
+    respond::no_content()
 }
 
 fn audit(call: &Call, issuer: &str, subject: &str) {

@@ -10,14 +10,14 @@ use crate::call::Call;
 #[cfg(test)]
 use crate::dto::ErrorBody;
 use crate::error::{ApiError, Code};
-use crate::respond::{self, Answer};
+use crate::respond::{self, HandlerResult};
 
 /// Lists the grants of roles. Roost's own.
 #[cfg_attr(test, utoipa::path(get, path = "/admin/roles", tag = "admin", operation_id = "listRoleGrants",
     responses(
         (status = 200, body = Vec<RoleGrant>),
         (status = 400, body = ErrorBody), (status = 401, body = ErrorBody))))]
-pub(crate) async fn list(call: Call) -> Answer {
+pub(crate) async fn list(call: Call) -> HandlerResult {
     let directory = call.hub().user_directory();
     let mut documents = Vec::new();
     for (name, issuer) in &directory.issuers {
@@ -43,7 +43,7 @@ pub(crate) async fn list(call: Call) -> Answer {
         (status = 204),
         (status = 400, description = "An unknown role or issuer, or too many grants", body = ErrorBody),
         (status = 401, body = ErrorBody), (status = 503, body = ErrorBody))))]
-pub(crate) async fn create(mut call: Call) -> Answer {
+pub(crate) async fn create(mut call: Call) -> HandlerResult {
     let grant: RoleGrant = call.json().await?;
     let (grantee, role) = parse(&grant)?;
     audit(&call, &grant, role);
@@ -52,10 +52,10 @@ pub(crate) async fn create(mut call: Call) -> Answer {
             directory.with_grant(&grant.issuer, grantee, role)
         })
         .await?;
-    respond::nothing()
+    respond::no_content()
 }
 
-/// Revokes a role. Before the response, every node refuses what relied on it. Roost's own.
+/// Revokes a role. Before the response, every node refuses requests that need it. Roost's own.
 #[cfg_attr(test, utoipa::path(delete, path = "/admin/roles", tag = "admin", operation_id = "revokeRole",
     params(
         ("role" = String, Query, description = "Name of the role"),
@@ -65,7 +65,7 @@ pub(crate) async fn create(mut call: Call) -> Answer {
     responses(
         (status = 204), (status = 400, body = ErrorBody), (status = 401, body = ErrorBody),
         (status = 404, body = ErrorBody), (status = 503, body = ErrorBody))))]
-pub(crate) async fn delete(call: Call) -> Answer {
+pub(crate) async fn delete(call: Call) -> HandlerResult {
     let mut grant = RoleGrant::default();
     grant.role = call.query.get("role")?.unwrap_or_default().to_owned();
     grant.issuer = call.query.get("issuer")?.unwrap_or_default().to_owned();
@@ -87,7 +87,7 @@ pub(crate) async fn delete(call: Call) -> Answer {
             Ok(directory.without_grant(&grant.issuer, grantee, role))
         })
         .await?;
-    respond::nothing()
+    respond::no_content()
 }
 
 fn parse(grant: &RoleGrant) -> Result<(Grantee<'_>, Role), ApiError> {

@@ -10,14 +10,14 @@ use crate::call::Call;
 #[cfg(test)]
 use crate::dto::ErrorBody;
 use crate::error::{ApiError, Code};
-use crate::respond::{self, Answer};
+use crate::respond::{self, HandlerResult};
 
 /// Lists the issuers. Roost's own.
 #[cfg_attr(test, utoipa::path(get, path = "/admin/issuers", tag = "admin", operation_id = "listIssuers",
     responses(
         (status = 200, body = Vec<Issuer>),
         (status = 400, body = ErrorBody), (status = 401, body = ErrorBody))))]
-pub(crate) async fn list(call: Call) -> Answer {
+pub(crate) async fn list(call: Call) -> HandlerResult {
     let directory = call.hub().user_directory();
     let documents: Vec<_> = directory
         .issuers
@@ -33,7 +33,7 @@ pub(crate) async fn list(call: Call) -> Answer {
     responses(
         (status = 200, body = Issuer), (status = 400, body = ErrorBody),
         (status = 401, body = ErrorBody), (status = 404, body = ErrorBody))))]
-pub(crate) async fn get(call: Call) -> Answer {
+pub(crate) async fn get(call: Call) -> HandlerResult {
     let name = call.params.get("name");
     let directory = call.hub().user_directory();
     let issuer = directory.issuers.get(name).ok_or_else(|| not_found(name))?;
@@ -51,12 +51,12 @@ pub(crate) async fn get(call: Call) -> Answer {
         (status = 400, description = "Invalid settings, or an unusable provider", body = ErrorBody),
         (status = 401, body = ErrorBody), (status = 409, body = ErrorBody),
         (status = 503, body = ErrorBody))))]
-pub(crate) async fn put(mut call: Call) -> Answer {
+pub(crate) async fn put(mut call: Call) -> HandlerResult {
     let request: IssuerUpdate = call.json().await?;
     let name = call.params.get("name");
     let directory = call.hub().user_directory();
     let before = directory.issuers.get(name).map(|issuer| &issuer.settings);
-    let settings = settings_of(request, before)?;
+    let settings = parse_settings(request, before)?;
     // A URL with credentials is refused below, and must not reach the audit log.
     let url = settings.url.rsplit('@').next().unwrap_or_default();
     Record::set_details(
@@ -78,7 +78,7 @@ pub(crate) async fn put(mut call: Call) -> Answer {
     responses(
         (status = 204), (status = 400, body = ErrorBody), (status = 401, body = ErrorBody),
         (status = 404, body = ErrorBody), (status = 503, body = ErrorBody))))]
-pub(crate) async fn delete(call: Call) -> Answer {
+pub(crate) async fn delete(call: Call) -> HandlerResult {
     let name = call.params.get("name");
     if !call.hub().user_directory().issuers.contains_key(name) {
         return Err(not_found(name));
@@ -86,7 +86,7 @@ pub(crate) async fn delete(call: Call) -> Answer {
     call.hub()
         .update_user_directory(call.user(), |directory| Ok(directory.without_issuer(name)))
         .await?;
-    respond::nothing()
+    respond::no_content()
 }
 
 /// Reports the claims and roles of a bearer token, or why it is refused. Roost's own.
@@ -95,7 +95,7 @@ pub(crate) async fn delete(call: Call) -> Answer {
     responses(
         (status = 200, body = TokenTestResult),
         (status = 400, body = ErrorBody), (status = 401, body = ErrorBody))))]
-pub(crate) async fn test_token(mut call: Call) -> Answer {
+pub(crate) async fn test_token(mut call: Call) -> HandlerResult {
     let request: TokenTest = call.json().await?;
     if request.token.is_empty() {
         return Err(ApiError::invalid("token is required"));
@@ -131,7 +131,7 @@ pub(crate) async fn test_token(mut call: Call) -> Answer {
     responses(
         (status = 200, body = Vec<SignInIssuer>),
         (status = 400, body = ErrorBody), (status = 401, body = ErrorBody))))]
-pub(crate) async fn sign_in(call: Call) -> Answer {
+pub(crate) async fn sign_in(call: Call) -> HandlerResult {
     let directory = call.hub().user_directory();
     let documents = directory.issuers.iter().filter_map(|(name, issuer)| {
         let mut document = SignInIssuer::default();
@@ -149,7 +149,7 @@ pub(crate) async fn sign_in(call: Call) -> Answer {
     respond::document(&Vec::from_iter(documents))
 }
 
-fn settings_of(
+fn parse_settings(
     request: IssuerUpdate,
     before: Option<&IssuerSettings>,
 ) -> Result<IssuerSettings, ApiError> {
@@ -209,14 +209,14 @@ mod tests {
                 json!({"url": url, "audience": "hub", "clientId": client, "clientSecret": secret});
             serde_json::from_value(body).unwrap()
         };
-        let before = settings_of(request("https://a", "roost", Some("s")), None).unwrap();
+        let before = parse_settings(request("https://a", "roost", Some("s")), None).unwrap();
         for (update, is_kept) in [
             (request("https://a", "roost", None), true),
             (request("https://a", "roost", Some("")), false),
             (request("https://b", "roost", None), false),
             (request("https://a", "other", None), false),
         ] {
-            let after = settings_of(update, Some(&before)).unwrap();
+            let after = parse_settings(update, Some(&before)).unwrap();
             assert_eq!(after.client_secret.is_some(), is_kept, "{after:?}");
         }
     }

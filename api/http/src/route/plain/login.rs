@@ -13,7 +13,7 @@ use crate::dto::ErrorBody;
 use crate::error::ApiError;
 use crate::login_guard::LoginGuard;
 use crate::offload;
-use crate::respond::{self, Answer};
+use crate::respond::{self, HandlerResult};
 use crate::throttle;
 
 /// A change of a login. A field that is absent stays as it is, and null removes it.
@@ -22,7 +22,7 @@ use crate::throttle;
 #[cfg_attr(test, schema(as = MqttLoginUpdate))]
 #[serde(rename_all = "camelCase", deny_unknown_fields)]
 pub(crate) struct LoginUpdate {
-    #[serde(default, deserialize_with = "present")]
+    #[serde(default, deserialize_with = "deserialize_nullable")]
     #[cfg_attr(test, schema(value_type = Option<String>))]
     profile: Option<Option<String>>,
     #[serde(default, deserialize_with = "password_change")]
@@ -59,7 +59,9 @@ impl LoginUpdate {
 }
 
 /// Distinguishes an explicit `null` from an absent field.
-fn present<'de, D: Deserializer<'de>>(deserializer: D) -> Result<Option<Option<String>>, D::Error> {
+fn deserialize_nullable<'de, D: Deserializer<'de>>(
+    deserializer: D,
+) -> Result<Option<Option<String>>, D::Error> {
     Option::deserialize(deserializer).map(Some)
 }
 
@@ -84,12 +86,12 @@ fn password_change<'de, D: Deserializer<'de>>(
         (status = 200, body = MqttLogin),
         (status = 400, body = ErrorBody), (status = 401, body = ErrorBody),
         (status = 404, body = ErrorBody), (status = 503, body = ErrorBody))))]
-pub(crate) async fn get(call: Call) -> Answer {
+pub(crate) async fn get(call: Call) -> HandlerResult {
     let view = call.hub().login(&call.device_id()?).await?;
     respond::document(&MqttLogin::from(view.login))
 }
 
-/// Sets a device's profile and passwords for plain MQTT. Connections that rely on what has changed are closed before
+/// Sets a device's profile and passwords for plain MQTT. Connections that depend on a changed value are closed before
 /// the response. A profile with `children` makes the device an Edge device. Roost's own.
 #[cfg_attr(test, utoipa::path(put, path = "/devices/{id}/mqtt", tag = "registry", operation_id = "putMqttLogin",
     params(("id" = String, Path, description = "The device's id")),
@@ -100,7 +102,7 @@ pub(crate) async fn get(call: Call) -> Answer {
             profile's topics", body = ErrorBody),
         (status = 401, body = ErrorBody), (status = 404, body = ErrorBody),
         (status = 503, body = ErrorBody))))]
-pub(crate) async fn put(mut call: Call) -> Answer {
+pub(crate) async fn put(mut call: Call) -> HandlerResult {
     let device = call.device_id()?;
     let update: LoginUpdate = call.json().await?;
     if let Err(throttled) = throttle::check(&call) {
@@ -130,7 +132,7 @@ pub(crate) async fn put(mut call: Call) -> Answer {
     });
     let change = change.await?;
     Record::set_details(&call.request, &audit_details(&change));
-    LoginGuard::of_call(&call)
+    LoginGuard::for_call(&call)
         .check_login(call.hub(), &device, &change)
         .await?;
     let login = Box::pin(change_login(call.hub(), &device, change)).await?;
@@ -139,15 +141,15 @@ pub(crate) async fn put(mut call: Call) -> Answer {
 
 fn password(
     field: &str,
-    clear: Option<Option<String>>,
+    plaintext: Option<Option<String>>,
     hash: Option<String>,
 ) -> Result<Option<Option<PasswordHash>>, ApiError> {
-    let hashed = match (clear, hash) {
+    let hashed = match (plaintext, hash) {
         (None, None) => return Ok(None),
         (Some(None), None) => return Ok(Some(None)),
         (Some(_), Some(_)) => Err(format!("give either {field} or {field}Hash")),
-        (Some(Some(clear)), None) => {
-            hash_password(&clear).map_err(|error| format!("invalid {field}: {error}"))
+        (Some(Some(plaintext)), None) => {
+            hash_password(&plaintext).map_err(|error| format!("invalid {field}: {error}"))
         }
         (None, Some(hash)) => hash
             .parse()

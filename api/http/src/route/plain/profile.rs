@@ -14,12 +14,12 @@ use crate::dto::ErrorBody;
 use crate::error::{ApiError, Code};
 use crate::headers::if_match;
 use crate::offload;
-use crate::respond::{self, Answer};
+use crate::respond::{self, HandlerResult};
 
 /// The tag of every built-in profile.
 const BUILT_IN_ETAG: &str = "built-in";
 
-/// A profile. Beside these fields it has those that it was given: `description`, `publish`, `subscribe`,
+/// A profile. It also has those of the following fields that are set: `description`, `publish`, `subscribe`,
 /// `connections`, `offline`, `commands`, `upgradeQos`, `reported`, `desired`, `methods`, `children`, `createChildren`,
 /// `denyPublish`, `denySubscribe`, `onDenied`, `queueQos0`, `queueWithoutSession`.
 #[derive(Debug, Serialize)]
@@ -59,7 +59,7 @@ impl From<NamedProfile> for ProfileDocument {
     responses(
         (status = 200, body = Vec<ProfileDocument>),
         (status = 400, body = ErrorBody), (status = 401, body = ErrorBody))))]
-pub(crate) async fn list(call: Call) -> Answer {
+pub(crate) async fn list(call: Call) -> HandlerResult {
     respond::array(iter_profiles(call.hub()).map(|named| Ok(ProfileDocument::from(named?)))).await
 }
 
@@ -70,7 +70,7 @@ pub(crate) async fn list(call: Call) -> Answer {
         (status = 200, body = ProfileDocument, headers(("ETag" = String))),
         (status = 400, body = ErrorBody), (status = 401, body = ErrorBody),
         (status = 404, body = ErrorBody))))]
-pub(crate) async fn get(call: Call) -> Answer {
+pub(crate) async fn get(call: Call) -> HandlerResult {
     response(StatusCode::OK, existing(&call).await?)
 }
 
@@ -87,7 +87,7 @@ pub(crate) async fn get(call: Call) -> Answer {
         (status = 400, description = "An invalid profile, a built-in name, or too many profiles", body = ErrorBody),
         (status = 401, body = ErrorBody), (status = 412, body = ErrorBody),
         (status = 503, body = ErrorBody))))]
-pub(crate) async fn put(mut call: Call) -> Answer {
+pub(crate) async fn put(mut call: Call) -> HandlerResult {
     let precondition = if_match(call.headers()).unwrap_or(Precondition::None);
     let profile = call.json_as(parse).await?;
     let hub = call.hub().clone();
@@ -100,7 +100,7 @@ pub(crate) async fn put(mut call: Call) -> Answer {
         put_profile(&hub, &name, &profile, precondition).await?;
         Ok::<_, ApiError>(status)
     });
-    let status = offload::always_wait(stored).await?;
+    let status = offload::always_async(stored).await?;
     response(status, existing(&call).await?)
 }
 
@@ -114,10 +114,10 @@ pub(crate) async fn put(mut call: Call) -> Answer {
         (status = 400, description = "The profile is built in, or a device has it", body = ErrorBody),
         (status = 401, body = ErrorBody), (status = 404, body = ErrorBody),
         (status = 412, body = ErrorBody), (status = 503, body = ErrorBody))))]
-pub(crate) async fn delete(call: Call) -> Answer {
+pub(crate) async fn delete(call: Call) -> HandlerResult {
     let precondition = if_match(call.headers()).unwrap_or(Precondition::None);
     delete_profile(call.hub(), &existing(&call).await?.name, precondition).await?;
-    respond::nothing()
+    respond::no_content()
 }
 
 /// Parses a profile, ignoring the read-only fields that [`get`] adds.
@@ -142,7 +142,7 @@ async fn existing(call: &Call) -> Result<NamedProfile, ApiError> {
     })
 }
 
-fn response(status: StatusCode, named: NamedProfile) -> Answer {
+fn response(status: StatusCode, named: NamedProfile) -> HandlerResult {
     let document = ProfileDocument::from(named);
     respond::tagged(status, &document.etag, &document)
 }

@@ -10,7 +10,7 @@ use crate::call::Call;
 #[cfg(test)]
 use crate::dto::ErrorBody;
 use crate::error::{ApiError, Code};
-use crate::respond::{self, Answer};
+use crate::respond::{self, HandlerResult};
 
 /// A page ends once its topics and payloads reach this size.
 const PAGE_BYTES: usize = 1 << 20;
@@ -42,7 +42,7 @@ pub(crate) struct RetainedDocument {
     /// The payload, if it is UTF-8.
     #[serde(skip_serializing_if = "Option::is_none")]
     payload: Option<String>,
-    /// Any other payload.
+    /// The payload in base64, if it is not UTF-8.
     #[serde(skip_serializing_if = "Option::is_none")]
     payload_base64: Option<String>,
 }
@@ -74,7 +74,7 @@ impl From<RetainedMessage> for RetainedDocument {
         (status = 200, body = Page),
         (status = 400, body = ErrorBody), (status = 401, body = ErrorBody),
         (status = 503, body = ErrorBody))))]
-pub(crate) async fn list(call: Call) -> Answer {
+pub(crate) async fn list(call: Call) -> HandlerResult {
     let filter = Filter::parse(call.query.get("filter")?.unwrap_or("#"));
     let filter = filter.map_err(|error| ApiError::invalid(format!("invalid filter: {error}")))?;
     let after = call.query.get("after")?.map(str::to_owned);
@@ -89,9 +89,9 @@ pub(crate) async fn list(call: Call) -> Answer {
     let bytes = page
         .value
         .iter()
-        .map(|one| one.topic.len() + one.size)
+        .map(|message| message.topic.len() + message.size)
         .sum();
-    respond::long_document(bytes, move || Ok(page)).await
+    respond::large_document(bytes, move || Ok(page)).await
 }
 
 async fn read_page(mut scan: RetainedScan, max: usize) -> Result<Page, ApiError> {
@@ -114,18 +114,18 @@ async fn read_page(mut scan: RetainedScan, max: usize) -> Result<Page, ApiError>
     responses(
         (status = 204), (status = 400, body = ErrorBody), (status = 401, body = ErrorBody),
         (status = 404, body = ErrorBody), (status = 503, body = ErrorBody))))]
-pub(crate) async fn delete(call: Call) -> Answer {
+pub(crate) async fn delete(call: Call) -> HandlerResult {
     let topic = call.query.get("topic")?;
     let topic = topic.ok_or_else(|| ApiError::missing("the query parameter topic is required"))?;
-    let shown: String = topic.chars().take(200).collect();
+    let truncated: String = topic.chars().take(200).collect();
     check_topic(topic)
-        .map_err(|error| ApiError::invalid(format!("invalid topic {shown:?}: {error}")))?;
-    Record::set_details(&call.request, &format!("topic={shown:?}"));
+        .map_err(|error| ApiError::invalid(format!("invalid topic {truncated:?}: {error}")))?;
+    Record::set_details(&call.request, &format!("topic={truncated:?}"));
     if !Box::pin(delete_retained(call.edge(), topic)).await? {
         return Err(ApiError::new(
             Code::NOT_FOUND,
-            format!("the topic {shown:?} has no retained message"),
+            format!("the topic {truncated:?} has no retained message"),
         ));
     }
-    respond::nothing()
+    respond::no_content()
 }

@@ -6,9 +6,9 @@ use serde::Serialize;
 use crate::call::Call;
 #[cfg(test)]
 use crate::dto::ErrorBody;
-use crate::respond::{self, Answer};
+use crate::respond::{self, HandlerResult};
 
-/// A connected or kept session.
+/// A connected session, or a persistent one that is offline.
 #[derive(Debug, Serialize)]
 #[cfg_attr(test, derive(utoipa::ToSchema))]
 #[serde(rename_all = "camelCase")]
@@ -45,15 +45,21 @@ impl From<SessionSummary> for MqttSession {
     }
 }
 
-/// Lists up to 100 connected and 100 kept sessions of a plain MQTT device, with their subscriptions. Roost's own.
+/// Lists up to 100 connected and 100 offline persistent sessions of a plain MQTT device, with their subscriptions.
+/// Roost's own.
 #[cfg_attr(test, utoipa::path(get, path = "/devices/{id}/mqtt/subscriptions", tag = "registry",
     operation_id = "listMqttSubscriptions",
     params(("id" = String, Path, description = "Device id, case-sensitive")),
     responses(
         (status = 200, body = Vec<MqttSession>), (status = 400, body = ErrorBody), (status = 401, body = ErrorBody),
         (status = 404, body = ErrorBody), (status = 503, body = ErrorBody))))]
-pub(crate) async fn list(call: Call) -> Answer {
+pub(crate) async fn list(call: Call) -> HandlerResult {
     let device = call.device_id()?;
     let sessions = Box::pin(list_sessions(call.edge(), &device)).await?;
-    respond::array(sessions.into_iter().map(|one| Ok(MqttSession::from(one)))).await
+    respond::array(
+        sessions
+            .into_iter()
+            .map(|session| Ok(MqttSession::from(session))),
+    )
+    .await
 }

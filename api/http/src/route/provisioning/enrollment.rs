@@ -19,19 +19,19 @@ use crate::enrollment_file::check_fields;
 use crate::error::ApiError;
 use crate::json::{self, UnknownFields};
 use crate::offload;
-use crate::respond::{self, Answer};
+use crate::respond::{self, HandlerResult};
 use crate::throttle;
 
 /// Lists individual enrollments.
 #[cfg_attr(test, utoipa::path(post, path = "/enrollments/query", tag = "registry", operation_id = "queryEnrollments",
     params(("x-ms-max-item-count" = Option<u32>, Header, minimum = 1, description = "100 by default, 1,000 at most"),
         ("x-ms-continuation" = Option<String>, Header, description = "From the previous response"),
-        ("includeKeys" = Option<bool>, Query, description = "Roost's own: with keys and certificates; needs RegistryWrite")),
+        ("includeKeys" = Option<bool>, Query, description = "Roost extension: with keys and certificates; needs RegistryWrite")),
     request_body = EnrollmentQuery,
     responses(
         (status = 200, body = Vec<Enrollment>, headers(("x-ms-continuation" = String, description = "If there may be more"))),
         (status = 400, body = ErrorBody), (status = 401, body = ErrorBody), (status = 503, body = ErrorBody))))]
-pub(crate) async fn query(call: Call) -> Answer {
+pub(crate) async fn query(call: Call) -> HandlerResult {
     serve_query(call, EnrollmentKind::Individual).await
 }
 
@@ -41,7 +41,7 @@ pub(crate) async fn query(call: Call) -> Answer {
     responses(
         (status = 200, body = BulkEnrollmentResult), (status = 400, body = ErrorBody), (status = 401, body = ErrorBody),
         (status = 409, body = ErrorBody), (status = 503, body = ErrorBody))))]
-pub(crate) async fn bulk(call: Call) -> Answer {
+pub(crate) async fn bulk(call: Call) -> HandlerResult {
     serve_bulk(call, EnrollmentKind::Individual).await
 }
 
@@ -51,7 +51,7 @@ pub(crate) async fn bulk(call: Call) -> Answer {
     responses(
         (status = 200, body = Enrollment, headers(("ETag" = String))), (status = 400, body = ErrorBody),
         (status = 401, body = ErrorBody), (status = 404, body = ErrorBody), (status = 503, body = ErrorBody))))]
-pub(crate) async fn get(call: Call) -> Answer {
+pub(crate) async fn get(call: Call) -> HandlerResult {
     tagged(
         &service(&call)
             .enrollment_json(EnrollmentKind::Individual, call.params.get("id"))
@@ -67,17 +67,17 @@ pub(crate) async fn get(call: Call) -> Answer {
         (status = 200, body = Enrollment, headers(("ETag" = String))), (status = 400, body = ErrorBody),
         (status = 401, body = ErrorBody), (status = 409, body = ErrorBody), (status = 412, body = ErrorBody),
         (status = 503, body = ErrorBody))))]
-pub(crate) async fn put(call: Call) -> Answer {
+pub(crate) async fn put(call: Call) -> HandlerResult {
     serve_put(call, EnrollmentKind::Individual).await
 }
 
-/// Deletes an individual enrollment. Identities and registrations stay.
+/// Deletes an individual enrollment. Identities and registrations are kept.
 #[cfg_attr(test, utoipa::path(delete, path = "/enrollments/{id}", tag = "registry", operation_id = "deleteEnrollment",
     params(("id" = String, Path, description = "Registration id, ignoring case"), ("If-Match" = Option<String>, Header)),
     responses(
         (status = 204), (status = 400, body = ErrorBody), (status = 401, body = ErrorBody),
         (status = 404, body = ErrorBody), (status = 412, body = ErrorBody), (status = 503, body = ErrorBody))))]
-pub(crate) async fn delete(call: Call) -> Answer {
+pub(crate) async fn delete(call: Call) -> HandlerResult {
     service(&call)
         .delete_enrollment(
             EnrollmentKind::Individual,
@@ -85,7 +85,7 @@ pub(crate) async fn delete(call: Call) -> Answer {
             precondition(&call),
         )
         .await?;
-    respond::nothing()
+    respond::no_content()
 }
 
 /// Reads the keys or certificates of an individual enrollment.
@@ -95,7 +95,7 @@ pub(crate) async fn delete(call: Call) -> Answer {
     responses(
         (status = 200, body = Attestation), (status = 400, body = ErrorBody), (status = 401, body = ErrorBody),
         (status = 404, body = ErrorBody), (status = 503, body = ErrorBody))))]
-pub(crate) async fn attestation(call: Call) -> Answer {
+pub(crate) async fn attestation(call: Call) -> HandlerResult {
     respond::document(
         &service(&call)
             .attestation_json(EnrollmentKind::Individual, call.params.get("id"))
@@ -104,11 +104,11 @@ pub(crate) async fn attestation(call: Call) -> Answer {
 }
 
 /// Serves a page of enrollments, and audits the request if it asks for their keys.
-pub(super) async fn serve_query(call: Call, kind: EnrollmentKind) -> Answer {
+pub(super) async fn serve_query(call: Call, kind: EnrollmentKind) -> HandlerResult {
     if !call.query.flag("includeKeys")? {
         return query_page(call, kind).await;
     }
-    audit::check_room()?;
+    audit::check_capacity()?;
     let action = match kind {
         EnrollmentKind::Individual => "export enrollment keys",
         EnrollmentKind::Group => "export enrollment group keys",
@@ -116,17 +116,17 @@ pub(super) async fn serve_query(call: Call, kind: EnrollmentKind) -> Answer {
     let record = Record::begin_action(&call.request, action, "");
     Record::set_hub(&call.request, call.edge().hub_label());
     Record::set_caller(&call.request, call.principal.as_ref(), "");
-    let answer = query_page(call, kind).await;
-    record.answered(&answer);
-    answer
+    let outcome = query_page(call, kind).await;
+    record.complete(&outcome);
+    outcome
 }
 
-async fn query_page(mut call: Call, kind: EnrollmentKind) -> Answer {
+async fn query_page(mut call: Call, kind: EnrollmentKind) -> HandlerResult {
     let (continuation, size) = paging(&call)?;
     let query = query_text(&mut call).await?;
     let with_keys = call.query.flag("includeKeys")?;
     let service = service(&call);
-    let found = offload::always_wait(Box::pin(async move {
+    let found = offload::always_async(Box::pin(async move {
         let found =
             service.enrollments_json(kind, &query, continuation.as_deref(), size, with_keys);
         found.await.map_err(ApiError::from)
@@ -138,7 +138,7 @@ async fn query_page(mut call: Call, kind: EnrollmentKind) -> Answer {
     }
 }
 
-pub(super) async fn serve_bulk(mut call: Call, kind: EnrollmentKind) -> Answer {
+pub(super) async fn serve_bulk(mut call: Call, kind: EnrollmentKind) -> HandlerResult {
     let operation: BulkEnrollmentOperation =
         read_body(&mut call, move |text| check_count(text, kind)).await?;
     let lists = operation
@@ -156,7 +156,7 @@ pub(super) async fn serve_bulk(mut call: Call, kind: EnrollmentKind) -> Answer {
     let mut items = requested_items(&operation, kind);
     Record::set_items(&call.request, items.clone());
     let service = service(&call);
-    // On the hub's runtime: parsing a thousand enrollments must not hold up this thread's other requests.
+    // Run on the hub's runtime, because parsing a thousand enrollments must not hold up this thread's other requests.
     let result = call
         .on_cluster(|_| async move { service.bulk(kind, operation).await })
         .await??;
@@ -187,7 +187,7 @@ fn check_count(text: &str, kind: EnrollmentKind) -> Result<(), ApiError> {
         enrollments: Option<Vec<IgnoredAny>>,
         enrollment_groups: Option<Vec<IgnoredAny>>,
     }
-    let lists: Lists = UnknownFields::Ignore.read_to_pass_on("the body", text)?;
+    let lists: Lists = UnknownFields::Ignore.read_verbatim("the body", text)?;
     let (field, list) = match kind {
         EnrollmentKind::Individual => ("enrollments", lists.enrollments),
         EnrollmentKind::Group => (
@@ -229,7 +229,7 @@ fn requested_items(operation: &BulkEnrollmentOperation, kind: EnrollmentKind) ->
     ids.map(|id| ChangedItem { effect, id }).collect()
 }
 
-pub(super) async fn serve_put(mut call: Call, kind: EnrollmentKind) -> Answer {
+pub(super) async fn serve_put(mut call: Call, kind: EnrollmentKind) -> HandlerResult {
     let limits = call.edge().limits();
     let max_twin_bytes = limits.max_tags_bytes + limits.max_desired_bytes;
     let document: Enrollment = read_body(&mut call, move |text| {
@@ -280,7 +280,7 @@ async fn read_body<T: DeserializeOwned + Send + 'static>(
     Ok(document)
 }
 
-pub(super) fn tagged(enrollment: &Value) -> Answer {
+pub(super) fn tagged(enrollment: &Value) -> HandlerResult {
     respond::tagged(
         StatusCode::OK,
         enrollment["etag"].as_str().unwrap_or_default(),

@@ -11,18 +11,18 @@ use super::{precondition, service};
 use crate::call::Call;
 #[cfg(test)]
 use crate::dto::ErrorBody;
-use crate::respond::{self, Answer};
+use crate::respond::{self, HandlerResult};
 
 /// Lists enrollment groups.
 #[cfg_attr(test, utoipa::path(post, path = "/enrollmentGroups/query", tag = "registry", operation_id = "queryEnrollmentGroups",
     params(("x-ms-max-item-count" = Option<u32>, Header, minimum = 1, description = "100 by default, 1,000 at most"),
         ("x-ms-continuation" = Option<String>, Header, description = "From the previous response"),
-        ("includeKeys" = Option<bool>, Query, description = "Roost's own: with keys and certificates; needs RegistryWrite")),
+        ("includeKeys" = Option<bool>, Query, description = "Roost extension: with keys and certificates; needs RegistryWrite")),
     request_body = EnrollmentQuery,
     responses(
         (status = 200, body = Vec<Enrollment>, headers(("x-ms-continuation" = String, description = "If there may be more"))),
         (status = 400, body = ErrorBody), (status = 401, body = ErrorBody), (status = 503, body = ErrorBody))))]
-pub(crate) async fn query(call: Call) -> Answer {
+pub(crate) async fn query(call: Call) -> HandlerResult {
     serve_query(call, EnrollmentKind::Group).await
 }
 
@@ -32,7 +32,7 @@ pub(crate) async fn query(call: Call) -> Answer {
     responses(
         (status = 200, body = BulkEnrollmentResult), (status = 400, body = ErrorBody), (status = 401, body = ErrorBody),
         (status = 409, body = ErrorBody), (status = 503, body = ErrorBody))))]
-pub(crate) async fn bulk(call: Call) -> Answer {
+pub(crate) async fn bulk(call: Call) -> HandlerResult {
     serve_bulk(call, EnrollmentKind::Group).await
 }
 
@@ -42,7 +42,7 @@ pub(crate) async fn bulk(call: Call) -> Answer {
     responses(
         (status = 200, body = Enrollment, headers(("ETag" = String))), (status = 400, body = ErrorBody),
         (status = 401, body = ErrorBody), (status = 404, body = ErrorBody), (status = 503, body = ErrorBody))))]
-pub(crate) async fn get(call: Call) -> Answer {
+pub(crate) async fn get(call: Call) -> HandlerResult {
     tagged(
         &service(&call)
             .enrollment_json(EnrollmentKind::Group, call.params.get("id"))
@@ -58,17 +58,17 @@ pub(crate) async fn get(call: Call) -> Answer {
         (status = 200, body = Enrollment, headers(("ETag" = String))), (status = 400, body = ErrorBody),
         (status = 401, body = ErrorBody), (status = 409, body = ErrorBody), (status = 412, body = ErrorBody),
         (status = 503, body = ErrorBody))))]
-pub(crate) async fn put(call: Call) -> Answer {
+pub(crate) async fn put(call: Call) -> HandlerResult {
     serve_put(call, EnrollmentKind::Group).await
 }
 
-/// Deletes an enrollment group. Identities and registrations stay.
+/// Deletes an enrollment group. Identities and registrations are kept.
 #[cfg_attr(test, utoipa::path(delete, path = "/enrollmentGroups/{id}", tag = "registry", operation_id = "deleteEnrollmentGroup",
     params(("id" = String, Path, description = "Group id, ignoring case"), ("If-Match" = Option<String>, Header)),
     responses(
         (status = 204), (status = 400, body = ErrorBody), (status = 401, body = ErrorBody),
         (status = 404, body = ErrorBody), (status = 412, body = ErrorBody), (status = 503, body = ErrorBody))))]
-pub(crate) async fn delete(call: Call) -> Answer {
+pub(crate) async fn delete(call: Call) -> HandlerResult {
     service(&call)
         .delete_enrollment(
             EnrollmentKind::Group,
@@ -76,7 +76,7 @@ pub(crate) async fn delete(call: Call) -> Answer {
             precondition(&call),
         )
         .await?;
-    respond::nothing()
+    respond::no_content()
 }
 
 /// Reads the keys or certificates of an enrollment group.
@@ -86,7 +86,7 @@ pub(crate) async fn delete(call: Call) -> Answer {
     responses(
         (status = 200, body = Attestation), (status = 400, body = ErrorBody), (status = 401, body = ErrorBody),
         (status = 404, body = ErrorBody), (status = 503, body = ErrorBody))))]
-pub(crate) async fn attestation(call: Call) -> Answer {
+pub(crate) async fn attestation(call: Call) -> HandlerResult {
     respond::document(
         &service(&call)
             .attestation_json(EnrollmentKind::Group, call.params.get("id"))

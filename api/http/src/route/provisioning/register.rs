@@ -12,7 +12,7 @@ use crate::certificate;
 use crate::error::ApiError;
 #[cfg(test)]
 use crate::error::ProvisioningErrorBody;
-use crate::respond::{self, Answer};
+use crate::respond::{self, HandlerResult};
 
 /// A body up to this size is read before the credential is checked, which saves one check.
 const SHORT_BODY_BYTES: usize = 4096;
@@ -26,18 +26,18 @@ const SHORT_BODY_BYTES: usize = 4096;
         (status = 202, body = RegistrationOperation, headers(("Retry-After" = u32))),
         (status = 400, body = ProvisioningErrorBody), (status = 401, body = ProvisioningErrorBody),
         (status = 429, body = ProvisioningErrorBody), (status = 503, body = ProvisioningErrorBody))))]
-pub(crate) async fn put(mut call: Call) -> Answer {
+pub(crate) async fn put(mut call: Call) -> HandlerResult {
     let applicant = applicant(&mut call)?;
     let length = call
         .headers()
         .get(CONTENT_LENGTH)
         .and_then(|value| value.to_str().ok()?.parse::<usize>().ok());
     if length.is_none_or(|length| length > SHORT_BODY_BYTES) {
-        // Before the body is read, so that unauthenticated clients cannot fill the node's memory.
+        // Authenticate before the body is read, so that unauthenticated clients cannot fill the node's memory.
         applicant.authenticate().await?;
     }
     let body = call.body().await?;
-    answer(&applicant.register(&body).await?)
+    reply_response(&applicant.register(&body).await?)
 }
 
 /// Polls a registration.
@@ -50,13 +50,13 @@ pub(crate) async fn put(mut call: Call) -> Answer {
         (status = 202, body = RegistrationOperation, headers(("Retry-After" = u32))),
         (status = 400, body = ProvisioningErrorBody), (status = 401, body = ProvisioningErrorBody),
         (status = 404, body = ProvisioningErrorBody), (status = 503, body = ProvisioningErrorBody))))]
-pub(crate) async fn poll(mut call: Call) -> Answer {
+pub(crate) async fn poll(mut call: Call) -> HandlerResult {
     let reply = applicant(&mut call)?
         .poll(call.params.get("operation"))
         .await?;
     // Node's SDK sends a body, and an unread one would end the connection.
     call.body().await?;
-    answer(&reply)
+    reply_response(&reply)
 }
 
 /// Reads a device's last registration.
@@ -67,7 +67,7 @@ pub(crate) async fn poll(mut call: Call) -> Answer {
         (status = 200, body = RegistrationState),
         (status = 400, body = ProvisioningErrorBody), (status = 401, body = ProvisioningErrorBody),
         (status = 404, body = ProvisioningErrorBody), (status = 503, body = ProvisioningErrorBody))))]
-pub(crate) async fn last_state(mut call: Call) -> Answer {
+pub(crate) async fn last_state(mut call: Call) -> HandlerResult {
     let state = applicant(&mut call)?.last_state().await?;
     call.body().await?;
     respond::document(&state)
@@ -85,7 +85,7 @@ fn applicant(call: &mut Call) -> Result<Applicant, ApiError> {
     Ok(applicant)
 }
 
-fn answer(reply: &Reply) -> Answer {
+fn reply_response(reply: &Reply) -> HandlerResult {
     if reply.status() == StatusCode::OK {
         return respond::document(reply.document());
     }

@@ -9,7 +9,7 @@ use super::{MAX_PAGE, page, paging, precondition, service};
 use crate::call::Call;
 #[cfg(test)]
 use crate::dto::ErrorBody;
-use crate::respond::{self, Answer};
+use crate::respond::{self, HandlerResult};
 
 /// Reads the state of a registration.
 #[cfg_attr(test, utoipa::path(get, path = "/registrations/{id}", tag = "registry", operation_id = "getRegistration",
@@ -17,7 +17,7 @@ use crate::respond::{self, Answer};
     responses(
         (status = 200, body = RegistrationState, headers(("ETag" = String))), (status = 400, body = ErrorBody),
         (status = 401, body = ErrorBody), (status = 404, body = ErrorBody), (status = 503, body = ErrorBody))))]
-pub(crate) async fn get(call: Call) -> Answer {
+pub(crate) async fn get(call: Call) -> HandlerResult {
     let state = service(&call).registration(call.params.get("id")).await?;
     respond::tagged(
         StatusCode::OK,
@@ -26,17 +26,17 @@ pub(crate) async fn get(call: Call) -> Answer {
     )
 }
 
-/// Deletes the state of a registration. The identity stays.
+/// Deletes the state of a registration. The identity is kept.
 #[cfg_attr(test, utoipa::path(delete, path = "/registrations/{id}", tag = "registry", operation_id = "deleteRegistration",
     params(("id" = String, Path, description = "Registration id, ignoring case"), ("If-Match" = Option<String>, Header)),
     responses(
         (status = 204), (status = 400, body = ErrorBody), (status = 401, body = ErrorBody), (status = 404, body = ErrorBody),
         (status = 409, body = ErrorBody), (status = 412, body = ErrorBody), (status = 503, body = ErrorBody))))]
-pub(crate) async fn delete(call: Call) -> Answer {
+pub(crate) async fn delete(call: Call) -> HandlerResult {
     service(&call)
         .delete_registration(call.params.get("id"), precondition(&call))
         .await?;
-    respond::nothing()
+    respond::no_content()
 }
 
 /// Lists the registrations of an enrollment group.
@@ -48,7 +48,7 @@ pub(crate) async fn delete(call: Call) -> Answer {
         (status = 200, body = Vec<RegistrationState>,
             headers(("x-ms-continuation" = String, description = "If there may be more"))),
         (status = 400, body = ErrorBody), (status = 401, body = ErrorBody), (status = 503, body = ErrorBody))))]
-pub(crate) async fn query(mut call: Call) -> Answer {
+pub(crate) async fn query(mut call: Call) -> HandlerResult {
     let (continuation, size) = paging(&call)?;
     // Ignore the body: with or without a query, clients want all registrations.
     call.body().await?;
@@ -70,7 +70,7 @@ pub(crate) async fn query(mut call: Call) -> Answer {
     responses(
         (status = 200, body = RegistrationPage), (status = 400, body = ErrorBody), (status = 401, body = ErrorBody),
         (status = 503, body = ErrorBody))))]
-pub(crate) async fn list(call: Call) -> Answer {
+pub(crate) async fn list(call: Call) -> HandlerResult {
     let group = call.query.get("group")?;
     let after = call.query.get("after")?;
     let max = call.query.number("max", 1..=MAX_PAGE.into(), 100)?;

@@ -8,14 +8,14 @@ use super::service;
 use crate::call::Call;
 #[cfg(test)]
 use crate::dto::ErrorBody;
-use crate::respond::{self, Answer};
+use crate::respond::{self, HandlerResult};
 
 /// Reads the provisioning settings and counts. The first request generates the id scope. Roost's own.
 #[cfg_attr(test, utoipa::path(get, path = "/admin/provisioning", tag = "registry", operation_id = "getProvisioning",
     responses(
         (status = 200, body = ProvisioningReport), (status = 400, body = ErrorBody), (status = 401, body = ErrorBody),
         (status = 409, body = ErrorBody), (status = 503, body = ErrorBody))))]
-pub(crate) async fn get(call: Call) -> Answer {
+pub(crate) async fn get(call: Call) -> HandlerResult {
     respond::document(&service(&call).report().await?)
 }
 
@@ -25,7 +25,7 @@ pub(crate) async fn get(call: Call) -> Answer {
     responses(
         (status = 200, body = ProvisioningReport), (status = 400, body = ErrorBody), (status = 401, body = ErrorBody),
         (status = 409, body = ErrorBody), (status = 503, body = ErrorBody))))]
-pub(crate) async fn patch(mut call: Call) -> Answer {
+pub(crate) async fn patch(mut call: Call) -> HandlerResult {
     let change: ProvisioningChange = call.json().await?;
     service(&call).configure(change).await?;
     get(call).await
@@ -38,7 +38,7 @@ pub(crate) async fn patch(mut call: Call) -> Answer {
     responses(
         (status = 200, body = ProvisioningReport), (status = 400, body = ErrorBody), (status = 401, body = ErrorBody),
         (status = 409, body = ErrorBody), (status = 503, body = ErrorBody))))]
-pub(crate) async fn link(mut call: Call) -> Answer {
+pub(crate) async fn link(mut call: Call) -> HandlerResult {
     let request: NewLink = call.json().await?;
     service(&call)
         .link(call.params.get("name"), request)
@@ -46,13 +46,13 @@ pub(crate) async fn link(mut call: Call) -> Answer {
     get(call).await
 }
 
-/// Removes the link to a hub. The identities there stay. Roost's own.
+/// Removes the link to a hub. That hub's identities are kept. Roost's own.
 #[cfg_attr(test, utoipa::path(delete, path = "/admin/provisioning/links/{name}", tag = "admin", operation_id = "unlinkHub",
     params(("name" = String, Path, description = "Another hub of the cluster")),
     responses(
         (status = 204), (status = 400, body = ErrorBody), (status = 401, body = ErrorBody), (status = 404, body = ErrorBody),
         (status = 503, body = ErrorBody))))]
-pub(crate) async fn unlink(call: Call) -> Answer {
+pub(crate) async fn unlink(call: Call) -> HandlerResult {
     service(&call).unlink(call.params.get("name")).await?;
-    respond::nothing()
+    respond::no_content()
 }

@@ -2,22 +2,22 @@ use super::*;
 use crate::json;
 
 fn call(json: &str) -> Result<MethodCall, u32> {
-    let request = json::UnknownFields::Ignore.read_to_pass_on::<MethodRequest>("the body", json);
+    let request = json::UnknownFields::Ignore.read_verbatim::<MethodRequest>("the body", json);
     let call = request.and_then(|request| request.into_call(16));
     call.map_err(|error| error.code().number)
 }
 
 #[test]
-fn a_name_alone_is_a_call() {
+fn only_the_method_name_is_required() {
     let call = call(r#"{"methodName":"m","connectTimeoutInSeconds":null}"#).unwrap();
     assert_eq!((call.name.as_str(), &*call.payload), ("m", &b""[..]));
-    let usual = limits::DEFAULT_METHOD_RESPONSE_SECONDS.into();
-    assert_eq!(call.response_timeout, Duration::from_secs(usual));
+    let default = limits::DEFAULT_METHOD_RESPONSE_SECONDS.into();
+    assert_eq!(call.response_timeout, Duration::from_secs(default));
     assert_eq!(call.connect_timeout, Duration::ZERO);
 }
 
 #[test]
-fn a_payload_is_passed_on_as_it_was_written() {
+fn a_payload_is_forwarded_verbatim() {
     for payload in [r#"{"b":1.0, "a":1}"#, "null", "-0.10000000000e1", r#""""#] {
         let call = call(&format!(r#"{{"methodName":"m","payload":{payload}}}"#)).unwrap();
         assert_eq!(call.payload, payload.as_bytes());
@@ -31,11 +31,12 @@ fn timeouts_are_accepted_up_to_their_bounds() {
         ("timeoutInSeconds", 5, 300),
         ("connectTimeoutInSeconds", 0, 300),
     ] {
-        let with = |seconds: u32| call(&format!(r#"{{"methodName":"m","{field}":{seconds}}}"#));
-        assert!(with(low).is_ok() && with(high).is_ok(), "{field}");
-        assert_eq!(with(high + 1), Err(400_004), "{field}");
+        let call_with =
+            |seconds: u32| call(&format!(r#"{{"methodName":"m","{field}":{seconds}}}"#));
+        assert!(call_with(low).is_ok() && call_with(high).is_ok(), "{field}");
+        assert_eq!(call_with(high + 1), Err(400_004), "{field}");
         if low > 0 {
-            assert_eq!(with(low - 1), Err(400_004), "{field}");
+            assert_eq!(call_with(low - 1), Err(400_004), "{field}");
         }
     }
 }
@@ -51,23 +52,23 @@ fn a_name_is_needed_and_has_a_limit() {
 
 #[test]
 fn timeouts_are_numbers_or_numeric_strings() {
-    let given = |value: &str| {
+    let parse_timeout = |value: &str| {
         call(&format!(
             r#"{{"methodName":"m","responseTimeoutInSeconds":{value},"connectTimeoutInSeconds":{value}}}"#
         ))
         .map(|call| call.response_timeout.as_secs())
     };
-    assert_eq!(given("40"), Ok(40));
-    assert_eq!(given("\"40\""), Ok(40));
-    assert!(given("\"soon\"").is_err() && given("4.5").is_err());
+    assert_eq!(parse_timeout("40"), Ok(40));
+    assert_eq!(parse_timeout("\"40\""), Ok(40));
+    assert!(parse_timeout("\"soon\"").is_err() && parse_timeout("4.5").is_err());
 }
 
 #[test]
-fn a_payload_is_taken_at_the_limit_and_refused_one_past() {
-    let with = |bytes: usize| {
+fn the_payload_limit_is_inclusive() {
+    let call_with = |bytes: usize| {
         let text = "x".repeat(bytes - 2);
         call(&format!(r#"{{"methodName":"m","payload":"{text}"}}"#))
     };
-    assert!(with(16).is_ok());
-    assert_eq!(with(17), Err(413_001));
+    assert!(call_with(16).is_ok());
+    assert_eq!(call_with(17), Err(413_001));
 }

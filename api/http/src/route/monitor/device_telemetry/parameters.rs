@@ -10,7 +10,7 @@ use roost_model::{Timestamp, duration};
 
 use crate::error::ApiError;
 use crate::query::Query;
-use crate::route::monitor::parameters::named;
+use crate::route::monitor::parameters::parse_by_name;
 
 const MAX_FIELDS: usize = 16;
 const MIN_STEP: Duration = Duration::from_secs(1);
@@ -40,14 +40,14 @@ impl<'a> PageParameters<'a> {
         let name = |kind: EventKind| kind.name().to_owned();
         let mut sources = Vec::new();
         for given in query.all("source") {
-            sources.push(name(named("source", given, EventKind::ALL, name)?));
+            sources.push(name(parse_by_name("source", given, EventKind::ALL, name)?));
         }
         sources.sort_unstable();
         sources.dedup();
         Ok(Self {
             limit: query.number("max", 1..=1000, 100)? as usize,
             times: times(query)?,
-            newest_first: named("order", order, &["desc", "asc"], str::to_owned)? == "desc",
+            newest_first: parse_by_name("order", order, &["desc", "asc"], str::to_owned)? == "desc",
             sources,
             cursor: query.get("cursor")?,
         })
@@ -94,7 +94,7 @@ impl SeriesParameters {
         }
         let mut aggregates = Vec::new();
         for given in query.all("aggregate").flat_map(|list| list.split(',')) {
-            let name = named("aggregate", given.trim(), AGGREGATES, str::to_owned)?;
+            let name = parse_by_name("aggregate", given.trim(), AGGREGATES, str::to_owned)?;
             if !aggregates.contains(&name) {
                 aggregates.push(name);
             }
