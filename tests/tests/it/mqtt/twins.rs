@@ -1,10 +1,11 @@
 //! Twins over raw MQTT: exact topics, statuses and bodies, and boundary tests of the limits.
 
 use reqwest::Method;
+use roost_chaos::harness::until;
 use roost_model::Limits;
 use serde_json::{Value, json};
 
-use crate::fixture::{Places, Publish, RawMqtt, TestDevice, node, owner};
+use crate::fixture::{Places, Publish, RawMqtt, SOON, TestDevice, node, owner};
 
 const RESPONSES: (&str, u8) = ("$iothub/twin/res/#", 0);
 const DESIRED: (&str, u8) = ("$iothub/twin/PATCH/properties/desired/#", 0);
@@ -260,6 +261,30 @@ async fn a_device_reports_its_own_twin_only() {
         request(&mut connection, topic, "{}");
         connection.expect_close().unwrap();
     }
+}
+
+#[tokio::test]
+async fn reports_sent_just_before_a_disconnect_are_stored() {
+    const DISCONNECT: [u8; 2] = [0xe0, 0];
+    let device = TestDevice::create("twin-last-reports").await;
+    let places = Places::apart(&device).await;
+    let mut connection = device.attach(node(places.device));
+    let text = "x".repeat(4_000);
+    for number in 1..=3 {
+        let patch = json!({ "a": text, "b": text, "number": number }).to_string();
+        request(&mut connection, &format!("{REPORT}{number}"), &patch);
+    }
+    connection.send(&DISCONNECT);
+    let path = format!("/twins/{}", device.id);
+    let service = owner(places.service);
+    let stored = until("the last report", SOON, async || {
+        let twin: Value = service.call(Method::GET, &path, None).await.unwrap();
+        match twin["properties"]["reported"]["number"].as_u64() {
+            Some(3) => Ok(()),
+            number => Err(format!("{number:?}")),
+        }
+    });
+    stored.await.unwrap();
 }
 
 #[tokio::test]
