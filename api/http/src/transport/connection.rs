@@ -134,12 +134,12 @@ fn refusal(
         Err(TlsError::Timeout) => Some(("TlsHandshake", "TLS took too long".to_owned())),
         // Answered with 400, or 431 when it was too long.
         Err(TlsError::Service(DispatchError::Parse(error))) => {
-            Some(("Protocol", format!("invalid HTTP request: {error}")))
+            Some(("Protocol", format!("no request could be parsed: {error}")))
         }
         // Answered with 408.
         _ if is_late => Some((
             "RequestTimeout",
-            "timed out waiting for a request".to_owned(),
+            "no request arrived before the timeout".to_owned(),
         )),
         _ => None,
     }

@@ -26,7 +26,7 @@ use crate::throttle;
 #[cfg_attr(test, utoipa::path(post, path = "/enrollments/query", tag = "registry", operation_id = "queryEnrollments",
     params(("x-ms-max-item-count" = Option<u32>, Header, minimum = 1, description = "100 by default, 1,000 at most"),
         ("x-ms-continuation" = Option<String>, Header, description = "From the previous response"),
-        ("includeKeys" = Option<bool>, Query, description = "Roost extension: with keys and certificates; needs RegistryWrite")),
+        ("includeKeys" = Option<bool>, Query, description = "Roost extension: adds credentials; needs RegistryWrite")),
     request_body = EnrollmentQuery,
     responses(
         (status = 200, body = Vec<Enrollment>, headers(("x-ms-continuation" = String, description = "If there may be more"))),
