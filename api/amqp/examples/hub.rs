@@ -1,9 +1,8 @@
-//! A server that any client can be tried against: it accepts every token on `$cbs`, answers READ on
+//! A mock hub for testing clients: it accepts every token on `$cbs`, answers READ on
 //! `$management`, sends events to consumers and one message to devices, answers twin requests, and
-//! accepts whatever is sent.
+//! accepts every message.
 //!
-//! `hub [address] [events] [body bytes]`; plain TCP, so that clients which insist on TLS need a proxy
-//! in front.
+//! Usage: `hub [address] [events] [body bytes]`. It serves plain TCP, so clients that require TLS need a proxy.
 
 use std::collections::{HashMap, VecDeque};
 use std::sync::Arc;
@@ -86,7 +85,7 @@ impl Hub {
         loop {
             let now = Instant::now();
             while let Some(event) = self.engine.poll(now, &mut input) {
-                self.on(event);
+                self.on_event(event);
             }
             self.send();
             let output = self.engine.transmit(Instant::now());
@@ -107,7 +106,7 @@ impl Hub {
         }
     }
 
-    fn on(&mut self, event: Event) {
+    fn on_event(&mut self, event: Event) {
         match event {
             Event::Authenticate { credentials, .. } => {
                 println!("SASL {credentials:?}");
@@ -145,7 +144,7 @@ impl Hub {
 
     fn attach(&mut self, mut attaching: Attaching) {
         let link = attaching.link;
-        let asked = match attaching.role {
+        let requested = match attaching.role {
             Role::Sender => attaching
                 .target
                 .as_ref()
@@ -155,7 +154,7 @@ impl Hub {
                 .as_ref()
                 .and_then(|source| source.address()),
         };
-        let address = normal(asked.unwrap_or_default());
+        let address = normalize(requested.unwrap_or_default());
         println!(
             "attach {:?} {address} {:?}",
             attaching.role, attaching.properties
@@ -220,7 +219,7 @@ impl Hub {
             delivery.payload.len(),
             delivery.message_format
         );
-        let Some(reply) = answer(&address, &message) else {
+        let Some(reply) = respond(&address, &message) else {
             return;
         };
         if let Some(queue) = self
@@ -252,8 +251,8 @@ impl Hub {
     }
 }
 
-/// Address without scheme, authority and first slash.
-fn normal(address: &str) -> String {
+/// Strips the scheme, the authority and leading slashes.
+fn normalize(address: &str) -> String {
     let path = address
         .strip_prefix("amqps://")
         .and_then(|rest| rest.split_once('/'))
@@ -296,7 +295,7 @@ fn event(number: u64, body: &str) -> Outgoing {
     outgoing
 }
 
-fn answer(address: &str, request: &Message) -> Option<Message> {
+fn respond(address: &str, request: &Message) -> Option<Message> {
     let properties = request.properties.as_ref();
     let id = properties.and_then(|properties| properties.message_id.clone());
     let ok = Map::new()
@@ -332,14 +331,14 @@ fn answer(address: &str, request: &Message) -> Option<Message> {
 }
 
 fn management(request: &Message) -> Map {
-    let asked = |key| {
+    let requested = |key| {
         request
             .application_properties
             .as_ref()
             .and_then(|map| map.get(key))
             .cloned()
     };
-    let kind = match asked("type") {
+    let kind = match requested("type") {
         Some(Value::Binary(bytes)) => String::from_utf8_lossy(&bytes).into_owned(),
         Some(value) => value.as_text().unwrap_or_default().to_owned(),
         None => String::new(),
@@ -349,7 +348,7 @@ fn management(request: &Message) -> Map {
         .string("type", kind.as_str());
     if kind.ends_with("partition") {
         return common
-            .string("partition", asked("partition").unwrap_or(Value::Null))
+            .string("partition", requested("partition").unwrap_or(Value::Null))
             .string("begin_sequence_number", 0_i64)
             .string("last_enqueued_sequence_number", 7_i64)
             .string("last_enqueued_offset", "700")

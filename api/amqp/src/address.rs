@@ -1,4 +1,4 @@
-//! Addresses of links: what a client sends to, or receives from.
+//! Link addresses, which name the AMQP node that a client sends to or receives from.
 //!
 //! SDKs write the same node as `/devices/d/twin`, `amqps://hub/devices/d/twin` or `amqps://hub:5671/devices/d/twin`, in
 //! varying letter case. C# and the service SDK of Node.js percent-encode ids, all others leave them unencoded: see
@@ -13,7 +13,7 @@ use roost_model::{DeviceId, Identity, ModuleId, PartitionId};
 use crate::codec::Map;
 pub(crate) use device_nodes::DeviceNode;
 
-/// A node of the hub.
+/// An AMQP node (the source or target of a link) of the hub.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(crate) enum Address {
     /// `$cbs`, which receives tokens.
@@ -43,8 +43,8 @@ pub(crate) struct EventsNode {
     pub(crate) partition: PartitionId,
 }
 
-/// How a client writes the ids of devices and modules into addresses. `a%3Ab` is a valid id, and it is also what
-/// `a:b` becomes when it is encoded.
+/// How a client writes the ids of devices and modules into addresses. `a%3Ab` is a valid id, and also the encoded form
+/// of `a:b`.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) enum Ids {
     /// Percent-encoded.
@@ -60,10 +60,12 @@ impl Ids {
     /// azure-iot-sdk-csharp, `AmqpIotSession.cs` (`BuildLinkAddress`), `ServiceClient.cs` (`SendAsync`);
     /// azure-iot-sdk-node, `amqp.ts` of `azure-iothub` (`send`).
     pub(crate) fn of(properties: Option<&Map>) -> Option<Ids> {
-        const ENCODING: [&str; 3] = [".NET/", "Microsoft.Azure.Devices/", "azure-iothub/"];
+        const ENCODING_SDKS: [&str; 3] = [".NET/", "Microsoft.Azure.Devices/", "azure-iothub/"];
         let version = properties?.get("com.microsoft:client-version")?;
         let version = version.as_text()?;
-        let encodes = ENCODING.iter().any(|product| version.starts_with(product));
+        let encodes = ENCODING_SDKS
+            .iter()
+            .any(|product| version.starts_with(product));
         Some(if encodes { Ids::Encoded } else { Ids::Plain })
     }
 }
@@ -80,28 +82,32 @@ impl Address {
     pub(crate) fn parse_with(text: &str, ids: Ids) -> Option<Address> {
         let path = path_of(text);
         let segments: Vec<&str> = path.split('/').collect();
-        let is = |at: usize, word: &str| {
+        let segment_is = |index: usize, word: &str| {
             segments
-                .get(at)
+                .get(index)
                 .is_some_and(|segment| segment.eq_ignore_ascii_case(word))
         };
         match segments.len() {
-            1 if is(0, "$cbs") => Some(Address::Cbs),
-            1 if is(0, "$management") => Some(Address::Management),
-            _ if is(0, "devices") => device(&segments[1..], ids),
-            2 if is(0, "messages") && is(1, "devicebound") => Some(Address::Commands),
-            3 if is(0, "messages") && is(1, "servicebound") => match () {
-                () if is(2, "feedback") => Some(Address::Feedback),
-                () if is(2, "filenotifications") || is(2, "fileuploadnotifications") => {
+            1 if segment_is(0, "$cbs") => Some(Address::Cbs),
+            1 if segment_is(0, "$management") => Some(Address::Management),
+            _ if segment_is(0, "devices") => device(&segments[1..], ids),
+            2 if segment_is(0, "messages") && segment_is(1, "devicebound") => {
+                Some(Address::Commands)
+            }
+            3 if segment_is(0, "messages") && segment_is(1, "servicebound") => match () {
+                () if segment_is(2, "feedback") => Some(Address::Feedback),
+                () if segment_is(2, "filenotifications")
+                    || segment_is(2, "fileuploadnotifications") =>
+                {
                     Some(Address::FileNotifications)
                 }
                 () => None,
             },
-            _ if is(0, "messages") && is(1, "events") => {
+            _ if segment_is(0, "messages") && segment_is(1, "events") => {
                 Some(Address::Redirected(segments[2..].join("/")))
             }
-            2 if is(1, "$management") => Some(Address::Management),
-            5 if is(1, "consumergroups") && is(3, "partitions") => {
+            2 if segment_is(1, "$management") => Some(Address::Management),
+            5 if segment_is(1, "consumergroups") && segment_is(3, "partitions") => {
                 let partition = segments[4].parse().ok().map(PartitionId)?;
                 Some(Address::Events(EventsNode {
                     entity: decoded(segments[0])?,
@@ -180,7 +186,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn nodes_of_the_service_are_read_in_any_case() {
+    fn service_addresses_are_case_insensitive() {
         for (text, address) in [
             ("$cbs", Address::Cbs),
             ("$management", Address::Management),
@@ -203,7 +209,7 @@ mod tests {
     }
 
     #[test]
-    fn a_partition_is_read_for_a_group() {
+    fn a_partition_address_names_a_consumer_group() {
         let node = |entity: &str, group: &str, partition| {
             Some(Address::Events(EventsNode {
                 entity: entity.into(),
@@ -272,7 +278,7 @@ mod tests {
 
     proptest! {
         #[test]
-        fn no_text_makes_it_panic(text in "(amqps?://|/|devices|messages|%|[a-zA-Z0-9$%])*") {
+        fn parsing_never_panics(text in "(amqps?://|/|devices|messages|%|[a-zA-Z0-9$%])*") {
             let _ = Address::parse(&text);
         }
     }

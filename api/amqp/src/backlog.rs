@@ -2,7 +2,7 @@
 //!
 //! ```text
 //!  delivery ─► Held ─┬─ a message: until it is stored or refused ─┬─► credit for another one
-//!                    └─ a request: until its answer is sent ──────┘
+//!                    └─ a request: until its reply is sent ───────┘
 //! ```
 
 use std::sync::Arc;
@@ -20,7 +20,7 @@ pub(crate) struct Backlog(Arc<Mutex<State>>);
 struct State {
     bytes: usize,
     /// The links of the deliveries that were released since the last query.
-    done: Vec<(LinkId, Period)>,
+    released: Vec<(LinkId, Period)>,
 }
 
 /// A delivery that the hub holds. Dropping it releases the delivery, whether its work was finished or cancelled.
@@ -46,14 +46,14 @@ impl Backlog {
         }
     }
 
-    /// Bytes of all deliveries that are held.
+    /// Returns the total size of the in-flight deliveries.
     pub(crate) fn bytes(&self) -> usize {
         self.0.lock().bytes
     }
 
     /// Returns the link and period of each delivery released since the last call.
-    pub(crate) fn done(&self) -> Vec<(LinkId, Period)> {
-        std::mem::take(&mut self.0.lock().done)
+    pub(crate) fn take_released(&self) -> Vec<(LinkId, Period)> {
+        std::mem::take(&mut self.0.lock().released)
     }
 }
 
@@ -61,7 +61,7 @@ impl Drop for Held {
     fn drop(&mut self) {
         let mut state = self.backlog.0.lock();
         state.bytes -= self.bytes;
-        state.done.push((self.link, self.period));
+        state.released.push((self.link, self.period));
     }
 }
 
@@ -80,16 +80,19 @@ mod tests {
             backlog.hold(one, 20, period),
             backlog.hold(other, 30, period),
         ];
-        assert_eq!((backlog.bytes(), backlog.done()), (60, vec![]));
+        assert_eq!((backlog.bytes(), backlog.take_released()), (60, vec![]));
         let [first, second, third] = held;
         drop(first);
         drop(third);
         assert_eq!(
-            (backlog.bytes(), backlog.done()),
+            (backlog.bytes(), backlog.take_released()),
             (20, vec![(one, period), (other, period)])
         );
         drop(second);
-        assert_eq!((backlog.bytes(), backlog.done()), (0, vec![(one, period)]));
-        assert!(backlog.done().is_empty());
+        assert_eq!(
+            (backlog.bytes(), backlog.take_released()),
+            (0, vec![(one, period)])
+        );
+        assert!(backlog.take_released().is_empty());
     }
 }

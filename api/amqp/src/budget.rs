@@ -16,7 +16,7 @@ use parking_lot::Mutex;
 use roost_model::UnitId;
 
 const MAX_DELIVERIES: usize = 16_384;
-/// A delivery counts in the period in which it came, and in the next one.
+/// A delivery counts in the period in which it arrived, and in the next one.
 const PERIOD: Duration = Duration::from_secs(2);
 
 #[derive(Debug, Default)]
@@ -74,7 +74,7 @@ impl Share {
         self.holders = self.budget.holders_of(Some(hub));
     }
 
-    /// Counts a delivery, and returns the period with which it is to be released.
+    /// Counts a delivery, and returns the period to pass to [`Share::release`].
     pub(crate) fn take(&mut self) -> Period {
         self.current += 1;
         self.period
@@ -99,13 +99,13 @@ impl Share {
         (self.reported > 0).then_some(self.period_ends)
     }
 
-    /// Returns whether the connection is to wait until some of its deliveries are released.
+    /// Returns whether the connection must pause reading until some of its deliveries are released.
     pub(crate) fn is_exceeded(&self) -> bool {
         if self.budget.deliveries.load(Relaxed) <= MAX_DELIVERIES {
             return false;
         }
-        let of_hub = MAX_DELIVERIES.div_ceil(self.budget.hubs.load(Relaxed).max(1));
-        self.reported > of_hub.div_ceil(self.holders.load(Relaxed).max(1))
+        let hub_share = MAX_DELIVERIES.div_ceil(self.budget.hubs.load(Relaxed).max(1));
+        self.reported > hub_share.div_ceil(self.holders.load(Relaxed).max(1))
     }
 
     fn report(&mut self, held: usize) {
@@ -135,7 +135,7 @@ fn adjust(sum: &AtomicUsize, before: usize, now: usize) {
 mod tests {
     use super::*;
 
-    fn holding(budget: &Arc<Budget>, count: usize, now: Instant) -> Share {
+    fn share_with_deliveries(budget: &Arc<Budget>, count: usize, now: Instant) -> Share {
         let mut share = Share::new(Arc::clone(budget), now);
         for _ in 0..count {
             share.take();
@@ -145,12 +145,12 @@ mod tests {
     }
 
     #[test]
-    fn above_the_budget_only_those_above_their_share_wait() {
+    fn only_connections_above_their_share_pause_when_the_budget_is_exceeded() {
         let budget = Arc::default();
         let now = Instant::now();
-        let large = holding(&budget, MAX_DELIVERIES, now);
+        let large = share_with_deliveries(&budget, MAX_DELIVERIES, now);
         assert!(!large.is_exceeded());
-        let small = holding(&budget, 10, now);
+        let small = share_with_deliveries(&budget, 10, now);
         assert!(large.is_exceeded() && !small.is_exceeded());
         drop(small);
         assert!(!large.is_exceeded());
@@ -161,7 +161,7 @@ mod tests {
         let budget = Arc::default();
         let now = Instant::now();
         let shares = [0, 1, 1, 1].map(|hub| {
-            let mut share = holding(&budget, MAX_DELIVERIES / 2, now);
+            let mut share = share_with_deliveries(&budget, MAX_DELIVERIES / 2, now);
             share.bind(UnitId(hub));
             share.update(now);
             share
@@ -176,7 +176,7 @@ mod tests {
     fn deliveries_that_are_stuck_stop_counting() {
         let budget = Arc::default();
         let now = Instant::now();
-        let mut share = holding(&budget, MAX_DELIVERIES + 2, now);
+        let mut share = share_with_deliveries(&budget, MAX_DELIVERIES + 2, now);
         assert_eq!(share.update(now + PERIOD), Some(now + 2 * PERIOD));
         share.release(Period(0));
         share.update(now + PERIOD);

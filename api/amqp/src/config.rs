@@ -76,7 +76,7 @@ mod tests {
     }
 
     #[test]
-    fn the_defaults_survive_being_printed_and_read_again() {
+    fn the_defaults_round_trip() {
         let text = toml::to_string(&AmqpConfig::default()).unwrap();
         assert_eq!(
             toml::from_str::<AmqpConfig>(&text).unwrap(),

@@ -70,15 +70,15 @@ const MIN_READ_BYTES: usize = 4 * 1024;
 /// Buffered input, in bytes, at which reading pauses. Input accumulates while output exceeds [`HIGH_WATER`].
 const MAX_INPUT: usize = 256 * 1024;
 /// Total size of in-flight deliveries, in bytes, at which reading pauses.
-const MAX_HELD: usize = 32 * 1024 * 1024;
+const MAX_IN_FLIGHT_BYTES: usize = 32 * 1024 * 1024;
 /// Maximum number of results handled between two writes.
-const MAX_DONE: usize = 128;
+const MAX_RESULTS_PER_WRITE: usize = 128;
 /// How long a client may take to read the last bytes when the node stops. Its devices are detached afterwards.
 const FINAL_WRITE_TIMEOUT: Duration = Duration::from_secs(2);
 /// The time between revalidations of service links.
 const REVALIDATION_INTERVAL: Duration = Duration::from_secs(1);
 
-/// The client, as the listener knows it.
+/// Transport-level information about a client.
 #[derive(Debug)]
 pub(crate) struct Peer {
     pub(crate) address: Arc<str>,
@@ -102,8 +102,8 @@ pub(crate) struct Connection {
     reader_client: ReaderClient,
     grants: Grants,
     renewals: Renewals<Arc<Session>>,
-    /// Since when the connection has had no verified credential.
-    unproven_since: Option<Instant>,
+    /// The time since which the connection has been unauthenticated, if it is.
+    unauthenticated_since: Option<Instant>,
     /// Whether the client authenticated with a SASL password. If so, the connection closes when that expires.
     by_password: bool,
     links: HashMap<LinkId, Link>,
@@ -116,7 +116,7 @@ pub(crate) struct Connection {
     /// The device, if the connection is for provisioning.
     registrant: Option<Box<provisioning::Registrant>>,
     /// Responses whose reply link is not attached yet.
-    orphans: Vec<(Service, ReplyTo, Bytes)>,
+    pending_responses: Vec<(Service, ReplyTo, Bytes)>,
     work: FuturesUnordered<Work>,
     backlog: Backlog,
     share: Share,
@@ -134,7 +134,7 @@ pub(crate) struct Connection {
     is_clean: bool,
 }
 
-/// Serves a connection to its end.
+/// Serves a connection until it closes.
 pub(crate) async fn serve<S>(
     socket: S,
     context: Arc<Context>,
@@ -166,7 +166,7 @@ impl Connection {
             reader_client: ReaderClient::default(),
             grants: Grants::new(peer.certificates),
             renewals: Renewals::new(),
-            unproven_since: Some(now),
+            unauthenticated_since: Some(now),
             by_password: false,
             links: HashMap::new(),
             replies: ReplyLinks::default(),
@@ -174,7 +174,7 @@ impl Connection {
             devices: HashMap::new(),
             connect_queue: admission::ConnectQueue::default(),
             registrant: None,
-            orphans: Vec::new(),
+            pending_responses: Vec::new(),
             work: FuturesUnordered::new(),
             backlog: Backlog::default(),
             ready: Vec::new(),
@@ -198,7 +198,7 @@ impl Connection {
         let mut unflushed = false;
         let mut slice = TimeSlice::default();
         let edge = self.edge.clone();
-        let mut leaving = pin!(async move {
+        let mut stopping = pin!(async move {
             shutdown.cancelled().await;
             tokio::time::sleep(edge.drain_delay()).await;
         });
@@ -218,11 +218,13 @@ impl Connection {
             if self.engine.is_finished() {
                 return flush_and_close(writer, &output, limits::CLOSE_TIMEOUT).await;
             }
-            let recount = self.share.update(Instant::now());
-            let deadline = recount.into_iter().fold(self.deadline(), Instant::min);
+            let budget_deadline = self.share.update(Instant::now());
+            let deadline = budget_deadline
+                .into_iter()
+                .fold(self.deadline(), Instant::min);
             let may_read = input.len() < MAX_INPUT
                 && output.len() < HIGH_WATER
-                && self.backlog.bytes() < MAX_HELD
+                && self.backlog.bytes() < MAX_IN_FLIGHT_BYTES
                 && !self.share.is_exceeded();
             tokio::select! {
                 written = write(&mut writer, &output), if unflushed || !output.is_empty() => match written {
@@ -244,13 +246,13 @@ impl Connection {
                 // Once Tokio's cooperative budget is spent, ready futures would be polled without progress. The time
                 // slice yields instead.
                 Some(done) = unconstrained(self.work.next()), if !self.work.is_empty() => {
-                    // A link must not deliver what was read after its revocation.
+                    // A link must not deliver data that was read after its revocation.
                     self.revalidate_if_revised(&mut slice).await;
                     self.handle_done(done, &mut slice).await;
                 }
                 () = tokio::time::sleep_until(deadline.into()) => self.on_deadline(),
                 // Send no close frame, as in a crash: some SDKs treat any error in it as final and do not reconnect.
-                () = &mut leaving => {
+                () = &mut stopping => {
                     self.set_close_cause("the node is stopping");
                     return flush_and_close(writer, &output, FINAL_WRITE_TIMEOUT).await;
                 }
@@ -260,15 +262,15 @@ impl Connection {
 
     /// Handles a result and those that are ready with it, so that their frames leave in one write.
     async fn handle_done(&mut self, first: Done, slice: &mut TimeSlice) {
-        let began = Instant::now();
+        let started = Instant::now();
         self.on_done(first);
-        for _ in 1..MAX_DONE {
+        for _ in 1..MAX_RESULTS_PER_WRITE {
             match unconstrained(self.work.next()).now_or_never() {
                 Some(Some(done)) => self.on_done(done),
                 _ => break,
             }
         }
-        slice.spend(began.elapsed()).await;
+        slice.spend(started.elapsed()).await;
     }
 
     /// Processes input until it is exhausted or the output reaches [`HIGH_WATER`].
@@ -276,17 +278,17 @@ impl Connection {
         let mut is_blocked = false;
         let mut burst = None;
         while !is_blocked && self.engine.buffered() + self.unwritten < HIGH_WATER {
-            let began = Instant::now();
+            let started = Instant::now();
             self.pump_readers();
-            match self.engine.poll_frame(began, input) {
+            match self.engine.poll_frame(started, input) {
                 Progress::Event(event) => self.on_event(event),
                 Progress::Silent => {}
                 Progress::Blocked => is_blocked = true,
             }
-            slice.spend(began.elapsed()).await;
+            slice.spend(started.elapsed()).await;
             if self.connect_queue.take_overflow() && burst.is_none() {
                 burst = Some(Arc::clone(&self.context.attach_burst).lock_owned().await);
-                // Otherwise the runtime would run the connections that hand the lock on before any other task.
+                // Without this yield, the runtime would run each successive lock holder ahead of all other tasks.
                 tokio::task::yield_now().await;
             }
         }
@@ -357,11 +359,11 @@ async fn write(writer: &mut (impl AsyncWrite + Unpin), output: &[u8]) -> io::Res
 /// Writes the remaining output and shuts down TLS, which the client may wait for. Ignores errors and the timeout,
 /// because the client may be gone.
 async fn flush_and_close(mut writer: impl AsyncWrite + Unpin, output: &[u8], timeout: Duration) {
-    let last = async {
+    let closing = async {
         writer.write_all(output).await?;
         writer.shutdown().await
     };
-    let _ = tokio::time::timeout(timeout, last).await;
+    let _ = tokio::time::timeout(timeout, closing).await;
 }
 
 async fn read(reader: &mut (impl AsyncRead + Unpin), input: &mut BytesMut) -> io::Result<usize> {

@@ -10,8 +10,8 @@
 //!             └────────────────────────────────────────────────────────┘
 //! ```
 //!
-//! It does no I/O and knows no clock. Clients begin sessions and attach links, the server never
-//! does; so channels and handles are the client's in both directions.
+//! The engine does no I/O and never reads the clock; its caller, the host, does both. Clients begin sessions and attach
+//! links, the server never does; so channels and handles are the client's in both directions.
 
 mod command;
 mod config;
@@ -55,7 +55,7 @@ pub struct Engine {
     sessions: BTreeMap<u16, Box<Session>>,
     /// Highest channel that the client accepts.
     peer_channel_max: u16,
-    /// Links of all sessions.
+    /// The number of links in all sessions.
     links: usize,
     /// Bytes of unfinished deliveries of all links.
     assembled: usize,
@@ -100,7 +100,7 @@ impl Engine {
     }
 
     /// As [`poll`](Engine::poll), but takes one frame at most: a host that shares its thread can
-    /// yield between frames that give no event.
+    /// yield between frames that produce no event.
     pub fn poll_frame(&mut self, now: Instant, input: &mut BytesMut) -> Progress {
         if self.events.is_empty() && !self.step(now, input) {
             // Frees the capacity that a burst has left.
@@ -135,7 +135,7 @@ impl Engine {
         self.output.len()
     }
 
-    /// Sessions that have begun and not ended.
+    /// Returns the number of open sessions.
     pub fn sessions(&self) -> usize {
         self.sessions.len()
     }
@@ -145,7 +145,7 @@ impl Engine {
         self.links
     }
 
-    /// When [`on_deadline`](Engine::on_deadline) is to be called, unless something happens before.
+    /// Returns when to call [`on_deadline`](Engine::on_deadline). Any activity may change it.
     pub fn next_deadline(&self) -> Instant {
         self.timers.next()
     }
@@ -157,8 +157,8 @@ impl Engine {
         }
         match self.timers.due(now) {
             Some(Due::Heartbeat) => self.output.heartbeat(),
-            Some(Due::Idle) => self.give_up_on_silent_client(),
-            Some(Due::Limit) => self.give_up_on_slow_client(),
+            Some(Due::Idle) => self.on_idle_timeout(),
+            Some(Due::Limit) => self.on_handshake_timeout(),
             None => {}
         }
     }

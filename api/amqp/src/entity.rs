@@ -1,4 +1,4 @@
-//! Errors for missing entities, in the words that Event Hubs clients know.
+//! Errors for missing entities, worded as Event Hubs clients expect.
 //!
 //! .NET, Java and JavaScript distinguish a missing entity from a network failure by the text alone: they look for `The
 //! messaging entity … could not be found`, and retry for minutes without it. Source: azure-sdk-for-net, `AmqpError.cs`;
@@ -11,8 +11,8 @@ use roost_model::{ErrorCode, HubName, PartitionId};
 const MAX_QUOTED_CHARS: usize = 260;
 
 /// Returns the error for an unknown event stream. The correct name is disclosed only to clients with a policy token.
-pub(crate) fn no_stream(name: &str, known_to: Option<&HubName>) -> Refusal {
-    let hint = known_to.map(HubName::event_stream);
+pub(crate) fn no_stream(name: &str, disclosed_hub: Option<&HubName>) -> Refusal {
+    let hint = disclosed_hub.map(HubName::event_stream);
     let hint = hint.map(|stream| format!("this hub's event stream is EntityPath={stream}"));
     missing(ErrorCode::AmqpAddressNotFound, name, hint)
 }

@@ -1,6 +1,6 @@
 //! Maps refusals to AMQP errors.
 //!
-//! Source: azure-iot-sdk-node, `common/transport/amqp/src/amqp_common_errors.ts` (the conditions that it knows).
+//! Source: azure-iot-sdk-node, `common/transport/amqp/src/amqp_common_errors.ts` (the conditions that it recognizes).
 
 use roost_edge::Refusal;
 use roost_model::ErrorCode;
@@ -26,7 +26,7 @@ mod vendor {
         Symbol::constant("com.microsoft:device-already-exists");
 }
 
-/// Returns the error of a detach, end, close or rejected.
+/// Converts a refusal to an AMQP error.
 pub(crate) fn error(refusal: &Refusal) -> AmqpError {
     let code = refusal.code();
     // The code precedes the text, as it does in the body of an HTTP error.
@@ -48,7 +48,7 @@ pub(crate) fn device_link(refusal: &Refusal) -> AmqpError {
     error
 }
 
-/// Returns whether the hub is busy, throttles or has no leader. Such refusals come by the thousand, so they are counted
+/// Returns whether the hub is busy, throttles or has no leader. Such refusals can be very frequent, so they are counted
 /// and not logged.
 pub(crate) fn is_overload(refusal: &Refusal) -> bool {
     refusal.retry_after().is_some()
@@ -82,8 +82,8 @@ pub(crate) fn condition_of(code: ErrorCode) -> Symbol {
             403 => condition::NOT_ALLOWED,
             404 => condition::NOT_FOUND,
             429 => vendor::THROTTLED,
-            // Not com.microsoft:server-busy, which Node.js' device SDK does not know and never tries again
-            // after (azure-iot-sdk-node, `amqp_common_errors.ts`). Event Hubs clients try again after either.
+            // Not com.microsoft:server-busy, which Node.js' device SDK neither recognizes nor retries
+            // (azure-iot-sdk-node, `amqp_common_errors.ts`). Event Hubs clients retry both.
             503 | 504 => vendor::TIMEOUT,
             _ => condition::INTERNAL_ERROR,
         },
@@ -99,7 +99,7 @@ mod tests {
     }
 
     #[test]
-    fn sdks_find_the_conditions_that_they_know() {
+    fn error_codes_map_to_the_conditions_that_sdks_expect() {
         for (code, expected) in [
             (ErrorCode::DeviceNotFound, "amqp:not-found"),
             (ErrorCode::IotHubUnauthorized, "amqp:unauthorized-access"),
@@ -143,8 +143,8 @@ mod tests {
             ErrorCode::ThrottlingException,
         ] {
             assert!(code.is_transient(), "{code}");
-            let told = condition_for(code);
-            assert!(retried.contains(&told.as_str()), "{code}: {told}");
+            let actual = condition_for(code);
+            assert!(retried.contains(&actual.as_str()), "{code}: {actual}");
         }
         let refused = device_link(&Refusal::new(ErrorCode::ServiceUnavailable, "why"));
         assert_eq!(refused.condition, condition::DETACH_FORCED);
@@ -153,7 +153,7 @@ mod tests {
     }
 
     #[test]
-    fn the_code_stands_in_the_text_and_in_the_info() {
+    fn the_code_appears_in_the_description_and_the_info() {
         let error = error(&Refusal::new(
             ErrorCode::DeviceNotFound,
             "d is not registered",

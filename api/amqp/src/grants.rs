@@ -108,17 +108,21 @@ impl Subject {
     /// 401003 if the token is malformed or names no valid subject.
     pub(crate) fn of(token: &str) -> Result<Subject, Refusal> {
         if bearer_token(token).is_some() {
-            // No policy has an empty name. All JWTs share this scope, so a connection acts as the user of its newest.
+            // No policy has an empty name. All JWTs share this scope, so a connection acts as the user of its newest
+            // JWT.
             return Ok(Subject::Policy(Scope::all("")));
         }
         let unauthorized = |reason: String| Refusal::new(ErrorCode::IotHubUnauthorized, reason);
         let parsed = SasToken::parse(token).map_err(|error| unauthorized(error.to_string()))?;
         let path = parsed.path();
-        let is = |at: usize, word: &str| path.get(at).is_some_and(|one: &String| one == word);
+        let segment_is =
+            |index: usize, word: &str| path.get(index).is_some_and(|item: &String| item == word);
         // A policy token for a single device is renewed like the device's own token.
         let (written, decoded) = match &path[..path.len() - parsed.endpoint().len()] {
-            [_, device] if is(0, "devices") => (device.clone(), parsed.id_at(1).into_owned()),
-            [_, device, _, module] if is(0, "devices") && is(2, "modules") => (
+            [_, device] if segment_is(0, "devices") => {
+                (device.clone(), parsed.id_at(1).into_owned())
+            }
+            [_, device, _, module] if segment_is(0, "devices") && segment_is(2, "modules") => (
                 format!("{device}/{module}"),
                 format!("{}/{}", parsed.id_at(1), parsed.id_at(3)),
             ),
@@ -140,7 +144,9 @@ impl Subject {
                 decoded: None,
             },
             (Err(_), None) => {
-                return Err(unauthorized(format!("{written:?} is no device or module")));
+                return Err(unauthorized(format!(
+                    "{written:?} is not a valid device or module id"
+                )));
             }
         };
         Ok(Subject::Device(bearer))
@@ -174,7 +180,7 @@ impl From<Identity> for Bearer {
 // === impl Grants ===
 
 impl Grants {
-    /// No tokens yet, and the certificates of the TLS handshake, if any.
+    /// Creates a set that holds only the certificates of the TLS handshake, if any.
     pub(crate) fn new(certificates: Option<CertificateChain>) -> Grants {
         Grants {
             certificates,
@@ -211,7 +217,7 @@ impl Grants {
         let parent = Identity::device(identity.device.clone());
         [identity, &parent]
             .into_iter()
-            .any(|who| self.devices.contains_key(who) || self.endpoints.contains(who))
+            .any(|owner| self.devices.contains_key(owner) || self.endpoints.contains(owner))
     }
 
     /// Returns `true` if this exact policy token is stored.
@@ -221,7 +227,7 @@ impl Grants {
         };
         self.policies
             .get(&scope)
-            .is_some_and(|kept| kept.text == token)
+            .is_some_and(|stored| stored.text == token)
     }
 
     /// Returns the newest token of a scope.
@@ -235,7 +241,12 @@ impl Grants {
     }
 
     /// Stores a verified device token.
-    pub(crate) fn keep_device(&mut self, identity: Identity, token: String, verified: Verified) {
+    pub(crate) fn insert_device_token(
+        &mut self,
+        identity: Identity,
+        token: String,
+        verified: Verified,
+    ) {
         let Verified { expires_at, signer } = verified;
         if let Some(signer) = signer {
             self.endpoints
@@ -251,7 +262,7 @@ impl Grants {
     ///
     /// # Errors
     /// 401003 if the token is invalid.
-    pub(crate) fn keep_policy(
+    pub(crate) fn insert_policy_token(
         &mut self,
         edge: &Edge,
         token: String,
@@ -276,7 +287,7 @@ impl Grants {
     }
 
     /// Returns the credential for a device, and the policy's token if it is one. In order of preference: its own token,
-    /// its device's, a policy's, a certificate. A gateway shows a certificate of its own and has tokens for its
+    /// its device's, a policy's, a certificate. A gateway presents its own certificate but uses tokens for its
     /// devices.
     pub(crate) fn credential(
         &self,
@@ -284,24 +295,24 @@ impl Grants {
         identity: &Identity,
     ) -> (Credential, Option<Arc<PolicyToken>>) {
         let now = edge.now();
-        let alive = |one: &&DeviceToken| one.expires_at > now;
+        let is_unexpired = |item: &&DeviceToken| item.expires_at > now;
         let parent = Identity::device(identity.device.clone());
-        let own = [identity, &parent].into_iter().find_map(|who| {
-            let token = self.devices.get(who).filter(alive)?;
-            // A device's own key signs for the device; a policy's for its modules, too.
-            let covers = who == identity
+        let device_token = [identity, &parent].into_iter().find_map(|owner| {
+            let token = self.devices.get(owner).filter(is_unexpired)?;
+            // A device's token also covers its modules only if a policy key signed it.
+            let covers = owner == identity
                 || SasToken::parse(&token.token).is_ok_and(|token| token.policy().is_some());
             covers.then(|| token.token.clone())
         });
-        if let Some(token) = own {
+        if let Some(token) = device_token {
             return (Credential::Sas(token), None);
         }
         let resource = identity.resource();
-        let connects = |token: &&Arc<PolicyToken>| {
+        let may_connect = |token: &&Arc<PolicyToken>| {
             let needed = Permissions::DEVICE_CONNECT;
             edge.authorize(Some(&token.text), &resource, needed).is_ok()
         };
-        if let Some(token) = self.policies.candidates(&resource).find(connects) {
+        if let Some(token) = self.policies.candidates(&resource).find(may_connect) {
             return (Credential::Sas(token.text.clone()), Some(Arc::clone(token)));
         }
         (self.certificate(), None)
@@ -309,14 +320,14 @@ impl Grants {
 
     /// Returns the certificates of the TLS handshake as a credential.
     pub(crate) fn certificate(&self) -> Credential {
-        let shown = self.certificates.clone();
-        shown.map_or(Credential::None, Credential::Certificate)
+        let presented = self.certificates.clone();
+        presented.map_or(Credential::None, Credential::Certificate)
     }
 
     /// Finds a token that authorizes a service link to `resource`.
     ///
     /// # Errors
-    /// 401003 when no token is for it, 401002 when the policy lacks the permission.
+    /// 401003 when no token covers the resource, 401002 when the policy lacks the permission.
     pub(crate) fn authorize_link(
         &self,
         edge: &Edge,
@@ -325,7 +336,7 @@ impl Grants {
     ) -> Result<LinkGrant, Refusal> {
         let mut refusal = Refusal::new(
             ErrorCode::IotHubUnauthorized,
-            "no token for this was put on $cbs",
+            "no token for this resource was put on $cbs",
         );
         // Always try the oldest token too, to get a specific reason for the refusal.
         let oldest = self.policies.oldest();
@@ -334,7 +345,7 @@ impl Grants {
                 Ok(principal) => {
                     return Ok(LinkGrant {
                         token: Arc::clone(token),
-                        resource: resource.iter().map(|&one| one.to_owned()).collect(),
+                        resource: resource.iter().map(|&item| item.to_owned()).collect(),
                         principal,
                     });
                 }
@@ -379,10 +390,10 @@ impl Grants {
     }
 
     /// Removes expired tokens.
-    pub(crate) fn forget_expired(&mut self, now: Timestamp) {
+    pub(crate) fn remove_expired(&mut self, now: Timestamp) {
         self.devices.retain(|_, token| token.expires_at > now);
-        self.endpoints.forget_expired(now);
-        self.policies.forget_expired(now);
+        self.endpoints.remove_expired(now);
+        self.policies.remove_expired(now);
     }
 }
 
@@ -407,7 +418,7 @@ mod tests {
     }
 
     #[test]
-    fn a_token_speaks_for_a_device_a_module_or_a_policy() {
+    fn a_tokens_subject_is_a_device_a_module_or_a_policy() {
         let device = |text: &str| {
             let identity: Identity = text.parse().unwrap();
             Some(Subject::Device(identity.into()))
@@ -431,12 +442,12 @@ mod tests {
     }
 
     #[test]
-    fn an_id_with_a_percent_sign_is_taken_as_it_stands_and_as_c_sharp_means_it() {
+    fn an_id_with_a_percent_sign_is_tried_both_literally_and_decoded() {
         let Some(Subject::Device(bearer)) = subject("hub%2fdevices%2f00%253a1a", "") else {
             panic!("no device");
         };
         let of = |known: &str| {
-            let (first, second) = bearer.clone().candidates(|one| one.to_string() == known);
+            let (first, second) = bearer.clone().candidates(|id| id.to_string() == known);
             [first, second.unwrap()].map(|identity| identity.to_string())
         };
         assert_eq!(of("nobody"), ["00%3a1a", "00:1a"]);
@@ -445,22 +456,22 @@ mod tests {
     }
 
     #[test]
-    fn a_token_is_renewed_where_there_is_no_room_for_another() {
+    fn a_token_can_be_renewed_at_the_token_limit() {
         let mut grants = Grants::default();
-        let [one, other] = ["one", "other"].map(|name| name.parse::<Identity>().unwrap());
-        grants.keep_device(
-            one.clone(),
+        let [first, other] = ["one", "other"].map(|name| name.parse::<Identity>().unwrap());
+        grants.insert_device_token(
+            first.clone(),
             String::new(),
             Verified {
                 expires_at: Timestamp(10),
                 signer: None,
             },
         );
-        assert!(grants.has_room(&Subject::Device(one.into()), 1));
+        assert!(grants.has_room(&Subject::Device(first.into()), 1));
         let other = Subject::Device(other.into());
         assert!(!grants.has_room(&other, 1));
         assert!(!grants.has_room(&Subject::Policy(Scope::all("service")), 1));
-        grants.forget_expired(Timestamp(10));
+        grants.remove_expired(Timestamp(10));
         assert!(grants.has_room(&other, 1));
     }
 }

@@ -1,6 +1,6 @@
-//! AMQP 1.0 of the hub: devices, gateways, service SDKs and readers of the event stream.
+//! The hub's AMQP 1.0 server, for devices, gateways, service SDKs and readers of the event stream.
 //!
-//! [`serve`] listens. Below the hub is an engine that knows the protocol and nothing else:
+//! [`serve`] starts the server. It is built on a protocol engine that is independent of the hub:
 //!
 //! ```text
 //!   socket ── bytes ──► Engine::poll ──► Event ──► host ── accept, grant, send, settle … ──► Engine
@@ -54,7 +54,7 @@
 //! | `grants` | a connection's verified credentials |
 //! | `backlog` | a client's in-flight deliveries |
 //!
-//! The engine handles protocol headers, opening, beginning and ending, answers to detach and close, windows in both
+//! The engine handles protocol headers, opening, beginning and ending, responses to detach and close, windows in both
 //! directions, fragmentation and reassembly of messages, heartbeats, and protocol violations. The host handles
 //! authentication, the admission of links, credit, messages and their outcomes.
 //!

@@ -47,17 +47,16 @@ pub const OUTGOING_WINDOW: u32 = u32::MAX >> 1;
 /// Default maximum message size, in bytes.
 pub const MAX_MESSAGE_SIZE: u64 = 1_048_576;
 
-/// Bytes of unfinished multi-frame deliveries over all links of a connection.
+/// Maximum total size in bytes of unfinished multi-frame deliveries over all links of a connection.
 pub const MAX_ASSEMBLY_BYTES: usize = 8 * 1_048_576;
 
-/// Bytes of a delivery tag [2.8.7].
+/// Maximum size in bytes of a delivery tag [2.8.7].
 pub const MAX_DELIVERY_TAG: usize = 32;
 
-/// Unsettled deliveries to a peer on one link. Beyond that the link has no credit for the host,
-/// however much the peer has given, until the peer settles some.
+/// Maximum number of unsettled outgoing deliveries per link. At this limit, sending pauses regardless of credit.
 pub const MAX_UNSETTLED: usize = 16_384;
 
-/// Deliveries of one link that wait because the peer's session window is shut.
+/// Maximum number of deliveries queued per link while the peer's session window is closed.
 pub const MAX_WAITING: usize = 64;
 
 /// Idle time after which a peer is considered dead. Half of it is advertised, as the standard recommends [2.4.5].

@@ -20,14 +20,14 @@ use reader::Reader;
 use service_queue::{QueueLink, ServiceQueue};
 
 /// Maximum number of incoming messages in flight per link.
-const MESSAGES: u32 = 256;
+const MESSAGE_WINDOW: u32 = 256;
 /// Maximum number of requests in flight per link. Lower, because their larger responses are buffered until sent.
-const REQUESTS: u32 = 32;
+const REQUEST_WINDOW: u32 = 32;
 /// Maximum number of provisioning requests in flight per link. Devices send them one at a time.
-const REGISTRATION_REQUESTS: u32 = 4;
+const REGISTRATION_WINDOW: u32 = 4;
 
 /// Bytes allowed for sections and properties beside the bodies.
-const SECTIONS: usize = 64 * 1024;
+const MAX_METADATA_BYTES: usize = 64 * 1024;
 /// Maximum size in bytes of a `$cbs` or `$management` request, which holds a token and its audience.
 const MAX_REQUEST: u64 = 2 * roost_model::limits::MAX_JWT_BYTES as u64;
 
@@ -41,7 +41,7 @@ pub(crate) struct Link {
     /// The number of incoming deliveries in flight.
     pub(crate) held: u32,
     /// Whether deliveries to the client are sent settled, so that no disposition follows.
-    pub(crate) takes_settled: bool,
+    pub(crate) sends_settled: bool,
     /// The token and policy that authorize a service link.
     pub(crate) grant: Option<Box<LinkGrant>>,
     pub(crate) _open: Open,
@@ -56,7 +56,7 @@ pub(crate) enum Kind {
     Replies(Service, Option<String>),
     /// A device link. The role is the client's.
     Device(Identity, DeviceNode, Role),
-    /// Cloud-to-device messages from a back end, and how it writes ids, if it has said so.
+    /// Cloud-to-device messages from a back end, with its id encoding if known.
     Commands(Option<Ids>),
     /// Feedback about those messages, or file notifications.
     ServiceQueue(QueueLink),
@@ -77,10 +77,10 @@ impl Kind {
     /// Returns the maximum number of incoming deliveries in flight.
     pub(crate) fn window(&self) -> u32 {
         match self {
-            Kind::Requests(Service::Registration) => REGISTRATION_REQUESTS,
-            Kind::Requests(_) => REQUESTS,
-            Kind::Device(_, node, _) if node.spec().takes_requests => REQUESTS,
-            _ => MESSAGES,
+            Kind::Requests(Service::Registration) => REGISTRATION_WINDOW,
+            Kind::Requests(_) => REQUEST_WINDOW,
+            Kind::Device(_, node, _) if node.spec().takes_requests => REQUEST_WINDOW,
+            _ => MESSAGE_WINDOW,
         }
     }
 
@@ -96,11 +96,11 @@ impl Kind {
             Kind::Commands(_) => limits.max_devicebound_bytes,
             _ => limits.max_batch_bytes.max(limits.max_message_bytes),
         };
-        (bodies + SECTIONS) as u64
+        (bodies + MAX_METADATA_BYTES) as u64
     }
 
     /// Returns `true` if the hub acts on the client's outcomes. They have no effect on events and responses.
-    pub(crate) fn heeds_outcomes(&self) -> bool {
+    pub(crate) fn tracks_outcomes(&self) -> bool {
         matches!(
             self,
             Kind::Device(_, DeviceNode::DeviceBound, _) | Kind::ServiceQueue(_)

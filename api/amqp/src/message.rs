@@ -4,7 +4,7 @@
 //! |---|---|
 //! | body | data sections |
 //! | application's properties | application-properties |
-//! | system properties | properties, and message annotations for what the standard has no field for |
+//! | system properties | properties, and message annotations for those without a standard field |
 //!
 //! Source: azure-iot-sdk-node, `common/transport/amqp/src/amqp_message.ts`.
 
@@ -16,7 +16,7 @@ mod event;
 mod sections;
 mod service_queue;
 
-pub(crate) use batch::unfold;
+pub(crate) use batch::decode_events;
 pub(crate) use command::{Addressed, command};
 pub(crate) use content::text;
 pub(crate) use devicebound::devicebound;

@@ -31,17 +31,13 @@ pub fn describe() {
         Unit::Count,
         "links refused, by the service's error code"
     );
-    describe_counter!(
-        TOKENS,
-        Unit::Count,
-        "tokens put on $cbs, by what became of them"
-    );
+    describe_counter!(TOKENS, Unit::Count, "tokens put on $cbs, by result");
     describe_counter!(
         MESSAGES,
         Unit::Count,
         "messages from clients, by kind of link"
     );
-    describe_counter!(MESSAGE_BYTES, Unit::Bytes, "bytes of these messages");
+    describe_counter!(MESSAGE_BYTES, Unit::Bytes, "bytes of messages from clients");
     describe_counter!(
         DELIVERED,
         Unit::Count,

@@ -3,7 +3,7 @@
 #![allow(
     dead_code,
     unused_imports,
-    reason = "what only the hub's side of the crate calls is left out"
+    reason = "some items are used only by the hub modules, which this crate root omits"
 )]
 
 pub mod codec;

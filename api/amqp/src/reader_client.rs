@@ -15,7 +15,7 @@ use crate::codec::performative::{AmqpError, condition};
 use crate::codec::{Map, Value};
 use crate::error::{self, ARGUMENT};
 
-/// The SDK of an event reader, where it needs errors in a form of its own.
+/// The SDK of an event reader, if it needs adapted errors.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
 pub(crate) enum ReaderClient {
     /// A client that reports errors as they are.
@@ -71,7 +71,7 @@ mod tests {
     }
 
     #[test]
-    fn the_python_client_is_told_in_the_only_way_that_it_raises() {
+    fn the_python_client_gets_permanent_errors_as_link_stolen() {
         let python = "azsdk-python-eventhubs";
         let (condition, text) = reported(python, ErrorCode::ArgumentInvalid);
         assert_eq!(condition, "amqp:link:stolen");
@@ -82,11 +82,11 @@ mod tests {
         let stolen = ErrorCode::ConnectionForcefullyClosedOnNewConnection;
         assert!(reported(python, stolen).1.ends_with(";why"));
         let (condition, _) = reported(python, ErrorCode::ServiceUnavailable);
-        assert_eq!(condition, "com.microsoft:timeout", "worth another attempt");
+        assert_eq!(condition, "com.microsoft:timeout", "should be retryable");
     }
 
     #[test]
-    fn the_go_client_is_told_a_condition_that_it_knows() {
+    fn the_go_client_gets_argument_errors_as_not_found() {
         let go = "MSGolangClient";
         assert_eq!(reported(go, ErrorCode::ArgumentInvalid).0, "amqp:not-found");
         assert_eq!(

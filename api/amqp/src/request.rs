@@ -35,7 +35,7 @@ impl ReplyTo {
     }
 
     /// Encodes a response with an HTTP-style status. Source: AMQP management. Clients require the status to be an int.
-    pub(crate) fn answer(&self, status: i32, description: &str, body: &Value) -> Bytes {
+    pub(crate) fn response(&self, status: i32, description: &str, body: &Value) -> Bytes {
         let message = Message {
             properties: Some(Properties {
                 correlation_id: self.correlation.clone(),
@@ -56,7 +56,7 @@ impl ReplyTo {
     }
 }
 
-/// A property of a request as text; some clients write binary.
+/// Returns an application property as a string. Binary is accepted, because some clients send it.
 pub(crate) fn property<'m>(message: &'m Message, name: &str) -> Option<&'m str> {
     match message.application_properties.as_ref()?.get(name)? {
         Value::Binary(bytes) => std::str::from_utf8(bytes).ok(),
@@ -71,7 +71,7 @@ mod tests {
     use crate::engine::LinkId;
 
     #[test]
-    fn an_answer_carries_the_id_in_the_type_in_which_it_came() {
+    fn a_response_preserves_the_type_of_the_request_id() {
         for id in [
             MessageId::Ulong(0),
             MessageId::Uuid([3; 16]),
@@ -88,11 +88,11 @@ mod tests {
             };
             let reply = ReplyTo::of(SessionId::for_test(0), &request, held);
             assert_eq!(reply.address.as_deref(), Some("cbs"));
-            let bytes = reply.answer(200, "OK", &Value::Null);
-            let answer = Message::decode(&bytes).unwrap();
-            assert_eq!(answer.properties.unwrap().correlation_id, Some(id));
-            let own = answer.application_properties.unwrap();
-            assert_eq!(own.get("status-code"), Some(&Value::Int(200)));
+            let bytes = reply.response(200, "OK", &Value::Null);
+            let response = Message::decode(&bytes).unwrap();
+            assert_eq!(response.properties.unwrap().correlation_id, Some(id));
+            let app_properties = response.application_properties.unwrap();
+            assert_eq!(app_properties.get("status-code"), Some(&Value::Int(200)));
         }
     }
 }

@@ -76,7 +76,7 @@ fn text(bytes: impl AsRef<[u8]>) -> Option<String> {
 /// A client's SASL credentials.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum Credentials {
-    /// Nothing: ANONYMOUS and MSSBCBS. A token follows on `$cbs`, if any.
+    /// No credentials (ANONYMOUS or MSSBCBS). The client may put a token on `$cbs` later.
     Anonymous,
     /// PLAIN [RFC 4616].
     Plain {

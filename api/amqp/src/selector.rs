@@ -73,12 +73,12 @@ fn without_segment(value: &str) -> &str {
 fn number(value: &str) -> Option<i64> {
     let digits = value.strip_prefix('-').unwrap_or(value);
     let is_number = !digits.is_empty() && digits.bytes().all(|byte| byte.is_ascii_digit());
-    let beyond = if value.starts_with('-') {
+    let saturated = if value.starts_with('-') {
         i64::MIN
     } else {
         i64::MAX
     };
-    is_number.then(|| value.parse().unwrap_or(beyond))
+    is_number.then(|| value.parse().unwrap_or(saturated))
 }
 
 fn sequence(value: &str, inclusive: bool) -> Option<ReadFrom> {
@@ -108,7 +108,7 @@ mod tests {
     use crate::codec::{Described, Symbol};
 
     /// Python `_utils.py`, Java `EventHubReactorSession.java`, JavaScript `eventPosition.ts` and Go
-    /// `partition_client.go` quote; .NET `AmqpFilter.cs` and the tools of the command line do not.
+    /// `partition_client.go` quote the value; .NET `AmqpFilter.cs` and the command-line tools do not.
     #[test]
     fn every_form_that_clients_write_is_understood() {
         let after = |number| ReadFrom::After(SequenceNumber(number));
@@ -160,7 +160,7 @@ mod tests {
     }
 
     #[test]
-    fn another_filter_is_named_in_its_error() {
+    fn an_invalid_filter_is_quoted_in_the_error() {
         for text in [
             "",
             "x-opt-offset > '5'",
@@ -181,7 +181,7 @@ mod tests {
     }
 
     #[test]
-    fn a_filter_comes_described_and_without_one_all_is_read() {
+    fn a_filter_may_be_described_binary_or_absent() {
         let described = Described {
             descriptor: Value::Symbol(Symbol::constant(KEY)),
             value: "amqp.annotation.x-opt-offset > '@latest'".into(),
@@ -198,7 +198,7 @@ mod tests {
 
     proptest! {
         #[test]
-        fn no_filter_makes_it_panic(text in "(amqp.annotation.|x-opt-offset|[>=' 0-9@-])*") {
+        fn parsing_never_panics(text in "(amqp.annotation.|x-opt-offset|[>=' 0-9@-])*") {
             let _ = parse(&text);
         }
     }

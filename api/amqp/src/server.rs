@@ -1,4 +1,4 @@
-//! Listeners: AMQP over TLS, and out of WebSockets that the HTTPS listener hands over.
+//! Listeners: AMQP over TLS, and over WebSockets that the HTTPS listener hands over.
 
 mod accept;
 mod listener;
@@ -23,7 +23,7 @@ use crate::AmqpConfig;
 use crate::context::Context;
 use listener::Listeners;
 
-/// Why the AMQP edge does not start.
+/// An error starting the AMQP server.
 #[derive(Debug, Error)]
 pub enum ServeError {
     #[error("amqp has nothing to listen on: set `listen` or `tunnel_socket`")]

@@ -21,7 +21,7 @@ const ERROR_BACKOFF: Duration = Duration::from_millis(500);
 pub struct Listener {
     socket: Arc<Socket>,
     /// Held while waiting for a connection. The lock is fair, so workers get connections in turn.
-    turn: Arc<Mutex<()>>,
+    accept_lock: Arc<Mutex<()>>,
 }
 
 /// A [`Listener`] on one worker's runtime.
@@ -29,7 +29,7 @@ pub struct Listener {
 pub struct Acceptor {
     /// Only polled, never read, so this type can stand in for a listener of either family.
     socket: UnixStream,
-    turn: Arc<Mutex<()>>,
+    accept_lock: Arc<Mutex<()>>,
 }
 
 // === impl Listener ===
@@ -39,7 +39,7 @@ impl Listener {
     pub fn new(socket: impl Into<OwnedFd>) -> Listener {
         Listener {
             socket: Arc::new(Socket::from(socket.into())),
-            turn: Arc::default(),
+            accept_lock: Arc::default(),
         }
     }
 
@@ -51,7 +51,7 @@ impl Listener {
         self.socket.set_nonblocking(true)?;
         Ok(Acceptor {
             socket: UnixStream::from_std(OwnedFd::from(self.socket.try_clone()?).into())?,
-            turn: self.turn,
+            accept_lock: self.accept_lock,
         })
     }
 }
@@ -62,7 +62,7 @@ impl Acceptor {
     /// Returns the next connection for which `admit` returns a permit, as a non-blocking socket. Others are closed
     /// immediately. Errors are logged and retried. Cancel-safe.
     pub async fn accept<P>(&self, admit: impl Fn() -> Option<P>) -> (OwnedFd, P) {
-        let _turn = self.turn.lock().await;
+        let _guard = self.accept_lock.lock().await;
         loop {
             // A flood of connections must not starve the worker's established ones.
             tokio::task::coop::consume_budget().await;

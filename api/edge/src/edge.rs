@@ -144,7 +144,7 @@ impl Edge {
         self.scope.name.as_str()
     }
 
-    /// The hub in the cluster layer.
+    /// Returns the cluster layer's handle to the hub.
     pub fn unit(&self) -> &Hub {
         &self.scope.unit
     }
@@ -154,7 +154,7 @@ impl Edge {
         &self.scope.client
     }
 
-    /// The runtime on which the hub and the cluster work.
+    /// Returns the runtime that runs hub and cluster tasks.
     pub fn runtime(&self) -> &Handle {
         &self.scope.runtime
     }
@@ -243,11 +243,11 @@ impl Edge {
         host: &str,
         credential: Credential,
     ) -> Result<Timestamp, Refusal> {
-        let edge = self.serving(host)?;
+        let edge = self.resolve_hub(host)?;
         edge.check_peer(ClientKind::Device)?;
         edge.check_credential(host, &credential)?;
         let devices = edge.scope.devices.clone();
-        edge.unless_given_up(async move { devices.prove(&identity, credential).await })
+        edge.run_cancellable(async move { devices.prove(&identity, credential).await })
             .await
     }
 
@@ -278,8 +278,8 @@ impl Edge {
         credential: Credential,
     ) -> Result<(), Refusal> {
         let edge = self.for_device(host, Protocol::Https)?;
-        let proved = edge.prove(identity, host, credential).await;
-        edge.count_refusal(Protocol::Https, proved).map(drop)
+        let verified = edge.prove(identity, host, credential).await;
+        edge.count_refusal(Protocol::Https, verified).map(drop)
     }
 
     /// Atomically stores the events of a device without a session. They are durable on a majority when this returns.
@@ -335,9 +335,9 @@ impl Edge {
         metrics::refused("", protocol, refusal.code());
     }
 
-    /// As [`Edge::serving`], and counts the refusal.
+    /// Like [`Edge::resolve_hub`], but also counts a refusal in the metrics.
     fn for_device(&self, host: &str, protocol: Protocol) -> Result<Edge, Refusal> {
-        self.serving(host)
+        self.resolve_hub(host)
             .inspect_err(|refusal| Edge::count_unknown_hub(protocol, refusal))
     }
 

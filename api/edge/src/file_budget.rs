@@ -42,7 +42,7 @@ impl Default for FileBudget {
 impl FileBudget {
     /// A budget of `limit` files, and `spare` more for [`FileBudget::acquire_or_spare`].
     pub fn new(limit: usize, spare: usize) -> Self {
-        metrics::no_connection_rejected_yet();
+        metrics::register_rejection_counters();
         FileBudget {
             regular: Pool::new(limit, false),
             spare: Pool::new(spare, true),
@@ -78,7 +78,7 @@ impl FileBudget {
         permit
     }
 
-    /// Counts a client that is turned away for lack of files.
+    /// Counts a client that is rejected for lack of file descriptors.
     pub fn count_rejection(&self, listener: &'static str) {
         self.rejected.fetch_add(1, Relaxed);
         metrics::connection_rejected(listener);
@@ -93,7 +93,7 @@ impl FileBudget {
 // === impl FilePermit ===
 
 impl FilePermit {
-    /// Whether it is one of the few spare files, which devices must not keep.
+    /// Returns whether the permit comes from the reserve, which devices must not keep.
     pub fn is_spare(&self) -> bool {
         self.pool.is_spare
     }

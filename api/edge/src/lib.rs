@@ -1,4 +1,4 @@
-//! A device session, whatever the protocol: the edge layer of Roost.
+//! The edge layer of Roost: protocol-independent device sessions.
 //!
 //! Protocol crates decode bytes into [`ConnectRequest`]s and [`Event`](roost_model::Event)s, and map [`Refusal`]s and
 //! [`CloseReason`]s to their protocol's errors. Authorization happens here and below, never in a protocol crate.

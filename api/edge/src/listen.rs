@@ -20,8 +20,9 @@ pub fn listen(address: SocketAddr, all: &[SocketAddr], backlog: u32) -> io::Resu
     )?;
     // Lets a restarted node bind while old connections are in TIME_WAIT.
     socket.set_reuse_address(true)?;
-    let is_beside = |other: &SocketAddr| other.is_ipv4() && other.port() == address.port();
-    if address.is_ipv6() && address.port() != 0 && all.iter().any(is_beside) {
+    let is_ipv4_on_same_port =
+        |other: &SocketAddr| other.is_ipv4() && other.port() == address.port();
+    if address.is_ipv6() && address.port() != 0 && all.iter().any(is_ipv4_on_same_port) {
         socket.set_only_v6(true)?;
     }
     socket.bind(&address.into())?;
@@ -53,7 +54,7 @@ mod tests {
         let listeners = all.map(|address| listen(address, &all, 1).unwrap());
         TcpStream::connect((Ipv4Addr::LOCALHOST, port)).unwrap();
         listeners[0].accept().unwrap();
-        let taken = listen(all[0], &all, 1).unwrap_err();
-        assert_eq!(taken.kind(), io::ErrorKind::AddrInUse);
+        let error = listen(all[0], &all, 1).unwrap_err();
+        assert_eq!(error.kind(), io::ErrorKind::AddrInUse);
     }
 }

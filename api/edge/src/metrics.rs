@@ -7,7 +7,7 @@ use roost_model::{ErrorCode, Timestamp};
 
 use crate::request::Protocol;
 
-/// Names, units and meanings, for the endpoint's HELP lines.
+/// Registers the units and descriptions of the metrics.
 pub fn describe() {
     describe_counter!(
         "roost_edge_addresses_refused_total",
@@ -22,7 +22,7 @@ pub fn describe() {
     describe_gauge!(
         "roost_edge_connections_waiting",
         Unit::Count,
-        "new connections of devices that wait for their turn to begin"
+        "new device connections that are waiting to start their handshake"
     );
     describe_counter!(
         "roost_edge_connections_rejected_total",
@@ -57,7 +57,7 @@ pub fn describe() {
     describe_counter!(
         "roost_edge_event_bytes_total",
         Unit::Bytes,
-        "their size as the service counts it, by protocol and hub"
+        "size of accepted events as the service counts it, by protocol and hub"
     );
 }
 
@@ -79,7 +79,7 @@ pub(crate) fn certificate_reload_failed() {
 }
 
 /// Registers the series at zero, so that the first rejection shows as an increase.
-pub(crate) fn no_connection_rejected_yet() {
+pub(crate) fn register_rejection_counters() {
     for listener in ["mqtt", "amqp", "https"] {
         counter!("roost_edge_connections_rejected_total", "listener" => listener).increment(0);
     }
@@ -122,7 +122,7 @@ pub(crate) fn refused(hub: &str, protocol: Protocol, code: ErrorCode) {
     .increment(1);
 }
 
-/// The handles of one hub's series, registered on first use: a message costs no look-up by label.
+/// The handles of one hub's series, cached on first use to avoid a label lookup per message.
 #[derive(Debug)]
 pub(crate) struct HubMetrics {
     hub: String,

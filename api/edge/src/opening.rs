@@ -6,7 +6,7 @@ use crate::proxy_header::is_header;
 
 pub(crate) use hello::{Certificates, Hello};
 
-/// How a connection begins.
+/// The protocol detected in a connection's first bytes.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) enum Opening {
     /// TLS, with the client's capabilities.
@@ -61,7 +61,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn the_first_bytes_tell_what_a_client_speaks() {
+    fn the_protocol_is_detected_from_the_first_bytes() {
         for (bytes, opening) in [
             (b"PROXY TCP4 127.0.0.1".as_slice(), Opening::Proxy),
             (b"\r\n\r\n\0\r\nQUIT\n\x21\x11", Opening::Proxy),

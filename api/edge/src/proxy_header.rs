@@ -21,10 +21,10 @@ pub enum InvalidHeader {
     #[error("it sent no PROXY header")]
     Missing,
     /// A malformed version 1 line.
-    #[error("it sent a damaged PROXY header of version 1")]
+    #[error("it sent a malformed PROXY header of version 1")]
     Text,
     /// A malformed version 2 header.
-    #[error("it sent a damaged PROXY header of version 2")]
+    #[error("it sent a malformed PROXY header of version 2")]
     Binary,
     /// The header exceeds the size limit.
     #[error("it sent a PROXY header of more than {MAX_BLOCK} bytes")]
@@ -41,12 +41,12 @@ pub(crate) struct Header {
 
 /// Returns whether `bytes` could be the start of a header.
 pub(crate) fn is_header(bytes: &[u8]) -> bool {
-    begins(bytes, TEXT) || begins(bytes, BINARY)
+    matches_prefix(bytes, TEXT) || matches_prefix(bytes, BINARY)
 }
 
-fn begins(bytes: &[u8], with: &[u8]) -> bool {
-    let shared = bytes.len().min(with.len());
-    shared > 0 && bytes[..shared] == with[..shared]
+fn matches_prefix(bytes: &[u8], signature: &[u8]) -> bool {
+    let shared = bytes.len().min(signature.len());
+    shared > 0 && bytes[..shared] == signature[..shared]
 }
 
 impl Header {
@@ -57,9 +57,9 @@ impl Header {
     pub(crate) fn read(bytes: &[u8]) -> Result<Option<Header>, InvalidHeader> {
         if bytes.is_empty() {
             Ok(None)
-        } else if begins(bytes, TEXT) {
+        } else if matches_prefix(bytes, TEXT) {
             text(bytes)
-        } else if begins(bytes, BINARY) {
+        } else if matches_prefix(bytes, BINARY) {
             binary(bytes)
         } else {
             Err(InvalidHeader::Missing)
@@ -82,7 +82,7 @@ fn text(bytes: &[u8]) -> Result<Option<Header>, InvalidHeader> {
     }))
 }
 
-/// The client in a line of version 1.
+/// Parses the client address from a version 1 line.
 fn source(line: &str) -> Result<Option<SocketAddr>, InvalidHeader> {
     let mut words = line.split(' ').skip(1);
     let mut word = || words.next().ok_or(InvalidHeader::Text);
@@ -161,9 +161,9 @@ fn v6(block: &[u8]) -> Option<SocketAddr> {
     Some((Ipv6Addr::from(address), port(block, 32)?).into())
 }
 
-/// Returns the source port at offset `at`, or `None` if the block is too short for both ports.
-fn port(block: &[u8], at: usize) -> Option<u16> {
-    let ports: [u8; 4] = block.get(at..)?.first_chunk().copied()?;
+/// Returns the source port at `offset`, or `None` if the block is too short for both ports.
+fn port(block: &[u8], offset: usize) -> Option<u16> {
+    let ports: [u8; 4] = block.get(offset..)?.first_chunk().copied()?;
     Some(u16::from_be_bytes([ports[0], ports[1]]))
 }
 

@@ -36,7 +36,7 @@ impl Refusal {
         self.code.is_transient()
     }
 
-    /// How long a client should wait before it tries again, if it was refused for a rate or for a busy hub.
+    /// Returns the retry delay for a client that was throttled or found the hub unavailable.
     pub fn retry_after(&self) -> Option<Duration> {
         match self.code.http_status() {
             429 => Some(Duration::from_secs(1)),

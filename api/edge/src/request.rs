@@ -47,12 +47,12 @@ pub struct Authenticated {
     pub(crate) credential: Credential,
 }
 
-/// The connection of a plain MQTT device.
+/// The connection options of a plain MQTT device.
 #[derive(Debug, Clone, Default)]
 pub struct PlainOptions {
     /// Makes the connection a module of the device, which lives as long as its session.
     pub client_id: Option<ModuleId>,
-    /// From [`Publish::into_will`](roost_model::plain::Publish::into_will).
+    /// The will message, from [`Publish::into_will`](roost_model::plain::Publish::into_will).
     pub will: Option<Event>,
     /// The client's address.
     pub peer: String,
@@ -91,7 +91,7 @@ pub enum Protocol {
     AmqpWebSocket,
 }
 
-/// How a connection ended, as seen from here.
+/// How a connection ended, as observed by this node.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Departure {
     /// The device disconnected gracefully.

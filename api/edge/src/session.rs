@@ -26,9 +26,10 @@ pub struct Session {
     slot: Arc<EdgeSession>,
     scope: Arc<HubScope>,
     protocol: Protocol,
-    /// The alias by which the device called the hub; none if it used the hub's name.
+    /// The alias with which the device addressed the hub, or `None` if it used the hub's name.
     alias: Option<Box<str>>,
-    /// The message size limit of a plain MQTT session, which its client is told once; `None` for other sessions.
+    /// The message size limit of a plain MQTT session, fixed when it is advertised to the client; `None` for other
+    /// sessions.
     plain_limit: Option<u32>,
     connected_at: Timestamp,
     detached: AtomicBool,
@@ -37,7 +38,7 @@ pub struct Session {
     subscribing: Arc<Mutex<()>>,
     /// Held while twin JSON is parsed or serialized, so that reports stay in order and a device uses at most one
     /// thread.
-    pub(crate) twin_turn: Mutex<()>,
+    pub(crate) twin_lock: Mutex<()>,
 }
 
 /// Resolves when the event is durable on a majority of the partition's replicas.
@@ -85,7 +86,7 @@ impl Session {
             detached,
             close_cause: OnceLock::new(),
             subscribing: Arc::default(),
-            twin_turn: Mutex::new(()),
+            twin_lock: Mutex::new(()),
         }
     }
 
@@ -99,12 +100,12 @@ impl Session {
         self.scope.name.as_str()
     }
 
-    /// The name by which the device called the hub, without a port.
+    /// Returns the host name with which the device addressed the hub, without a port.
     pub fn host(&self) -> &str {
         self.alias.as_deref().unwrap_or(self.scope.name.as_str())
     }
 
-    /// Orders the sessions of the identity.
+    /// Returns the epoch, which orders the sessions of an identity.
     pub fn epoch(&self) -> ConnectionEpoch {
         self.slot.epoch
     }
@@ -144,8 +145,8 @@ impl Session {
         Ok(Receipt(receipt))
     }
 
-    /// Applies the limits of [`Session::send`] to an event without sending it, for a caller that has other effects to
-    /// cause before [`Session::send_admitted`].
+    /// Applies the limits of [`Session::send`] to an event without sending it, for a caller that must perform other
+    /// side effects before [`Session::send_admitted`].
     ///
     /// # Errors
     /// As [`Session::send`].
@@ -229,7 +230,8 @@ impl Session {
             .name_refusal(&self.slot.identity, refusal.code(), tracking_id);
     }
 
-    /// The subscriptions taken over from the identity's last connection; none when either asked for a clean session
+    /// Returns the subscriptions resumed from the previous connection, or `None` if either connection requested a clean
+    /// session
     /// (MQTT 3.1.1, 3.2.2.2).
     pub fn resumed(&self) -> Option<Channels> {
         self.slot.resumed
@@ -245,9 +247,9 @@ impl Session {
     ) -> Result<Channels, Refusal> {
         let (devices, slot) = self.parts();
         // Lock before spawning, because tasks may run in any order.
-        let turn = Arc::clone(&self.subscribing).lock_owned().await;
+        let guard = Arc::clone(&self.subscribing).lock_owned().await;
         let changed = self.scope.runtime.spawn(async move {
-            let _turn = turn;
+            let _guard = guard;
             devices.subscribe(&slot, change).await
         });
         Ok(changed.await.map_err(|_| Refusal::stopping())??)
@@ -271,7 +273,7 @@ impl Session {
         &self.scope.runtime
     }
 
-    /// The handles for a task that works for this session.
+    /// Clones the handles that a spawned task needs.
     pub(crate) fn parts(&self) -> (DeviceClient, Arc<EdgeSession>) {
         (self.scope.devices.clone(), Arc::clone(&self.slot))
     }
@@ -282,8 +284,8 @@ impl Session {
     }
 
     /// Settles a received message in the background.
-    pub fn settle(&self, lock: LockToken, how: Settlement) {
-        drop(self.settling(lock, how));
+    pub fn settle(&self, lock: LockToken, settlement: Settlement) {
+        drop(self.settling(lock, settlement));
     }
 
     /// Like [`Session::settle`], but returns a future that resolves once it is durable. Dropping that cancels nothing.
@@ -293,14 +295,14 @@ impl Session {
     pub fn settling(
         &self,
         lock: LockToken,
-        how: Settlement,
+        settlement: Settlement,
     ) -> impl Future<Output = Result<(), Refusal>> + use<> {
         let devices = self.scope.devices.clone();
         let slot = Arc::clone(&self.slot);
         let settling = self
             .scope
             .runtime
-            .spawn(async move { devices.settle_for(&slot, lock, how).await });
+            .spawn(async move { devices.settle_for(&slot, lock, settlement).await });
         async move { Ok(settling.await.map_err(|_| Refusal::stopping())??) }
     }
 
@@ -341,22 +343,22 @@ impl Session {
         self.close_cause.get_or_init(|| cause.to_string().into());
     }
 
-    /// Tells the hub that the connection has ended.
-    pub async fn detach(&self, how: Departure) {
-        if let Some(done) = self.start_detach(how) {
+    /// Notifies the hub that the connection has ended.
+    pub async fn detach(&self, departure: Departure) {
+        if let Some(done) = self.start_detach(departure) {
             // The task runs to completion even if this future is dropped.
             let _ = done.await;
         }
     }
 
-    fn start_detach(&self, how: Departure) -> Option<tokio::task::JoinHandle<()>> {
+    fn start_detach(&self, departure: Departure) -> Option<tokio::task::JoinHandle<()>> {
         if self.detached.swap(true, Ordering::AcqRel) {
             return None;
         }
         self.scope.metrics.disconnected(self.protocol);
         let devices = self.scope.devices.clone();
         let slot = Arc::clone(&self.slot);
-        let lost = how == Departure::Lost;
+        let lost = departure == Departure::Lost;
         self.record_disconnect(lost);
         Some(
             self.scope
@@ -424,7 +426,7 @@ impl Future for Receipt {
     type Output = Result<(), Refusal>;
 
     fn poll(mut self: Pin<&mut Self>, cx: &mut Context<'_>) -> Poll<Self::Output> {
-        Pin::new(&mut self.0).poll(cx).map(|answer| match answer {
+        Pin::new(&mut self.0).poll(cx).map(|result| match result {
             Ok(stored) => stored.map_err(Refusal::from),
             Err(_) => Err(Refusal::stopping()),
         })

@@ -38,11 +38,11 @@ const PREFERRED_SUITES: [CipherSuite; 3] = [
     CipherSuite::TLS_ECDHE_RSA_WITH_AES_128_GCM_SHA256,
 ];
 
-/// The `[tls]` table: what the client-facing listeners present.
+/// The `[tls]` table: the certificates of the client-facing listeners.
 #[derive(Debug, Clone, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub struct TlsSettings {
-    /// Certificate chain, PEM, the server's own first. Its names must cover what clients dial.
+    /// Certificate chain, PEM, the server's own first. Its names must cover every host that clients connect to.
     pub certificate: PathBuf,
     /// Private key, PEM.
     pub key: PathBuf,

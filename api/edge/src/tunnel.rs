@@ -2,7 +2,7 @@
 //!
 //! The HTTPS listener copies the bytes of a WebSocket into the protocol's Unix socket. Before the first byte of the
 //! protocol it writes `ROOST/1 <peer-address>\n`, so that logs and the session name the real peer. For a peer that
-//! showed a certificate it writes `ROOST/1 <peer-address> <length>\n` and then `length` bytes: the chain in its
+//! presented a certificate it writes `ROOST/1 <peer-address> <length>\n` and then `length` bytes: the chain in its
 //! versioned encoding.
 
 mod listener;
@@ -28,7 +28,7 @@ const MAX_LINE: usize = 128;
 /// Characters reserved for a space and the chain's length.
 const MAX_LENGTH: usize = 8;
 
-/// Encodes the preface of a connection from `peer`, with its certificates if it has shown any.
+/// Encodes the preface of a connection from `peer`, with its certificates if it presented any.
 pub fn preface(peer: impl Display, chain: Option<&CertificateChain>) -> Vec<u8> {
     let mut line = line(peer);
     let Some(chain) = chain else {
@@ -66,13 +66,13 @@ pub struct Preface {
 /// Why a connection does not start with a valid preface.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, thiserror::Error)]
 pub enum PrefaceError {
-    #[error("the connection does not begin with the line of the WebSocket tunnel")]
+    #[error("the connection does not begin with the WebSocket tunnel preface")]
     Unexpected,
-    #[error("the line of the WebSocket tunnel is longer than {MAX_LINE} bytes")]
+    #[error("the WebSocket tunnel preface is longer than {MAX_LINE} bytes")]
     TooLong,
-    #[error("the line of the WebSocket tunnel names no peer address")]
+    #[error("the WebSocket tunnel preface names no peer address")]
     NoPeer,
-    #[error("the WebSocket tunnel did not bring the certificates that it announced")]
+    #[error("the WebSocket tunnel preface has an invalid certificate chain")]
     Certificates,
 }
 
@@ -110,8 +110,8 @@ fn parse(source: &[u8]) -> Result<Option<(Preface, usize)>, PrefaceError> {
     if peer.is_empty() || !peer.bytes().all(|byte| byte.is_ascii_graphic()) {
         return Err(PrefaceError::NoPeer);
     }
-    let behind = &source[end + 1..];
-    let Some((chain, length)) = length.map_or(Ok(Some((None, 0))), |text| chain(text, behind))?
+    let rest = &source[end + 1..];
+    let Some((chain, length)) = length.map_or(Ok(Some((None, 0))), |text| chain(text, rest))?
     else {
         return Ok(None);
     };
@@ -119,7 +119,7 @@ fn parse(source: &[u8]) -> Result<Option<(Preface, usize)>, PrefaceError> {
     Ok(Some((Preface { peer, chain }, end + 1 + length)))
 }
 
-/// The certificates and the length of their encoding, or None while they are incomplete.
+/// Decodes the chain and returns it with its encoded length, or `None` if it is incomplete.
 fn chain(
     length: &str,
     source: &[u8],
@@ -148,10 +148,10 @@ mod tests {
         for cut in 0..bytes.len() {
             assert_eq!(parse(&bytes[..cut]), Ok(None), "{cut}");
         }
-        let whole = bytes.len();
+        let length = bytes.len();
         bytes.extend_from_slice(b"\x10\x00");
         let (preface, consumed) = parse(&bytes).unwrap().unwrap();
-        assert_eq!((preface.chain, consumed), (Some(chain), whole));
+        assert_eq!((preface.chain, consumed), (Some(chain), length));
         assert_eq!(&*preface.peer, "10.0.0.1:5");
     }
 
@@ -168,7 +168,7 @@ mod tests {
     }
 
     #[test]
-    fn a_line_in_pieces_is_waited_for() {
+    fn a_partial_line_is_incomplete() {
         let line = preface("10.0.0.1:5000", None);
         for cut in 0..line.len() {
             assert_eq!(parse(&line[..cut]), Ok(None), "{cut}");
@@ -176,7 +176,7 @@ mod tests {
     }
 
     #[test]
-    fn other_beginnings_are_refused_at_their_first_wrong_byte() {
+    fn an_invalid_preface_is_refused_at_its_first_wrong_byte() {
         assert_eq!(parse(b"\x10"), Err(PrefaceError::Unexpected));
         assert_eq!(parse(b"GET / HTTP/1.1\r\n"), Err(PrefaceError::Unexpected));
         assert_eq!(parse(b"ROOST/1 \n"), Err(PrefaceError::NoPeer));
@@ -184,7 +184,7 @@ mod tests {
     }
 
     #[test]
-    fn an_endless_line_is_refused_at_its_bound() {
+    fn an_overlong_line_is_refused_at_the_limit() {
         let mut line = MAGIC.as_bytes().to_vec();
         line.resize(MAX_LINE - 1, b'a');
         assert_eq!(parse(&line), Ok(None));

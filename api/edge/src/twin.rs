@@ -79,7 +79,7 @@ impl Session {
         work: impl FnOnce() -> T + Send + 'static,
     ) -> Result<T, Refusal> {
         // Without `unconstrained`, a task out of tokio's coop budget would yield before it joins the queue.
-        let _turn = unconstrained(self.twin_turn.lock()).await;
+        let _guard = unconstrained(self.twin_lock.lock()).await;
         if bytes <= MAX_INLINE_BYTES {
             return Ok(work());
         }

@@ -67,7 +67,7 @@ mod tests {
     }
 
     #[test]
-    fn names_are_those_of_the_sdks() {
+    fn user_names_and_topics_match_the_sdks() {
         let name = username("h.example", &identity("dev/mod"));
         assert_eq!(name, "h.example/dev/mod/?api-version=2021-04-12");
         let topic = telemetry_topic(

@@ -68,7 +68,7 @@ impl Drop for Handle {
 }
 
 impl Client {
-    /// Connects over TCP, with TLS where the options say so, and waits for CONNACK.
+    /// Connects over TCP, with TLS if configured, and waits for CONNACK.
     pub async fn connect(options: ConnectOptions) -> Result<Self, ConnectError> {
         let timeout = options.timeout;
         let connected = tokio::time::timeout(timeout, Self::connect_tcp(options));
@@ -77,7 +77,7 @@ impl Client {
             .map_err(|_| ConnectError::Timeout(timeout))?
     }
 
-    /// Speaks MQTT over a stream that exists already, such as a Unix domain socket.
+    /// Connects over an existing stream, such as a Unix domain socket.
     pub async fn connect_over<S>(stream: S, options: ConnectOptions) -> Result<Self, ConnectError>
     where
         S: AsyncRead + AsyncWrite + Unpin + Send + 'static,
@@ -139,7 +139,7 @@ impl Client {
         })
     }
 
-    /// Returns whether the broker said that it kept the session of an earlier connection.
+    /// Returns whether the broker resumed the session of an earlier connection.
     pub fn session_present(&self) -> bool {
         self.handle.session_present
     }
@@ -150,7 +150,7 @@ impl Client {
         self.handle.link.publish(topic, payload, qos).await
     }
 
-    /// Publishes messages with QoS 1 in order; as many as the window has room for leave in one write.
+    /// Publishes messages with QoS 1 in order; those that fit in the window are sent in one write.
     ///
     /// Resolves when the last one is in the window. The returned future resolves when all are
     /// acknowledged.
@@ -187,7 +187,7 @@ impl Client {
     }
 
     /// Sends DISCONNECT after everything that was published, and closes the connection.
-    /// Acknowledgements that are still missing fail.
+    /// Pending [`Ack`]s fail.
     pub async fn disconnect(&self) {
         self.handle.link.disconnect();
         let _ = self.closed().await;
@@ -203,7 +203,7 @@ impl Client {
         self.handle.link.ended().await
     }
 
-    /// QoS 1 messages that wait for their acknowledgement.
+    /// Returns the number of packets that await an acknowledgement.
     pub fn in_flight(&self) -> usize {
         self.handle.link.in_flight()
     }

@@ -62,8 +62,8 @@ mod tests {
     fn an_empty_table_gives_the_defaults() {
         let config: MqttConfig = toml::from_str("").unwrap();
         assert_eq!(config, MqttConfig::default());
-        let longest = Duration::from_secs(CONNECT_TIMEOUT_SECONDS);
-        assert_eq!(config.handshake_timeout, longest);
+        let expected = Duration::from_secs(CONNECT_TIMEOUT_SECONDS);
+        assert_eq!(config.handshake_timeout, expected);
     }
 
     #[test]
@@ -74,7 +74,7 @@ mod tests {
     }
 
     #[test]
-    fn the_defaults_survive_being_printed_and_read_again() {
+    fn the_defaults_round_trip() {
         let text = toml::to_string(&MqttConfig::default()).unwrap();
         assert_eq!(
             toml::from_str::<MqttConfig>(&text).unwrap(),

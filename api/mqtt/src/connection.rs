@@ -49,7 +49,7 @@ pub(crate) struct Connection {
     /// Held from the arrival of a message until the hub's queue has it. Handlers take it in the order of arrival, so a
     /// payload that arrives in chunks cannot be overtaken by the next message.
     order: Mutex<()>,
-    /// The holder of `order` waits for the rest of a payload.
+    /// Whether the holder of `order` is waiting for the rest of a payload.
     reading: Cell<bool>,
     ending: RefCell<Option<Ending>>,
     io: IoRef,
@@ -105,8 +105,8 @@ impl Connection {
         self.io.encode(packet, &Codec::new())
     }
 
-    /// Reads a payload for the holder of `order`. Shares the framework's bytes, which hold a page of its read buffer:
-    /// the hub copies them into its record as soon as it takes the message.
+    /// Reads a payload for the holder of `order`. The result keeps a page of ntex's read buffer alive, but only until
+    /// the hub copies it into its record.
     async fn read_payload(&self, packet: v3::Publish) -> Result<bytes::Bytes, PacketError> {
         self.reading.set(true);
         let payload = packet.read_all().await;
@@ -124,7 +124,7 @@ impl Connection {
     pub(crate) async fn await_queued(&self) {
         for _ in 0..QUEUE_WAIT_TRIES {
             let queued = timeout(QUEUE_WAIT_STEP, self.order.lock()).await.is_ok();
-            // a payload that is still incomplete now never will be
+            // The connection has ended, so an incomplete payload will never be completed.
             if queued || self.reading.get() {
                 return;
             }
@@ -186,7 +186,7 @@ impl Served for Connection {
 /// Frees empty write buffers. ntex otherwise keeps a 4 KiB page each for plaintext and ciphertext after the first
 /// write.
 pub(crate) fn release_write_pages(io: &IoRef) {
-    // fails only if the connection is closing
+    // This fails only if the connection is closing.
     let _ = io.with_write_src(release);
     io.with_write_dst(release);
 }

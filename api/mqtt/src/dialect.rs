@@ -14,7 +14,7 @@ pub(crate) const MAX_CONNECT: u32 = 10 + 5 * (2 + 65_535);
 
 const CONNECT: u8 = 0x10;
 const PROTOCOL_NAME: &[u8] = b"\0\x04MQTT";
-/// Mosquitto sets this bit in the protocol level to say that it is a bridge.
+/// Mosquitto sets this bit in the protocol level to identify itself as a bridge.
 const BRIDGE_BIT: u8 = 0x80;
 const WILL_FLAG: u8 = 0x04;
 const PASSWORD_FLAG: u8 = 0x40;
@@ -127,7 +127,7 @@ struct Login<'a> {
     password: &'a [u8],
 }
 
-/// Parses what follows the keep-alive of a CONNECT.
+/// Parses the fields after the keep-alive of a CONNECT.
 fn login(mut rest: &[u8], flags: u8, version: Version) -> Option<Login<'_>> {
     let skip_properties = |rest: &mut &[u8]| {
         if version == Version::V5 {
@@ -212,7 +212,7 @@ mod tests {
     }
 
     #[test]
-    fn a_part_of_a_connect_decides_nothing() {
+    fn an_incomplete_connect_yields_no_dialect() {
         let bytes = connect(4, "lamp");
         assert!((0..bytes.len()).all(|end| dialect(&bytes[..end]).is_none()));
     }

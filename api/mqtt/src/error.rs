@@ -21,7 +21,7 @@ pub(crate) enum ConnectRefusal {
     NoUsername,
     #[error(transparent)]
     Username(#[from] UsernameError),
-    #[error("the password is not text")]
+    #[error("the password is not valid UTF-8")]
     Password,
     #[error("the client certificates cannot be used: {0}")]
     Certificates(#[from] InvalidChain),
@@ -53,7 +53,7 @@ impl ConnectRefusal {
         }
     }
 
-    /// Label of the metric.
+    /// Returns the metric label.
     pub(crate) fn label(&self) -> &'static str {
         match self {
             Self::ClientId(_) => "ClientId",
@@ -81,14 +81,14 @@ pub(crate) enum PacketError {
     Hub(#[from] Refusal),
 }
 
-/// A topic to which a client may not publish, and the one that it may have meant.
+/// A topic to which a client may not publish, with the prefix of its telemetry topic as a hint.
 #[derive(Debug, Error)]
 #[error(
-    "{topic:?} is not allowed for this device or module: publish telemetry to {own}/messages/events/"
+    "{topic:?} is not allowed for this device or module: publish telemetry to {prefix}/messages/events/"
 )]
 pub(crate) struct NotTelemetry {
     topic: Box<str>,
-    own: Box<str>,
+    prefix: Box<str>,
 }
 
 impl NotTelemetry {
@@ -96,7 +96,7 @@ impl NotTelemetry {
     pub(crate) fn new(topic: &str, identity: &Identity) -> Self {
         Self {
             topic: topic.chars().take(100).collect(),
-            own: own_topic(identity).into(),
+            prefix: own_topic(identity).into(),
         }
     }
 }
@@ -165,7 +165,7 @@ impl Ending {
         }
     }
 
-    /// Label of the metric.
+    /// Returns the metric label.
     pub(crate) fn label(&self) -> &'static str {
         match self {
             Self::Disconnected => "Disconnected",
@@ -246,14 +246,18 @@ mod tests {
 
     #[test]
     fn throttling_and_server_errors_are_code_3_and_refusals_code_5() {
-        let answer = |code| ConnectRefusal::from(Refusal::new(code, "test")).connack();
+        let connack_for = |code| ConnectRefusal::from(Refusal::new(code, "test")).connack();
         for code in [
             ErrorCode::IotHubQuotaExceeded,
             ErrorCode::ServiceUnavailable,
             ErrorCode::ThrottlingException,
             ErrorCode::ServerError,
         ] {
-            assert_eq!(answer(code), ConnectAckReason::ServiceUnavailable, "{code}");
+            assert_eq!(
+                connack_for(code),
+                ConnectAckReason::ServiceUnavailable,
+                "{code}"
+            );
         }
         for code in [
             ErrorCode::DeviceNotFound,
@@ -262,7 +266,7 @@ mod tests {
             ErrorCode::IotHubNotFound,
             ErrorCode::DeviceDisabled,
         ] {
-            assert_eq!(answer(code), ConnectAckReason::NotAuthorized, "{code}");
+            assert_eq!(connack_for(code), ConnectAckReason::NotAuthorized, "{code}");
         }
     }
 

@@ -1,4 +1,5 @@
-//! Topic filters that a device or module may subscribe to: those that match what the hub sends to it.
+//! Topic filters that a device or module may subscribe to: those that match the topics on which the hub publishes to
+//! it.
 //!
 //! The SDKs for C, C#, Java, Node and Python name their own identity. The one for embedded C and many programs without
 //! an SDK write wildcards in other places: `devices/+/messages/devicebound/#`, `#`. Such a filter exposes no messages

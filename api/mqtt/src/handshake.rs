@@ -21,8 +21,8 @@ use crate::error::{ConnectRefusal, NotTelemetry};
 use crate::slot::{Certificates, Slot};
 use crate::username::Username;
 
-/// Bytes of the longest packet of a session, in either direction: the largest configurable message, a topic, its length
-/// and the packet id. The hub's own limit may change, and is checked for each packet.
+/// Maximum packet size of a session in bytes, in either direction: the largest configurable message, a topic, its
+/// length and the packet id. The hub's own limit may change, and is checked for each packet.
 const MAX_PACKET: NonZeroU32 =
     NonZeroU32::MIN.saturating_add(MAX_CONFIGURABLE_MESSAGE_BYTES as u32 + 65_535 + 2 + 2);
 
@@ -178,35 +178,36 @@ mod tests {
         }
     }
 
-    fn ask(packet: &Connect) -> Result<ConnectRequest, ConnectRefusal> {
+    fn parse_connect(packet: &Connect) -> Result<ConnectRequest, ConnectRefusal> {
         request(&Slot::new("10.0.0.1:5", Transport::Tls, None), packet).map(|(request, _)| request)
     }
 
     #[test]
-    fn a_certificate_counts_where_there_is_no_password() {
+    fn a_certificate_is_used_only_without_a_password() {
         let chain = CertificateChain::from_der(vec![vec![1]]).unwrap();
-        let slot = |shown| Slot::new("10.0.0.1:5", Transport::Tls, Some(shown));
+        let slot = |certificates| Slot::new("10.0.0.1:5", Transport::Tls, Some(certificates));
         let mut packet = packet("d", "h/d");
-        let (asked, _) = request(&slot(Ok(chain.clone())), &packet).unwrap();
-        assert!(matches!(asked.credential, Credential::Sas(_)));
+        let (parsed, _) = request(&slot(Ok(chain.clone())), &packet).unwrap();
+        assert!(matches!(parsed.credential, Credential::Sas(_)));
         packet.password = None;
-        let (asked, _) = request(&slot(Ok(chain.clone())), &packet).unwrap();
-        assert_eq!(asked.credential, Credential::Certificate(chain));
+        let (parsed, _) = request(&slot(Ok(chain.clone())), &packet).unwrap();
+        assert_eq!(parsed.credential, Credential::Certificate(chain));
         let refused = request(&slot(Err(InvalidChain::TooMany(11))), &packet);
         assert!(matches!(refused, Err(ConnectRefusal::Certificates(_))));
     }
 
     #[test]
     fn a_connect_of_an_sdk_becomes_a_request() {
-        let asked = ask(&packet("d/m", "h/d/m/?api-version=1&model-id=dtmi%3Aa%3B1")).unwrap();
-        assert_eq!(asked.identity.to_string(), "d/m");
+        let parsed =
+            parse_connect(&packet("d/m", "h/d/m/?api-version=1&model-id=dtmi%3Aa%3B1")).unwrap();
+        assert_eq!(parsed.identity.to_string(), "d/m");
         assert_eq!(
-            (asked.host.as_str(), asked.peer.as_str()),
+            (parsed.host.as_str(), parsed.peer.as_str()),
             ("h", "10.0.0.1:5")
         );
-        assert_eq!(asked.model_id.as_deref(), Some("dtmi:a;1"));
-        assert!(!asked.clean_session);
-        assert!(matches!(asked.credential, Credential::Sas(token) if token.starts_with("Shared")));
+        assert_eq!(parsed.model_id.as_deref(), Some("dtmi:a;1"));
+        assert!(!parsed.clean_session);
+        assert!(matches!(parsed.credential, Credential::Sas(token) if token.starts_with("Shared")));
     }
 
     #[test]
@@ -214,35 +215,44 @@ mod tests {
         let mut packet = packet("d", "h/d");
         for password in [None, Some("".into())] {
             packet.password = password;
-            assert!(matches!(ask(&packet).unwrap().credential, Credential::None));
+            assert!(matches!(
+                parse_connect(&packet).unwrap().credential,
+                Credential::None
+            ));
         }
         packet.password = Some(ntex::util::Bytes::from_static(b"\xff"));
-        assert!(matches!(ask(&packet), Err(ConnectRefusal::Password)));
+        assert!(matches!(
+            parse_connect(&packet),
+            Err(ConnectRefusal::Password)
+        ));
     }
 
     #[test]
     fn an_invalid_connect_is_refused() {
         assert!(matches!(
-            ask(&packet("d e", "h/d e")),
+            parse_connect(&packet("d e", "h/d e")),
             Err(ConnectRefusal::ClientId(_))
         ));
         assert!(matches!(
-            ask(&packet("", "h/")),
+            parse_connect(&packet("", "h/")),
             Err(ConnectRefusal::ClientId(_))
         ));
         assert!(matches!(
-            ask(&packet("d", "h/e")),
+            parse_connect(&packet("d", "h/e")),
             Err(ConnectRefusal::Username(_))
         ));
         let nameless = Connect {
             username: None,
             ..packet("d", "")
         };
-        assert!(matches!(ask(&nameless), Err(ConnectRefusal::NoUsername)));
+        assert!(matches!(
+            parse_connect(&nameless),
+            Err(ConnectRefusal::NoUsername)
+        ));
     }
 
     #[test]
-    fn a_will_is_telemetry_of_the_own_topic() {
+    fn a_will_must_use_the_clients_telemetry_topic() {
         let will = |topic: &str| LastWill {
             qos: ntex_mqtt::QoS::AtLeastOnce,
             retain: true,

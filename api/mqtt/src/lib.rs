@@ -1,17 +1,17 @@
-//! MQTT at the edge of a node, and a small client. The picture shows the dialect of IoT Hub.
+//! MQTT at the edge of a node, and a small client. The diagram shows the dialect of IoT Hub.
 //!
 //! ```text
 //!  TLS listener ──► TLS handshake ──┐
 //!                                   ├──► CONNECT ──► Edge::connect ──► Session
 //!  tunnel socket ─► preface line ───┘                                    │ PUBLISH    → Session::send, PUBACK when durable
-//!  (WebSockets, from the HTTPS listener)                                 │ SUBSCRIBE  → filters of the own identity
+//!  (WebSockets, from the HTTPS listener)                                 │ SUBSCRIBE  → the device's own filters
 //!                                                                        │ DISCONNECT → Session::detach(Clean)
 //!                                                                        └ Session::closed() → socket closed
 //! ```
 //!
 //! Worker threads each run their own connections; one task per connection watches the socket and the
 //! session. A PUBLISH waits in [`roost_edge`]'s queue when the hub is busy; with the receive window full
-//! the socket is not read, so that the device slows down instead of the node filling up.
+//! the socket is not read, so that the device slows down instead of exhausting the node's memory.
 //!
 //! | module | holds |
 //! |---|---|

@@ -35,11 +35,15 @@ pub fn describe() {
         Unit::Count,
         "telemetry messages, by qos: durable ones of QoS 1, queued ones of QoS 0"
     );
-    describe_counter!(MESSAGE_BYTES, Unit::Bytes, "payload of these messages");
+    describe_counter!(
+        MESSAGE_BYTES,
+        Unit::Bytes,
+        "payload bytes of telemetry messages"
+    );
     describe_counter!(
         DELIVERED,
         Unit::Count,
-        "cloud-to-device messages and plain publishes sent to clients, repetitions included, by qos"
+        "cloud-to-device messages and plain publishes sent to clients, redeliveries included, by qos"
     );
     describe_counter!(
         FILTERS_REFUSED,
@@ -48,7 +52,7 @@ pub fn describe() {
     );
 }
 
-/// The handles of one listener on one thread; a look-up per message would show in the profile.
+/// The metric handles of one listener on one thread, cached to avoid a lookup per message.
 pub(crate) struct Metrics {
     transport: &'static str,
     connections: Gauge,

@@ -1,6 +1,6 @@
 //! The plain dialect: MQTT 3.1.1 and 5 with the client's own topics, in front of [`roost_broker`].
 //!
-//! It uses the framework's codecs, and one loop for both versions in place of its two dispatchers.
+//! It uses ntex-mqtt's codecs, and one loop for both versions in place of its two dispatchers.
 
 mod decode;
 mod encode;
@@ -25,7 +25,7 @@ use crate::dialect::Version;
 use crate::slot::Certificates;
 use crate::transport::Transport;
 
-/// What is known of a client before its CONNECT.
+/// Transport-level information about a client.
 pub(crate) struct Client {
     pub(crate) peer: Rc<str>,
     pub(crate) certificates: Option<Certificates>,
@@ -33,9 +33,9 @@ pub(crate) struct Client {
     pub(crate) server_name: Option<String>,
 }
 
-/// Runs one connection to its end. Its CONNECT is complete, and unread.
+/// Serves a connection until it closes. The read buffer must hold its complete CONNECT.
 pub(crate) async fn serve(worker: Rc<Worker>, client: Client, version: Version, io: IoBoxed) {
-    // Boxed: the state of the handshake would otherwise stay for as long as the connection.
+    // Boxed, so that the handshake's state does not enlarge the connection's long-lived future.
     if let Some(link) = Box::pin(handshake(worker, client, version, io)).await {
         link.run().await;
     }

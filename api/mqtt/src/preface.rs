@@ -97,11 +97,11 @@ mod tests {
     use super::*;
 
     #[test]
-    fn the_line_is_taken_off_and_the_rest_stays() {
+    fn only_the_preface_is_consumed() {
         let mut bytes = BytesMut::from(&preface("[::1]:5000", None)[..]);
         bytes.extend_from_slice(b"\x10\x00");
-        let taken = PrefaceCodec.decode(&mut bytes).unwrap().unwrap();
-        assert_eq!(&*taken.peer, "[::1]:5000");
+        let decoded = PrefaceCodec.decode(&mut bytes).unwrap().unwrap();
+        assert_eq!(&*decoded.peer, "[::1]:5000");
         assert_eq!(&bytes[..], b"\x10\x00");
     }
 }

@@ -23,10 +23,10 @@ use self::topic::Request;
 use crate::connection::Worker;
 use crate::slot::Certificates;
 
-/// Bytes of the longest packet in either direction: room for a webhook's payload.
+/// Maximum packet size in either direction, in bytes. It leaves room for a webhook's payload.
 const MAX_PACKET: u32 = 192 * 1024;
 
-/// The connection is over.
+/// An error that ends the connection.
 struct Closed;
 
 struct Wire {
@@ -48,7 +48,7 @@ pub(crate) fn is_provisioning(username: &str) -> bool {
     roost_provisioning::is_provisioning_name(username)
 }
 
-/// Serves a connection whose CONNECT is still unread, to its end.
+/// Serves a connection until it closes. Its CONNECT must still be unread.
 pub(crate) async fn serve(
     worker: Rc<Worker>,
     peer: Rc<str>,
@@ -70,11 +70,11 @@ pub(crate) async fn serve(
         Err(_) => (None, ConnectAckReason::NotAuthorized),
     };
     // The SDK for C# fails if a session is present.
-    let answer = ConnectAck {
+    let response = ConnectAck {
         return_code,
         session_present: false,
     };
-    let sent = wire.send(Packet::ConnectAck(answer)).await;
+    let sent = wire.send(Packet::ConnectAck(response)).await;
     let wire = match (applicant, sent) {
         (Some(applicant), Ok(())) => {
             let mut registrant = Registrant {
@@ -129,7 +129,7 @@ impl Wire {
 
 impl Registrant {
     async fn serve_packet(&mut self) -> Result<(), Closed> {
-        let answer = match self.wire.receive().await? {
+        let response = match self.wire.receive().await? {
             Decoded::Publish(publish, first, _) => {
                 return self.serve_publish(publish, &first).await;
             }
@@ -155,11 +155,11 @@ impl Registrant {
             Decoded::Packet(Packet::PublishAck { .. }, _) => return Ok(()),
             _ => return Err(Closed),
         };
-        self.wire.send(answer).await
+        self.wire.send(response).await
     }
 
     fn subscribe(&mut self, filter: &str, qos: QoS) -> SubscribeReturnCode {
-        if !topic::is_answer_filter(filter) {
+        if !topic::is_response_filter(filter) {
             return SubscribeReturnCode::Failure;
         }
         self.qos = if qos == QoS::AtMostOnce {
@@ -202,7 +202,8 @@ impl Registrant {
                 self.applicant.report(&self.peer, &error),
             ),
         };
-        self.publish(topic::answer(status, request_id), body).await
+        self.publish(topic::response(status, request_id), body)
+            .await
     }
 
     async fn publish(&mut self, topic: String, body: String) -> Result<(), Closed> {

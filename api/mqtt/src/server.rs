@@ -30,16 +30,16 @@ use crate::MqttConfig;
 use crate::dialect::MAX_CONNECT;
 
 /// Maximum payload bytes processed concurrently per connection. A larger payload is processed alone.
-const PAYLOADS_IN_WORK: usize = 256 * 1024;
+const MAX_IN_FLIGHT_BYTES: usize = 256 * 1024;
 
-/// A client that sends a packet slower than `SLOW_RATE` bytes in this time is cut off.
-const SLOW_PERIOD: Seconds = Seconds(30);
-const SLOW_RATE: u32 = 64;
+/// A client that sends a packet slower than `MIN_BYTES_PER_PERIOD` bytes in this time is disconnected.
+const READ_RATE_PERIOD: Seconds = Seconds(30);
+const MIN_BYTES_PER_PERIOD: u32 = 64;
 
 /// How long writes may stay blocked before the client is disconnected.
 const WRITE_TIMEOUT: Seconds = Seconds(60);
 
-/// Why the MQTT edge does not start.
+/// An error starting the MQTT server.
 #[derive(Debug, Error)]
 pub enum ServeError {
     #[error("mqtt has nothing to listen on: set `listen` or `tunnel_socket`")]
@@ -184,15 +184,15 @@ fn settings(name: &'static str, config: &MqttConfig) -> SharedCfg {
     let io = IoConfig::new()
         .set_read_size(BytePageSize::Size4, BytePageSize::Size64)
         .set_write_size(BytePageSize::Size4)
-        .set_frame_read_rate(SLOW_PERIOD, Seconds::ZERO, SLOW_RATE)
+        .set_frame_read_rate(READ_RATE_PERIOD, Seconds::ZERO, MIN_BYTES_PER_PERIOD)
         .set_write_timeout(WRITE_TIMEOUT);
     let mqtt = MqttServiceConfig::new()
         .set_max_qos(QoS::AtLeastOnce)
         .set_max_size(MAX_CONNECT)
         .set_max_receive(config.max_receive)
-        // with the window full the socket is not read
+        // Reading pauses while the window is full.
         .set_max_queue(config.max_receive.into())
-        .set_max_receive_size(PAYLOADS_IN_WORK)
+        .set_max_receive_size(MAX_IN_FLIGHT_BYTES)
         // Process messages sent before DISCONNECT even if the socket is already closed.
         .set_handle_qos_after_disconnect(Some(QoS::AtLeastOnce))
         .set_connect_timeout(timeout)

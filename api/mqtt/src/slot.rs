@@ -18,9 +18,9 @@ pub(crate) type Certificates = Result<CertificateChain, InvalidChain>;
 pub(crate) struct Slot {
     pub peer: Rc<str>,
     pub transport: Transport,
-    /// Taken by CONNECT: nothing needs them afterwards.
+    /// The client certificates. The CONNECT handler takes them, as they are not needed afterwards.
     pub certificates: Cell<Option<Certificates>>,
-    /// CONNECT was refused, and that has been logged.
+    /// Whether CONNECT was refused and the refusal logged.
     pub refused: Cell<bool>,
     /// Number of the session in the worker's list.
     number: OnceCell<u64>,

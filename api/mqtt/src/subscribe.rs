@@ -23,7 +23,7 @@ pub(crate) async fn protocol(
         ProtocolMessage::Unsubscribe(packet) => unsubscribe(session, packet).await,
         ProtocolMessage::Disconnect(packet) => {
             session.set_ending(Ending::Disconnected);
-            // closing the socket would cancel the handlers of messages that are not queued yet
+            // Closing the socket would cancel the handlers of messages that are not queued yet.
             session.await_queued().await;
             Ok(packet.ack())
         }
@@ -32,14 +32,14 @@ pub(crate) async fn protocol(
     }
 }
 
-/// Grants QoS 1 at most, and 0x80 for filters that the identity may not have. The leader knows of the subscription
-/// when SUBACK goes out, so every later call finds the device subscribed.
+/// Grants QoS 1 at most, and returns 0x80 for forbidden filters. The leader records the subscription before SUBACK is
+/// sent, so every later call finds the device subscribed.
 async fn subscribe(
     connection: &Connection,
     mut packet: Subscribe,
 ) -> Result<ProtocolMessageAck, PacketError> {
-    check_number(packet.iter_mut().count())?;
-    let mut touched = Vec::new();
+    check_filter_count(packet.iter_mut().count())?;
+    let mut affected = Vec::new();
     let mut refused = Vec::new();
     for mut subscription in &mut packet {
         let filter = subscription.topic();
@@ -57,11 +57,11 @@ async fn subscribe(
         connection
             .subscriptions
             .add(filter, &channels, is_acknowledged);
-        touched.extend(channels);
+        affected.extend(channels);
         subscription.confirm(qos);
     }
     log_refused_filters(connection, &refused);
-    change(connection, &touched).await?;
+    change(connection, &affected).await?;
     Ok(packet.ack())
 }
 
@@ -81,7 +81,7 @@ fn log_refused_filters(connection: &Connection, refused: &[String]) {
 }
 
 /// Limits the filters of one packet, as they are handled on a thread that serves other devices.
-fn check_number(filters: usize) -> Result<(), PacketError> {
+fn check_filter_count(filters: usize) -> Result<(), PacketError> {
     if filters > MAX_FILTERS {
         Err(PacketError::ManyFilters(filters))
     } else {
@@ -93,24 +93,24 @@ async fn unsubscribe(
     connection: &Connection,
     packet: Unsubscribe,
 ) -> Result<ProtocolMessageAck, PacketError> {
-    check_number(packet.iter().count())?;
-    let mut touched = Vec::new();
+    check_filter_count(packet.iter().count())?;
+    let mut affected = Vec::new();
     for filter in packet.iter() {
         connection.subscriptions.remove(filter);
-        touched.extend(feature::channels(filter, connection.identity()));
+        affected.extend(feature::channels(filter, connection.identity()));
     }
-    change(connection, &touched).await?;
+    change(connection, &affected).await?;
     Ok(packet.ack())
 }
 
-/// Updates the hub's subscriptions to the `touched` channels to match the client's filters.
-async fn change(connection: &Connection, touched: &[Channel]) -> Result<(), PacketError> {
+/// Updates the hub's subscriptions to the `affected` channels to match the client's filters.
+async fn change(connection: &Connection, affected: &[Channel]) -> Result<(), PacketError> {
     let subscriptions = &connection.subscriptions;
-    let change = subscriptions.change(touched);
-    subscriptions.ask(&change);
+    let change = subscriptions.change(affected);
+    subscriptions.mark_requested(&change);
     let changed = connection
         .session
         .subscribe(move |channels| change.apply(channels));
-    subscriptions.note(changed.await?);
+    subscriptions.set_confirmed(changed.await?);
     Ok(())
 }

@@ -1,4 +1,4 @@
-//! A client's subscriptions, as its connection sees them.
+//! The subscription state of a connection.
 
 use std::cell::{Cell, RefCell};
 use std::hash::{DefaultHasher, Hasher as _};
@@ -64,7 +64,7 @@ impl Subscriptions {
     pub(crate) fn remove(&self, filter: &str) {
         let hash = hash(filter);
         let mut filters = self.filters.borrow_mut();
-        filters.retain(|known| known.hash != hash);
+        filters.retain(|entry| entry.hash != hash);
         if filters.is_empty() {
             *filters = Vec::new();
         }
@@ -91,12 +91,12 @@ impl Subscriptions {
     }
 
     /// Records a change that the client has requested.
-    pub(crate) fn ask(&self, change: &Change) {
+    pub(crate) fn mark_requested(&self, change: &Change) {
         self.requested.set(change.apply(self.requested.get()));
     }
 
     /// Records the channels that the hub has confirmed.
-    pub(crate) fn note(&self, channels: Channels) {
+    pub(crate) fn set_confirmed(&self, channels: Channels) {
         self.confirmed.set(channels);
     }
 
@@ -141,13 +141,13 @@ mod tests {
     /// Subscribes to `filter` and returns all requested channels.
     fn subscribed(client: &Subscriptions, filter: &str, channels: &[Channel], qos: u8) -> Channels {
         client.add(filter, channels, qos > 0);
-        client.ask(&client.change(channels));
+        client.mark_requested(&client.change(channels));
         client.requested.get()
     }
 
     fn unsubscribed(client: &Subscriptions, filter: &str, channels: &[Channel]) -> Channels {
         client.remove(filter);
-        client.ask(&client.change(channels));
+        client.mark_requested(&client.change(channels));
         client.requested.get()
     }
 
@@ -156,13 +156,13 @@ mod tests {
     }
 
     #[test]
-    fn a_delivery_before_the_hubs_answer_is_expected() {
+    fn a_channel_is_active_before_the_hub_confirms_it() {
         let subscriptions = Subscriptions::new(Channels::NONE);
         assert!(!subscriptions.has(MESSAGES));
         subscribed(&subscriptions, "a", &[MESSAGES], 1);
         assert!(subscriptions.has(MESSAGES));
         // The response to an earlier packet.
-        subscriptions.note(set(&[Channel::Methods]));
+        subscriptions.set_confirmed(set(&[Channel::Methods]));
         assert!(subscriptions.has(MESSAGES) && subscriptions.has(Channel::Methods));
     }
 
@@ -170,13 +170,13 @@ mod tests {
     fn a_delivery_after_the_end_of_a_subscription_is_not_expected() {
         let subscriptions = Subscriptions::new(set(&[MESSAGES]));
         unsubscribed(&subscriptions, "a", &[MESSAGES]);
-        assert!(subscriptions.has(MESSAGES), "the hub may not know yet");
-        subscriptions.note(Channels::NONE);
+        assert!(subscriptions.has(MESSAGES), "not yet confirmed");
+        subscriptions.set_confirmed(Channels::NONE);
         assert!(!subscriptions.has(MESSAGES));
     }
 
     #[test]
-    fn the_quality_of_the_last_subscription_to_a_filter_counts() {
+    fn resubscribing_replaces_the_qos() {
         let client = Subscriptions::new(Channels::NONE);
         assert_eq!(subscribed(&client, "a", &[MESSAGES], 1), set(&[MESSAGES]));
         let unacknowledged = set(&[UNACKNOWLEDGED]);
@@ -188,7 +188,7 @@ mod tests {
     }
 
     #[test]
-    fn a_channel_of_several_filters_ends_with_the_last_of_them() {
+    fn a_channel_stays_subscribed_until_its_last_filter_is_removed() {
         let client = Subscriptions::new(set(&[Channel::Methods]));
         let all = [MESSAGES, Channel::Inputs];
         let messages = [MESSAGES];
@@ -197,17 +197,17 @@ mod tests {
         assert_eq!(both, set(&[Channel::Methods, MESSAGES, Channel::Inputs]));
         let other = unsubscribed(&client, "never subscribed to", &messages);
         assert_eq!(other, both);
-        let left = unsubscribed(&client, "messages", &messages);
+        let remaining = unsubscribed(&client, "messages", &messages);
         assert_eq!(
-            left,
+            remaining,
             set(&[Channel::Methods, UNACKNOWLEDGED, Channel::Inputs])
         );
-        let left = unsubscribed(&client, "all", &all);
-        assert_eq!(left, set(&[Channel::Methods]));
+        let remaining = unsubscribed(&client, "all", &all);
+        assert_eq!(remaining, set(&[Channel::Methods]));
     }
 
     #[test]
-    fn no_more_filters_are_remembered_than_a_client_needs() {
+    fn excess_filters_are_merged() {
         let client = Subscriptions::new(Channels::NONE);
         for number in 0..100 {
             subscribed(&client, &number.to_string(), &[Channel::Inputs], 1);

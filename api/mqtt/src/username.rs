@@ -6,7 +6,7 @@
 
 use percent_encoding::percent_decode_str;
 
-/// Parts of a user name whose ids are those of the client id.
+/// A parsed user name whose device and module ids match the client id.
 #[derive(Debug, PartialEq, Eq)]
 pub(crate) struct Username {
     /// Host as the client wrote it.
@@ -56,7 +56,7 @@ fn query(rest: &str) -> Option<&str> {
     if let Some(query) = rest.strip_prefix('?') {
         return Some(query);
     }
-    // without a question mark only `key=…` is a query; `module/…` would be an id
+    // Without a question mark, only `key=…` is a query; `module/…` would be an id.
     let key = rest.split('=').next().unwrap_or_default();
     let is_query = rest.is_empty() || (key.len() < rest.len() && !key.contains('/'));
     is_query.then_some(rest)
@@ -108,7 +108,7 @@ mod tests {
     }
 
     #[test]
-    fn other_ids_than_those_of_the_client_id_are_refused() {
+    fn ids_that_differ_from_the_client_id_are_refused() {
         for form in [
             "h/dev2/?a=b",
             "h/de",

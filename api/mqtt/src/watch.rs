@@ -88,7 +88,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn the_future_is_polled_at_first_and_once_for_each_wake() {
+    fn the_future_is_polled_initially_and_once_per_wake() {
         let watch = Watch::default();
         let wakers = Rc::new(RefCell::new(Vec::<Waker>::new()));
         let seen = Rc::clone(&wakers);

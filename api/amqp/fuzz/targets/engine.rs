@@ -13,11 +13,11 @@ use roost_amqp_protocol::codec::sasl::SaslCode;
 use roost_amqp_protocol::engine::{Accept, Engine, EngineConfig, Event, Outgoing};
 
 /// Maximum number of events per input. More would indicate amplification.
-const MOST_EVENTS: usize = 100_000;
-const MOST_OUTPUT: usize = 64 * 1024;
+const MAX_EVENTS: usize = 100_000;
+const MAX_OUTPUT: usize = 64 * 1024;
 
 /// Handles `event` as a host that accepts everything.
-fn host(engine: &mut Engine, event: Event) {
+fn handle_event(engine: &mut Engine, event: Event) {
     match event {
         Event::Authenticate { .. } => engine.authenticate(SaslCode::Ok),
         Event::Attaching(mut attaching) => {
@@ -31,7 +31,7 @@ fn host(engine: &mut Engine, event: Event) {
         }
         Event::Credit { link, .. } => {
             let outgoing = Outgoing::new(Bytes::from_static(b"\0\x53\x75\xa0\x03abc"));
-            while engine.buffered() < MOST_OUTPUT && engine.send(link, outgoing.clone()).is_ok() {}
+            while engine.buffered() < MAX_OUTPUT && engine.send(link, outgoing.clone()).is_ok() {}
         }
         Event::Drain { link } => {
             let _ = engine.drained(link);
@@ -51,12 +51,12 @@ fn host(engine: &mut Engine, event: Event) {
 }
 
 /// Asserts that `bytes` consists of complete frames and protocol headers.
-fn frames(mut bytes: BytesMut) {
+fn assert_complete_frames(mut bytes: BytesMut) {
     while !bytes.is_empty() {
         let size = match bytes.first_chunk() {
             Some(b"AMQP") => 8,
             Some(size) => u32::from_be_bytes(*size) as usize,
-            None => panic!("a piece of a frame"),
+            None => panic!("incomplete frame"),
         };
         assert!((8..=bytes.len()).contains(&size), "a frame of {size} bytes");
         let _ = bytes.split_to(size);
@@ -65,23 +65,23 @@ fn frames(mut bytes: BytesMut) {
 
 fuzz_target!(|input: &[u8]| {
     // The first byte sets the chunk size.
-    let Some((piece, input)) = input.split_first() else {
+    let Some((chunk_size, input)) = input.split_first() else {
         return;
     };
     let now = Instant::now();
     let mut engine = Engine::new(Arc::new(EngineConfig::new("hub")), now);
-    let mut waiting = BytesMut::new();
+    let mut buffer = BytesMut::new();
     let mut events = 0;
-    for piece in input.chunks(usize::from(*piece) + 1) {
-        waiting.extend_from_slice(piece);
-        while let Some(event) = engine.poll(now, &mut waiting) {
+    for chunk in input.chunks(usize::from(*chunk_size) + 1) {
+        buffer.extend_from_slice(chunk);
+        while let Some(event) = engine.poll(now, &mut buffer) {
             events += 1;
-            assert!(events < MOST_EVENTS, "too much for so little");
-            host(&mut engine, event);
+            assert!(events < MAX_EVENTS, "too many events for one input");
+            handle_event(&mut engine, event);
         }
-        frames(engine.transmit(now));
+        assert_complete_frames(engine.transmit(now));
     }
     let deadline = engine.next_deadline();
     engine.on_deadline(deadline);
-    frames(engine.transmit(deadline));
+    assert_complete_frames(engine.transmit(deadline));
 });

@@ -78,7 +78,7 @@ device_nodes! {
         only_modules_receive: false,
         channel: Some(Channel::Streams),
     }
-    /// The twin. A request subscribes to desired properties, not the link.
+    /// The twin. Attaching the link does not subscribe to desired properties; a separate request does.
     Twin {
         path: &["twin"],
         label: "twin",
@@ -133,7 +133,7 @@ mod tests {
     }
 
     #[test]
-    fn a_device_node_is_read_however_an_sdk_writes_it() {
+    fn the_address_forms_of_all_sdks_are_parsed() {
         for (text, identity, node) in [
             ("/devices/d/messages/events", "d", DeviceNode::Events),
             ("amqps://h/devices/d/twin", "d", DeviceNode::Twin),
@@ -163,7 +163,7 @@ mod tests {
     }
 
     #[test]
-    fn nobody_sends_to_a_queue_and_only_modules_receive_inputs() {
+    fn devicebound_is_receive_only_and_only_modules_receive_inputs() {
         let refused = |role, is_module| {
             let nodes = DeviceNode::ALL.iter().copied();
             Vec::from_iter(nodes.filter(|node| !node.admits(role, is_module)))

@@ -1,4 +1,4 @@
-//! The error that a peer is sent [2.8.14].
+//! The AMQP `error` type [2.8.14].
 
 use crate::codec::composite::composite;
 use crate::codec::{Map, Symbol};
@@ -16,7 +16,7 @@ composite! {
 }
 
 impl AmqpError {
-    /// An error without info.
+    /// Creates an error without `info`.
     pub fn new(condition: impl Into<Symbol>, description: impl Into<String>) -> AmqpError {
         AmqpError {
             condition: condition.into(),
@@ -33,7 +33,7 @@ impl AmqpError {
     }
 }
 
-/// Conditions of the standard.
+/// The standard error conditions.
 #[expect(
     missing_docs,
     reason = "the names are those of the standard [2.8.15] to [2.8.18]"

@@ -20,7 +20,10 @@ pub(crate) trait Composite: Sized {
         reader.charge()?;
         let extent = match reader.byte()? {
             code::LIST_0 => {
-                return Self::decode_fields(&mut Fields { reader, left: 0 });
+                return Self::decode_fields(&mut Fields {
+                    reader,
+                    remaining: 0,
+                });
             }
             code::LIST_8 => reader.extent(false)?,
             code::LIST_32 => reader.extent(true)?,
@@ -32,8 +35,8 @@ pub(crate) trait Composite: Sized {
             }
         };
         reader.within(extent.size, |reader| {
-            let left = extent.count;
-            Self::decode_fields(&mut Fields { reader, left })
+            let remaining = extent.count;
+            Self::decode_fields(&mut Fields { reader, remaining })
         })
     }
 
@@ -50,16 +53,16 @@ pub(crate) trait Composite: Sized {
 #[derive(Debug)]
 pub(crate) struct Fields<'r, 'a> {
     reader: &'r mut Reader<'a>,
-    left: u32,
+    remaining: u32,
 }
 
 impl Fields<'_, '_> {
-    /// `None` for null and for a field that the peer left out at the end.
+    /// Reads an optional field. Returns `None` if it is null or omitted from the end of the list.
     pub(crate) fn optional<T: Decode>(&mut self) -> Result<Option<T>, DecodeError> {
-        if self.left == 0 {
+        if self.remaining == 0 {
             return Ok(None);
         }
-        self.left -= 1;
+        self.remaining -= 1;
         if self.reader.peek()? == code::NULL {
             self.reader.byte()?;
             return Ok(None);

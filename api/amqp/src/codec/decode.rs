@@ -1,4 +1,4 @@
-//! Reading a type.
+//! The [`Decode`] trait.
 
 use super::error::DecodeError;
 use super::reader::Reader;

@@ -1,4 +1,4 @@
-//! Writing a type.
+//! The [`Encode`] trait and encoding helpers.
 
 use bytes::{BufMut, Bytes, BytesMut};
 
@@ -71,7 +71,7 @@ pub(crate) fn compound(
     }
 }
 
-/// A composite: descriptor and list of fields [1.4].
+/// Writes a composite's descriptor and list of fields [1.4].
 pub(crate) fn composite(
     out: &mut BytesMut,
     kind: Descriptor,

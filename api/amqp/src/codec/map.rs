@@ -1,4 +1,4 @@
-//! Maps in the order in which they are written [1.6.23].
+//! Maps that preserve insertion order [1.6.23].
 
 use bytes::BytesMut;
 
@@ -25,21 +25,21 @@ impl Map {
         self.0.is_empty()
     }
 
-    /// Adds an entry whose key is a symbol, as annotations and link properties have them.
+    /// Adds an entry whose key is a symbol, as in annotations and link properties.
     #[must_use]
     pub fn symbol(mut self, key: impl Into<Symbol>, value: impl Into<Value>) -> Map {
         self.0.push((Value::Symbol(key.into()), value.into()));
         self
     }
 
-    /// Adds an entry whose key is a string, as application properties have them.
+    /// Adds an entry whose key is a string, as in application properties.
     #[must_use]
     pub fn string(mut self, key: impl Into<String>, value: impl Into<Value>) -> Map {
         self.0.push((Value::String(key.into()), value.into()));
         self
     }
 
-    /// Returns the value under a symbol or string.
+    /// Returns the value for a symbol or string key.
     pub fn get(&self, key: &str) -> Option<&Value> {
         self.0
             .iter()
@@ -64,7 +64,7 @@ impl Map {
         })
     }
 
-    /// Entries without constructor, size and count.
+    /// Writes the entries without constructor, size and count.
     pub(super) fn encode_entries(&self, out: &mut BytesMut) {
         for (key, value) in &self.0 {
             key.encode(out);

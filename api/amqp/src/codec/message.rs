@@ -43,7 +43,7 @@ pub struct Message {
 }
 
 impl Message {
-    /// A message of one data section.
+    /// Creates a message with one data section.
     pub fn data(data: impl Into<Bytes>) -> Message {
         Message {
             body: Body::Data(vec![data.into()]),
@@ -55,7 +55,7 @@ impl Message {
     ///
     /// # Errors
     ///
-    /// A section cannot be read, comes twice or is not one of the standard, or the body mixes kinds
+    /// Fails if a section is malformed, repeated or unknown, or the body mixes kinds
     /// or is nested too deeply.
     pub fn decode(payload: &Bytes) -> Result<Message, DecodeError> {
         let mut message = Message::default();
@@ -72,27 +72,29 @@ impl Message {
 
     fn section(&mut self, reader: &mut Reader<'_>) -> Result<(), DecodeError> {
         match reader.descriptor()? {
-            Descriptor::HEADER => once(&mut self.header, Header::decode_list(reader)?),
+            Descriptor::HEADER => set_once(&mut self.header, Header::decode_list(reader)?),
             Descriptor::DELIVERY_ANNOTATIONS => {
-                once(&mut self.delivery_annotations, Map::decode(reader)?)
+                set_once(&mut self.delivery_annotations, Map::decode(reader)?)
             }
             Descriptor::MESSAGE_ANNOTATIONS => {
-                once(&mut self.message_annotations, Map::decode(reader)?)
+                set_once(&mut self.message_annotations, Map::decode(reader)?)
             }
-            Descriptor::PROPERTIES => once(&mut self.properties, Properties::decode_list(reader)?),
+            Descriptor::PROPERTIES => {
+                set_once(&mut self.properties, Properties::decode_list(reader)?)
+            }
             Descriptor::APPLICATION_PROPERTIES => {
-                once(&mut self.application_properties, Map::decode(reader)?)
+                set_once(&mut self.application_properties, Map::decode(reader)?)
             }
             Descriptor::DATA => self.body.push_data(Bytes::decode(reader)?),
             Descriptor::AMQP_SEQUENCE => self.body.push_sequence(raw(reader)?),
             Descriptor::AMQP_VALUE => self.body.set_value(raw(reader)?),
-            Descriptor::FOOTER => once(&mut self.footer, Map::decode(reader)?),
+            Descriptor::FOOTER => set_once(&mut self.footer, Map::decode(reader)?),
             other => Err(DecodeError::UnexpectedDescriptor(other)),
         }
     }
 }
 
-fn once<T>(section: &mut Option<T>, value: T) -> Result<(), DecodeError> {
+fn set_once<T>(section: &mut Option<T>, value: T) -> Result<(), DecodeError> {
     match section.replace(value) {
         None => Ok(()),
         Some(_) => Err(DecodeError::InvalidValue("message with each section once")),

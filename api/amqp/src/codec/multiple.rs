@@ -10,12 +10,12 @@ use super::reader::Reader;
 use super::symbol::Symbol;
 use super::value::{Array, Value};
 
-/// Written as an array, or null when there is none; read from an array or a single symbol.
+/// A list of symbols. It is encoded as an array, or null if empty, and decoded from an array or a single symbol.
 #[derive(Debug, Clone, PartialEq, Eq, Default)]
 pub struct Symbols(pub Vec<Symbol>);
 
 impl Symbols {
-    /// Returns whether `name` is among them.
+    /// Returns whether the list contains `name`.
     pub fn contains(&self, name: &str) -> bool {
         self.0.iter().any(|symbol| *symbol == name)
     }

@@ -1,4 +1,4 @@
-//! The primitive types that fields of composites have.
+//! Encoding and decoding of primitive field types.
 
 use bytes::{BufMut, Bytes, BytesMut};
 
@@ -32,7 +32,7 @@ impl Decode for bool {
     }
 }
 
-/// An unsigned integer of any width: clients write a smaller or larger one than the field has.
+/// Decodes an unsigned integer of any width, because clients do not always use the field's declared type.
 fn unsigned(reader: &mut Reader<'_>, expected: &'static str) -> Result<u64, DecodeError> {
     Ok(match reader.byte()? {
         code::UINT_0 | code::ULONG_0 => 0,
@@ -128,7 +128,7 @@ impl Decode for String {
     }
 }
 
-/// A string or symbol. It is copied: names outlive the frame, and a slice would hold on to all of it.
+/// Decodes a string or symbol. It is copied, because a slice would keep the whole frame allocated.
 pub(super) fn text(reader: &mut Reader<'_>, expected: &'static str) -> Result<String, DecodeError> {
     let code = reader.byte()?;
     match code {

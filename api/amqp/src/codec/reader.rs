@@ -101,7 +101,7 @@ impl<'a> Reader<'a> {
         })
     }
 
-    /// Size and count of a compound value or array.
+    /// Reads the size and count of a compound value or array.
     pub(crate) fn extent(&mut self, wide: bool) -> Result<Extent, DecodeError> {
         let size = self.length(wide)?;
         // The encoded size includes the count field.

@@ -75,10 +75,10 @@ impl Decode for SenderSettleMode {
 /// Which end settles first [2.8.3].
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]
 pub enum ReceiverSettleMode {
-    /// The receiver, as soon as it has dealt with the delivery.
+    /// The receiver settles as soon as it has processed the delivery.
     #[default]
     First,
-    /// The sender, once it knows the outcome; the receiver after that.
+    /// The receiver sends the outcome, and settles only after the sender has settled.
     Second,
 }
 

@@ -1,4 +1,4 @@
-//! Any value [1.6].
+//! Dynamically typed AMQP values [1.6].
 
 mod array;
 mod convert;
@@ -90,7 +90,7 @@ impl Value {
         }
     }
 
-    /// An integer of any width and sign.
+    /// Returns the value of any integer type.
     pub fn as_integer(&self) -> Option<i128> {
         Some(match *self {
             Value::Ubyte(value) => i128::from(value),

@@ -12,7 +12,7 @@ const MAX_CONNECTING: usize = 32;
 
 #[derive(Debug, Default)]
 pub(crate) struct ConnectQueue {
-    /// Only partitions with a device that connects or waits.
+    /// The partitions that have connecting or queued devices.
     partitions: BTreeMap<PartitionId, Partition>,
     last_number: u64,
     /// Whether a device had to wait since the last call to `take_overflow`.
@@ -39,7 +39,7 @@ impl ConnectQueue {
         std::mem::take(&mut self.has_overflowed)
     }
 
-    /// Removes a device that waits.
+    /// Removes a queued device.
     pub(crate) fn remove(&mut self, partition: PartitionId, number: u64) {
         if let Some(queue) = self.partitions.get_mut(&partition) {
             queue.waiting.remove(&number);
@@ -72,13 +72,13 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_full_partition_holds_up_only_its_own_devices_and_skips_those_that_left() {
+    fn a_full_partition_blocks_only_its_own_devices_and_skips_removed_ones() {
         let full = PartitionId(0);
         let other = PartitionId(1);
         let device = |number: usize| format!("d{number}").parse::<Identity>().unwrap();
         let mut queue = ConnectQueue::default();
         let numbers: Vec<_> = (0..MAX_CONNECTING + 2)
-            .map(|at| queue.push(full, device(at)))
+            .map(|index| queue.push(full, device(index)))
             .collect();
         assert_eq!(
             std::iter::from_fn(|| queue.start_next(full)).count(),

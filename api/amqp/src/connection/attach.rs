@@ -23,7 +23,8 @@ impl Connection {
     }
 
     fn try_attach(&mut self, attaching: Attaching) -> Result<(), Refusal> {
-        if self.unproven_since.is_some() && self.engine.links() > limits::MAX_UNPROVEN_LINKS {
+        if self.unauthenticated_since.is_some() && self.engine.links() > limits::MAX_UNPROVEN_LINKS
+        {
             let reason = "there are too many links for an unauthenticated client";
             return Err(Refusal::new(ErrorCode::IotHubUnauthorized, reason));
         }
@@ -33,29 +34,31 @@ impl Connection {
         }
         self.check_same_hub(address::host(text))?;
         let address = self.resolve_address(text, &attaching);
-        let sends = attaching.role == Role::Sender;
+        let is_sender = attaching.role == Role::Sender;
         let address = address.ok_or_else(|| match address::entity(text) {
-            name if sends && self.edge.is_event_stream(name) => entity::read_only(name),
+            name if is_sender && self.edge.is_event_stream(name) => entity::read_only(name),
             _ => entity::no_address(text),
         })?;
         match address {
             Address::Cbs => self.attach_service(attaching, Service::Cbs),
             Address::Management => self.attach_service(attaching, Service::Management),
             Address::Device(identity, node) => self.attach_device(identity, node, attaching)?,
-            Address::Commands if sends => {
+            Address::Commands if is_sender => {
                 let grant =
                     self.authorize_link(&["messages", "devicebound"], Action::SendMessages)?;
                 let ids = Ids::of(attaching.properties.as_ref());
                 self.accept(attaching, Kind::Commands(ids), Some(grant));
             }
-            Address::Feedback if !sends => self.attach_queue(ServiceQueue::Feedback, attaching)?,
-            Address::FileNotifications if !sends => {
+            Address::Feedback if !is_sender => {
+                self.attach_queue(ServiceQueue::Feedback, attaching)?
+            }
+            Address::FileNotifications if !is_sender => {
                 self.attach_queue(ServiceQueue::FileNotifications, attaching)?;
             }
-            Address::Events(node) if !sends => self.attach_reader(&node, attaching)?,
+            Address::Events(node) if !is_sender => self.attach_reader(&node, attaching)?,
             Address::Redirected(path) => self.redirect(attaching, &path)?,
             _ => {
-                let reason = format!("{text} is not for links in this direction");
+                let reason = format!("{text} does not support links in this direction");
                 return Err(Refusal::new(
                     ErrorCode::OperationNotAvailableInCurrentTier,
                     reason,
@@ -73,13 +76,13 @@ impl Connection {
             return encoded;
         }
         match (encoded, Address::parse_with(text, Ids::Plain)) {
-            (Some(Address::Device(decoded, node)), Some(Address::Device(written, _))) => {
-                let is_written = match (self.is_known(&written), self.is_known(&decoded)) {
+            (Some(Address::Device(decoded, node)), Some(Address::Device(literal, _))) => {
+                let is_literal = match (self.is_known(&literal), self.is_known(&decoded)) {
                     (true, _) => true,
                     (false, true) => false,
                     _ => Ids::of(attaching.properties.as_ref()) == Some(Ids::Plain),
                 };
-                let identity = if is_written { written } else { decoded };
+                let identity = if is_literal { literal } else { decoded };
                 Some(Address::Device(identity, node))
             }
             (encoded, plain) => encoded.or(plain),
@@ -115,11 +118,11 @@ impl Connection {
         let kind = if attaching.role == Role::Sender {
             Kind::Requests(service)
         } else {
-            Kind::Replies(service, own_address(&attaching))
+            Kind::Replies(service, reply_address(&attaching))
         };
         self.accept(attaching, kind, None);
-        for (service, to, answer) in std::mem::take(&mut self.orphans) {
-            self.reply(service, to, answer);
+        for (service, to, response) in std::mem::take(&mut self.pending_responses) {
+            self.reply(service, to, response);
         }
     }
 
@@ -127,9 +130,11 @@ impl Connection {
     fn redirect(&mut self, attaching: Attaching, path: &str) -> Result<(), Refusal> {
         self.authorize_link(&["messages", "events"], Action::ReadEvents)?;
         let hub = self.edge.hub();
-        let known = Some(self.host.as_str()).filter(|host| self.edge.is_hub(host));
-        let known = known.unwrap_or(hub.as_str());
-        let host = known.split_once(':').map_or(known, |(host, _)| host);
+        let authority = Some(self.host.as_str()).filter(|host| self.edge.is_hub(host));
+        let authority = authority.unwrap_or(hub.as_str());
+        let host = authority
+            .split_once(':')
+            .map_or(authority, |(host, _)| host);
         let stream = hub.event_stream();
         let address = format!("amqps://{host}:5671/{stream}/{path}");
         let info = Map::new()
@@ -153,10 +158,10 @@ impl Connection {
         let id = attaching.link;
         let session = attaching.session;
         let role = attaching.role;
-        let takes_settled = attaching.snd_settle_mode == SenderSettleMode::Settled;
+        let sends_settled = attaching.snd_settle_mode == SenderSettleMode::Settled;
         let accept = Accept {
             max_message_size: Some(kind.max_message_size(role, &self.edge.limits())),
-            ignore_outcomes: !kind.heeds_outcomes(),
+            ignore_outcomes: !kind.tracks_outcomes(),
             ..Accept::as_asked(&mut attaching)
         };
         if self.engine.accept(id, accept).is_err() {
@@ -170,7 +175,7 @@ impl Connection {
             kind,
             outbox: std::collections::VecDeque::new(),
             held: 0,
-            takes_settled: takes_settled && role == Role::Receiver,
+            sends_settled: sends_settled && role == Role::Receiver,
             grant: grant.map(Box::new),
             _open: open,
         };
@@ -205,13 +210,13 @@ impl Connection {
     }
 
     /// Detaches a link from this side.
-    pub(super) fn detach(&mut self, id: LinkId, why: AmqpError) {
-        self.note_link_error(id, &why);
-        let _ = self.engine.detach(id, Some(why));
+    pub(super) fn detach(&mut self, id: LinkId, error: AmqpError) {
+        self.note_link_error(id, &error);
+        let _ = self.engine.detach(id, Some(error));
         self.detached(id);
     }
 
-    /// Makes the error of a device's last link the cause of its session's end.
+    /// Records `error` as the session's close cause if this is the device's last link.
     pub(super) fn note_link_error(&self, id: LinkId, error: &AmqpError) {
         if let Some(Kind::Device(identity, ..)) = self.links.get(&id).map(|link| &link.kind)
             && let Some(device) = self.devices.get(identity)
@@ -219,9 +224,9 @@ impl Connection {
             && device.waiting.is_empty()
             && let Some(session) = &device.session
         {
-            let why = error.description.as_deref().unwrap_or("no description");
+            let description = error.description.as_deref().unwrap_or("no description");
             session.set_close_cause(format_args!(
-                "its last link was detached with an error: {why:.200}"
+                "its last link was detached with an error: {description:.200}"
             ));
         }
     }
@@ -246,8 +251,8 @@ impl Connection {
 
     /// Detaches a service link, with the reason.
     pub(super) fn end_link(&mut self, id: LinkId, refusal: &Refusal) {
-        let reads = |link: &Link| matches!(link.kind, Kind::Events(_));
-        let amqp_error = if self.links.get(&id).is_some_and(reads) {
+        let is_reader = |link: &Link| matches!(link.kind, Kind::Events(_));
+        let amqp_error = if self.links.get(&id).is_some_and(is_reader) {
             self.reader_client.error(refusal)
         } else {
             error::error(refusal)
@@ -266,7 +271,7 @@ pub(super) fn address_of(attaching: &Attaching) -> Option<&str> {
 
 /// Returns the target address of a client's receiver, which requests may name in `reply-to`. An overlong address is
 /// ignored, because responses can also be routed by session.
-fn own_address(attaching: &Attaching) -> Option<String> {
+fn reply_address(attaching: &Attaching) -> Option<String> {
     let address = attaching.target.as_ref()?.address()?;
     (address.len() <= limits::MAX_LINK_NAME).then(|| address.to_owned())
 }
@@ -277,7 +282,7 @@ pub(super) fn find_group(hub: &HubClient, name: &str) -> Result<String, Refusal>
         .ok_or_else(|| entity::no_group(name, &hub.consumer_groups()))
 }
 
-/// Returns the path of a partition's events, as tokens name it.
+/// Returns the path of a partition's events, as it appears in a token's resource.
 pub(super) fn events_path(node: &EventsNode) -> [String; 5] {
     [
         node.entity.clone(),
@@ -294,14 +299,14 @@ mod tests {
     use crate::codec::terminus::Target;
     use crate::engine::SessionId;
 
-    fn receiver(own: &str) -> Attaching {
+    fn receiver(address: &str) -> Attaching {
         Attaching {
             link: LinkId::for_test(0),
             session: SessionId::for_test(0),
             name: "replies".to_owned(),
             role: Role::Receiver,
             source: None,
-            target: Some(Target::at(own)),
+            target: Some(Target::at(address)),
             snd_settle_mode: SenderSettleMode::Mixed,
             rcv_settle_mode: Default::default(),
             max_message_size: None,
@@ -311,10 +316,10 @@ mod tests {
     }
 
     #[test]
-    fn the_clients_own_address_is_kept_unless_it_is_long() {
-        assert_eq!(own_address(&receiver("cbs")).as_deref(), Some("cbs"));
+    fn an_overlong_reply_address_is_ignored() {
+        assert_eq!(reply_address(&receiver("cbs")).as_deref(), Some("cbs"));
         let longest = "x".repeat(limits::MAX_LINK_NAME);
-        assert_eq!(own_address(&receiver(&longest)), Some(longest.clone()));
-        assert_eq!(own_address(&receiver(&(longest + "x"))), None);
+        assert_eq!(reply_address(&receiver(&longest)), Some(longest.clone()));
+        assert_eq!(reply_address(&receiver(&(longest + "x"))), None);
     }
 }

@@ -38,7 +38,7 @@ pub(super) struct Candidate {
 
 impl Connection {
     /// Handles a `put-token` request. It is settled before the response is sent, as uamqp requires.
-    pub(super) fn token_put(&mut self, delivery: &Delivery, held: Held) {
+    pub(super) fn on_put_token(&mut self, delivery: &Delivery, held: Held) {
         let Some((to, message)) = self.request(delivery, held) else {
             return;
         };
@@ -52,14 +52,16 @@ impl Connection {
 
     /// The request's `type` is ignored: Node's service SDK labels a JWT as a shared access signature.
     pub(super) fn serve_put_token(&mut self, to: ReplyTo, message: &Message) {
-        let accepted = accepted(property(message, "name").unwrap_or_default());
+        let success_status = success_status_for(property(message, "name").unwrap_or_default());
         match self.subject_of(message) {
-            Ok((Subject::Device(bearer), token)) => self.check_token(to, accepted, bearer, token),
-            Ok((Subject::Policy(scope), token)) => {
-                let kept = self.policy_put(scope, token);
-                self.answer_token(to, accepted, kept);
+            Ok((Subject::Device(bearer), token)) => {
+                self.check_token(to, success_status, bearer, token)
             }
-            Err(refusal) => self.answer_token(to, accepted, Err(refusal)),
+            Ok((Subject::Policy(scope), token)) => {
+                let stored = self.put_policy_token(scope, token);
+                self.send_token_response(to, success_status, stored);
+            }
+            Err(refusal) => self.send_token_response(to, success_status, Err(refusal)),
         }
     }
 
@@ -75,12 +77,12 @@ impl Connection {
             None => Subject::of(&token)?,
         };
         self.bind_by_token(&token)?;
-        self.check_room(&subject)?;
+        self.check_token_limit(&subject)?;
         Ok((subject, token))
     }
 
     /// Fails if a token for `subject` would exceed `max_tokens`. A renewal replaces its predecessor.
-    pub(super) fn check_room(&self, subject: &Subject) -> Result<(), Refusal> {
+    pub(super) fn check_token_limit(&self, subject: &Subject) -> Result<(), Refusal> {
         let limit = self.context.config.max_tokens;
         if self.grants.has_room(subject, limit) {
             return Ok(());
@@ -92,27 +94,29 @@ impl Connection {
     }
 
     /// Stores a policy token and renews the sessions that use an older token of the same scope.
-    pub(super) fn policy_put(&mut self, scope: Scope, token: String) -> Result<(), Refusal> {
-        self.grants.keep_policy(&self.edge, token, scope.clone())?;
-        self.unproven_since = None;
+    pub(super) fn put_policy_token(&mut self, scope: Scope, token: String) -> Result<(), Refusal> {
+        self.grants
+            .insert_policy_token(&self.edge, token, scope.clone())?;
+        self.unauthenticated_since = None;
         self.renewals.mark_outdated(&scope);
         self.renew_outdated(&scope);
         Ok(())
     }
 
     /// Starts verifying a device token. Renews the device's session on this connection, if any.
-    fn check_token(&self, to: ReplyTo, accepted: i32, bearer: Bearer, token: String) {
+    fn check_token(&self, to: ReplyTo, success_status: i32, bearer: Bearer, token: String) {
         let edge = self.edge.clone();
         let candidates = self.candidates(bearer, &token);
         let leader_waits = Arc::clone(&self.leader_waits);
         self.start_work(async move {
             // Without a permit, a token is refused at once if its partition has no leader.
             let permit = leader_waits.try_acquire_owned().ok();
-            let until = Instant::now() + permit.as_ref().map_or(Duration::ZERO, |_| LEADER_TIMEOUT);
-            let (identity, result) = proved(&edge, candidates, &token, until).await;
+            let deadline =
+                Instant::now() + permit.as_ref().map_or(Duration::ZERO, |_| LEADER_TIMEOUT);
+            let (identity, result) = verify_candidates(&edge, candidates, &token, deadline).await;
             Done::Token {
                 to,
-                accepted,
+                success_status,
                 identity,
                 token,
                 result,
@@ -164,29 +168,29 @@ impl Connection {
         self.devices.contains_key(identity) || self.grants.has_device(identity)
     }
 
-    pub(super) fn token_checked(
+    pub(super) fn on_token_checked(
         &mut self,
         to: ReplyTo,
-        accepted: i32,
+        success_status: i32,
         identity: Identity,
         token: String,
         result: Result<Verified, Refusal>,
     ) {
         self.record_failure(&identity, &result);
-        let kept = result.and_then(|verified| {
+        let stored = result.and_then(|verified| {
             // Other tokens may have been added during verification.
-            self.check_room(&Subject::Device(identity.clone().into()))?;
+            self.check_token_limit(&Subject::Device(identity.clone().into()))?;
             if let Some(signer) = &verified.signer {
                 check_signer(signer, self.link_signer(&identity))?;
             }
             if !is_for_endpoint(&token) {
-                self.unfollow_renewals(&identity);
+                self.unregister_from_renewal(&identity);
             }
-            self.grants.keep_device(identity, token, verified);
-            self.unproven_since = None;
+            self.grants.insert_device_token(identity, token, verified);
+            self.unauthenticated_since = None;
             Ok(())
         });
-        self.answer_token(to, accepted, kept);
+        self.send_token_response(to, success_status, stored);
     }
 
     /// Records in the feed that a device's token or password was refused, if it was.
@@ -197,9 +201,14 @@ impl Connection {
         }
     }
 
-    fn answer_token(&mut self, to: ReplyTo, accepted: i32, result: Result<(), Refusal>) {
+    fn send_token_response(
+        &mut self,
+        to: ReplyTo,
+        success_status: i32,
+        result: Result<(), Refusal>,
+    ) {
         let (status, description) = match &result {
-            Ok(()) => (accepted, "OK".to_owned()),
+            Ok(()) => (success_status, "OK".to_owned()),
             Err(refusal) => {
                 let peer = &self.peer;
                 let code = refusal.code();
@@ -219,18 +228,18 @@ impl Connection {
         } else {
             "refused"
         });
-        let answer = to.answer(status, &description, &Value::Null);
-        self.reply(Service::Cbs, to, answer);
+        let response = to.response(status, &description, &Value::Null);
+        self.reply(Service::Cbs, to, response);
     }
 }
 
 /// Returns the success status for a token with the audience `name`. Event Hubs answers 202, and its Rust client accepts
 /// nothing else (fe2o3-amqp, `fe2o3-amqp-cbs/src/put_token.rs`); IoT Hub answers 200, and Node.js' device SDK accepts
 /// nothing else (azure-iot-sdk-node, `amqp_cbs.ts`). Only Event Hubs audiences have a scheme.
-fn accepted(name: &str) -> i32 {
+fn success_status_for(name: &str) -> i32 {
     const SCHEMES: [&str; 3] = ["sb", "amqps", "amqp"];
     let scheme = name.split_once("://").map(|(scheme, _)| scheme);
-    let is_event_hubs = |scheme: &str| SCHEMES.iter().any(|one| scheme.eq_ignore_ascii_case(one));
+    let is_event_hubs = |scheme: &str| SCHEMES.iter().any(|item| scheme.eq_ignore_ascii_case(item));
     if scheme.is_some_and(is_event_hubs) {
         202
     } else {
@@ -240,14 +249,14 @@ fn accepted(name: &str) -> i32 {
 
 /// Verifies a token against the first candidate, then the second. If both fail, returns the first refusal, unless the
 /// token's signature matched only the second.
-pub(super) async fn proved(
+pub(super) async fn verify_candidates(
     edge: &Edge,
     (first, second): (Candidate, Option<Candidate>),
     token: &str,
-    until: Instant,
+    deadline: Instant,
 ) -> (Identity, Result<Verified, Refusal>) {
     let identity = first.identity.clone();
-    let refusal = match verify(edge, first, token, until).await {
+    let refusal = match verify(edge, first, token, deadline).await {
         Err(refusal) if !refusal.is_transient() => refusal,
         result => return (identity, result),
     };
@@ -255,7 +264,7 @@ pub(super) async fn proved(
         return (identity, Err(refusal));
     };
     let other = second.identity.clone();
-    match verify(edge, second, token, until).await {
+    match verify(edge, second, token, deadline).await {
         Ok(verified) => (other, Ok(verified)),
         // The signature matches only the second identity.
         Err(next) if is_unauthorized(&refusal) && !is_unauthorized(&next) => (other, Err(next)),
@@ -273,7 +282,7 @@ async fn verify(
     edge: &Edge,
     candidate: Candidate,
     token: &str,
-    until: Instant,
+    deadline: Instant,
 ) -> Result<Verified, Refusal> {
     let Candidate {
         identity,
@@ -281,17 +290,17 @@ async fn verify(
         signer: required,
     } = candidate;
     if required.is_none() && !is_for_endpoint(token) {
-        let expires_at = verify_with_retry(edge, &identity, session, token, until).await?;
+        let expires_at = verify_with_retry(edge, &identity, session, token, deadline).await?;
         return Ok(Verified {
             expires_at,
             signer: None,
         });
     }
-    let expires_at = verify_with_retry(edge, &identity, None, token, until).await?;
+    let expires_at = verify_with_retry(edge, &identity, None, token, deadline).await?;
     let signer = Box::pin(edge.token_signer(&identity, token)).await?;
     check_signer(&signer, required.as_ref())?;
     if session.is_some() {
-        verify_with_retry(edge, &identity, session, token, until).await?;
+        verify_with_retry(edge, &identity, session, token, deadline).await?;
     }
     Ok(Verified {
         expires_at,
@@ -309,13 +318,13 @@ fn check_signer(signer: &Signer, required: Option<&Signer>) -> Result<(), Refusa
     ))
 }
 
-/// Verifies a token at the partition leader. Retries until `until` while there is no leader.
+/// Verifies a token at the partition leader. Retries until `deadline` while there is no leader.
 async fn verify_with_retry(
     edge: &Edge,
     identity: &Identity,
     mut session: Option<Arc<Session>>,
     token: &str,
-    until: Instant,
+    deadline: Instant,
 ) -> Result<Timestamp, Refusal> {
     let mut has_waited = false;
     loop {
@@ -328,7 +337,7 @@ async fn verify_with_retry(
             }
         };
         match result.as_ref().map_err(Refusal::code) {
-            Err(ErrorCode::ServiceUnavailable) if Instant::now() < until => {
+            Err(ErrorCode::ServiceUnavailable) if Instant::now() < deadline => {
                 has_waited = true;
                 tokio::time::sleep(RETRY_INTERVAL).await;
             }
@@ -351,7 +360,7 @@ fn token_of(body: &Body) -> Option<String> {
             _ => None,
         },
         Body::Data(sections) => match sections.as_slice() {
-            [one] => String::from_utf8(one.to_vec()).ok(),
+            [item] => String::from_utf8(item.to_vec()).ok(),
             _ => None,
         },
         _ => None,
@@ -363,7 +372,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn each_family_of_clients_gets_the_status_that_it_demands() {
+    fn the_success_status_depends_on_the_audience() {
         for (name, status) in [
             // azure_messaging_eventhubs (Rust), azeventhubs (Go).
             (
@@ -382,7 +391,7 @@ mod tests {
             ("https://iothubs.azure.net/.default", 200),
             ("", 200),
         ] {
-            assert_eq!(accepted(name), status, "{name}");
+            assert_eq!(success_status_for(name), status, "{name}");
         }
     }
 }

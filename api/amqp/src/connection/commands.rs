@@ -40,13 +40,13 @@ async fn enqueue(
     addressed: Addressed,
     draft: MessageDraft,
 ) -> Result<(), Refusal> {
-    let Addressed { to, otherwise } = addressed;
-    let Some(otherwise) = otherwise else {
+    let Addressed { to, fallback } = addressed;
+    let Some(fallback) = fallback else {
         return check_and_enqueue(hub, &to, draft).await;
     };
     match check_and_enqueue(hub, &to, draft.clone()).await {
         Err(missing) if missing.code().http_status() == 404 => {
-            check_and_enqueue(hub, &otherwise, draft).await
+            check_and_enqueue(hub, &fallback, draft).await
         }
         enqueued => enqueued,
     }

@@ -10,26 +10,26 @@ use super::Connection;
 
 /// Maximum number of deliveries per device that wait for credit; the hub holds back the rest. It exceeds the number of
 /// messages a session can lock, so that one whose lock has expired can always be replaced.
-const MOST_WAITING: usize = 64;
+const MAX_QUEUED_DELIVERIES: usize = 64;
 
 impl Connection {
-    pub(super) fn for_device(
+    pub(super) fn on_device_delivery(
         &mut self,
         identity: Identity,
         session: Arc<Session>,
         delivery: Delivery,
     ) {
         self.deliver_to_device(&identity, delivery);
-        let full = self.full(&identity);
-        self.watch(identity, session, full);
+        let room = self.wait_if_full(&identity);
+        self.watch(identity, session, room);
     }
 
     /// If the device's outboxes are full, returns a receiver that resolves when they have room again.
-    fn full(&mut self, identity: &Identity) -> Option<oneshot::Receiver<()>> {
+    fn wait_if_full(&mut self, identity: &Identity) -> Option<oneshot::Receiver<()>> {
         let device = self.devices.get_mut(identity)?;
         let links = device.links.values().filter_map(|id| self.links.get(id));
         let waiting: usize = links.map(|link| link.outbox.len()).sum();
-        if waiting < MOST_WAITING {
+        if waiting < MAX_QUEUED_DELIVERIES {
             return None;
         }
         let (full, room) = oneshot::channel();

@@ -17,8 +17,8 @@ use crate::error;
 use crate::link::Kind;
 use crate::link::device::Device;
 
-/// Links of one device that may wait for its session or their subscription. An SDK has at most one of each of the
-/// seven kinds.
+/// Maximum number of links of one device that wait for its session or their subscription. An SDK has at most one of
+/// each of the seven kinds.
 const MAX_WAITING_LINKS: usize = 16;
 
 impl Connection {
@@ -49,8 +49,8 @@ impl Connection {
             }
             return Ok(());
         }
-        // Refused before the registry is read, so that clients without credentials cannot probe for ids.
-        // A policy's token takes time to verify, so that is left until the device's turn.
+        // Refuse before the registry is read, so that clients without credentials cannot probe for ids.
+        // A policy's token takes time to verify, so that is deferred until the device leaves the connect queue.
         if !self.grants.has_policies()
             && !self.has_endpoint_token(&identity, node)
             && matches!(
@@ -64,7 +64,7 @@ impl Connection {
         self.pending_links.insert(attaching.link, identity.clone());
         let partition = partition_of(&identity.device, self.edge.client().partition_count());
         let device = Device {
-            turn: Some((
+            queue_position: Some((
                 partition,
                 self.connect_queue.push(partition, identity.clone()),
             )),
@@ -99,15 +99,15 @@ impl Connection {
             credential = longest_lived.credential();
             device.link_signer = Some(longest_lived.signer.clone());
         }
-        device.turn = None;
+        device.queue_position = None;
         device.policy_token = policy_token;
-        let named = |name| {
+        let link_property = |name| {
             device
                 .waiting
                 .iter()
                 .find_map(|attaching| text(attaching, name))
         };
-        if let Some(chain) = named("com.microsoft:auth-chain") {
+        if let Some(chain) = link_property("com.microsoft:auth-chain") {
             options = options.auth_chain(chain);
         }
         let request = ConnectRequest {
@@ -121,7 +121,7 @@ impl Connection {
             },
             protocol: self.protocol,
             peer: self.peer.to_string(),
-            model_id: named("com.microsoft:model-id"),
+            model_id: link_property("com.microsoft:model-id"),
             clean_session: true,
             will: None,
         };
@@ -158,9 +158,9 @@ impl Connection {
                 let session = Arc::new(session);
                 device.session = Some(Arc::clone(&session));
                 if let Some(token) = device.policy_token.clone() {
-                    self.follow_renewals(Arc::clone(&session), &token);
+                    self.register_for_renewal(Arc::clone(&session), &token);
                 }
-                self.unproven_since = None;
+                self.unauthenticated_since = None;
                 let peer = &self.peer;
                 let id = &identity;
                 tracing::debug!(%peer, %id, "session attached");
@@ -189,7 +189,7 @@ impl Connection {
         self.start_work(async move {
             let next = async {
                 if let Some(room) = room {
-                    // A dropped sender means room, too.
+                    // Dropping the sender also signals free capacity.
                     let _ = room.await;
                 }
                 session.next_delivery().await
@@ -254,7 +254,9 @@ impl Connection {
         let Some((node, device)) = self.node_of(identity, &attaching) else {
             return;
         };
-        device.waiting.retain(|one| one.link != attaching.link);
+        device
+            .waiting
+            .retain(|pending| pending.link != attaching.link);
         if device.session.is_none() {
             return;
         }
@@ -268,14 +270,14 @@ impl Connection {
     fn accept_device(&mut self, identity: &Identity, node: DeviceNode, attaching: Attaching) {
         let id = attaching.link;
         let role = attaching.role;
-        let older = self
+        let previous = self
             .devices
             .get_mut(identity)
             .and_then(|device| device.links.remove(&(node, role)));
-        if let Some(older) = older {
+        if let Some(previous) = previous {
             let stolen = Refusal::new(ErrorCode::LinkCreationConflict, "another link took over");
-            let _ = self.engine.detach(older, Some(error::error(&stolen)));
-            self.links.remove(&older);
+            let _ = self.engine.detach(previous, Some(error::error(&stolen)));
+            self.links.remove(&previous);
         }
         let kind = Kind::Device(identity.clone(), node, role);
         if self.accept(attaching, kind, None)
@@ -314,7 +316,7 @@ impl Connection {
         }
     }
 
-    /// Returns the node of a device's link, and the device if it is still here.
+    /// Returns the node of a device's link, and the device if it is still on this connection.
     fn node_of(
         &mut self,
         identity: &Identity,
@@ -343,7 +345,7 @@ impl Connection {
                 self.start_work(async move {
                     let unsubscribed = session.subscribe(move |all| all.without(channel)).await;
                     if let Err(refusal) = unsubscribed {
-                        tracing::debug!(id = %session.identity(), "not unsubscribed: {refusal}");
+                        tracing::debug!(id = %session.identity(), "cannot unsubscribe: {refusal}");
                     }
                     Done::Nothing
                 });
@@ -357,8 +359,10 @@ impl Connection {
         if let Some(identity) = self.pending_links.remove(&id)
             && let Some(device) = self.devices.get_mut(&identity)
         {
-            device.waiting.retain(|one| one.link != id);
-            if let Some((partition, number)) = device.turn.filter(|_| device.waiting.is_empty()) {
+            device.waiting.retain(|pending| pending.link != id);
+            if let Some((partition, number)) =
+                device.queue_position.filter(|_| device.waiting.is_empty())
+            {
                 self.connect_queue.remove(partition, number);
                 self.devices.remove(&identity);
             }
@@ -366,7 +370,7 @@ impl Connection {
     }
 
     fn remove_device(&mut self, identity: &Identity) -> Option<Device> {
-        self.unfollow_renewals(identity);
+        self.unregister_from_renewal(identity);
         self.devices.remove(identity)
     }
 
@@ -408,13 +412,13 @@ impl Connection {
         let peer = &self.peer;
         let id = identity;
         tracing::info!(hub = self.hub_label(), %peer, %id, "session ended: {reason}");
-        let why = error::error(&Refusal::new(reason.code(), reason.to_string()));
+        let amqp_error = error::error(&Refusal::new(reason.code(), reason.to_string()));
         for link in device.links.values() {
-            let _ = self.engine.detach(*link, Some(why.clone()));
+            let _ = self.engine.detach(*link, Some(amqp_error.clone()));
             self.links.remove(link);
         }
         for attaching in &device.waiting {
-            let _ = self.engine.refuse(attaching.link, why.clone());
+            let _ = self.engine.refuse(attaching.link, amqp_error.clone());
         }
         if let Some(session) = device.session {
             self.start_work(async move {
@@ -428,7 +432,7 @@ impl Connection {
 fn no_credential() -> Refusal {
     Refusal::new(
         ErrorCode::IotHubUnauthorized,
-        "no token for this identity was put on $cbs, and no certificate shown",
+        "no token for this identity was put on $cbs, and no certificate was presented",
     )
 }
 
@@ -439,13 +443,13 @@ fn no_link_token() -> Refusal {
     )
 }
 
-/// A property of an attach as text. An empty one counts as absent.
+/// Returns a link property as a string. An empty one counts as absent.
 fn text(attaching: &Attaching, name: &str) -> Option<String> {
     let text = attaching.properties.as_ref()?.get(name)?.as_text()?;
     (!text.is_empty()).then(|| text.to_owned())
 }
 
-/// A property of an attach as a number.
+/// Returns a link property as an integer.
 pub(super) fn number(attaching: &Attaching, name: &str) -> Option<i64> {
     let value: &Value = attaching.properties.as_ref()?.get(name)?;
     i64::try_from(value.as_integer()?).ok()

@@ -59,7 +59,7 @@ pub(crate) enum Done {
     /// A twin response is ready.
     Twin {
         identity: Identity,
-        answer: Bytes,
+        response: Bytes,
         request: Held,
     },
     /// The hub applied, or failed to apply, the client's outcome for a delivery.
@@ -70,7 +70,7 @@ pub(crate) enum Done {
         result: Result<(), Refusal>,
     },
     /// A device's password was checked.
-    Proved {
+    PasswordVerified {
         identity: Identity,
         token: String,
         result: Result<Verified, Refusal>,
@@ -79,7 +79,7 @@ pub(crate) enum Done {
     Token {
         to: ReplyTo,
         /// The status to return on success.
-        accepted: i32,
+        success_status: i32,
         identity: Identity,
         token: String,
         result: Result<Verified, Refusal>,
@@ -90,10 +90,10 @@ pub(crate) enum Done {
         refused: Vec<(Identity, Refusal)>,
     },
     /// A response is ready.
-    Answer {
+    Response {
         service: Service,
         to: ReplyTo,
-        answer: Bytes,
+        response: Bytes,
     },
     /// Events were read.
     Page {
@@ -108,7 +108,7 @@ pub(crate) enum Done {
         result: Result<Box<Reader>, HubError>,
     },
     /// A reader lost its lease.
-    Evicted { link: LinkId, why: HubError },
+    Evicted { link: LinkId, reason: HubError },
     /// A service queue was polled. A message is returned as its lock token and encoded sections.
     ServiceQueue {
         link: LinkId,
@@ -118,7 +118,7 @@ pub(crate) enum Done {
     RegistrantChecked(Result<Applicant, roost_provisioning::Error>),
     /// A provisioning response is ready.
     RegistrationServed(Box<Served>),
-    /// The hub has looked for the key of a request's JWT.
+    /// The lookup of the signing key for a request's JWT finished.
     SigningKey(Box<DelayedRequest>, Result<(), Refusal>),
     /// The connection's hub was deleted.
     HubDeleted(Refusal),
@@ -165,7 +165,7 @@ impl Connection {
                 identity,
                 session,
                 delivery,
-            } => self.for_device(identity, session, delivery),
+            } => self.on_device_delivery(identity, session, delivery),
             Done::Ended {
                 identity,
                 epoch,
@@ -178,44 +178,44 @@ impl Connection {
             } => self.outcome(link, delivery, result),
             Done::Twin {
                 identity,
-                answer,
+                response,
                 request,
-            } => self.twin_message(&identity, answer, Some(request)),
+            } => self.twin_message(&identity, response, Some(request)),
             Done::Settled {
                 link,
                 delivery,
                 state,
                 result,
             } => self.settled(link, delivery, state, result),
-            Done::Proved {
+            Done::PasswordVerified {
                 identity,
                 token,
                 result,
-            } => self.proved(identity, token, result),
+            } => self.on_password_verified(identity, token, result),
             Done::Token {
                 to,
-                accepted,
+                success_status,
                 identity,
                 token,
                 result,
-            } => self.token_checked(to, accepted, identity, token, result),
+            } => self.on_token_checked(to, success_status, identity, token, result),
             Done::Renewed { scope, refused } => self.on_renewed(&scope, &refused),
-            Done::Answer {
+            Done::Response {
                 service,
                 to,
-                answer,
-            } => self.reply(service, to, answer),
+                response,
+            } => self.reply(service, to, response),
             Done::Page {
                 link,
                 follower,
                 result,
-            } => self.page(link, follower, result),
+            } => self.on_page(link, follower, result),
             Done::LeaseAcquired {
                 attaching,
                 grant,
                 result,
             } => self.on_lease_acquired(*attaching, *grant, result),
-            Done::Evicted { link, why } => self.on_evicted(link, why),
+            Done::Evicted { link, reason } => self.on_evicted(link, reason),
             Done::ServiceQueue { link, result } => self.service_queue_polled(link, result),
             Done::RegistrantChecked(result) => self.on_registrant_checked(result),
             Done::RegistrationServed(served) => self.on_registration_served(*served),

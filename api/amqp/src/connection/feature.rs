@@ -1,4 +1,4 @@
-//! The features that a device reaches over AMQP, one to a file, and their handlers in both directions. Each has a row
+//! Dispatches device messages and hub deliveries to feature handlers. Each feature has its own module and a row
 //! in the table of [`DeviceNode`]s.
 
 mod devicebound;
@@ -26,10 +26,10 @@ impl Connection {
     ) {
         match node {
             DeviceNode::Events => self.on_telemetry(identity, message, held),
-            // Admits no sending link.
+            // Devices cannot send to this node.
             DeviceNode::DeviceBound => {}
-            DeviceNode::Methods => self.on_method_answer(identity, message),
-            DeviceNode::Streams => self.on_stream_answer(identity, message),
+            DeviceNode::Methods => self.on_method_response(identity, message),
+            DeviceNode::Streams => self.on_stream_response(identity, message),
             DeviceNode::Twin => self.on_twin_request(identity, message, held),
         }
     }

@@ -1,4 +1,4 @@
-//! The end of a connection.
+//! Connection shutdown.
 
 use futures::{FutureExt as _, StreamExt as _};
 use roost_edge::Departure;
@@ -15,11 +15,11 @@ impl Connection {
         let peer = &self.peer;
         self.is_clean = by == Side::Client && error.is_none();
         if let Some(error) = &error {
-            let who = if by == Side::Client { "client" } else { "hub" };
-            let why = error.description.as_deref().unwrap_or("no description");
+            let side = if by == Side::Client { "client" } else { "hub" };
+            let description = error.description.as_deref().unwrap_or("no description");
             let condition = error.condition.to_string();
             self.set_close_cause(format_args!(
-                "the {who} closed the connection: {why:.200} ({condition:.100})"
+                "the {side} closed the connection: {description:.200} ({condition:.100})"
             ));
         }
         match (by, error) {
@@ -27,19 +27,19 @@ impl Connection {
                 if self.open.is_none() {
                     metrics::refused("Protocol");
                 }
-                let why = error.description.unwrap_or_default();
-                tracing::warn!(hub = self.hub_label(), %peer, condition = %error.condition, "connection ended: {why}");
+                let description = error.description.unwrap_or_default();
+                tracing::warn!(hub = self.hub_label(), %peer, condition = %error.condition, "connection ended: {description}");
             }
             (Side::Client, Some(error)) => {
-                let why = error.description.unwrap_or_default();
-                let why: String = why.chars().take(200).collect();
-                tracing::info!(hub = self.hub_label(), %peer, condition = %error.condition, "connection closed by the client: {why}");
+                let description = error.description.unwrap_or_default();
+                let description: String = description.chars().take(200).collect();
+                tracing::info!(hub = self.hub_label(), %peer, condition = %error.condition, "connection closed by the client: {description}");
             }
             (_, None) => tracing::debug!(%peer, "connection closed"),
         }
     }
 
-    /// Sets why the connection ends, for each of its devices.
+    /// Records the close cause in every device session.
     pub(super) fn set_close_cause(&self, cause: impl std::fmt::Display) {
         for session in self
             .devices
@@ -52,7 +52,7 @@ impl Connection {
 
     /// Detaches all device sessions.
     pub(super) async fn finish(&mut self) {
-        let how = if self.is_clean {
+        let departure = if self.is_clean {
             Departure::Clean
         } else {
             Departure::Lost
@@ -64,7 +64,7 @@ impl Connection {
         self.links.clear();
         let sessions = self.devices.drain();
         let sessions = sessions.filter_map(|(_, device)| device.session);
-        let detached = sessions.map(|session| async move { session.detach(how).await });
+        let detached = sessions.map(|session| async move { session.detach(departure).await });
         futures::future::join_all(detached).await;
     }
 }

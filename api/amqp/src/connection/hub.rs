@@ -49,7 +49,7 @@ impl Connection {
         }
         match self.edge.for_request(&self.host, Some(token)) {
             Ok(edge) => self.bind(edge),
-            // A device's token waits for the cluster to be formed, with its first hub.
+            // The cluster has not formed yet, so a device's token waits for the first hub.
             Err(_) if self.edge.all_hubs().is_empty() => self.bind(self.edge.clone()),
             Err(refusal) => return Err(refusal),
         }
@@ -88,10 +88,10 @@ impl Connection {
     pub(super) fn check_same_hub(&self, host: &str) -> Result<(), Refusal> {
         match self.edge.named_exclusively(host) {
             Some(other) if self.is_bound && other.unit().id() != self.edge.unit().id() => {
-                let own = self.edge.hub_label();
+                let bound = self.edge.hub_label();
                 let other = other.hub_label();
                 let reason = format!(
-                    "the connection's credentials are for another hub: {own:?}, not {other:?}"
+                    "the connection's credentials are for another hub: {bound:?}, not {other:?}"
                 );
                 Err(Refusal::new(ErrorCode::IotHubUnauthorized, reason))
             }

@@ -43,30 +43,30 @@ impl Connection {
 
     pub(super) fn serve_management(&mut self, to: ReplyTo, message: &Message) {
         let name = property(message, "name").unwrap_or_default().to_owned();
-        let shown = self.accept_inline_token(message);
-        let asked = self.authorize_management(&name, shown);
-        let asked =
-            asked.and_then(|()| parse_subject(message, self.edge.client().partition_count()));
-        match asked {
+        let inline_result = self.accept_inline_token(message);
+        let authorized = self.authorize_management(&name, inline_result);
+        let parsed =
+            authorized.and_then(|()| parse_subject(message, self.edge.client().partition_count()));
+        match parsed {
             Ok(subject) => {
                 let hub = self.edge.client().clone();
                 self.start_work(async move {
-                    let answer = match read_properties(&hub, &name, subject).await {
-                        Ok(map) => to.answer(200, "OK", &Value::Map(map)),
-                        Err(error) => refused(&to, &Refusal::from(error)),
+                    let response = match read_properties(&hub, &name, subject).await {
+                        Ok(map) => to.response(200, "OK", &Value::Map(map)),
+                        Err(error) => error_response(&to, &Refusal::from(error)),
                     };
-                    Done::Answer {
+                    Done::Response {
                         service: Service::Management,
                         to,
-                        answer,
+                        response,
                     }
                 });
             }
             Err(refusal) => {
                 let peer = &self.peer;
                 tracing::info!(hub = self.hub_label(), %peer, code = %refusal.code(), "management request refused: {refusal}");
-                let answer = refused(&to, &refusal);
-                self.reply(Service::Management, to, answer);
+                let response = error_response(&to, &refusal);
+                self.reply(Service::Management, to, response);
             }
         }
     }
@@ -78,8 +78,8 @@ impl Connection {
         delivery: &Delivery,
         held: Held,
     ) -> Option<(ReplyTo, Message)> {
-        let read = Message::decode(&delivery.payload);
-        let state = match &read {
+        let decoded = Message::decode(&delivery.payload);
+        let state = match &decoded {
             Ok(_) => DeliveryState::Accepted,
             Err(error) => {
                 let peer = &self.peer;
@@ -91,7 +91,7 @@ impl Connection {
         // Fails only if the link is gone.
         let _ = self.engine.settle(delivery.link, delivery.delivery, state);
         let session = self.links.get(&delivery.link)?.session;
-        let message = read.ok()?;
+        let message = decoded.ok()?;
         Some((ReplyTo::of(session, &message, held), message))
     }
 
@@ -107,9 +107,9 @@ impl Connection {
         }
         let subject = Subject::of(token)?;
         self.bind_by_token(token)?;
-        self.check_room(&subject)?;
+        self.check_token_limit(&subject)?;
         match subject {
-            Subject::Policy(scope) => self.policy_put(scope, token.to_owned()),
+            Subject::Policy(scope) => self.put_policy_token(scope, token.to_owned()),
             Subject::Device(_) => Err(Refusal::new(
                 ErrorCode::IotHubUnauthorizedAccess,
                 "a device token grants no access to the event stream",
@@ -117,16 +117,22 @@ impl Connection {
         }
     }
 
-    /// Authorizes a management request. An invalid inline token (`shown`) is ignored if an earlier token grants access.
-    fn authorize_management(&self, name: &str, shown: Result<(), Refusal>) -> Result<(), Refusal> {
-        if !self.grants.has_policies() && shown.as_ref().is_err_and(Refusal::is_misdirected) {
-            return shown;
+    /// Authorizes a management request. An invalid inline token (`inline_result`) is ignored if an earlier token grants
+    /// access.
+    fn authorize_management(
+        &self,
+        name: &str,
+        inline_result: Result<(), Refusal>,
+    ) -> Result<(), Refusal> {
+        if !self.grants.has_policies() && inline_result.as_ref().is_err_and(Refusal::is_misdirected)
+        {
+            return inline_result;
         }
         self.check_stream(name)?;
         let grant = self.authorize_link(&[name, "$management"], Action::ReadEvents);
         grant
             .map(drop)
-            .map_err(|refusal| shown.err().unwrap_or(refusal))
+            .map_err(|refusal| inline_result.err().unwrap_or(refusal))
     }
 
     pub(super) fn check_stream(&self, name: &str) -> Result<(), Refusal> {
@@ -139,18 +145,18 @@ impl Connection {
             return Err(Refusal::new(ErrorCode::ServiceUnavailable, reason));
         }
         let hub = self.edge.hub();
-        let known_to = self.grants.has_policies().then_some(&hub);
-        Err(entity::no_stream(name, known_to))
+        let disclosed_hub = self.grants.has_policies().then_some(&hub);
+        Err(entity::no_stream(name, disclosed_hub))
     }
 }
 
-pub(super) fn refused(to: &ReplyTo, refusal: &Refusal) -> bytes::Bytes {
+pub(super) fn error_response(to: &ReplyTo, refusal: &Refusal) -> bytes::Bytes {
     let code = refusal.code();
     let status = match code {
         ErrorCode::PartitionNotFound => 404,
         code => i32::from(code.http_status()),
     };
-    to.answer(status, &format!("{}: {refusal}", code.name()), &Value::Null)
+    to.response(status, &format!("{}: {refusal}", code.name()), &Value::Null)
 }
 
 fn parse_subject(message: &Message, partitions: u16) -> Result<ManagementSubject, Refusal> {
@@ -161,9 +167,9 @@ fn parse_subject(message: &Message, partitions: u16) -> Result<ManagementSubject
     match property(message, "type") {
         Some("com.microsoft:eventhub") => Ok(ManagementSubject::Stream),
         Some("com.microsoft:partition") => {
-            let own = message.application_properties.as_ref();
-            let asked = own.and_then(|own| own.get("partition"));
-            let name = asked.and_then(text).unwrap_or_default();
+            let properties = message.application_properties.as_ref();
+            let value = properties.and_then(|properties| properties.get("partition"));
+            let name = value.and_then(text).unwrap_or_default();
             let number = name.parse().ok().map(PartitionId);
             let partition = number.ok_or_else(|| entity::no_partition(&name, partitions))?;
             entity::check_partition(partition, partitions)?;
@@ -191,8 +197,8 @@ async fn read_properties(
                 .string("created_at", Value::Timestamp(0))
                 .string("partition_count", i32::from(count))
                 .string("partition_ids", Array::strings(ids))
-                // Required by the Go client: azure-sdk-for-go, `azeventhubs/mgmt.go` (`newEventHubProperties`). Above 1
-                // stands for replication between regions.
+                // Required by the Go client: azure-sdk-for-go, `azeventhubs/mgmt.go` (`newEventHubProperties`). A value
+                // above 1 means replication between regions.
                 .string("georeplication_factor", 1_i32))
         }
         ManagementSubject::Partition(partition) => {
@@ -205,7 +211,7 @@ async fn read_properties(
 fn partition_map(name: &str, partition: PartitionId, info: PartitionInfo) -> Map {
     let last = last_sequence(info);
     let begin = i64::try_from(info.begin_sequence.get()).unwrap_or(i64::MAX);
-    let at = info.last_enqueued_at.unwrap_or(Timestamp::NEVER);
+    let enqueued_at = info.last_enqueued_at.unwrap_or(Timestamp::NEVER);
     Map::new()
         .string("name", name)
         .string("type", "com.microsoft:partition")
@@ -219,7 +225,7 @@ fn partition_map(name: &str, partition: PartitionId, info: PartitionInfo) -> Map
         .string("last_enqueued_offset", last.to_string())
         .string(
             "last_enqueued_time_utc",
-            Value::Timestamp(i64::try_from(at.as_millis()).unwrap_or(i64::MAX)),
+            Value::Timestamp(i64::try_from(enqueued_at.as_millis()).unwrap_or(i64::MAX)),
         )
         .string(
             "is_partition_empty",

@@ -8,7 +8,7 @@ use roost_edge::{Credential, Refusal};
 use roost_model::{ErrorCode, Identity, SymmetricKey, encode_resource, sign};
 use roost_provisioning::{DeviceAddress, SILENCE_TIMEOUT};
 
-use super::cbs::proved;
+use super::cbs::verify_candidates;
 use super::{Connection, Done, REVALIDATION_INTERVAL};
 use crate::codec::performative::{AmqpError, condition};
 use crate::codec::sasl::SaslCode;
@@ -24,13 +24,13 @@ impl Connection {
     /// Verifies the client's SASL credentials.
     pub(super) fn authenticate(&mut self, credentials: Credentials) {
         match credentials {
-            // A token follows, or the links are refused.
+            // Links are refused until the client puts a token.
             Credentials::Anonymous => self.engine.authenticate(SaslCode::Ok),
             Credentials::External { .. } if self.grants.has_certificates() => {
                 // The certificate is verified when a device attaches.
                 self.engine.authenticate(SaslCode::Ok);
             }
-            Credentials::External { .. } => self.authenticated(Err(Refusal::new(
+            Credentials::External { .. } => self.finish_sasl(Err(Refusal::new(
                 ErrorCode::IotHubUnauthorized,
                 "EXTERNAL without a client certificate",
             ))),
@@ -45,22 +45,24 @@ impl Connection {
             }
             Credentials::Plain {
                 authcid, password, ..
-            } => self.plain(&authcid, password.0),
+            } => self.authenticate_plain(&authcid, password.0),
         }
     }
 
     /// Handles SASL PLAIN: `{policy}@sas.root.{hub}` or `{device}@sas.{hub}` with a token, or a policy name with its
     /// key.
-    fn plain(&mut self, authcid: &str, password: String) {
+    fn authenticate_plain(&mut self, authcid: &str, password: String) {
         let subject = Subject::of(&password);
         if subject.is_ok()
             && let Err(refusal) = self.bind_by_token(&password)
         {
-            return self.authenticated(Err(refusal));
+            return self.finish_sasl(Err(refusal));
         }
-        let kept = match subject {
-            Ok(Subject::Device(bearer)) => return self.prove(bearer, password),
-            Ok(Subject::Policy(scope)) => self.grants.keep_policy(&self.edge, password, scope),
+        let stored = match subject {
+            Ok(Subject::Device(bearer)) => return self.verify_device_password(bearer, password),
+            Ok(Subject::Policy(scope)) => {
+                self.grants.insert_policy_token(&self.edge, password, scope)
+            }
             Err(refusal) => {
                 let policy = authcid.split('@').next().unwrap_or(authcid);
                 let key = SymmetricKey::from_base64(&password).map_err(|_| refusal);
@@ -71,20 +73,22 @@ impl Connection {
                     let resource = encode_resource(&edge.hub(), &[]);
                     let expires_at = edge.now().saturating_add(KEY_LIFETIME);
                     let token = sign(&resource, &key, expires_at, Some(policy));
-                    self.grants.keep_policy(edge, token, Scope::all(policy))
+                    self.grants
+                        .insert_policy_token(edge, token, Scope::all(policy))
                 })
             }
         };
-        self.authenticated(kept);
+        self.finish_sasl(stored);
     }
 
     /// Starts verifying a device's password at its partition leader.
-    fn prove(&self, bearer: Bearer, token: String) {
+    fn verify_device_password(&self, bearer: Bearer, token: String) {
         let edge = self.edge.clone();
         let candidates = self.candidates(bearer, &token);
         self.start_work(async move {
-            let (identity, result) = proved(&edge, candidates, &token, Instant::now()).await;
-            Done::Proved {
+            let (identity, result) =
+                verify_candidates(&edge, candidates, &token, Instant::now()).await;
+            Done::PasswordVerified {
                 identity,
                 token,
                 result,
@@ -92,23 +96,24 @@ impl Connection {
         });
     }
 
-    pub(super) fn proved(
+    pub(super) fn on_password_verified(
         &mut self,
         identity: Identity,
         token: String,
         result: Result<Verified, Refusal>,
     ) {
         self.record_failure(&identity, &result);
-        let kept = result.map(|verified| self.grants.keep_device(identity, token, verified));
-        self.authenticated(kept);
+        let stored =
+            result.map(|verified| self.grants.insert_device_token(identity, token, verified));
+        self.finish_sasl(stored);
     }
 
     /// Completes the SASL exchange with `result`.
-    fn authenticated(&mut self, result: Result<(), Refusal>) {
+    fn finish_sasl(&mut self, result: Result<(), Refusal>) {
         let code = match result {
             Ok(()) => {
                 self.by_password = true;
-                self.unproven_since = None;
+                self.unauthenticated_since = None;
                 SaslCode::Ok
             }
             Err(refusal) => {
@@ -126,14 +131,14 @@ impl Connection {
         self.engine.authenticate(code);
     }
 
-    /// When [`on_deadline`](Connection::on_deadline) or a revalidation is due.
+    /// Returns when [`on_deadline`](Connection::on_deadline) or a revalidation is due.
     pub(super) fn deadline(&self) -> Instant {
         let mut next = self.engine.next_deadline();
         // This is a hot path and a gateway has tens of thousands of links, so do not scan them.
         if self.grants.has_policies() || !self.grants.endpoints.is_empty() || self.by_password {
             next = next.min(self.last_revalidation + REVALIDATION_INTERVAL);
         }
-        match self.unproven_since {
+        match self.unauthenticated_since {
             Some(since) => next.min(since + self.proof_timeout()),
             None => next,
         }
@@ -149,17 +154,17 @@ impl Connection {
     }
 
     pub(super) fn restart_proof_timeout(&mut self) {
-        self.unproven_since = Some(Instant::now());
+        self.unauthenticated_since = Some(Instant::now());
     }
 
     pub(super) fn on_deadline(&mut self) {
         let now = Instant::now();
         self.engine.on_deadline(now);
         let overdue = |since: Instant| now >= since + self.proof_timeout();
-        if self.unproven_since.is_some_and(overdue) {
-            self.unproven_since = None;
+        if self.unauthenticated_since.is_some_and(overdue) {
+            self.unauthenticated_since = None;
             let description = match self.applicant() {
-                Some(_) => "the device that registers has made no request for a minute",
+                Some(_) => "the provisioning device has made no request for a minute",
                 None => "the client did not authenticate in time (amqp.proof_timeout)",
             };
             self.close(AmqpError::new(condition::CONNECTION_FORCED, description));
@@ -168,7 +173,7 @@ impl Connection {
 
     /// Limits the sessions of an unauthenticated client.
     pub(super) fn session_begun(&mut self) {
-        let is_unauthenticated = self.unproven_since.is_some();
+        let is_unauthenticated = self.unauthenticated_since.is_some();
         if is_unauthenticated && self.engine.sessions() > limits::MAX_UNPROVEN_SESSIONS {
             let description = "there are too many sessions for an unauthenticated client";
             self.close(AmqpError::new(
@@ -179,11 +184,11 @@ impl Connection {
     }
 
     /// Closes the connection from this side.
-    pub(super) fn close(&mut self, why: AmqpError) {
+    pub(super) fn close(&mut self, error: AmqpError) {
         let peer = &self.peer;
-        let condition = &why.condition;
-        let text = why.description.as_deref().unwrap_or_default();
+        let condition = &error.condition;
+        let text = error.description.as_deref().unwrap_or_default();
         tracing::info!(hub = self.hub_label(), %peer, %condition, "connection closed: {text}");
-        self.engine.close(Instant::now(), Some(why));
+        self.engine.close(Instant::now(), Some(error));
     }
 }

@@ -96,11 +96,11 @@ impl Connection {
             }
             Some(_) => {
                 return refused(
-                    "a device that registers has no links but those of its registration",
+                    "a provisioning device may attach only the links of its registration",
                 );
             }
             None if self.is_bound || !self.links.is_empty() => {
-                return refused("a device registers on a connection of its own");
+                return refused("provisioning requires a separate connection");
             }
             None => {
                 let credential = self.grants.certificate();
@@ -139,7 +139,7 @@ impl Connection {
         let correlation = message
             .properties
             .as_ref()
-            .and_then(|all| all.correlation_id.clone());
+            .and_then(|properties| properties.correlation_id.clone());
         to.correlation = correlation.or(to.correlation.take());
         self.start_work(async move {
             let result = match property(&message, "iotdps-operation-type") {
@@ -166,8 +166,8 @@ impl Connection {
         match result {
             Ok(reply) => {
                 self.outcome(link, delivery, Ok(()));
-                let answer = answer(&to, &reply);
-                self.reply(Service::Registration, to, answer);
+                let response = response(&to, &reply);
+                self.reply(Service::Registration, to, response);
             }
             Err(refused) => {
                 let body = self
@@ -191,7 +191,7 @@ fn body_of(body: &Body) -> Vec<u8> {
     }
 }
 
-fn answer(to: &ReplyTo, reply: &Reply) -> Bytes {
+fn response(to: &ReplyTo, reply: &Reply) -> Bytes {
     let message = Message {
         properties: Some(Properties {
             correlation_id: to.correlation.clone(),

@@ -1,7 +1,7 @@
 //! Delivers the event stream to back ends.
 //!
 //! ```text
-//!  credit ─► read up to 512 events ─► buffer ─► deliveries, as far as credit and socket go
+//!  credit ─► read up to 512 events ─► buffer ─► deliveries, limited by credit and output buffer
 //!               ▲                        │
 //!               └── the next page, while the last is sent
 //! ```
@@ -25,7 +25,7 @@ use crate::message::{ReaderInfo, event, reader_info};
 use crate::selector;
 use crate::{entity, metrics};
 
-/// How long a read waits for events to come.
+/// How long a read waits for new events.
 const POLL_TIMEOUT: Duration = Duration::from_secs(20);
 
 impl Connection {
@@ -36,9 +36,9 @@ impl Connection {
     ) -> Result<(), Refusal> {
         self.check_stream(&node.entity)?;
         let path = events_path(node);
-        let level = number(&attaching, "com.microsoft:epoch");
+        let owner_level = number(&attaching, "com.microsoft:epoch");
         // An owner level evicts other readers.
-        let action = if level.is_some() {
+        let action = if owner_level.is_some() {
             Action::ConsumeEvents
         } else {
             Action::ReadEvents
@@ -63,7 +63,9 @@ impl Connection {
                 // Resolve the start first, so that an invalid position evicts no other reader and `@latest` is fixed
                 // before the link is accepted.
                 let from = hub.resolve_start(partition, from).await?;
-                let lease = hub.acquire_lease(partition, &group, level, &name).await?;
+                let lease = hub
+                    .acquire_lease(partition, &group, owner_level, &name)
+                    .await?;
                 let progress = hub.track_reader(&group, partition, from);
                 let follower = hub.follower(partition, from, PAGE);
                 Ok(Reader::new(
@@ -88,14 +90,14 @@ impl Connection {
     ) {
         let reader = match result {
             Ok(reader) => reader,
-            Err(failed) => return self.refuse(&attaching, &failed.into()),
+            Err(error) => return self.refuse(&attaching, &error.into()),
         };
         let id = attaching.link;
-        let displaced = reader.lease.evicted();
+        let evicted = reader.lease.evicted();
         if self.accept(attaching, Kind::Events(reader), Some(grant)) {
             self.start_work(async move {
-                match displaced.await {
-                    Some(why) => Done::Evicted { link: id, why },
+                match evicted.await {
+                    Some(reason) => Done::Evicted { link: id, reason },
                     None => Done::Nothing,
                 }
             });
@@ -134,8 +136,8 @@ impl Connection {
                 Err(error) => {
                     let sequence = stored.sequence;
                     tracing::error!(partition = %reader.partition, %sequence, %error, "an event cannot be read");
-                    let why = Refusal::new(ErrorCode::ServerError, error.to_string());
-                    return self.end_link(id, &why);
+                    let reason = Refusal::new(ErrorCode::ServerError, error.to_string());
+                    return self.end_link(id, &reason);
                 }
             };
             let head = reader.info.map(|info| {
@@ -182,7 +184,7 @@ impl Connection {
         });
     }
 
-    pub(super) fn page(
+    pub(super) fn on_page(
         &mut self,
         id: LinkId,
         follower: Box<EventFollower>,
@@ -206,17 +208,17 @@ impl Connection {
                 reader.buffer.extend(page.events);
                 self.pump(id);
             }
-            Err(failed) if failed.is_transient() => self.read(id),
-            Err(failed) => self.end_link(id, &failed.into()),
+            Err(error) if error.is_transient() => self.read(id),
+            Err(error) => self.end_link(id, &error.into()),
         }
     }
 
     /// Detaches a reader that lost its lease to another reader or to the reader limit.
-    pub(super) fn on_evicted(&mut self, id: LinkId, why: HubError) {
+    pub(super) fn on_evicted(&mut self, id: LinkId, reason: HubError) {
         if self.links.contains_key(&id) {
             let peer = &self.peer;
-            tracing::info!(hub = self.hub_label(), %peer, "a reader has lost its lease: {why}");
-            self.end_link(id, &why.into());
+            tracing::info!(hub = self.hub_label(), %peer, "a reader has lost its lease: {reason}");
+            self.end_link(id, &reason.into());
         }
     }
 }
@@ -224,8 +226,9 @@ impl Connection {
 /// Returns the reader's name, which competing readers see in their errors.
 fn name_of(attaching: &Attaching) -> &str {
     let properties = attaching.properties.as_ref();
-    let own = properties.and_then(|all| all.get("com.microsoft:receiver-name"));
-    let own = own.and_then(|name| name.as_text());
-    own.filter(|name| !name.is_empty())
+    let receiver_name = properties.and_then(|all| all.get("com.microsoft:receiver-name"));
+    let receiver_name = receiver_name.and_then(|name| name.as_text());
+    receiver_name
+        .filter(|name| !name.is_empty())
         .unwrap_or(&attaching.name)
 }

@@ -37,7 +37,7 @@ impl Connection {
             _ => Incoming::None,
         };
         match incoming {
-            Incoming::Request(Service::Cbs) => self.token_put(delivery, held),
+            Incoming::Request(Service::Cbs) => self.on_put_token(delivery, held),
             Incoming::Request(Service::Management) => self.on_management_request(delivery, held),
             Incoming::Request(Service::Registration) => {
                 self.on_registration_request(delivery, held)

@@ -11,7 +11,7 @@ use roost_model::Identity;
 use super::{Connection, Done};
 use crate::grants::{PolicyToken, Scope};
 
-/// Renewals that start together.
+/// The number of renewals that start together.
 const BATCH: usize = 64;
 /// How long a batch holds back the next one: a partition without a leader must not let the sessions of others expire.
 const BATCH_TIMEOUT: Duration = Duration::from_millis(100);
@@ -22,7 +22,7 @@ const RETRY_INTERVAL: Duration = Duration::from_millis(250);
 
 impl Connection {
     /// Registers a new session for renewal whenever its policy token is replaced.
-    pub(super) fn follow_renewals(&mut self, session: Arc<Session>, token: &Arc<PolicyToken>) {
+    pub(super) fn register_for_renewal(&mut self, session: Arc<Session>, token: &Arc<PolicyToken>) {
         let scope = &token.scope;
         let identity = session.identity().clone();
         let newest = self.grants.policy_token(scope);
@@ -32,7 +32,7 @@ impl Connection {
     }
 
     /// Stops renewing a device that disconnects or has put its own token.
-    pub(super) fn unfollow_renewals(&mut self, identity: &Identity) {
+    pub(super) fn unregister_from_renewal(&mut self, identity: &Identity) {
         if let Some(device) = self.devices.get_mut(identity)
             && let Some(token) = device.policy_token.take()
         {
@@ -101,7 +101,7 @@ async fn renew_all(sessions: &[Weak<Arc<Session>>], token: &str) -> Vec<(Identit
     refused
 }
 
-/// Renews a session that still follows the policy's token, and returns the refusal, if any.
+/// Renews a session that still uses the policy's token, and returns the refusal, if any.
 async fn renew(session: &Weak<Arc<Session>>, token: &str) -> Option<(Identity, Refusal)> {
     let session = session.upgrade()?;
     let renewed = session.renew(Credential::Sas(token.to_owned())).await;

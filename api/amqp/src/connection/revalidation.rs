@@ -19,10 +19,10 @@ impl Connection {
         if now < self.last_revalidation + REVALIDATION_INTERVAL {
             return;
         }
-        self.grants.forget_expired(self.edge.now());
+        self.grants.remove_expired(self.edge.now());
         self.revalidate_link_tokens();
         self.revalidate_links(slice).await;
-        // Counted from the end, so that a long pass leaves time for the client.
+        // The interval starts after the pass, so that slow passes do not starve the client's traffic.
         self.last_revalidation = Instant::now();
         if !self.grants.is_empty() || !self.devices.is_empty() {
             return;
@@ -31,7 +31,7 @@ impl Connection {
             let expired = Refusal::new(ErrorCode::IotHubUnauthorized, "the password has expired");
             self.close(error::error(&expired));
         } else {
-            self.unproven_since.get_or_insert(now);
+            self.unauthenticated_since.get_or_insert(now);
         }
     }
 
@@ -61,13 +61,13 @@ impl Connection {
         let mut ended = 0_usize;
         let mut first_refusal = None;
         for id in granted {
-            let began = Instant::now();
+            let started = Instant::now();
             if let Err(refusal) = self.revalidate_link(id, &mut valid) {
                 self.end_link(id, &refusal);
                 ended += 1;
                 first_refusal.get_or_insert(refusal);
             }
-            slice.spend(began.elapsed()).await;
+            slice.spend(started.elapsed()).await;
         }
         if let Some(refusal) = first_refusal {
             let peer = &self.peer;

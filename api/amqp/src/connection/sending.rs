@@ -17,20 +17,20 @@ use crate::request::ReplyTo;
 use crate::{error, metrics};
 
 /// Maximum number of responses that wait for a reply link.
-const MAX_ORPHANS: usize = 64;
+const MAX_PENDING_RESPONSES: usize = 64;
 
 impl Connection {
     /// Restores link credit for the deliveries that the hub has released.
     pub(super) fn refill(&mut self) {
-        let mut done = self.backlog.done();
-        for (id, period) in &done {
+        let mut released = self.backlog.take_released();
+        for (id, period) in &released {
             self.share.release(*period);
             if let Some(link) = self.links.get_mut(id) {
                 link.held -= 1;
             }
         }
-        done.dedup();
-        for (id, _) in done {
+        released.dedup();
+        for (id, _) in released {
             let Some(link) = self.links.get(&id) else {
                 continue;
             };
@@ -43,7 +43,7 @@ impl Connection {
         }
     }
 
-    /// Sends what waits for credit on a link.
+    /// Resumes sending on a link that has received credit.
     pub(super) fn credit(&mut self, id: LinkId) {
         self.flush(id);
         self.poll_service_queue(id);
@@ -71,7 +71,7 @@ impl Connection {
             match self.engine.send(id, outgoing.clone()) {
                 Ok(()) => {
                     metrics::delivered(link.kind.label());
-                    if link.takes_settled {
+                    if link.sends_settled {
                         settled.push((token, DeliveryState::Accepted));
                     }
                 }
@@ -79,7 +79,7 @@ impl Connection {
                     link.outbox.push_front((outgoing, request));
                     break;
                 }
-                // As over MQTT, where properties may not fit into a topic.
+                // Reject only this message, as MQTT does when its properties do not fit into a topic.
                 Err(SendError::TooLarge) if is_devicebound(link) => {
                     settled.push((token, DeliveryState::rejected(too_large())));
                 }
@@ -107,14 +107,16 @@ impl Connection {
     }
 
     /// Sends a response on the matching reply link.
-    pub(super) fn reply(&mut self, service: Service, to: ReplyTo, answer: Bytes) {
+    pub(super) fn reply(&mut self, service: Service, to: ReplyTo, response: Bytes) {
         match self
             .replies
             .find(service, to.session, to.address.as_deref())
         {
-            Some(link) => self.send(link, Outgoing::new(answer), Some(to.request)),
+            Some(link) => self.send(link, Outgoing::new(response), Some(to.request)),
             // The reply link may not be attached yet.
-            None if self.orphans.len() < MAX_ORPHANS => self.orphans.push((service, to, answer)),
+            None if self.pending_responses.len() < MAX_PENDING_RESPONSES => {
+                self.pending_responses.push((service, to, response))
+            }
             None => {}
         }
     }

@@ -67,8 +67,8 @@ impl Connection {
                 };
                 self.send(id, outgoing, None);
             }
-            Err(refused) if !refused.is_transient() => {
-                return self.detach(id, error::error(&refused.into()));
+            Err(failure) if !failure.is_transient() => {
+                return self.detach(id, error::error(&failure.into()));
             }
             Ok(None) | Err(_) => {}
         }
@@ -85,11 +85,11 @@ async fn receive(
     Ok(match queue {
         ServiceQueue::Feedback => {
             let received = hub.receive_feedback().await?;
-            received.map(|one| (one.lock, message::feedback(name, &one)))
+            received.map(|item| (item.lock, message::feedback(name, &item)))
         }
         ServiceQueue::FileNotifications => {
             let received = hub.receive_file_notification().await?;
-            received.map(|one| (one.lock, message::file_notification(name, &one)))
+            received.map(|item| (item.lock, message::file_notification(name, &item)))
         }
     })
 }

@@ -15,28 +15,28 @@ use crate::link::device::settlement;
 use crate::link::service_queue::ServiceQueue;
 
 impl Connection {
-    /// Handles the client's outcome for the delivery with `token`. `awaited` is set if the client settles second; it is
-    /// then sent the result of the hub's settlement.
+    /// Handles the client's outcome for the delivery with `token`. `unsettled` is set if the client settles second; it
+    /// is then sent the result of the hub's settlement.
     pub(super) fn disposition(
         &mut self,
         link: LinkId,
         token: u64,
         state: Option<DeliveryState>,
-        awaited: Option<DeliveryId>,
+        unsettled: Option<DeliveryId>,
     ) {
         // A settlement without an outcome counts as released.
-        let state = match awaited {
+        let state = match unsettled {
             None => state.unwrap_or(DeliveryState::Released),
             Some(_) => match state {
                 Some(state) => state,
                 None => return,
             },
         };
-        let Some(how) = settlement(&state) else {
+        let Some(outcome) = settlement(&state) else {
             return;
         };
-        let settling = self.settle(link, token, how);
-        let Some(delivery) = awaited else {
+        let settling = self.settle(link, token, outcome);
+        let Some(delivery) = unsettled else {
             return;
         };
         self.start_work(async move {
@@ -59,13 +59,13 @@ impl Connection {
         &mut self,
         link: LinkId,
         token: u64,
-        how: Settlement,
+        outcome: Settlement,
     ) -> Option<BoxFuture<'static, Result<(), Refusal>>> {
         match &mut self.links.get_mut(&link)?.kind {
             Kind::Device(identity, DeviceNode::DeviceBound, _) => {
                 let device = self.devices.get_mut(identity)?;
                 let lock = device.settle_delivery(token)?;
-                Some(device.session.as_ref()?.settling(lock, how).boxed())
+                Some(device.session.as_ref()?.settling(lock, outcome).boxed())
             }
             Kind::ServiceQueue(state) => {
                 let queue = state.queue;
@@ -73,17 +73,17 @@ impl Connection {
                 let hub = self.edge.client().clone();
                 let settling = tokio::spawn(async move {
                     let settled = match queue {
-                        ServiceQueue::Feedback => hub.settle_feedback(lock, how).await,
+                        ServiceQueue::Feedback => hub.settle_feedback(lock, outcome).await,
                         ServiceQueue::FileNotifications => {
-                            hub.settle_file_notification(lock, how).await
+                            hub.settle_file_notification(lock, outcome).await
                         }
                     };
                     settled.inspect_err(|error| {
                         tracing::debug!(%error, ?queue, "a message to a back end was not settled");
                     })
                 });
-                let settling = settling.map_err(|stopping| {
-                    Refusal::new(ErrorCode::ServiceUnavailable, stopping.to_string())
+                let settling = settling.map_err(|join_error| {
+                    Refusal::new(ErrorCode::ServiceUnavailable, join_error.to_string())
                 });
                 Some(async move { Ok(settling.await??) }.boxed())
             }

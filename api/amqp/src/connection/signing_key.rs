@@ -1,10 +1,10 @@
-//! Delays a request whose JWT has an unknown key until the hub has looked for that key at the provider.
+//! Delays a request whose JWT has an unknown key until the hub has tried to fetch that key from the identity provider.
 
 use bytes::Bytes;
 use roost_edge::Refusal;
 
 use super::done::DelayedRequest;
-use super::management::refused;
+use super::management::error_response;
 use super::{Connection, Done};
 use crate::codec::message::Message;
 use crate::link::Service;
@@ -39,8 +39,8 @@ impl Connection {
             payload,
         } = request;
         if let Err(refusal) = result {
-            let answer = refused(&to, &refusal);
-            return self.reply(service, to, answer);
+            let response = error_response(&to, &refusal);
+            return self.reply(service, to, response);
         }
         // It was decoded once before, so this does not fail.
         let message = Message::decode(&payload).unwrap_or_default();

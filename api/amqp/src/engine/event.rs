@@ -24,7 +24,7 @@ pub enum Event {
     Opened(Box<Opened>),
     /// A session has begun on both sides.
     SessionBegun(SessionId),
-    /// A link wants to attach and waits for [`accept`](super::Engine::accept) or
+    /// The client requests a link. The host must call [`accept`](super::Engine::accept) or
     /// [`refuse`](super::Engine::refuse).
     Attaching(Box<Attaching>),
     /// A complete message has arrived.
@@ -57,7 +57,8 @@ pub enum Event {
         /// The number of deliveries that can be sent.
         available: u32,
     },
-    /// The receiver requested a drain. The host sends what it has, then calls [`drained`](super::Engine::drained).
+    /// The receiver requested a drain. The host sends its pending messages, then calls
+    /// [`drained`](super::Engine::drained).
     Drain {
         /// The link.
         link: LinkId,
@@ -108,7 +109,7 @@ pub struct Opened {
     pub container_id: String,
     /// The target host name.
     pub hostname: Option<String>,
-    /// Extensions it would use.
+    /// The extensions that the client may use if the server supports them.
     pub desired_capabilities: Symbols,
     /// Product, version, platform.
     pub properties: Option<Map>,
@@ -133,9 +134,9 @@ pub struct Attaching {
     pub snd_settle_mode: SenderSettleMode,
     /// Which end settles first.
     pub rcv_settle_mode: ReceiverSettleMode,
-    /// Bytes of the largest message that the client accepts.
+    /// The maximum message size that the client accepts, in bytes.
     pub max_message_size: Option<u64>,
-    /// Extensions it would use.
+    /// The extensions that the client may use if the server supports them.
     pub desired_capabilities: Symbols,
     /// Link properties.
     pub properties: Option<Map>,
@@ -146,13 +147,13 @@ pub struct Attaching {
 pub struct Delivery {
     /// The link it came in on.
     pub link: LinkId,
-    /// The delivery, to settle it.
+    /// The id with which to settle the delivery.
     pub delivery: DeliveryId,
     /// Its tag.
     pub tag: Bytes,
     /// Zero for an ordinary message.
     pub message_format: u32,
-    /// Whether the client awaits no outcome; there is nothing to settle then.
+    /// Whether the client has already settled the delivery and expects no outcome.
     pub settled: bool,
     /// The encoded sections. They may share a larger buffer, so copy any data that is kept for long.
     pub payload: Bytes,

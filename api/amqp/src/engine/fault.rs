@@ -15,7 +15,7 @@ pub(super) enum Scope {
     Connection,
 }
 
-/// A violation of the standard, or something that it lets us refuse.
+/// A violation of the standard, or a request that the standard allows the server to refuse.
 #[derive(Debug, Clone, PartialEq)]
 pub(super) struct Fault {
     pub(super) scope: Scope,

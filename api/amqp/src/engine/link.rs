@@ -22,7 +22,7 @@ use super::id::LinkId;
 use crate::codec::performative::{Attach, Flow};
 use crate::codec::{ReceiverSettleMode, Role, SenderSettleMode};
 
-/// One link. Nothing is kept that is not needed after the attach.
+/// The state of a link. To save memory, it holds only the fields needed after the attach.
 #[derive(Debug)]
 pub(super) struct Link {
     pub(super) id: LinkId,
@@ -113,7 +113,7 @@ impl Link {
         }
     }
 
-    /// Our attach. A `None` terminus on both sides is a refusal.
+    /// Builds our attach frame. It refuses the link unless the caller sets a source and a target.
     pub(super) fn attach(&self, pending: &PendingAttach) -> Attach {
         let delivery_count = match &self.end {
             LinkEnd::Sending(sending) => Some(sending.delivery_count()),
@@ -137,7 +137,7 @@ impl Link {
         }
     }
 
-    /// Bytes of an unfinished delivery.
+    /// Returns the size of the partially received delivery, in bytes.
     pub(super) fn assembled(&self) -> usize {
         match &self.end {
             LinkEnd::Receiving(receiving) => receiving.assembled(),

@@ -107,10 +107,10 @@ impl Output {
     ) -> bool {
         self.flush();
         let room = self.max_frame_size - frame::HEADER - TRANSFER_SIZE;
-        let left = head.len() + body.len();
-        transfer.more = left > room;
+        let remaining = head.len() + body.len();
+        transfer.more = remaining > room;
         self.buffer
-            .reserve(frame::HEADER + TRANSFER_SIZE + left.min(room));
+            .reserve(frame::HEADER + TRANSFER_SIZE + remaining.min(room));
         frame::put(&mut self.buffer, FrameKind::Amqp, channel, |out| {
             transfer.encode(out);
             let first = head.split_to(head.len().min(room));

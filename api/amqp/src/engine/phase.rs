@@ -17,7 +17,7 @@ use crate::sasl::Mechanism;
 /// The phase of the connection: the input that is expected next.
 #[derive(Debug)]
 pub(super) enum Phase {
-    /// A protocol header. Clients without SASL begin with the one of AMQP.
+    /// A protocol header. Clients without SASL begin with the AMQP header.
     Header { authenticated: bool },
     /// The choice of a mechanism.
     SaslInit,
@@ -101,7 +101,7 @@ impl Engine {
             _ => {
                 // Respond with the supported header [2.2].
                 self.output.protocol_header(ProtocolHeader::Amqp);
-                self.finish(Side::Server, framing("another protocol header"));
+                self.finish(Side::Server, framing("unsupported protocol header"));
             }
         }
         true
@@ -128,7 +128,7 @@ impl Engine {
     /// Ends the connection immediately and notifies the host.
     pub(super) fn finish(&mut self, by: Side, error: Option<AmqpError>) {
         self.phase = Phase::Finished;
-        self.forget_everything();
+        self.clear_sessions();
         self.events.push_back(Event::Closed { by, error });
     }
 
@@ -146,29 +146,29 @@ impl Engine {
         write_close(&mut self.output, error);
         self.timers.closing(now);
         self.phase = Phase::Closing;
-        self.forget_everything();
+        self.clear_sessions();
     }
 
     /// Ends an idle connection without a close frame, so that a client that was asleep reconnects. SDKs treat the
     /// standard condition, `amqp:resource-limit-exceeded` [2.4.5], as an exhausted quota and stay offline.
-    pub(super) fn give_up_on_silent_client(&mut self) {
-        let description = "nothing was received for the time of the idle-time-out";
+    pub(super) fn on_idle_timeout(&mut self) {
+        let description = "nothing was received within the idle-time-out";
         let error = AmqpError::new(condition::RESOURCE_LIMIT_EXCEEDED, description);
         self.finish(Side::Server, Some(error));
     }
 
-    pub(super) fn give_up_on_slow_client(&mut self) {
+    pub(super) fn on_handshake_timeout(&mut self) {
         if matches!(self.phase, Phase::Closing) {
-            // The host already knows about the close.
+            // The host has already initiated the close or been notified of it.
             self.phase = Phase::Finished;
             return;
         }
-        let description = "there was no open frame in time";
+        let description = "timed out waiting for the open frame";
         let error = AmqpError::new(condition::RESOURCE_LIMIT_EXCEEDED, description);
         self.finish(Side::Server, Some(error));
     }
 
-    fn forget_everything(&mut self) {
+    fn clear_sessions(&mut self) {
         self.sessions.clear();
         self.low_windows.clear();
         self.links = 0;

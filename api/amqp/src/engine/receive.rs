@@ -69,8 +69,7 @@ impl Engine {
         payload: bytes::Bytes,
     ) -> Handled {
         match self.sessions.get_mut(&channel) {
-            // Some clients detach their links after they have ended the session. Without a session
-            // there is nothing that such a frame could do.
+            // Some clients detach their links after they have ended the session. Such frames are harmless.
             None => return Ok(()),
             Some(session) if session.ending => {
                 if let Performative::End(_) = performative {
@@ -102,7 +101,7 @@ impl Engine {
         match fault.scope {
             Scope::Link(handle) => self.fail_link(channel, handle, fault.error),
             Scope::Session => self.fail_session(channel, fault.error),
-            // It is being closed already, and the host knows.
+            // The connection is already closing, so the host needs no further event.
             Scope::Connection if matches!(self.phase, Phase::Closing | Phase::Finished) => {
                 self.phase = Phase::Finished;
             }

@@ -50,7 +50,7 @@ impl Session {
         }
     }
 
-    /// Our begin.
+    /// Builds our begin frame.
     pub(super) fn begin(&self, handle_max: u32) -> Begin {
         Begin {
             remote_channel: Some(self.id.channel),
@@ -64,7 +64,7 @@ impl Session {
         }
     }
 
-    /// A flow about the session alone.
+    /// Builds a flow frame without link state.
     pub(super) fn flow(&self) -> Flow {
         Flow::session(
             self.inbound.next_incoming_id(),
@@ -124,7 +124,7 @@ impl Session {
     /// Writes queued deliveries round-robin, as far as window and credit allow.
     pub(super) fn write_waiting(&mut self, output: &mut Output, events: &mut Events) {
         for _ in 0..self.waiting.len() {
-            if self.outbound.is_shut() {
+            if self.outbound.is_window_closed() {
                 return;
             }
             let Some(handle) = self.waiting.pop_front() else {
@@ -161,11 +161,11 @@ impl Session {
                 available,
             });
         }
-        let left = sending.waits_for_window();
+        let is_blocked = sending.waits_for_window();
         if sending.finish_drain() {
             self.send_flow(Some(handle), output);
         }
-        left
+        is_blocked
     }
 }
 

@@ -61,7 +61,7 @@ impl Timers {
     /// Returns the earliest deadline.
     pub(super) fn next(&self) -> Instant {
         let idle = self.last_received + self.idle_timeout;
-        let heartbeat = self.heartbeat.map(|every| self.last_sent + every);
+        let heartbeat = self.heartbeat.map(|interval| self.last_sent + interval);
         [heartbeat, self.limit]
             .into_iter()
             .flatten()
@@ -77,7 +77,7 @@ impl Timers {
             return Some(Due::Idle);
         }
         self.heartbeat
-            .is_some_and(|every| now >= self.last_sent + every)
+            .is_some_and(|interval| now >= self.last_sent + interval)
             .then_some(Due::Heartbeat)
     }
 }

@@ -2,7 +2,7 @@
 
 use thiserror::Error;
 
-/// Always ends the connection with `amqp:connection:framing-error`.
+/// A malformed frame, which always ends the connection with `amqp:connection:framing-error`.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Error)]
 pub(crate) enum FrameError {
     #[error("a frame of {size} bytes exceeds the max-frame-size of {max_size}")]
@@ -11,8 +11,8 @@ pub(crate) enum FrameError {
     TooSmall(u32),
     #[error("a data offset of {0} lies outside of the frame")]
     DataOffset(u8),
-    #[error("there is no frame type {0}")]
+    #[error("unknown frame type {0}")]
     UnknownType(u8),
-    #[error("a frame of the wrong layer")]
+    #[error("the frame type does not match the current protocol layer")]
     WrongLayer,
 }

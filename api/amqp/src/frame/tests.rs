@@ -15,16 +15,18 @@ fn an_empty_frame_is_eight_bytes() {
 }
 
 #[test]
-fn a_frame_waits_for_its_last_byte() {
-    let mut whole = BytesMut::new();
-    put(&mut whole, FrameKind::Sasl, 7, |out| out.put_slice(b"body"));
-    for length in 0..whole.len() {
-        assert_eq!(take(&mut input(&whole[..length]), 512), Ok(None));
+fn an_incomplete_frame_is_not_returned() {
+    let mut encoded = BytesMut::new();
+    put(&mut encoded, FrameKind::Sasl, 7, |out| {
+        out.put_slice(b"body")
+    });
+    for length in 0..encoded.len() {
+        assert_eq!(take(&mut input(&encoded[..length]), 512), Ok(None));
     }
-    let frame = take(&mut whole, 512).unwrap().unwrap();
+    let frame = take(&mut encoded, 512).unwrap().unwrap();
     assert_eq!((frame.kind, frame.channel), (FrameKind::Sasl, 7));
     assert_eq!(&frame.body[..], b"body");
-    assert!(whole.is_empty());
+    assert!(encoded.is_empty());
 }
 
 #[test]

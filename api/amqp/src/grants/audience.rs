@@ -9,7 +9,7 @@ use roost_model::{Identity, SasToken};
 use super::Bearer;
 
 /// Returns the identity in `audience`, if `token` is signed with the key of a gateway's `$edgeHub` and the audience
-/// names another identity than that module and its device. The edge decides whether it is a descendant of the gateway.
+/// names an identity other than that module and its device. The edge decides whether it is a descendant of the gateway.
 pub(crate) fn on_behalf_of(token: &str, audience: &str) -> Option<Bearer> {
     let token = SasToken::parse(token).ok()?;
     if token.policy().is_some() || token.path().len() != 4 || token.id_at(3) != "$edgeHub" {
@@ -87,7 +87,7 @@ mod tests {
     }
 
     #[test]
-    fn the_audience_of_any_other_token_does_not_count() {
+    fn the_audience_of_other_tokens_is_ignored() {
         assert_eq!(target("h%2Fdevices%2Fgw", "h/devices/leaf"), None);
         assert_eq!(
             target("h%2Fdevices%2Fgw%2Fmodules%2Ffilter", "h/devices/leaf"),

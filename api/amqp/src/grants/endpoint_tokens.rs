@@ -1,7 +1,7 @@
 //! Tokens that are limited to an endpoint of a device or module, such as `devices/d/messages/events`.
 //!
-//! The leader knows only the token that a session relies on. All tokens of an identity therefore have one signer, whose
-//! revocation ends the session and with it every link.
+//! The partition leader tracks only the token that a session relies on. All tokens of an identity therefore have one
+//! signer, whose revocation ends the session and with it every link.
 
 use std::collections::HashMap;
 use std::sync::Arc;
@@ -22,7 +22,7 @@ pub(crate) struct EndpointToken {
     pub(crate) signer: Signer,
 }
 
-/// The newest token for each node, of the identities that have put a token for an endpoint.
+/// The newest endpoint token for each identity and AMQP node.
 #[derive(Debug, Default)]
 pub(crate) struct EndpointTokens(HashMap<Identity, HashMap<DeviceNode, Arc<EndpointToken>>>);
 
@@ -110,7 +110,7 @@ impl EndpointTokens {
             && tokens.all(|(node, token)| covered.contains(node) || token.expires_at <= expires_at)
     }
 
-    pub(super) fn forget_expired(&mut self, now: Timestamp) {
+    pub(super) fn remove_expired(&mut self, now: Timestamp) {
         self.0.retain(|_, tokens| {
             tokens.retain(|_, token| token.is_valid(now));
             !tokens.is_empty()
@@ -167,7 +167,7 @@ mod tests {
         );
         assert!(tokens.outlasts_others(&identity, &["messages".to_owned()], Timestamp(15)));
         assert!(!tokens.outlasts_others(&identity, &["twin".to_owned()], Timestamp(15)));
-        tokens.forget_expired(Timestamp(20));
+        tokens.remove_expired(Timestamp(20));
         assert!(tokens.is_empty());
     }
 }

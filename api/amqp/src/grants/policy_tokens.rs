@@ -83,7 +83,7 @@ impl PolicyTokens {
         newest_first.filter_map(|number| self.by_number.get(&number))
     }
 
-    pub(super) fn forget_expired(&mut self, now: Timestamp) {
+    pub(super) fn remove_expired(&mut self, now: Timestamp) {
         let before = self.len();
         self.by_number.retain(|_, token| token.expires_at > now);
         if self.len() < before {
@@ -129,7 +129,7 @@ mod tests {
         }
         assert_eq!(candidates(&tokens, "devices"), ["a 10", "b 20"]);
         assert_eq!(tokens.by_path.len(), 2);
-        tokens.forget_expired(Timestamp(10));
+        tokens.remove_expired(Timestamp(10));
         assert_eq!(candidates(&tokens, "devices"), ["b 20"]);
         assert_eq!((tokens.by_scope.len(), tokens.by_path.len()), (1, 1));
     }

@@ -79,7 +79,7 @@ impl<S> Renewals<S> {
         Some(round)
     }
 
-    /// Keeps a session of the running round for the next one, too.
+    /// Schedules a session for renewal again in the next round.
     pub(crate) fn retry(&mut self, scope: &Scope, identity: &Identity) {
         self.update(scope, |group| {
             group.outdated.extend(group.current.remove_entry(identity));
@@ -90,7 +90,7 @@ impl<S> Renewals<S> {
         self.update(scope, |group| group.is_renewing = false);
     }
 
-    /// Changes a group, and drops it if nothing is left of it.
+    /// Updates a group, and removes it once it is empty and idle.
     fn update(&mut self, scope: &Scope, change: impl FnOnce(&mut Group<S>)) {
         let Some(group) = self.groups.get_mut(scope) else {
             return;
@@ -142,7 +142,7 @@ mod tests {
     }
 
     #[test]
-    fn a_removed_session_leaves_the_running_round_and_nothing_behind() {
+    fn removing_a_session_cancels_its_renewal_and_frees_its_state() {
         let mut renewals = Renewals::new();
         let scope = Scope::all("gateway");
         renewals.insert(&scope, "a".parse().unwrap(), 'a', true);

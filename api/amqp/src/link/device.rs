@@ -1,4 +1,4 @@
-//! A device on a connection: its session, and what its links have open.
+//! A device on a connection: its session, links and pending operations.
 
 use std::collections::{HashMap, VecDeque};
 use std::sync::Arc;
@@ -20,10 +20,10 @@ const MAX_SETTLED: usize = 64;
 /// A device with attached or pending links on this connection.
 #[derive(Debug, Default)]
 pub(crate) struct Device {
-    /// None while it attaches.
+    /// The hub session, or `None` while the device is connecting.
     pub(crate) session: Option<Arc<Session>>,
     /// Its partition and number in the queue, while it waits for its turn to connect.
-    pub(crate) turn: Option<(PartitionId, u64)>,
+    pub(crate) queue_position: Option<(PartitionId, u64)>,
     /// The policy's token, if it connected with one and has put none of its own since.
     pub(crate) policy_token: Option<Arc<PolicyToken>>,
     /// Set if it connected with a token for an endpoint. Each link then needs a token of this signer that covers it.
@@ -41,7 +41,7 @@ pub(crate) struct Device {
     /// Stream requests that await a response, with their correlation ids.
     pub(crate) streams: Vec<([u8; 16], StreamReply)>,
     pub(crate) next_token: u64,
-    /// Deliveries for a link that is about to attach: the hub learns of the subscription first.
+    /// Deliveries for a link that is about to attach: the subscription takes effect before the link is accepted.
     pub(crate) early: Vec<Delivery>,
     /// Resolves when the device's earlier events are in the hub's queue. Later ones wait for it, to preserve order.
     pub(crate) queued: Option<oneshot::Receiver<()>>,
@@ -55,7 +55,7 @@ impl Device {
         self.links.get(&(node, Role::Receiver)).copied()
     }
 
-    /// Forgets a link, and the state that ends with it.
+    /// Removes a link and its pending requests.
     pub(crate) fn remove_link(&mut self, node: DeviceNode, role: Role) {
         self.links.remove(&(node, role));
         self.full = None;
@@ -85,7 +85,7 @@ impl Device {
     }
 
     /// Returns whether the client has the message under this lock, or has settled it.
-    pub(crate) fn knows_lock(&self, lock: LockToken) -> bool {
+    pub(crate) fn has_seen_lock(&self, lock: LockToken) -> bool {
         self.messages.values().any(|held| *held == lock) || self.settled.contains(&lock)
     }
 
@@ -125,13 +125,13 @@ mod tests {
         let mut device = Device::default();
         for token in 0..=MAX_SETTLED as u64 {
             device.messages.insert(token, lock(token));
-            assert!(device.knows_lock(lock(token)));
+            assert!(device.has_seen_lock(lock(token)));
             assert_eq!(device.settle_delivery(token), Some(lock(token)));
             assert_eq!(device.settle_delivery(token), None);
         }
-        assert!(!device.knows_lock(lock(0)));
-        assert!(device.knows_lock(lock(1)));
+        assert!(!device.has_seen_lock(lock(0)));
+        assert!(device.has_seen_lock(lock(1)));
         // An abandoned message comes again under another lock.
-        assert!(!device.knows_lock(LockToken::new(1, 0, 2)));
+        assert!(!device.has_seen_lock(LockToken::new(1, 0, 2)));
     }
 }

@@ -76,7 +76,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn an_answer_takes_the_best_link_that_is_left() {
+    fn a_response_uses_the_best_remaining_link() {
         let own = SessionId::for_test(0);
         let other = SessionId::for_test(1);
         let best_first = [

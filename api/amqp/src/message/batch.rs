@@ -13,7 +13,7 @@ pub(crate) const BATCH_FORMAT: u32 = 0x8001_3700;
 ///
 /// # Errors
 /// [`InvalidContent`] for the first invalid message, which fails the whole batch.
-pub(crate) fn unfold(
+pub(crate) fn decode_events(
     message_format: u32,
     payload: &Bytes,
     limit: usize,
@@ -31,7 +31,7 @@ pub(crate) fn unfold(
     }
     messages
         .iter()
-        .map(|one| content(&Message::decode(one)?))
+        .map(|section| content(&Message::decode(section)?))
         .collect()
 }
 
@@ -41,25 +41,25 @@ mod tests {
     use crate::codec::Encode as _;
 
     #[test]
-    fn a_batch_is_as_many_events_as_it_has_sections() {
-        let one = |text: &'static str| Message::data(text.as_bytes()).to_bytes();
+    fn a_batch_yields_one_event_per_section() {
+        let section = |text: &'static str| Message::data(text.as_bytes()).to_bytes();
         let batch = Message {
-            body: Body::Data(vec![one("a"), one("b")]),
+            body: Body::Data(vec![section("a"), section("b")]),
             ..Message::default()
         };
-        let events = unfold(BATCH_FORMAT, &batch.to_bytes(), 2).unwrap();
+        let events = decode_events(BATCH_FORMAT, &batch.to_bytes(), 2).unwrap();
         let bodies: Vec<_> = events.iter().map(|event| &event.body[..]).collect();
         assert_eq!(bodies, [b"a", b"b"]);
-        let refused = unfold(BATCH_FORMAT, &batch.to_bytes(), 1).unwrap_err();
+        let refused = decode_events(BATCH_FORMAT, &batch.to_bytes(), 1).unwrap_err();
         assert_eq!(refused, InvalidContent::TooMany(1));
         // Without the format the sections are the body.
-        let event = unfold(0, &Message::data(&b"a"[..]).to_bytes(), 2).unwrap();
+        let event = decode_events(0, &Message::data(&b"a"[..]).to_bytes(), 2).unwrap();
         assert_eq!(event.len(), 1);
     }
 
     #[test]
-    fn a_batch_of_something_else_is_refused() {
+    fn a_batch_with_a_malformed_message_is_refused() {
         let batch = Message::data(&b"no message"[..]);
-        assert!(unfold(BATCH_FORMAT, &batch.to_bytes(), 2).is_err());
+        assert!(decode_events(BATCH_FORMAT, &batch.to_bytes(), 2).is_err());
     }
 }

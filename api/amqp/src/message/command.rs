@@ -17,21 +17,21 @@ const ACKNOWLEDGE: &str = "iothub-ack";
 pub(crate) struct Addressed {
     pub(crate) to: Identity,
     /// The fallback if `to` does not exist. Set when the sender's id encoding is unknown.
-    pub(crate) otherwise: Option<Identity>,
+    pub(crate) fallback: Option<Identity>,
 }
 
 impl Addressed {
     fn read(to: &str, ids: Option<Ids>) -> Option<Addressed> {
         let read = |ids| message_target(to, ids);
-        let (to, otherwise) = match ids {
+        let (to, fallback) = match ids {
             Some(ids) => (read(ids)?, None),
             None => match (read(Ids::Plain), read(Ids::Encoded)) {
                 (Some(plain), decoded) => (plain, decoded),
                 (None, decoded) => (decoded?, None),
             },
         };
-        let otherwise = otherwise.filter(|other| *other != to);
-        Some(Addressed { to, otherwise })
+        let fallback = fallback.filter(|other| *other != to);
+        Some(Addressed { to, fallback })
     }
 }
 
@@ -90,7 +90,7 @@ pub(crate) fn command(
 }
 
 fn remove_property(properties: &mut Vec<(String, Option<String>)>, name: &str) -> Option<String> {
-    let at = properties.iter().position(|(known, _)| known == name)?;
+    let at = properties.iter().position(|(key, _)| key == name)?;
     properties.remove(at).1
 }
 
@@ -100,13 +100,13 @@ mod tests {
     use crate::codec::message::{MessageId, Properties};
     use crate::codec::{Encode as _, Map};
 
-    fn encoded(to: &str, own: Map) -> Bytes {
+    fn encoded(to: &str, app_properties: Map) -> Bytes {
         let message = Message {
             properties: Some(Properties {
                 to: Some(to.to_owned()),
                 ..Properties::default()
             }),
-            application_properties: Some(own),
+            application_properties: Some(app_properties),
             ..Message::data(&b"go"[..])
         };
         message.to_bytes()
@@ -114,37 +114,34 @@ mod tests {
 
     #[test]
     fn a_command_carries_its_recipient_and_feedback_mode() {
-        let own = Map::new().string("iothub-ack", "full").string("k", "v");
-        let bytes = encoded("/devices/a%2Bb/messages/devicebound", own);
+        let app_properties = Map::new().string("iothub-ack", "full").string("k", "v");
+        let bytes = encoded("/devices/a%2Bb/messages/devicebound", app_properties);
         let (addressed, draft) = command(&bytes, Some(Ids::Encoded)).unwrap();
         assert_eq!(addressed.to.to_string(), "a+b");
         assert_eq!(draft.acknowledge, Acknowledge::Full);
         assert_eq!(draft.expires_at, None);
         assert_eq!(draft.content.properties.len(), 1);
         assert_eq!(draft.content.body, "go");
-        assert!(
-            draft.content.system.is_empty(),
-            "`to` is the hub's to write"
-        );
+        assert!(draft.content.system.is_empty(), "only the hub sets `to`");
     }
 
     #[test]
     fn an_id_is_decoded_for_senders_that_encode_it() {
         let read = |ids| {
             let addressed = Addressed::read("/devices/a%3Ab/messages/devicebound", ids).unwrap();
-            let otherwise = addressed.otherwise.map(|other| other.to_string());
-            (addressed.to.to_string(), otherwise)
+            let fallback = addressed.fallback.map(|other| other.to_string());
+            (addressed.to.to_string(), fallback)
         };
         assert_eq!(read(Some(Ids::Encoded)), ("a:b".into(), None));
         assert_eq!(read(Some(Ids::Plain)), ("a%3Ab".into(), None));
         assert_eq!(read(None), ("a%3Ab".into(), Some("a:b".into())));
         let plain = Addressed::read("/devices/ab/messages/devicebound", None).unwrap();
-        assert_eq!(plain.otherwise, None);
+        assert_eq!(plain.fallback, None);
     }
 
     #[test]
     fn control_characters_in_system_properties_are_refused_as_over_https() {
-        let with = |id: &str, correlation: &str| {
+        let command_with_ids = |id: &str, correlation: &str| {
             let message = Message {
                 properties: Some(Properties {
                     to: Some("/devices/d/messages/devicebound".to_owned()),
@@ -161,15 +158,15 @@ mod tests {
             ("a\u{9b}2J", "c", "message-id"),
             ("a", "c\n", "correlation-id"),
         ] {
-            let refusal = with(id, correlation).unwrap_err();
+            let refusal = command_with_ids(id, correlation).unwrap_err();
             assert_eq!(refusal.code(), ErrorCode::ArgumentInvalid);
             assert!(refusal.to_string().contains(name), "{refusal}");
         }
-        assert!(with("a b-1:é", "c").is_ok());
+        assert!(command_with_ids("a b-1:é", "c").is_ok());
     }
 
     #[test]
-    fn a_command_to_nobody_or_with_another_acknowledgement_is_refused() {
+    fn an_invalid_recipient_or_feedback_mode_is_refused() {
         let to = "/devices/d/messages/devicebound";
         for bytes in [
             encoded("/devices/d", Map::new()),

@@ -53,7 +53,7 @@ const NAMED: [SystemProperty; 7] = [
     SystemProperty::CorrelationContext,
 ];
 
-/// Reads a message.
+/// Converts a message to an event.
 ///
 /// # Errors
 /// [`InvalidContent`]
@@ -63,7 +63,7 @@ pub(crate) fn content(message: &Message) -> Result<Event, InvalidContent> {
         ..Event::default()
     };
     if let Some(properties) = &message.properties {
-        standard(&mut event, properties)?;
+        copy_standard_properties(&mut event, properties)?;
     }
     if let Some(annotations) = &message.message_annotations {
         for property in NAMED {
@@ -72,13 +72,16 @@ pub(crate) fn content(message: &Message) -> Result<Event, InvalidContent> {
             }
         }
     }
-    if let Some(own) = &message.application_properties {
-        application(&mut event, own)?;
+    if let Some(app_properties) = &message.application_properties {
+        copy_application_properties(&mut event, app_properties)?;
     }
     Ok(event)
 }
 
-fn standard(event: &mut Event, properties: &Properties) -> Result<(), InvalidContent> {
+fn copy_standard_properties(
+    event: &mut Event,
+    properties: &Properties,
+) -> Result<(), InvalidContent> {
     let mut set = |property, value: Option<String>| {
         if let Some(value) = value {
             event.system.push((property, value));
@@ -121,8 +124,11 @@ fn standard(event: &mut Event, properties: &Properties) -> Result<(), InvalidCon
     Ok(())
 }
 
-fn application(event: &mut Event, own: &Map) -> Result<(), InvalidContent> {
-    for (name, value) in &own.0 {
+fn copy_application_properties(
+    event: &mut Event,
+    app_properties: &Map,
+) -> Result<(), InvalidContent> {
+    for (name, value) in &app_properties.0 {
         let name = name.as_text().ok_or(InvalidContent::Name)?;
         let text = match value {
             Value::Null => None,
@@ -140,13 +146,13 @@ fn body(body: &Body) -> Result<Bytes, InvalidContent> {
     match body {
         Body::Empty => Ok(Bytes::new()),
         Body::Data(sections) => Ok(match sections.as_slice() {
-            [one] => one.clone(),
+            [single] => single.clone(),
             several => {
-                let mut whole = BytesMut::new();
+                let mut joined = BytesMut::new();
                 for section in several {
-                    whole.extend_from_slice(section);
+                    joined.extend_from_slice(section);
                 }
-                whole.freeze()
+                joined.freeze()
             }
         }),
         Body::Sequence(_) => Err(InvalidContent::Body),
@@ -159,7 +165,7 @@ fn body(body: &Body) -> Result<Bytes, InvalidContent> {
     }
 }
 
-/// An id of any type as text: ids are text everywhere else.
+/// Converts a message id to a string, the only id type that the hub stores.
 pub(super) fn id(id: &MessageId) -> String {
     match id {
         MessageId::String(text) => text.clone(),
@@ -183,7 +189,7 @@ fn time(milliseconds: i64, name: &'static str) -> Result<String, InvalidContent>
     Ok(text)
 }
 
-/// A simple value as text; none for others.
+/// Formats a scalar value as a string. Returns `None` for unsupported types.
 pub(crate) fn text(value: &Value) -> Option<String> {
     Some(match value {
         Value::String(text) => text.clone(),
@@ -191,7 +197,7 @@ pub(crate) fn text(value: &Value) -> Option<String> {
         Value::Boolean(flag) => flag.to_string(),
         Value::Float(number) => number.to_string(),
         Value::Double(number) => number.to_string(),
-        Value::Char(one) => one.to_string(),
+        Value::Char(single) => single.to_string(),
         Value::Uuid(bytes) => Uuid::from_bytes(*bytes).to_string(),
         Value::Binary(bytes) => binary(bytes),
         Value::Timestamp(at) => time(*at, "timestamp").ok()?,
@@ -202,7 +208,7 @@ pub(crate) fn text(value: &Value) -> Option<String> {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::codec::{Encode as _, Timestamp as Moment};
+    use crate::codec::{Encode as _, Timestamp as AmqpTimestamp};
 
     #[test]
     fn every_section_is_mapped_to_the_event() {
@@ -212,7 +218,7 @@ mod tests {
                 correlation_id: Some(MessageId::Uuid([1; 16])),
                 user_id: Some(Bytes::from_static(b"me")),
                 content_type: Some("application/json".into()),
-                absolute_expiry_time: Some(Moment(1_795_248_000_000)),
+                absolute_expiry_time: Some(AmqpTimestamp(1_795_248_000_000)),
                 ..Properties::default()
             }),
             message_annotations: Some(Map::new().symbol("iothub-interface-id", "urn:x")),
@@ -236,13 +242,14 @@ mod tests {
         assert_eq!(system(SystemProperty::OutputName), Some("out"));
         let expiry = system(SystemProperty::AbsoluteExpiryTime).unwrap();
         assert!(expiry.starts_with("2026-11-21T08:00:00"), "{expiry}");
-        let own = [("a", Some("b")), ("n", Some("5")), ("none", None)];
-        let own = own.map(|(name, value)| (name.to_owned(), value.map(str::to_owned)));
-        assert_eq!(event.properties, own);
+        let app_properties = [("a", Some("b")), ("n", Some("5")), ("none", None)];
+        let app_properties =
+            app_properties.map(|(name, value)| (name.to_owned(), value.map(str::to_owned)));
+        assert_eq!(event.properties, app_properties);
     }
 
     #[test]
-    fn a_body_is_bytes_in_whatever_section() {
+    fn data_and_value_bodies_become_bytes() {
         let of = |body| {
             let message = Message {
                 body,
@@ -273,7 +280,7 @@ mod tests {
     fn a_time_before_1970_is_refused() {
         let message = Message {
             properties: Some(Properties {
-                creation_time: Some(Moment(-1)),
+                creation_time: Some(AmqpTimestamp(-1)),
                 ..Properties::default()
             }),
             ..Message::default()

@@ -4,7 +4,7 @@ use bytes::Bytes;
 use roost_edge::ReceivedMessage;
 use roost_model::{Acknowledge, Identity};
 
-use super::sections::{application, moment, properties};
+use super::sections::{application, properties, timestamp_value};
 use crate::codec::message::{Body, Message};
 use crate::codec::{Encode as _, Map, Value};
 
@@ -19,19 +19,19 @@ pub(crate) fn devicebound(identity: &Identity, message: &ReceivedMessage) -> Byt
         ),
     });
     let annotations = Map::new()
-        .symbol("iothub-enqueuedtime", moment(message.enqueued_at))
+        .symbol("iothub-enqueuedtime", timestamp_value(message.enqueued_at))
         .symbol("iothub-deliverycount", message.delivery_count)
         .symbol("x-opt-sequence-number", message.sequence)
         .symbol("x-opt-lock-token", Value::Uuid(*message.lock.as_bytes()));
-    let mut own = application(&message.content);
+    let mut app_properties = application(&message.content);
     if message.acknowledge != Acknowledge::None {
-        let map = own.take().unwrap_or_default();
-        own = Some(map.string("iothub-ack", message.acknowledge.name()));
+        let map = app_properties.take().unwrap_or_default();
+        app_properties = Some(map.string("iothub-ack", message.acknowledge.name()));
     }
     let sections = Message {
         message_annotations: Some(annotations),
         properties: Some(standard),
-        application_properties: own,
+        application_properties: app_properties,
         // An empty message is one empty section: some clients fail without any.
         body: Body::Data(vec![message.content.body.clone()]),
         ..Message::default()
@@ -47,7 +47,7 @@ mod tests {
     use crate::codec::message::MessageId;
 
     #[test]
-    fn an_sdk_finds_everything_where_it_looks() {
+    fn fields_are_in_the_sections_that_sdks_expect() {
         let received = ReceivedMessage {
             lock: LockToken::new(5, 2, 9),
             sequence: 5,
@@ -75,9 +75,12 @@ mod tests {
         assert_eq!(found("x-opt-sequence-number"), Value::Ulong(5));
         let lock = Value::Uuid(*received.lock.as_bytes());
         assert_eq!(found("x-opt-lock-token"), lock);
-        let own = message.application_properties.unwrap();
-        assert_eq!(own.get("k").unwrap().as_text(), Some("v"));
-        assert_eq!(own.get("iothub-ack").unwrap().as_text(), Some("full"));
+        let app_properties = message.application_properties.unwrap();
+        assert_eq!(app_properties.get("k").unwrap().as_text(), Some("v"));
+        assert_eq!(
+            app_properties.get("iothub-ack").unwrap().as_text(),
+            Some("full")
+        );
         assert_eq!(message.body, Body::Data(vec![Bytes::new()]));
     }
 }

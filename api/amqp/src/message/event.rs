@@ -4,7 +4,7 @@ use bytes::{Bytes, BytesMut};
 use roost_actors::client::{PartitionInfo, StoredEvent};
 use roost_model::{RecordError, SystemProperty, Timestamp};
 
-use super::sections::{application, moment, properties};
+use super::sections::{application, properties, timestamp_value};
 use crate::codec::message::{Body, Message};
 use crate::codec::{Encode as _, Map, Value};
 
@@ -38,7 +38,7 @@ pub(crate) fn event(stored: &StoredEvent) -> Result<Bytes, RecordError> {
     let mut annotations = Map::new()
         .symbol("x-opt-sequence-number", long(sequence))
         .symbol("x-opt-offset", sequence.to_string())
-        .symbol("x-opt-enqueued-time", moment(stored.enqueued_at))
+        .symbol("x-opt-enqueued-time", timestamp_value(stored.enqueued_at))
         .symbol("iothub-connection-device-id", identity.device.to_string());
     if let Some(module) = &identity.module {
         annotations = annotations.symbol("iothub-connection-module-id", module.to_string());
@@ -49,7 +49,7 @@ pub(crate) fn event(stored: &StoredEvent) -> Result<Bytes, RecordError> {
             "iothub-connection-auth-generation-id",
             record.generation().to_string(),
         )
-        .symbol("iothub-enqueuedtime", moment(stored.enqueued_at))
+        .symbol("iothub-enqueuedtime", timestamp_value(stored.enqueued_at))
         .symbol("iothub-message-source", record.kind().name());
     for property in ANNOTATED {
         if let Some(value) = event.system_property(property) {
@@ -75,9 +75,12 @@ pub(crate) fn reader_info(at: ReaderInfo) -> Bytes {
         .symbol("last_enqueued_offset", last.to_string())
         .symbol(
             "last_enqueued_time_utc",
-            moment(info.last_enqueued_at.unwrap_or(Timestamp::NEVER)),
+            timestamp_value(info.last_enqueued_at.unwrap_or(Timestamp::NEVER)),
         )
-        .symbol("runtime_info_retrieval_time_utc", moment(retrieved_at));
+        .symbol(
+            "runtime_info_retrieval_time_utc",
+            timestamp_value(retrieved_at),
+        );
     let message = Message {
         delivery_annotations: Some(annotations),
         body: Body::Empty,
@@ -128,7 +131,7 @@ mod tests {
     }
 
     #[test]
-    fn a_reader_finds_what_the_hub_vouches_for_in_the_annotations() {
+    fn hub_assigned_properties_are_annotations() {
         let bytes = event(&stored(&Event {
             system: vec![(SystemProperty::InterfaceId, "urn:x".into())],
             properties: vec![("k".into(), Some("v".into())), ("n".into(), None)],
@@ -136,7 +139,7 @@ mod tests {
         }))
         .unwrap();
         let message = Message::decode(&bytes).unwrap();
-        assert_eq!(message.properties, None, "nothing of it was set");
+        assert_eq!(message.properties, None, "no standard property was set");
         let annotations = message.message_annotations.unwrap();
         let found = |name| annotations.get(name).unwrap().clone();
         assert_eq!(found("x-opt-sequence-number"), Value::Long(41));
@@ -146,8 +149,8 @@ mod tests {
         assert_eq!(found("iothub-connection-module-id"), "m".into());
         assert_eq!(found("iothub-message-source"), "Telemetry".into());
         assert_eq!(found("iothub-interface-id"), "urn:x".into());
-        let own = message.application_properties.unwrap();
-        assert_eq!(own.get("n"), Some(&Value::Null));
+        let app_properties = message.application_properties.unwrap();
+        assert_eq!(app_properties.get("n"), Some(&Value::Null));
         assert_eq!(message.body, Body::Data(vec![Bytes::from_static(b"b")]));
     }
 

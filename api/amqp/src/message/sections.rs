@@ -4,10 +4,10 @@ use bytes::Bytes;
 use roost_model::{Event, SystemProperty, Timestamp};
 
 use crate::codec::message::{MessageId, Properties};
-use crate::codec::{Map, Symbol, Timestamp as Moment, Value};
+use crate::codec::{Map, Symbol, Timestamp as AmqpTimestamp, Value};
 
 /// Converts a hub timestamp to an AMQP value.
-pub(super) fn moment(at: Timestamp) -> Value {
+pub(super) fn timestamp_value(at: Timestamp) -> Value {
     Value::Timestamp(milliseconds(at))
 }
 
@@ -23,7 +23,7 @@ pub(super) fn properties(event: &Event) -> Option<Properties> {
     let symbol = |property| text(property).map(Symbol::from);
     let time = |property| {
         let at = Timestamp::parse_iso(event.system_property(property)?).ok()?;
-        Some(Moment(milliseconds(at)))
+        Some(AmqpTimestamp(milliseconds(at)))
     };
     let properties = Properties {
         message_id: id(SystemProperty::MessageId),

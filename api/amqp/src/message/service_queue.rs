@@ -6,7 +6,7 @@ use roost_model::file::FileNotification;
 use roost_model::{FeedbackRecord, HubName, LockToken, Timestamp};
 use serde_json::{Value as Json, json};
 
-use super::sections::moment;
+use super::sections::timestamp_value;
 use crate::codec::message::{Message, Properties};
 use crate::codec::{Encode as _, Map, Value};
 
@@ -49,7 +49,7 @@ pub(crate) fn file_notification(hub: &HubName, received: &ReceivedFileNotificati
 
 fn sections(hub: &HubName, delivery: &Delivery, content_type: &'static str, body: &Json) -> Bytes {
     let annotations = Map::new()
-        .symbol("iothub-enqueuedtime", moment(delivery.enqueued_at))
+        .symbol("iothub-enqueuedtime", timestamp_value(delivery.enqueued_at))
         .symbol("iothub-deliverycount", delivery.count)
         .symbol("x-opt-lock-token", Value::Uuid(*delivery.lock.as_bytes()));
     let message = Message {

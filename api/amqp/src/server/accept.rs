@@ -16,8 +16,8 @@ use crate::connection::{self, Peer};
 use crate::metrics;
 
 /// A failure to read the tunnel preface.
-enum NoPreface {
-    Wrong(PrefaceError),
+enum ReadPrefaceError {
+    Invalid(PrefaceError),
     /// The peer disconnected before the preface was complete.
     Gone,
 }
@@ -27,8 +27,8 @@ impl Server {
         // Most AMQP traffic consists of small responses.
         let _ = socket.set_nodelay(true);
         self.context.edge.wait_for_admission().await;
-        let limit = self.context.config.handshake_timeout;
-        let accepted = tokio::time::timeout(limit, async {
+        let timeout = self.context.config.handshake_timeout;
+        let accepted = tokio::time::timeout(timeout, async {
             let arrival = self
                 .context
                 .edge
@@ -40,7 +40,7 @@ impl Server {
         let (peer, socket) = match accepted.await {
             Ok(Ok((arrival, Ok(socket)))) => (arrival.client, socket),
             Ok(Ok((arrival, Err(error)))) => return refuse(&arrival, &error),
-            // port scanners and health checks
+            // Port scanners and health checks cause this.
             Ok(Err(ArrivalError::Gone(_))) => {
                 return tracing::debug!(%peer, "connection closed before its TLS handshake");
             }
@@ -53,10 +53,10 @@ impl Server {
                 return tracing::warn!(%peer, "TLS handshake took too long");
             }
         };
-        let shown = socket.get_ref().1.peer_certificates();
-        let certificates = match shown.filter(|shown| !shown.is_empty()) {
+        let presented = socket.get_ref().1.peer_certificates();
+        let certificates = match presented.filter(|presented| !presented.is_empty()) {
             None => None,
-            Some(shown) => match CertificateChain::new(shown) {
+            Some(presented) => match CertificateChain::new(presented) {
                 Ok(chain) => Some(chain),
                 Err(error) => {
                     metrics::refused("Certificates");
@@ -74,8 +74,8 @@ impl Server {
     }
 
     pub(super) async fn over_web_socket(&self, mut socket: UnixStream) {
-        let limit = self.context.config.handshake_timeout;
-        let read = tokio::time::timeout(limit, preface(&mut socket)).await;
+        let timeout = self.context.config.handshake_timeout;
+        let read = tokio::time::timeout(timeout, preface(&mut socket)).await;
         match read {
             Ok(Ok((Preface { peer, chain }, rest))) => {
                 let peer = Peer {
@@ -91,11 +91,11 @@ impl Server {
                 let context = Arc::clone(&self.context);
                 connection::serve(socket, context, peer, self.shutdown.clone()).await;
             }
-            Ok(Err(NoPreface::Wrong(error))) => {
+            Ok(Err(ReadPrefaceError::Invalid(error))) => {
                 metrics::refused("Preface");
                 tracing::warn!("tunnelled connection refused: {error}");
             }
-            Ok(Err(NoPreface::Gone)) | Err(_) => {}
+            Ok(Err(ReadPrefaceError::Gone)) | Err(_) => {}
         }
     }
 }
@@ -104,7 +104,7 @@ impl Server {
 fn refuse(arrival: &Arrival, error: &std::io::Error) {
     let peer = arrival.client;
     match error.kind() {
-        // port scanners and health checks
+        // Port scanners and health checks cause this.
         ErrorKind::UnexpectedEof | ErrorKind::ConnectionReset => {
             tracing::debug!(%peer, "connection closed during the TLS handshake");
         }
@@ -116,16 +116,20 @@ fn refuse(arrival: &Arrival, error: &std::io::Error) {
 }
 
 /// Reads the preface of a tunnelled connection; also returns the bytes that were read beyond it.
-async fn preface(socket: &mut (impl AsyncRead + Unpin)) -> Result<(Preface, BytesMut), NoPreface> {
+async fn preface(
+    socket: &mut (impl AsyncRead + Unpin),
+) -> Result<(Preface, BytesMut), ReadPrefaceError> {
     let mut bytes = BytesMut::new();
     loop {
-        if let Some((preface, length)) = Preface::parse(&bytes).map_err(NoPreface::Wrong)? {
+        if let Some((preface, length)) =
+            Preface::parse(&bytes).map_err(ReadPrefaceError::Invalid)?
+        {
             bytes.advance(length);
             return Ok((preface, bytes));
         }
         match socket.read_buf(&mut bytes).await {
             Ok(count) if count > 0 => {}
-            _ => return Err(NoPreface::Gone),
+            _ => return Err(ReadPrefaceError::Gone),
         }
     }
 }

@@ -60,7 +60,7 @@ mod tests {
     use super::*;
 
     #[tokio::test]
-    async fn a_taken_address_is_named_with_what_to_do() {
+    async fn a_bind_error_names_the_address_and_a_remedy() {
         let config = |listen| AmqpConfig {
             listen,
             ..AmqpConfig::default()

@@ -30,14 +30,14 @@ const MAX_FIFO_WAIT: Duration = Duration::from_secs(1);
 /// The queue in which new connections wait.
 #[derive(Debug)]
 pub(super) struct Admission {
-    line: Mutex<Pace>,
-    /// The queue of connections that have exceeded [`MAX_FIFO_WAIT`]. Only one of them at a time waits for `line`.
+    limiter: Mutex<Pacer>,
+    /// The queue of connections that have exceeded [`MAX_FIFO_WAIT`]. Only one of them at a time waits for `limiter`.
     overflow: Mutex<()>,
 }
 
 /// A rate limiter whose interval follows the load.
 #[derive(Debug)]
-struct Pace {
+struct Pacer {
     origin: Instant,
     rate: Gcra,
     interval: Duration,
@@ -48,7 +48,7 @@ struct Pace {
 impl Admission {
     pub(super) fn new() -> Admission {
         Admission {
-            line: Mutex::new(Pace {
+            limiter: Mutex::new(Pacer {
                 origin: Instant::now(),
                 rate: Gcra::default(),
                 interval: MIN_INTERVAL,
@@ -60,30 +60,30 @@ impl Admission {
     /// Waits for a slot. A cancelled waiter uses none.
     pub(super) async fn wait(&self, runtime: &Handle) {
         let _waiting = metrics::Waiting::begin();
-        let mut pace = self.turn().await;
-        let due = pace.due();
+        let mut pacer = self.lock_limiter().await;
+        let due = pacer.due();
         if due > Instant::now() {
             // Sleeps on the hub's runtime, so that the delay measures its load as well as the caller's.
             let _ = runtime.spawn(sleep_until(due)).await;
-            pace.adapt(due.elapsed());
+            pacer.adapt(due.elapsed());
         }
-        pace.rate.charge(pace.interval, pace.origin.elapsed());
+        pacer.rate.charge(pacer.interval, pacer.origin.elapsed());
     }
 
-    async fn turn(&self) -> MutexGuard<'_, Pace> {
-        if let Ok(pace) = timeout(MAX_FIFO_WAIT, self.line.lock()).await {
-            return pace;
+    async fn lock_limiter(&self) -> MutexGuard<'_, Pacer> {
+        if let Ok(pacer) = timeout(MAX_FIFO_WAIT, self.limiter.lock()).await {
+            return pacer;
         }
-        let _first = self.overflow.lock().await;
-        self.line.lock().await
+        let _overflow_guard = self.overflow.lock().await;
+        self.limiter.lock().await
     }
 }
 
-// === impl Pace ===
+// === impl Pacer ===
 
-impl Pace {
-    fn adapt(&mut self, late: Duration) {
-        self.interval = if late > MAX_TIMER_DELAY {
+impl Pacer {
+    fn adapt(&mut self, timer_delay: Duration) {
+        self.interval = if timer_delay > MAX_TIMER_DELAY {
             (self.interval * 2).clamp(MAX_INTERVAL / 8, MAX_INTERVAL)
         } else {
             (self.interval * 7 / 8).max(MIN_INTERVAL)
@@ -102,17 +102,21 @@ mod tests {
     #[tokio::test(start_paused = true)]
     async fn connections_are_paced_after_the_initial_burst() {
         let admission = Admission::new();
-        let begin = Instant::now();
+        let started = Instant::now();
         for _ in 0..BURST {
             admission.wait(&Handle::current()).await;
         }
-        assert_eq!(begin.elapsed(), Duration::ZERO, "a few need not wait");
+        assert_eq!(
+            started.elapsed(),
+            Duration::ZERO,
+            "a burst should not be delayed"
+        );
         for _ in 0..1_000 {
             admission.wait(&Handle::current()).await;
         }
-        let took = begin.elapsed();
-        assert!(took >= Duration::from_millis(99), "{took:?}");
-        assert!(took <= Duration::from_millis(110), "{took:?}");
+        let elapsed = started.elapsed();
+        assert!(elapsed >= Duration::from_millis(99), "{elapsed:?}");
+        assert!(elapsed <= Duration::from_millis(110), "{elapsed:?}");
     }
 
     #[tokio::test(start_paused = true)]
@@ -124,40 +128,40 @@ mod tests {
             admission.wait(&runtime).await;
             order.borrow_mut().push(name);
         };
-        let blocked = admission.line.lock().await;
-        let late = async {
+        let blocked = admission.limiter.lock().await;
+        let late_arrival = async {
             tokio::time::sleep(2 * MAX_FIFO_WAIT).await;
             tokio::join!(biased; wait("new"), async { drop(blocked) });
         };
-        tokio::join!(biased; wait("first"), wait("second"), late);
+        tokio::join!(biased; wait("first"), wait("second"), late_arrival);
         assert_eq!(*order.borrow(), ["first", "new", "second"]);
     }
 
     #[test]
     fn the_rate_drops_under_load_and_then_recovers() {
-        let mut pace = Admission::new().line.into_inner();
+        let mut pacer = Admission::new().limiter.into_inner();
         for _ in 0..5 {
-            pace.adapt(2 * MAX_TIMER_DELAY);
+            pacer.adapt(2 * MAX_TIMER_DELAY);
         }
-        assert_eq!(pace.interval, MAX_INTERVAL);
+        assert_eq!(pacer.interval, MAX_INTERVAL);
         for _ in 0..250 {
-            pace.rate.charge(pace.interval, Duration::ZERO);
+            pacer.rate.charge(pacer.interval, Duration::ZERO);
         }
-        assert_eq!(pace.rate.due(), Duration::from_secs(1));
+        assert_eq!(pacer.rate.due(), Duration::from_secs(1));
         for _ in 0..50 {
-            pace.adapt(MAX_TIMER_DELAY / 5);
+            pacer.adapt(MAX_TIMER_DELAY / 5);
         }
-        assert_eq!(pace.interval, MIN_INTERVAL);
+        assert_eq!(pacer.interval, MIN_INTERVAL);
     }
 
     #[tokio::test]
     async fn a_cancelled_waiter_leaves_the_queue() {
         let admission = Admission::new();
         let runtime = Handle::current();
-        let turn = admission.line.lock().await;
-        let impatient = tokio::time::timeout(Duration::from_millis(1), admission.wait(&runtime));
-        assert!(impatient.await.is_err());
-        drop(turn);
+        let guard = admission.limiter.lock().await;
+        let cancelled = tokio::time::timeout(Duration::from_millis(1), admission.wait(&runtime));
+        assert!(cancelled.await.is_err());
+        drop(guard);
         admission.wait(&runtime).await;
     }
 }

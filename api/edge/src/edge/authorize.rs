@@ -35,7 +35,11 @@ impl Edge {
             Some((token.policy().map(str::to_owned), key.fingerprint()))
         };
         if let Some(name) = token.policy() {
-            let settings = self.scope.devices.settings().ok_or_else(|| self.absent())?;
+            let settings = self
+                .scope
+                .devices
+                .settings()
+                .ok_or_else(|| self.unavailable_error())?;
             let signer = settings
                 .policies
                 .get(name)
@@ -96,8 +100,8 @@ impl Edge {
         principal.require(needed)
     }
 
-    /// Checks that a token is signed by a policy with the `needed` rights, which no role replaces. Service requests
-    /// use [`Edge::authorize_actions`].
+    /// Checks that a token is signed by a policy with the `needed` rights. Roles cannot substitute for them. Service
+    /// requests use [`Edge::authorize_actions`].
     ///
     /// # Errors
     /// 401003 for an invalid token, 401002 for a policy without the permission.
@@ -107,7 +111,11 @@ impl Edge {
         resource: &[&str],
         needed: Permissions,
     ) -> Result<Principal, Refusal> {
-        let settings = self.scope.devices.settings().ok_or_else(|| self.absent())?;
+        let settings = self
+            .scope
+            .devices
+            .settings()
+            .ok_or_else(|| self.unavailable_error())?;
         let token = authorization.unwrap_or("");
         let skew = self.token_clock_skew();
         let now = self.now().saturating_sub(skew);
@@ -128,7 +136,7 @@ impl Edge {
         })
     }
 
-    /// How long the token of a request is still valid; zero once it has expired.
+    /// Returns how long the token of a request is still valid; zero once it has expired.
     pub fn token_left(&self, principal: &Principal) -> Duration {
         principal.expires_at.since(self.now())
     }
@@ -153,7 +161,7 @@ impl Edge {
     pub fn revalidate(&self, principal: &Principal) -> Result<(), Refusal> {
         self.check_peer(ClientKind::Service)?;
         if self.scope.devices.settings().is_none() {
-            return Err(self.absent());
+            return Err(self.unavailable_error());
         }
         let permissions = self
             .client()
@@ -167,7 +175,7 @@ impl Edge {
     }
 
     /// Checks that a cluster-level request is signed with the cluster key. A single-hub cluster without such a key
-    /// accepts a hub policy with the permissions `of_owner` instead.
+    /// accepts a hub policy with the permissions `owner_permissions` instead.
     ///
     /// # Errors
     /// 401003 for an invalid token, 401002 for a valid token of a hub.
@@ -175,7 +183,7 @@ impl Edge {
         &self,
         authorization: Option<&str>,
         resource: &[&str],
-        of_owner: Permissions,
+        owner_permissions: Permissions,
     ) -> Result<Principal, Refusal> {
         let meta = self.node.directory.meta();
         let token = authorization.and_then(|token| SasToken::parse(token).ok());
@@ -187,14 +195,15 @@ impl Edge {
         let principal = edge.authorize_actions(authorization, resource, Actions::NONE)?;
         // A cluster with several hubs should have a key. If it is missing, hub owners must not inherit its rights.
         if meta.cluster_key.is_none() && meta.units.len() <= 1 {
-            if principal.user.is_none() && principal.permissions.contains(of_owner) {
+            if principal.user.is_none() && principal.permissions.contains(owner_permissions) {
                 return Ok(Principal {
-                    needed_rights: of_owner,
+                    needed_rights: owner_permissions,
                     ..principal
                 });
             }
-            let reason =
-                format!("no role manages the cluster: this needs a policy with {of_owner}");
+            let reason = format!(
+                "no role manages the cluster: this needs a policy with {owner_permissions}"
+            );
             return Err(Refusal::misdirected(
                 ErrorCode::IotHubUnauthorizedAccess,
                 reason,
@@ -208,8 +217,8 @@ impl Edge {
         ))
     }
 
-    /// The refusal while the hub has no settings.
-    pub(super) fn absent(&self) -> Refusal {
+    /// Returns the error for a hub without settings, which is either starting or deleted.
+    pub(super) fn unavailable_error(&self) -> Refusal {
         let units = &self.node.directory.meta().units;
         if units.is_empty() || units.contains_key(&self.scope.unit.id()) {
             Refusal::starting()
@@ -249,7 +258,7 @@ fn policy_refusal(error: AuthError) -> Refusal {
     match error {
         AuthError::UnknownPolicy(name) if name == CLUSTER_KEY_NAME => Refusal::misdirected(
             ErrorCode::IotHubUnauthorized,
-            "the cluster key opens no hub: use a connection string of the hub",
+            "the cluster key grants no access to a hub: use a connection string of the hub",
         ),
         AuthError::Expired(_) => Refusal::new(
             ErrorCode::IotHubUnauthorized,
@@ -266,7 +275,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_cluster_token_needs_the_key_the_path_and_time_left() {
+    fn a_cluster_token_is_checked_for_signature_resource_and_expiry() {
         let key = |byte| SymmetricKey::from_bytes(vec![byte; 32]).unwrap();
         let cluster_key = SharedAccessPolicy {
             name: CLUSTER_KEY_NAME.to_owned(),
@@ -274,7 +283,7 @@ mod tests {
             secondary: key(2),
             permissions: Permissions::NONE,
         };
-        let end = Timestamp(9_000);
+        let expires_at = Timestamp(9_000);
         for (resource, byte, now, error) in [
             ("any.example", 1, 0, None),
             ("any.example%3A8443%2Fadmin", 2, 0, None),
@@ -285,9 +294,14 @@ mod tests {
                 0,
                 Some(AuthError::OtherResource),
             ),
-            ("any.example", 1, 9_000, Some(AuthError::Expired(end))),
+            (
+                "any.example",
+                1,
+                9_000,
+                Some(AuthError::Expired(expires_at)),
+            ),
         ] {
-            let token = sign(resource, &key(byte), end, Some(CLUSTER_KEY_NAME));
+            let token = sign(resource, &key(byte), expires_at, Some(CLUSTER_KEY_NAME));
             let token = SasToken::parse(&token).unwrap();
             let verified =
                 verify_cluster_token(&cluster_key, &token, &["admin", "hubs"], Timestamp(now));

@@ -41,7 +41,11 @@ impl Edge {
         &self,
         certificate: &HubCertificate,
     ) -> Result<CertificateSummary, Refusal> {
-        let settings = self.scope.devices.settings().ok_or_else(|| self.absent())?;
+        let settings = self
+            .scope
+            .devices
+            .settings()
+            .ok_or_else(|| self.unavailable_error())?;
         let checked = HubIdentity::parse(certificate).and_then(|identity| {
             let owns_name = !(self.is_first_hub() && self.has_several_hubs());
             let is_shared = |host: &HubName| {

@@ -17,7 +17,7 @@ use crate::request::{
 use crate::session::{Session, check_plain_size};
 
 /// A connection that is waiting for its session to open.
-struct Newcomer {
+struct PendingSession {
     options: AttachOptions,
     claim: Claim,
     protocol: Protocol,
@@ -55,7 +55,7 @@ impl Edge {
             protocol,
             checked.inspect_err(|refusal| edge.note_claim(&request.identity, refusal)),
         )?;
-        let newcomer = Newcomer {
+        let pending = PendingSession {
             options: AttachOptions {
                 identity: request.identity,
                 credential: request.credential,
@@ -72,7 +72,7 @@ impl Edge {
             peer: request.peer,
             is_multiplexed: options.is_multiplexed,
         };
-        edge.open_session(newcomer).await
+        edge.open_session(pending).await
     }
 
     /// Checks the secret of a plain MQTT device of this handle's hub.
@@ -91,7 +91,7 @@ impl Edge {
         };
         let devices = self.scope.devices.clone();
         let identity = Identity::device(device.clone());
-        let checked = self.unless_given_up(async move {
+        let checked = self.run_cancellable(async move {
             let (profile, claim) = devices
                 .authenticate(&device, password, credential.clone())
                 .await?;
@@ -128,7 +128,7 @@ impl Edge {
         } else {
             (Protocol::Mqtt, plain::PROTOCOL)
         };
-        let newcomer = Newcomer {
+        let pending = PendingSession {
             options: AttachOptions {
                 identity: Identity {
                     device: login.device,
@@ -146,7 +146,7 @@ impl Edge {
             peer: options.peer,
             is_multiplexed: false,
         };
-        self.open_session(newcomer).await
+        self.open_session(pending).await
     }
 
     /// Attaches a direct child of a plain MQTT gateway, for as long as the gateway's session lasts.
@@ -161,7 +161,7 @@ impl Edge {
         create: bool,
     ) -> Result<Session, Refusal> {
         let parent = &gateway.identity().device;
-        let newcomer = || Newcomer {
+        let pending = || PendingSession {
             options: AttachOptions {
                 identity: Identity::device(child.clone()),
                 credential: Credential::None,
@@ -183,7 +183,7 @@ impl Edge {
             let client = self.client().clone();
             let parent = parent.clone();
             let child = child.clone();
-            let created = self.unless_given_up(async move {
+            let created = self.run_cancellable(async move {
                 match client.identity(&Identity::device(child.clone())).await {
                     Err(error) if error.code() == ErrorCode::DeviceNotFound => {
                         client.create_child(&parent, &child).await
@@ -193,14 +193,14 @@ impl Edge {
             });
             created.await?;
         }
-        self.open_session(newcomer()).await
+        self.open_session(pending()).await
     }
 
-    async fn open_session(&self, newcomer: Newcomer) -> Result<Session, Refusal> {
-        let options = &newcomer.options;
-        let protocol = newcomer.protocol;
-        let operation = connect_operation(&options.identity, options.protocol, &newcomer.peer);
-        let opened = self.attach(newcomer).await;
+    async fn open_session(&self, pending: PendingSession) -> Result<Session, Refusal> {
+        let options = &pending.options;
+        let protocol = pending.protocol;
+        let operation = connect_operation(&options.identity, options.protocol, &pending.peer);
+        let opened = self.attach(pending).await;
         self.client().record(match &opened {
             Ok(_) => operation,
             Err(refusal) => operation.failed(refusal.code(), &refusal.to_string()),
@@ -208,19 +208,19 @@ impl Edge {
         self.count_refusal(protocol, opened)
     }
 
-    async fn attach(&self, newcomer: Newcomer) -> Result<Session, Refusal> {
-        let Newcomer {
+    async fn attach(&self, pending: PendingSession) -> Result<Session, Refusal> {
+        let PendingSession {
             options,
             claim,
             protocol,
             host,
             peer,
             is_multiplexed,
-        } = newcomer;
+        } = pending;
         let scope = Arc::clone(&self.scope);
         let identity = &options.identity;
-        let turn = match scope.devices.free_turn(identity) {
-            Some(turn) => turn,
+        let permit = match scope.devices.free_turn(identity) {
+            Some(permit) => permit,
             None => {
                 let devices = scope.devices.clone();
                 let identity = identity.clone();
@@ -231,7 +231,7 @@ impl Edge {
                         ..
                     }
                 );
-                self.unless_given_up(async move {
+                self.run_cancellable(async move {
                     if has_password {
                         devices.wait_for_login_turn(&identity).await
                     } else if is_multiplexed {
@@ -246,14 +246,14 @@ impl Edge {
         // Spawned so that it runs to completion. If the caller cancels, the session is dropped, which detaches it.
         let attached = self.scope.runtime.spawn(async move {
             let is_plain = plain::is_plain(options.protocol);
-            let slot = scope.devices.connect(turn, options, &peer, claim).await?;
+            let slot = scope.devices.connect(permit, options, &peer, claim).await?;
             Ok(Session::new(slot, scope, protocol, &host, is_plain))
         });
         attached.await.map_err(|_| Refusal::stopping())?
     }
 
     /// Runs `work` on the hub's runtime, and aborts it if this future is dropped.
-    pub(super) async fn unless_given_up<T: Send + 'static>(
+    pub(super) async fn run_cancellable<T: Send + 'static>(
         &self,
         work: impl Future<Output = Result<T, HubError>> + Send + 'static,
     ) -> Result<T, Refusal> {
@@ -263,17 +263,17 @@ impl Edge {
 
     /// Records a wrong host name at the hub that the device must have meant: the only one, or the one in its token.
     fn note_unknown_host(&self, request: &ConnectRequest, refusal: &Refusal) {
-        let meant = match &request.credential {
+        let intended = match &request.credential {
             _ if self.is_pinned || !self.has_several_hubs() => Some(self.clone()),
             Credential::Sas(token) => self.for_request("", Some(token)).ok(),
             _ => None,
         };
-        if let Some(edge) = meant {
+        if let Some(edge) = intended {
             edge.note_claim(&request.identity, refusal);
         }
     }
 
-    /// The checks that do not need the registry.
+    /// Runs the checks that do not need the registry.
     fn check_connect(&self, request: &ConnectRequest) -> Result<(), Refusal> {
         self.check_address(ClientKind::Device, peer_address(&request.peer))?;
         self.check_token_host(&request.host, &request.credential)?;

@@ -38,7 +38,7 @@ impl Directory {
         Arc::clone(&self.meta.borrow())
     }
 
-    /// The scope of a hub under its current name; none while its actors do not run on this node.
+    /// Returns the scope of a hub under its current name, or `None` if its actors are not running on this node.
     pub(super) fn scope(&self, id: UnitId, name: &HubName) -> Option<Arc<HubScope>> {
         if let Some(scope) = self.scopes.read().get(&id)
             && scope.name == *name

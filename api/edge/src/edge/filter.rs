@@ -52,8 +52,8 @@ impl Edge {
         }
         let code = ErrorCode::IotHubUnauthorizedAccess;
         let peer = address.map(|address| address.to_canonical().to_string());
-        let shown = peer.as_deref().unwrap_or("(unknown)");
-        let reason = format!("the address {shown} is not in access.{list}_networks");
+        let label = peer.as_deref().unwrap_or("(unknown)");
+        let reason = format!("the address {label} is not in access.{list}_networks");
         let mut operation = Operation::new(Category::Connections, "ipFilter").failed(code, &reason);
         operation.peer = peer;
         self.client().record(operation);
@@ -72,7 +72,7 @@ impl Edge {
         }
     }
 
-    /// Like [`Edge::check_peer`], for a client that may still turn out to be of either kind.
+    /// Like [`Edge::check_peer`], for a client whose kind is not yet known.
     ///
     /// # Errors
     /// 401002 if both lists exclude the address.

@@ -81,7 +81,7 @@ impl Edge {
             return Ok(verified.clone());
         }
         if self.scope.devices.settings().is_none() {
-            return Err(self.absent());
+            return Err(self.unavailable_error());
         }
         let verified = Token::parse(text, &directory, Purpose::Access, now)
             .and_then(Token::verify)

@@ -18,7 +18,7 @@ pub struct Principal {
     pub(super) user: Option<Arc<User>>,
     /// The actions that the request needs.
     pub(super) needed: Actions,
-    /// The rights that the request needs, and that no role replaces.
+    /// The rights that the request needs, for which roles cannot substitute.
     pub(super) needed_rights: Permissions,
     /// Which of the policy's keys signed it.
     pub(super) key: KeyFingerprint,
@@ -36,7 +36,7 @@ impl Principal {
         self.user.as_deref()
     }
 
-    /// Returns the reference that work derived from this request records.
+    /// Returns a reference to the caller's credential, to be stored with work that this request starts.
     pub fn credential(&self) -> ServiceCredential {
         match self.user() {
             Some(user) => ServiceCredential::User(Box::new(user.clone())),

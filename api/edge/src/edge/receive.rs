@@ -10,7 +10,7 @@ use super::Edge;
 use crate::refusal::Refusal;
 use crate::request::Protocol;
 
-/// A device without a session asks for a message, or settles one.
+/// A request to receive or settle a message, from a device without a session.
 #[derive(Debug, Clone)]
 pub struct QueueRequest<W> {
     /// The identity that the client claims.
@@ -59,9 +59,9 @@ impl Edge {
         let devices = self.scope.devices.clone();
         // Runs to completion even if the client disconnects; the unused lock then expires.
         let receiving = self.scope.runtime.spawn(async move {
-            let Receive(hold) = request.what;
+            let Receive(lock_duration) = request.what;
             devices
-                .receive(&request.identity, request.credential, hold)
+                .receive(&request.identity, request.credential, lock_duration)
                 .await
         });
         Ok(receiving.await.map_err(|_| Refusal::stopping())??)

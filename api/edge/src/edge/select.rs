@@ -58,7 +58,7 @@ impl Edge {
         current.unwrap_or_else(|| self.with_scope(Arc::clone(&self.scope)))
     }
 
-    /// A pinned handle for each hub, the oldest first.
+    /// Returns a pinned handle for each hub, the oldest first.
     pub fn all_hubs(&self) -> Vec<Edge> {
         let meta = self.node.directory.meta();
         let ids = meta.units.keys();
@@ -85,7 +85,8 @@ impl Edge {
         }
     }
 
-    /// Refuses a token whose resource names another hub of the cluster. `addressed` is this hub's name for the message.
+    /// Refuses a token whose resource names another hub of the cluster. `addressed` is this hub's name for the error
+    /// message.
     ///
     /// # Errors
     /// 401003.
@@ -102,7 +103,8 @@ impl Edge {
         Ok(())
     }
 
-    /// Bytes of the largest payload that any hub allows: the bound for connections whose hub is not known yet.
+    /// Returns the largest payload size that any hub allows, in bytes. This limits connections whose hub is not known
+    /// yet.
     pub fn largest_payload(&self) -> usize {
         let meta = self.node.directory.meta();
         let key = DocumentKey::of::<MqttLimits>("");
@@ -126,13 +128,13 @@ impl Edge {
     }
 
     /// Returns the handle that serves a device which sent `host`. A pinned handle accepts any host of the cluster.
-    pub(super) fn serving(&self, host: &str) -> Result<Edge, Refusal> {
+    pub(super) fn resolve_hub(&self, host: &str) -> Result<Edge, Refusal> {
         if !self.is_pinned {
             return self.named(host);
         }
         let meta = self.node.directory.meta();
         if !meta.units.contains_key(&self.scope.unit.id()) {
-            return Err(self.absent());
+            return Err(self.unavailable_error());
         }
         meta.hub_named(host)
             .ok_or_else(|| Refusal::unknown_hub(host))?;

@@ -37,7 +37,7 @@ impl TokenCache {
         token: &str,
         verified: Verified,
     ) {
-        // The user's strings are parts of the token.
+        // The user's strings are copied from the token, so twice its length covers both.
         let bytes =
             2 * token.len() + size_of::<Verified>() + size_of_val(verified.user.groups.as_slice());
         if !Arc::ptr_eq(directory, &self.directory) || self.bytes + bytes > MAX_CACHE_BYTES {

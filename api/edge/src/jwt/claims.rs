@@ -36,7 +36,7 @@ pub(super) fn user(
     issuer_name: &str,
     issuer: &Issuer,
 ) -> Result<User, InvalidToken> {
-    // A subject that could not be blocked is not accepted.
+    // Accept only subjects that are valid in the block list, so that every user can be blocked.
     let subject = claims["sub"].as_str().filter(|subject| {
         (1..=MAX_CLAIM_BYTES).contains(&subject.len())
             && subject.trim() == *subject
@@ -73,6 +73,6 @@ pub(super) fn user(
 fn find<'a>(claims: &'a Value, path: &str) -> Option<&'a Value> {
     claims.get(path).or_else(|| {
         path.match_indices('.')
-            .find_map(|(at, _)| find(claims.get(&path[..at])?, &path[at + 1..]))
+            .find_map(|(index, _)| find(claims.get(&path[..index])?, &path[index + 1..]))
     })
 }

@@ -66,9 +66,9 @@ impl Signer {
     /// Signs valid claims after applying `changes`, in which null removes a claim.
     fn sign(&self, header: &Value, changes: &Value) -> String {
         let mut claims = json!({"iss": URL, "aud": "hub", "sub": "ada", "exp": 2000});
-        let members = claims.as_object_mut().unwrap();
-        members.extend(changes.as_object().unwrap().clone());
-        members.retain(|_, value| !value.is_null());
+        let fields = claims.as_object_mut().unwrap();
+        fields.extend(changes.as_object().unwrap().clone());
+        fields.retain(|_, value| !value.is_null());
         let message = [header, &claims]
             .map(|part| encode(part.to_string().as_bytes()))
             .join(".");
@@ -235,7 +235,7 @@ fn groups_are_read_as_a_list_a_string_or_a_nested_claim() {
 }
 
 #[test]
-fn groups_that_were_left_out_for_their_number_are_reported() {
+fn a_groups_claim_omitted_for_its_size_is_reported() {
     let signer = Signer::new();
     for (changes, is_reported) in [
         (json!({"_claim_names": {"groups": "src1"}}), true),
@@ -251,7 +251,7 @@ fn groups_that_were_left_out_for_their_number_are_reported() {
 }
 
 #[test]
-fn a_cached_token_ends_with_its_expiry_a_change_of_the_issuers_or_a_full_cache() {
+fn a_cached_token_is_invalidated_by_expiry_issuer_changes_or_a_full_cache() {
     let signer = Signer::new();
     let token = signer.token(&json!({}));
     let verified = signer.verify(&token, Purpose::Access).unwrap();

@@ -15,12 +15,12 @@ use super::error::{InvalidToken, excerpt};
 use super::signature;
 
 const CLOCK_LEEWAY: Duration = Duration::from_secs(JWT_LEEWAY_SECONDS);
-/// Maximum keys tried for one token. Several fit only if it has no `kid`, or the provider reuses one.
+/// Maximum keys tried for one token. Several match only if it has no `kid`, or the provider reuses one.
 const MAX_KEYS_TRIED: usize = 4;
-/// The start of the year 9999. Later dates are reduced to it, so that they can be formatted.
+/// The start of the year 9999. Later dates are clamped to it, so that they can be formatted.
 const MAX_DATE_SECONDS: f64 = 253_370_764_800.0;
 
-/// What a token is presented for.
+/// The purpose of a token.
 #[derive(Debug, Clone, Copy)]
 pub(crate) enum Purpose<'a> {
     /// An access token for the service API.
@@ -45,7 +45,7 @@ pub(crate) struct Token<'a> {
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(crate) struct Verified {
     pub(crate) user: User,
-    /// Includes the leeway.
+    /// The expiry time, including the leeway.
     pub(crate) expires_at: Timestamp,
 }
 
@@ -104,7 +104,7 @@ impl<'a> Token<'a> {
             .filter(|key| {
                 key.algorithm
                     .as_deref()
-                    .is_none_or(|only| self.header["alg"] == only)
+                    .is_none_or(|required| self.header["alg"] == required)
             })
             .take(MAX_KEYS_TRIED)
             .any(|key| {
@@ -143,7 +143,7 @@ fn select_issuer<'a>(
         };
         if claims["iss"] == settings.url.as_str() {
             is_trusted = true;
-            if strings(&claims["aud"]).any(|named| Some(named) == audience) {
+            if strings(&claims["aud"]).any(|claimed| Some(claimed) == audience) {
                 return Ok((name.as_str(), issuer));
             }
         }

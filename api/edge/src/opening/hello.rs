@@ -62,21 +62,25 @@ impl Hello {
     fn fill(&mut self, mut bytes: Bytes<'_>) -> Option<()> {
         // Skip the record and handshake headers, the version and the random.
         bytes.take(5 + 4 + 2 + 32)?;
-        let session = bytes.one()?;
+        let session = bytes.read_u8()?;
         bytes.take(session.into())?;
-        let length = bytes.two()?;
+        let length = bytes.read_u16()?;
         let suites = bytes.take(length.into())?;
-        self.suites = pairs(suites).map(of_suite).fold(NONE, BitOr::bitor);
-        let compressions = bytes.one()?;
+        self.suites = pairs(suites)
+            .map(certificates_for_suite)
+            .fold(NONE, BitOr::bitor);
+        let compressions = bytes.read_u8()?;
         bytes.take(compressions.into())?;
-        bytes.two()?;
+        bytes.read_u16()?;
         loop {
-            let kind = bytes.two()?;
-            let length = bytes.two()?;
+            let kind = bytes.read_u16()?;
+            let length = bytes.read_u16()?;
             let content = bytes.take(length.into())?;
             if kind == SIGNATURE_ALGORITHMS {
                 let schemes = content.get(2..)?;
-                self.signatures = pairs(schemes).map(of_scheme).fold(NONE, BitOr::bitor);
+                self.signatures = pairs(schemes)
+                    .map(certificates_for_scheme)
+                    .fold(NONE, BitOr::bitor);
             } else if let (MAX_FRAGMENT_LENGTH, [code @ 1..=4]) = (kind, content) {
                 self.max_fragment_length = Some(256 << code);
             }
@@ -90,8 +94,9 @@ fn pairs(bytes: &[u8]) -> impl Iterator<Item = u16> {
         .map(|pair| u16::from_be_bytes([pair[0], pair[1]]))
 }
 
-/// Suites with ECDHE and AES-GCM or ChaCha20-Poly1305; those of TLS 1.3 go with any certificate.
-fn of_suite(suite: u16) -> Certificates {
+/// Returns the certificate types for a suite. Only ECDHE with AES-GCM or ChaCha20-Poly1305 is supported. TLS 1.3 suites
+/// work with any type.
+fn certificates_for_suite(suite: u16) -> Certificates {
     match suite {
         0x1301..=0x1303 => BOTH,
         0xc02b | 0xc02c | 0xcca9 => ECDSA,
@@ -100,8 +105,8 @@ fn of_suite(suite: u16) -> Certificates {
     }
 }
 
-/// Signatures with SHA-256 or better (RFC 8446 §4.2.3).
-fn of_scheme(scheme: u16) -> Certificates {
+/// Returns the certificate types for a signature scheme, which must use SHA-256 or stronger (RFC 8446 §4.2.3).
+fn certificates_for_scheme(scheme: u16) -> Certificates {
     match scheme {
         0x0401 | 0x0501 | 0x0601 | 0x0804..=0x0806 => RSA,
         0x0403 | 0x0503 => ECDSA,
@@ -142,11 +147,11 @@ impl<'a> Bytes<'a> {
         Some(taken)
     }
 
-    fn one(&mut self) -> Option<u8> {
+    fn read_u8(&mut self) -> Option<u8> {
         self.take(1).map(|byte| byte[0])
     }
 
-    fn two(&mut self) -> Option<u16> {
+    fn read_u16(&mut self) -> Option<u16> {
         self.take(2)
             .map(|pair| u16::from_be_bytes([pair[0], pair[1]]))
     }
@@ -186,8 +191,8 @@ mod tests {
     }
 
     #[test]
-    fn suites_and_signatures_tell_which_certificates_a_client_reads() {
-        for (suites, schemes, reads) in [
+    fn suites_and_signatures_determine_the_supported_certificates() {
+        for (suites, schemes, expected) in [
             (
                 [0xc02f, 0xc030].as_slice(),
                 [0x0403, 0x0401].as_slice(),
@@ -201,15 +206,18 @@ mod tests {
             (&[0xc02f], &[0x0201], NONE),
         ] {
             let read = Hello::read(&hello(suites, schemes)).certificates();
-            assert_eq!(read, reads, "{suites:x?} {schemes:x?}");
+            assert_eq!(read, expected, "{suites:x?} {schemes:x?}");
         }
     }
 
     #[test]
     fn truncated_capabilities_are_assumed_to_be_supported() {
-        let whole = hello(&[0xc02b, 0xc02f], &[0x0401]);
-        assert_eq!(Hello::read(&whole[..20]), Hello::default());
-        assert_eq!(Hello::read(&whole[..whole.len() - 1]).certificates(), BOTH);
+        let record = hello(&[0xc02b, 0xc02f], &[0x0401]);
+        assert_eq!(Hello::read(&record[..20]), Hello::default());
+        assert_eq!(
+            Hello::read(&record[..record.len() - 1]).certificates(),
+            BOTH
+        );
     }
 
     proptest! {

@@ -28,12 +28,12 @@ pub struct Arrival {
 #[derive(Debug, thiserror::Error)]
 pub enum ArrivalError {
     /// The peer closed the connection without sending data, as port scanners and health checks do.
-    #[error("it was closed before it began: {0}")]
+    #[error("the connection closed before the handshake: {0}")]
     Gone(#[from] io::Error),
     /// A configured proxy did not send a valid header.
     #[error(
         "{0}, although `proxy.from` names its address: let the load balancer send one \
-         (`send-proxy-v2` of HAProxy), or take the address out"
+         (`send-proxy-v2` of HAProxy), or remove the address"
     )]
     Header(#[from] InvalidHeader),
 }
@@ -90,11 +90,11 @@ impl ProxyConfig {
         } else {
             (peer, 0)
         };
-        let behind = bytes.get(length..).unwrap_or_default();
-        if behind.is_empty() {
+        let rest = bytes.get(length..).unwrap_or_default();
+        if rest.is_empty() {
             return Ok(None);
         }
-        let opening = Opening::read(behind);
+        let opening = Opening::read(rest);
         Ok(Some((Arrival { client, opening }, length)))
     }
 }
@@ -103,15 +103,15 @@ impl ProxyConfig {
 async fn take_header(socket: &mut TcpStream) -> Result<Option<SocketAddr>, ArrivalError> {
     let mut header = Vec::new();
     loop {
-        let taken = header.len();
+        let consumed = header.len();
         let read = peek(socket, |bytes| {
             header.extend_from_slice(bytes);
             Header::read(&header)
         });
         let read = read.await??;
         let end = read.map_or(header.len(), |header| header.length);
-        if let Some(seen) = header.get_mut(taken..end) {
-            socket.read_exact(seen).await?;
+        if let Some(peeked) = header.get_mut(consumed..end) {
+            socket.read_exact(peeked).await?;
         }
         if let Some(read) = read {
             return Ok(read.client);
@@ -140,8 +140,11 @@ mod tests {
 
     use super::*;
 
-    /// Sends `pieces` in order, and returns the result of `receive` and the unread bytes.
-    async fn arrive(from: &str, pieces: &[&[u8]]) -> (Result<Arrival, ArrivalError>, Vec<u8>) {
+    /// Sends `chunks` in order, and returns the result of `receive` and the unread bytes.
+    async fn receive_chunks(
+        from: &str,
+        chunks: &[&[u8]],
+    ) -> (Result<Arrival, ArrivalError>, Vec<u8>) {
         let config = ProxyConfig {
             from: vec![from.parse().unwrap()],
         };
@@ -152,8 +155,8 @@ mod tests {
         client.set_nodelay(true).unwrap();
         let (mut socket, peer) = listener.accept().await.unwrap();
         let send = async {
-            for piece in pieces {
-                client.write_all(piece).await.unwrap();
+            for chunk in chunks {
+                client.write_all(chunk).await.unwrap();
                 tokio::task::yield_now().await;
             }
             client.shutdown().await.unwrap();
@@ -169,8 +172,8 @@ mod tests {
     const LINE: &[u8] = b"PROXY TCP4 192.0.2.7 10.0.0.1 50000 8883\r\n";
 
     #[tokio::test]
-    async fn a_proxy_names_the_client_and_tls_stays_in_the_socket() {
-        for pieces in [
+    async fn the_header_yields_the_client_and_tls_bytes_stay_unread() {
+        for chunks in [
             &[LINE, b"\x16\x03\x01"][..],
             &[
                 b"P",
@@ -178,7 +181,7 @@ mod tests {
                 b"50000 8883\r\n\x16\x03\x01",
             ],
         ] {
-            let (arrival, rest) = arrive("127.0.0.0/8", pieces).await;
+            let (arrival, rest) = receive_chunks("127.0.0.0/8", chunks).await;
             assert_eq!(arrival.unwrap().client.to_string(), "192.0.2.7:50000");
             assert_eq!(rest, b"\x16\x03\x01");
         }
@@ -186,7 +189,7 @@ mod tests {
 
     #[tokio::test]
     async fn a_header_from_an_untrusted_peer_is_not_honoured() {
-        let (arrival, rest) = arrive("10.0.0.0/8", &[LINE]).await;
+        let (arrival, rest) = receive_chunks("10.0.0.0/8", &[LINE]).await;
         let arrival = arrival.unwrap();
         assert_eq!(arrival.client.ip().to_string(), "127.0.0.1");
         assert_eq!((arrival.opening, rest.as_slice()), (Opening::Proxy, LINE));
@@ -194,14 +197,14 @@ mod tests {
 
     #[tokio::test]
     async fn a_proxy_without_a_header_is_refused() {
-        let (refused, _) = arrive("127.0.0.1", &[b"\x16\x03\x01"]).await;
+        let (refused, _) = receive_chunks("127.0.0.1", &[b"\x16\x03\x01"]).await;
         let refused = refused.unwrap_err();
         assert!(matches!(
             refused,
             ArrivalError::Header(InvalidHeader::Missing)
         ));
         assert!(refused.to_string().contains("proxy.from"), "{refused}");
-        let (gone, _) = arrive("127.0.0.1", &[&LINE[..20]]).await;
+        let (gone, _) = receive_chunks("127.0.0.1", &[&LINE[..20]]).await;
         assert!(matches!(gone, Err(ArrivalError::Gone(_))));
     }
 
@@ -212,13 +215,13 @@ mod tests {
         };
         let proxy = "10.0.0.5:1".parse().unwrap();
         let other = "10.0.0.6:1".parse().unwrap();
-        let whole = [LINE, b"\x16"].concat();
+        let input = [LINE, b"\x16"].concat();
         assert!(config.look(proxy, LINE).unwrap().is_none());
-        let (arrival, length) = config.look(proxy, &whole).unwrap().unwrap();
+        let (arrival, length) = config.look(proxy, &input).unwrap().unwrap();
         assert_eq!(arrival.client.to_string(), "192.0.2.7:50000");
         assert_eq!(length, LINE.len());
         assert!(config.look(other, b"").unwrap().is_none());
-        let (arrival, length) = config.look(other, &whole).unwrap().unwrap();
+        let (arrival, length) = config.look(other, &input).unwrap().unwrap();
         assert_eq!((arrival.client, length), (other, 0));
         assert!(config.look(proxy, b"\x16").is_err());
     }

@@ -13,15 +13,15 @@ fn client(bytes: &[u8]) -> Result<Option<SocketAddr>, InvalidHeader> {
     for end in 0..bytes.len() {
         assert_eq!(Header::read(&bytes[..end]), Ok(None), "{end}");
     }
-    let behind = [bytes, b"\x16\x03\x01"].concat();
-    let header = Header::read(&behind)?.unwrap();
+    let input = [bytes, b"\x16\x03\x01"].concat();
+    let header = Header::read(&input)?.unwrap();
     assert_eq!(header.length, bytes.len());
     Ok(header.client)
 }
 
 #[test]
-fn a_line_of_text_names_the_client() {
-    for (line, told) in [
+fn a_text_header_yields_the_client() {
+    for (line, expected) in [
         (
             "PROXY TCP4 192.0.2.7 10.0.0.1 50000 8883\r\n",
             Some("192.0.2.7:50000"),
@@ -33,13 +33,13 @@ fn a_line_of_text_names_the_client() {
         ("PROXY UNKNOWN\r\n", None),
         ("PROXY UNKNOWN whatever it is\r\n", None),
     ] {
-        let told = told.map(|client| client.parse().unwrap());
-        assert_eq!(client(line.as_bytes()), Ok(told), "{line}");
+        let expected = expected.map(|client| client.parse().unwrap());
+        assert_eq!(client(line.as_bytes()), Ok(expected), "{line}");
     }
 }
 
 #[test]
-fn other_lines_are_refused() {
+fn malformed_text_headers_are_refused() {
     for line in [
         "PROXY TCP4 192.0.2.7 10.0.0.1 50000\r\n",
         "PROXY TCP4 192.0.2.7 10.0.0.1 50000 8883 1\r\n",
@@ -56,23 +56,23 @@ fn other_lines_are_refused() {
         let refused = Header::read(line.as_bytes());
         assert_eq!(refused, Err(InvalidHeader::Text), "{line}");
     }
-    let endless = [b"PROXY UNKNOWN ".as_slice(), &[b'x'; 200]].concat();
-    assert_eq!(Header::read(&endless), Err(InvalidHeader::Text));
-    assert_eq!(Header::read(&endless[..MAX_LINE - 1]), Ok(None));
+    let overlong = [b"PROXY UNKNOWN ".as_slice(), &[b'x'; 200]].concat();
+    assert_eq!(Header::read(&overlong), Err(InvalidHeader::Text));
+    assert_eq!(Header::read(&overlong[..MAX_LINE - 1]), Ok(None));
 }
 
 #[test]
 fn a_binary_header_yields_the_client_and_ignores_tlvs() {
     let v4 = [192, 0, 2, 7, 10, 0, 0, 1, 0xc3, 0x50, 0x22, 0xb3];
-    let told = Some("192.0.2.7:50000".parse().unwrap());
-    assert_eq!(client(&version_2(0x21, 0x11, &v4)), Ok(told));
-    let with_more = [v4.as_slice(), &[4, 0, 1, 0]].concat();
-    assert_eq!(client(&version_2(0x21, 0x11, &with_more)), Ok(told));
+    let expected = Some("192.0.2.7:50000".parse().unwrap());
+    assert_eq!(client(&version_2(0x21, 0x11, &v4)), Ok(expected));
+    let with_tlv = [v4.as_slice(), &[4, 0, 1, 0]].concat();
+    assert_eq!(client(&version_2(0x21, 0x11, &with_tlv)), Ok(expected));
 
     let address: Ipv6Addr = "2001:db8::7".parse().unwrap();
     let v6 = [address.octets().as_slice(), &[0; 16], &[0, 1, 1, 187]].concat();
-    let told = Some("[2001:db8::7]:1".parse().unwrap());
-    assert_eq!(client(&version_2(0x21, 0x21, &v6)), Ok(told));
+    let expected = Some("[2001:db8::7]:1".parse().unwrap());
+    assert_eq!(client(&version_2(0x21, 0x21, &v6)), Ok(expected));
 }
 
 #[test]

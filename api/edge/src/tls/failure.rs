@@ -8,7 +8,7 @@ use crate::opening::{Certificates, Opening};
 use crate::proxy::Arrival;
 
 /// Advice for clients that do not support ECDSA.
-const MAKE_RSA: &str =
+const RSA_HINT: &str =
     "`roost pki issue server --rsa` makes one, which goes under `[[tls.additional]]`";
 
 /// A fatal TLS alert record (RFC 5246 §7.2), without its description byte.
@@ -34,11 +34,11 @@ impl Arrival {
         let inner = error.get_ref().and_then(|inner| inner.downcast_ref());
         let explanation = match (self.opening, inner) {
             (Opening::Tls(hello), Some(Error::PeerIncompatible(reason))) => {
-                incompatible(reason, hello.certificates())
+                explain_incompatibility(reason, hello.certificates())
             }
-            (Opening::Tls(_), Some(Error::AlertReceived(alert))) => refused(*alert),
+            (Opening::Tls(_), Some(Error::AlertReceived(alert))) => explain_alert(*alert),
             (Opening::Tls(_), _) => None,
-            (opening, _) => Some(without_tls(opening)),
+            (opening, _) => Some(explain_missing_tls(opening)),
         };
         explanation.unwrap_or_else(|| match error.kind() {
             ErrorKind::TimedOut => "the client took too long".to_owned(),
@@ -47,7 +47,7 @@ impl Arrival {
     }
 }
 
-fn without_tls(opening: Opening) -> String {
+fn explain_missing_tls(opening: Opening) -> String {
     match opening {
         Opening::Proxy => {
             "the client sent a PROXY protocol header; if it is a load balancer of yours, name its \
@@ -69,32 +69,32 @@ fn without_tls(opening: Opening) -> String {
 }
 
 /// Describes the capability that the client lacks.
-fn incompatible(reason: &PeerIncompatible, reads: Certificates) -> Option<String> {
+fn explain_incompatibility(reason: &PeerIncompatible, supported: Certificates) -> Option<String> {
     use PeerIncompatible as Reason;
     Some(match reason {
         Reason::NoCipherSuitesInCommon | Reason::NoSignatureSchemesInCommon => {
-            match (reads.rsa, reads.ecdsa) {
+            match (supported.rsa, supported.ecdsa) {
                 (true, false) => {
-                    format!("the client accepts RSA certificates only, and this node has none: {MAKE_RSA}")
+                    format!("the client accepts RSA certificates only, and this node has none: {RSA_HINT}")
                 }
                 (false, true) => "the client accepts ECDSA certificates only, and this node has none: \
                      `roost pki issue server` makes one"
                     .to_owned(),
-                _ => "the client knows no cipher suite and no signature that this hub has: ECDHE with AES-GCM or \
+                _ => "the client supports none of this hub's cipher suites or signature schemes: ECDHE with AES-GCM or \
                      ChaCha20-Poly1305, and SHA-256"
                     .to_owned(),
             }
         }
         Reason::SignatureAlgorithmsExtensionRequired => {
             "the client names no signature algorithms, and \
-             so knows SHA-1 only; its TLS library is too old"
+             so supports SHA-1 only; its TLS library is too old"
                 .to_owned()
         }
         Reason::Tls12NotOffered | Reason::Tls12NotOfferedOrEnabled => {
             "the client speaks TLS 1.0 or 1.1 only; TLS 1.2 is the oldest that is served".to_owned()
         }
         Reason::NoKxGroupsInCommon | Reason::NamedGroupsExtensionRequired => {
-            "the client knows none of the key exchanges that this hub has: X25519, P-256 and P-384"
+            "the client supports none of this hub's key exchanges: X25519, P-256 and P-384"
                 .to_owned()
         }
         _ => return None,
@@ -102,7 +102,7 @@ fn incompatible(reason: &PeerIncompatible, reads: Certificates) -> Option<String
 }
 
 /// Describes why the client refused this node's certificate.
-fn refused(alert: AlertDescription) -> Option<String> {
+fn explain_alert(alert: AlertDescription) -> Option<String> {
     let explanation = match alert {
         AlertDescription::UnknownCA => {
             "the client does not trust the CA that signed this node's certificate (alert unknown_ca); give \
@@ -129,10 +129,10 @@ fn refused(alert: AlertDescription) -> Option<String> {
              unsupported_certificate)"
         }
         AlertDescription::ProtocolVersion => {
-            "the client does not speak the version of TLS that it was answered in (alert protocol_version)"
+            "the client does not support the TLS version that the hub selected (alert protocol_version)"
         }
         AlertDescription::HandshakeFailure => {
-            "the client found nothing in common with this hub (alert handshake_failure)"
+            "the client has no TLS parameters in common with this hub (alert handshake_failure)"
         }
         _ => return None,
     };

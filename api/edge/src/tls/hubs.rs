@@ -11,13 +11,13 @@ use roost_cluster::HubCertificate;
 use roost_model::x509::certificates_from;
 use roost_model::{HubConfiguration, HubName, Timestamp, UnitId};
 
-use super::identity::{Identity, in_order};
-use super::key::{InvalidKey, private_key_from, signing};
+use super::identity::{Identity, sort_chain};
+use super::key::{InvalidKey, private_key_from, signing_key};
 
 /// The size limit for the PEM chain and key together. Every node holds them in the meta state.
 const MAX_PEM_BYTES: usize = 32 * 1024;
 
-/// The public facts about a hub's certificate.
+/// The non-secret details of a hub's certificate.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct CertificateSummary {
     /// Its DNS names.
@@ -78,8 +78,8 @@ impl HubIdentity {
         }
         let chain = certificates_from(source.chain_pem.as_bytes())
             .map_err(|error| InvalidHubCertificate::Certificate(error.to_string()))?;
-        let key = signing(&private_key_from(source.key_pem.as_bytes())?)?;
-        let chain = in_order(chain, &*key).ok_or(InvalidHubCertificate::OtherKey)?;
+        let key = signing_key(&private_key_from(source.key_pem.as_bytes())?)?;
+        let chain = sort_chain(chain, &*key).ok_or(InvalidHubCertificate::OtherKey)?;
         Ok(HubIdentity {
             identity: Identity::new(chain, key).map_err(InvalidHubCertificate::Certificate)?,
             source: source.clone(),
@@ -95,14 +95,14 @@ impl HubIdentity {
     ) -> Result<(), InvalidHubCertificate> {
         let validity = self.identity.facts.check_validity(now);
         validity.map_err(|error| InvalidHubCertificate::Certificate(error.to_string()))?;
-        let named = || {
+        let covered_hosts = || {
             hub.hosts()
                 .filter(|host| self.identity.is_valid_for(host.as_str()))
         };
-        if named().any(|host| !is_shared(host)) {
+        if covered_hosts().any(|host| !is_shared(host)) {
             return Ok(());
         }
-        if let Some(host) = named().next() {
+        if let Some(host) = covered_hosts().next() {
             return Err(InvalidHubCertificate::SharedHost(host.clone()));
         }
         Err(InvalidHubCertificate::OtherNames {
@@ -122,7 +122,7 @@ impl HubIdentity {
 // === impl HubIdentities ===
 
 impl HubIdentities {
-    /// The table for these hubs. Certificates that have not changed are not parsed again. `shared` is the hub
+    /// Builds the table for `hubs`. Certificates that have not changed are not parsed again. `shared` is the hub
     /// whose name counts as an alias.
     pub(super) fn updated<'a>(
         &self,
@@ -131,12 +131,12 @@ impl HubIdentities {
     ) -> HubIdentities {
         let mut table = HubIdentities::default();
         for (hub, configuration, source) in hubs {
-            let known = self
+            let cached = self
                 .by_hub
                 .get(&hub)
-                .filter(|known| known.source == *source);
+                .filter(|cached| cached.source == *source);
             let parse = || HubIdentity::parse(source).map(Arc::new);
-            let parsed = match known.cloned().map_or_else(parse, Ok) {
+            let parsed = match cached.cloned().map_or_else(parse, Ok) {
                 Ok(parsed) => parsed,
                 Err(error) => {
                     let hub = configuration.name.as_str();
@@ -164,7 +164,12 @@ impl HubIdentities {
     /// Returns the hub's identity for a lower-case server name, or `None` if the node's own should be presented.
     pub(super) fn for_host(&self, name: &str, node: &[Identity]) -> Option<&Identity> {
         let host = self.by_host.get(name)?;
-        let is_shared = || name == "localhost" || node.iter().any(|own| own.is_valid_for(name));
+        let is_shared = || {
+            name == "localhost"
+                || node
+                    .iter()
+                    .any(|certificate| certificate.is_valid_for(name))
+        };
         if host.yields_to_node && is_shared() {
             return None;
         }
@@ -203,16 +208,16 @@ mod tests {
         let node = HubIdentity::parse(&certificate(&["node.example", "b.example"]));
         let node = [node.unwrap().identity];
         let hub = hub();
-        let greedy = certificate(&["*.example", "localhost"]);
+        let wildcard = certificate(&["*.example", "localhost"]);
         let table =
-            HubIdentities::default().updated([(UnitId(1), &hub, &greedy)].into_iter(), None);
+            HubIdentities::default().updated([(UnitId(1), &hub, &wildcard)].into_iter(), None);
         for host in ["b.example", "b2.example"] {
             assert!(table.for_host(host, &node).is_some(), "{host}");
         }
         for host in ["a.example", "node.example", "localhost", "unnamed.test"] {
             assert!(table.for_host(host, &node).is_none(), "{host}");
         }
-        let first = table.updated([(UnitId(0), &hub, &greedy)].into_iter(), Some(UnitId(0)));
+        let first = table.updated([(UnitId(0), &hub, &wildcard)].into_iter(), Some(UnitId(0)));
         assert!(first.for_host("b.example", &node).is_none());
         let narrow = certificate(&["b.example"]);
         let table = table.updated([(UnitId(1), &hub, &narrow)].into_iter(), None);

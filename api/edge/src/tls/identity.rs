@@ -13,7 +13,7 @@ use x509_parser::certificate::X509Certificate;
 use x509_parser::prelude::{FromDer as _, GeneralName, X509Version};
 
 use super::CertificateFiles;
-use super::key::{InvalidKey, private_key_from, signing};
+use super::key::{InvalidKey, private_key_from, signing_key};
 
 /// Why the certificates cannot be used.
 #[derive(Debug, thiserror::Error)]
@@ -63,8 +63,8 @@ impl Identity {
         };
         let chain = certificates_from(&read(path)?).map_err(|error| unusable(error.to_string()))?;
         let key = private_key_from(&read(&files.key)?).map_err(key_error)?;
-        let key = signing(&key).map_err(key_error)?;
-        let chain = in_order(chain, &*key).ok_or_else(|| {
+        let key = signing_key(&key).map_err(key_error)?;
+        let chain = sort_chain(chain, &*key).ok_or_else(|| {
             let key = files.key.display();
             unusable(format!(
                 "the key {key} does not belong to it, but to another certificate"
@@ -75,9 +75,10 @@ impl Identity {
 
     /// Builds an identity from a chain in handshake order and the leaf's key. The error says why it is unusable.
     pub(super) fn new(chain: Vec<Vec<u8>>, key: Arc<dyn SigningKey>) -> Result<Identity, String> {
-        let own = chain.first().map_or(&[][..], Vec::as_slice);
-        let facts = CertificateFacts::read(own).map_err(|error| error.to_string())?;
-        let (_, certificate) = X509Certificate::from_der(own).map_err(|error| error.to_string())?;
+        let leaf = chain.first().map_or(&[][..], Vec::as_slice);
+        let facts = CertificateFacts::read(leaf).map_err(|error| error.to_string())?;
+        let (_, certificate) =
+            X509Certificate::from_der(leaf).map_err(|error| error.to_string())?;
         if certificate.version() != X509Version::V3 {
             return Err(
                 "it is of X.509 version 1, which cannot name a host; sign it again with \
@@ -114,7 +115,7 @@ impl Identity {
     }
 
     /// Returns a warning if clients are likely to reject the certificate.
-    pub(super) fn complaint(&self, now: Timestamp) -> Option<String> {
+    pub(super) fn warning(&self, now: Timestamp) -> Option<String> {
         let renew = "`roost pki issue server` makes a new one";
         if let Err(error) = self.facts.check_validity(now) {
             Some(format!("{error}; clients will refuse it: {renew}"))
@@ -137,13 +138,13 @@ fn read(path: &Path) -> Result<Vec<u8>, TlsError> {
 }
 
 /// Sorts a chain into handshake order, leaf first (RFC 5246 §7.4.2). `None` if no certificate matches `key`.
-pub(super) fn in_order(mut chain: Vec<Vec<u8>>, key: &dyn SigningKey) -> Option<Vec<Vec<u8>>> {
+pub(super) fn sort_chain(mut chain: Vec<Vec<u8>>, key: &dyn SigningKey) -> Option<Vec<Vec<u8>>> {
     let public = key.public_key()?;
-    let is_own = |der: &Vec<u8>| {
+    let is_leaf = |der: &Vec<u8>| {
         SubjectKey::read(der).is_ok_and(|subject| public.as_ref().ends_with(&subject.bits))
     };
-    let own = chain.iter().position(is_own)?;
-    let mut ordered = vec![chain.remove(own)];
+    let leaf = chain.iter().position(is_leaf)?;
+    let mut ordered = vec![chain.remove(leaf)];
     while let Some(last) = ordered
         .last()
         .and_then(|der| CertificateFacts::read(der).ok())

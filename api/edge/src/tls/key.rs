@@ -102,19 +102,19 @@ fn not_a_key(der: &[u8]) -> InvalidKey {
 }
 
 /// Converts a private key to a signing key for handshakes.
-pub(super) fn signing(key: &PrivateKeyDer<'static>) -> Result<Arc<dyn SigningKey>, InvalidKey> {
+pub(super) fn signing_key(key: &PrivateKeyDer<'static>) -> Result<Arc<dyn SigningKey>, InvalidKey> {
     any_supported_type(key).map_err(|error| {
         let der = key.secret_der();
-        let named = |names: &[(&'static str, &[u8])]| {
+        let find_oid = |names: &[(&'static str, &[u8])]| {
             let found = names.iter().find(|(_, bytes)| contains(der, bytes));
             found.map(|(name, _)| *name)
         };
         // Only the RSA parser reports why an RSA key is invalid.
         let rsa = RsaSigningKey::new(key).err();
         let rsa = rsa.map_or_else(String::new, |error| error.to_string());
-        if let Some(curve) = named(&CURVES) {
+        if let Some(curve) = find_oid(&CURVES) {
             InvalidKey::Curve(curve)
-        } else if let Some(kind) = named(&KINDS) {
+        } else if let Some(kind) = find_oid(&KINDS) {
             InvalidKey::Kind(kind)
         } else if rsa.contains("TooSmall") {
             InvalidKey::Size("less than 2048")

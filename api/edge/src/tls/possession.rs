@@ -33,7 +33,7 @@ impl PossessionVerifier {
         }
     }
 
-    /// The algorithms for a scheme; in TLS 1.3 the first one alone, because there a scheme names its
+    /// Returns the algorithms for a scheme. TLS 1.3 may use only the first, because its schemes specify the
     /// curve (RFC 8446 §4.2.3).
     fn algorithms(
         &self,
@@ -109,7 +109,7 @@ fn verify(
 ) -> Result<HandshakeSignatureValid, Error> {
     let key = SubjectKey::read(certificate)
         .map_err(|_| Error::InvalidCertificate(CertificateError::BadEncoding))?;
-    let mut fitting = algorithms
+    let mut compatible = algorithms
         .iter()
         .filter(|algorithm| algorithm.public_key_alg_id().as_ref() == key.algorithm);
     let signed = |algorithm: &&dyn SignatureVerificationAlgorithm| {
@@ -117,7 +117,7 @@ fn verify(
             .verify_signature(&key.bits, message, signature)
             .is_ok()
     };
-    if fitting.any(signed) {
+    if compatible.any(signed) {
         Ok(HandshakeSignatureValid::assertion())
     } else {
         Err(Error::InvalidCertificate(CertificateError::BadSignature))

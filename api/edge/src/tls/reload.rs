@@ -34,10 +34,10 @@ struct Current {
 
 #[derive(Debug)]
 struct Presented {
-    /// At least one.
+    /// The node's certificates. Never empty.
     identities: Vec<Identity>,
     /// The files' modification times just before they were read.
-    seen: Vec<Option<SystemTime>>,
+    mtimes: Vec<Option<SystemTime>>,
 }
 
 // === impl ServerTls ===
@@ -106,7 +106,7 @@ impl ServerTls {
         presented
             .identities
             .iter()
-            .any(|own| own.is_valid_for(host))
+            .any(|identity| identity.is_valid_for(host))
     }
 
     /// Describes the node's own certificate that expires first.
@@ -115,7 +115,7 @@ impl ServerTls {
         let first = presented
             .identities
             .iter()
-            .min_by_key(|own| own.facts.not_after)?;
+            .min_by_key(|identity| identity.facts.not_after)?;
         Some(CertificateSummary {
             names: first.dns_names.clone(),
             not_after: first.facts.not_after,
@@ -125,7 +125,7 @@ impl ServerTls {
     /// The subject and the end of validity of each of the node's own certificates.
     pub fn ends(&self) -> Vec<(String, Timestamp)> {
         let presented = self.current.node.load();
-        let facts = presented.identities.iter().map(|shown| &shown.facts);
+        let facts = presented.identities.iter().map(|entry| &entry.facts);
         facts
             .map(|facts| (facts.subject.clone(), facts.not_after))
             .collect()
@@ -135,8 +135,8 @@ impl ServerTls {
     /// unchanged, because it is probably being replaced.
     pub fn has_changed(&self) -> bool {
         let current = self.current.node.load();
-        let mut seen = current.seen.iter().zip(modified(&self.files));
-        seen.any(|(seen, now)| now.is_some() && *seen != now)
+        let mut mtimes = current.mtimes.iter().zip(modified(&self.files));
+        mtimes.any(|(loaded, now)| now.is_some() && *loaded != now)
     }
 }
 
@@ -148,34 +148,34 @@ impl ResolvesServerCert for Current {
         let hubs = self.hubs.load();
         let identities = &presented.identities;
         let schemes = hello.signature_schemes();
-        let of_hub = hello
+        let hub_identity = hello
             .server_name()
             .and_then(|name| hubs.for_host(name, identities));
-        let mut fitting = of_hub
+        let mut compatible = hub_identity
             .into_iter()
             .chain(identities)
             .filter(|identity| identity.key.key.choose_scheme(schemes).is_some());
-        let shown = fitting.next().or_else(|| identities.first())?;
-        Some(Arc::clone(&shown.key))
+        let entry = compatible.next().or_else(|| identities.first())?;
+        Some(Arc::clone(&entry.key))
     }
 }
 
 impl Presented {
     fn read(files: &TlsSettings) -> Result<Presented, TlsError> {
         // Take the modification times first, so that a concurrent change triggers another reload.
-        let seen = modified(files);
+        let mtimes = modified(files);
         let mut identities = Vec::new();
         for files in files.files() {
             if !(files.optional && is_missing(&files.certificate)) {
                 identities.push(Identity::read(&files)?);
             }
         }
-        Ok(Presented { identities, seen })
+        Ok(Presented { identities, mtimes })
     }
 
-    fn report(&self, what: &str) {
+    fn report(&self, message: &str) {
         let now = SystemClock.now();
-        let ends = self.identities.iter().map(|shown| shown.facts.not_after);
+        let ends = self.identities.iter().map(|entry| entry.facts.not_after);
         if let Some(first) = ends.min() {
             metrics::certificate_not_after(first);
         }
@@ -185,12 +185,12 @@ impl Presented {
                 subject = facts.subject,
                 serial = facts.serial,
                 not_after = %facts.not_after,
-                "{what}"
+                "{message}"
             );
-            if let Some(complaint) = identity.complaint(now) {
+            if let Some(warning) = identity.warning(now) {
                 tracing::warn!(
                     subject = facts.subject,
-                    "the certificate has a fault: {complaint}"
+                    "the certificate has a fault: {warning}"
                 );
             }
         }

@@ -26,16 +26,16 @@ pub enum TunnelError {
 /// # Errors
 /// [`TunnelError`] naming the path.
 pub fn bind(path: &Path) -> Result<UnixListener, TunnelError> {
-    let failed = |source| TunnelError::Bind {
+    let bind_error = |source| TunnelError::Bind {
         path: path.to_owned(),
         source,
     };
     if UnixStream::connect(path).is_ok() {
         return Err(TunnelError::InUse(path.to_owned()));
     }
-    remove_socket(path).map_err(failed)?;
-    let listener = UnixListener::bind(path).map_err(failed)?;
-    fs::set_permissions(path, Permissions::from_mode(0o600)).map_err(failed)?;
+    remove_socket(path).map_err(bind_error)?;
+    let listener = UnixListener::bind(path).map_err(bind_error)?;
+    fs::set_permissions(path, Permissions::from_mode(0o600)).map_err(bind_error)?;
     Ok(listener)
 }
 
@@ -58,7 +58,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn the_socket_of_a_dead_node_is_replaced_and_that_of_a_living_one_is_not() {
+    fn only_a_stale_socket_is_replaced() {
         let directory = tempfile::tempdir().unwrap();
         let path = directory.path().join("tunnel");
         let first = bind(&path).unwrap();
@@ -70,7 +70,7 @@ mod tests {
     }
 
     #[test]
-    fn a_file_in_the_place_of_the_socket_stays() {
+    fn a_regular_file_at_the_socket_path_is_kept() {
         let directory = tempfile::tempdir().unwrap();
         let path = directory.path().join("precious");
         fs::write(&path, "data").unwrap();

@@ -10,7 +10,7 @@ use tokio::sync::oneshot;
 /// Counts down the acknowledgements of one batch.
 #[derive(Debug)]
 pub(super) struct Batch {
-    missing: AtomicUsize,
+    remaining: AtomicUsize,
     done: Mutex<Option<oneshot::Sender<()>>>,
 }
 
@@ -20,7 +20,7 @@ impl Batch {
         let done = Mutex::new(Some(sender));
         (
             Arc::new(Self {
-                missing: AtomicUsize::new(size),
+                remaining: AtomicUsize::new(size),
                 done,
             }),
             receiver,
@@ -28,7 +28,7 @@ impl Batch {
     }
 
     fn acknowledge(&self) {
-        if self.missing.fetch_sub(1, Ordering::AcqRel) == 1
+        if self.remaining.fetch_sub(1, Ordering::AcqRel) == 1
             && let Some(done) = self.done.lock().take()
         {
             let _ = done.send(());
@@ -47,7 +47,7 @@ pub(super) enum Waiter {
 
 /// An acknowledgement from the broker.
 #[derive(Debug)]
-pub(super) enum Answer {
+pub(super) enum AckKind {
     Publish,
     Subscribe(Bytes),
     Unsubscribe,
@@ -60,14 +60,14 @@ impl Waiter {
     }
 
     /// Wakes the waiter. Returns `false` if the acknowledgement is of the wrong kind.
-    pub(super) fn answer(self, answer: Answer) -> bool {
-        match (self, answer) {
-            (Self::Publish(sender), Answer::Publish)
-            | (Self::Unsubscribe(sender), Answer::Unsubscribe) => {
+    pub(super) fn complete(self, ack: AckKind) -> bool {
+        match (self, ack) {
+            (Self::Publish(sender), AckKind::Publish)
+            | (Self::Unsubscribe(sender), AckKind::Unsubscribe) => {
                 let _ = sender.send(());
             }
-            (Self::Batch(batch), Answer::Publish) => batch.acknowledge(),
-            (Self::Subscribe(sender), Answer::Subscribe(codes)) => {
+            (Self::Batch(batch), AckKind::Publish) => batch.acknowledge(),
+            (Self::Subscribe(sender), AckKind::Subscribe(codes)) => {
                 let _ = sender.send(codes);
             }
             _ => return false,

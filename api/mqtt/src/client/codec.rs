@@ -59,7 +59,7 @@ pub enum DecodeError {
     TooLong(usize),
     #[error("a packet's length or content is malformed")]
     Malformed,
-    #[error("a packet that a client does not expect")]
+    #[error("unexpected packet from the broker")]
     Unexpected,
 }
 
@@ -70,6 +70,6 @@ pub enum EncodeError {
     TextTooLong,
     #[error("the packet is longer than 268435455 bytes")]
     PacketTooLong,
-    #[error("all 65535 packet ids wait for an answer")]
+    #[error("all 65535 packet ids are in use")]
     NoPacketId,
 }

@@ -20,7 +20,7 @@ pub enum ConnectError {
     Closed,
     #[error("connection failed: {0}")]
     Io(#[from] io::Error),
-    #[error("the broker's answer can't be read: {0}")]
+    #[error("cannot decode the broker's response: {0}")]
     Decode(#[from] DecodeError),
     #[error("cannot encode CONNECT: {0}")]
     Encode(#[from] EncodeError),
@@ -59,6 +59,6 @@ pub enum Ended {
     NoPing,
     #[error("{0}")]
     Io(Arc<io::Error>),
-    #[error("the broker broke the protocol: {0}")]
+    #[error("the broker violated the protocol: {0}")]
     Protocol(DecodeError),
 }

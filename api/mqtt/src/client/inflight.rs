@@ -2,7 +2,7 @@
 
 use std::collections::VecDeque;
 
-use super::ack::{Answer, Waiter};
+use super::ack::{AckKind, Waiter};
 
 /// Packet ids run from 1 to 65535.
 const IDS: u64 = 65_535;
@@ -56,7 +56,7 @@ impl Inflight {
         let _ = self.queue.pop_back();
     }
 
-    pub(super) fn answer(&mut self, id: u16, answer: Answer) -> AckEffect {
+    pub(super) fn complete(&mut self, id: u16, ack: AckKind) -> AckEffect {
         let Some(index) = self.index(id) else {
             return AckEffect::Unknown;
         };
@@ -64,7 +64,7 @@ impl Inflight {
             .queue
             .get_mut(index)
             .and_then(|slot| slot.waiter.take());
-        if !waiter.is_some_and(|waiter| waiter.answer(answer)) {
+        if !waiter.is_some_and(|waiter| waiter.complete(ack)) {
             return AckEffect::Unknown;
         }
         let mut freed = 0;
@@ -80,7 +80,7 @@ impl Inflight {
         usize::try_from((number + IDS - self.first % IDS) % IDS).ok()
     }
 
-    /// Drops every waiter, which tells it that the connection has ended.
+    /// Drops every waiter, to signal that the connection has ended.
     pub(super) fn clear(&mut self) {
         self.first += self.queue.len() as u64;
         self.queue.clear();
@@ -103,7 +103,7 @@ mod tests {
         let ids: Vec<_> = (0..3).map(|_| inflight.push(publish()).unwrap()).collect();
         assert_eq!(ids, [1, 2, 3]);
         for id in ids {
-            assert_eq!(inflight.answer(id, Answer::Publish), AckEffect::Freed(1));
+            assert_eq!(inflight.complete(id, AckKind::Publish), AckEffect::Freed(1));
         }
         assert_eq!(inflight.len(), 0);
     }
@@ -115,35 +115,44 @@ mod tests {
         let first = inflight.push(publish()).unwrap();
         let second = inflight.push(Waiter::Publish(sender)).unwrap();
         assert_eq!(
-            inflight.answer(second, Answer::Publish),
+            inflight.complete(second, AckKind::Publish),
             AckEffect::Freed(0)
         );
         assert_eq!(receiver.try_recv(), Ok(()));
-        assert_eq!(inflight.answer(second, Answer::Publish), AckEffect::Unknown);
-        assert_eq!(inflight.answer(first, Answer::Publish), AckEffect::Freed(2));
+        assert_eq!(
+            inflight.complete(second, AckKind::Publish),
+            AckEffect::Unknown
+        );
+        assert_eq!(
+            inflight.complete(first, AckKind::Publish),
+            AckEffect::Freed(2)
+        );
     }
 
     #[test]
-    fn ids_go_round_without_zero() {
+    fn ids_wrap_around_and_skip_zero() {
         let mut inflight = Inflight::default();
         for round in 0..200_000_u64 {
             let id = inflight.push(publish()).unwrap();
             assert_eq!(u64::from(id), round % IDS + 1);
-            assert_eq!(inflight.answer(id, Answer::Publish), AckEffect::Freed(1));
+            assert_eq!(inflight.complete(id, AckKind::Publish), AckEffect::Freed(1));
         }
     }
 
     #[test]
     fn unexpected_acknowledgements_are_detected() {
         let mut inflight = Inflight::default();
-        assert_eq!(inflight.answer(1, Answer::Publish), AckEffect::Unknown);
-        assert_eq!(inflight.answer(0, Answer::Publish), AckEffect::Unknown);
+        assert_eq!(inflight.complete(1, AckKind::Publish), AckEffect::Unknown);
+        assert_eq!(inflight.complete(0, AckKind::Publish), AckEffect::Unknown);
         let id = inflight.push(publish()).unwrap();
-        assert_eq!(inflight.answer(id, Answer::Unsubscribe), AckEffect::Unknown);
+        assert_eq!(
+            inflight.complete(id, AckKind::Unsubscribe),
+            AckEffect::Unknown
+        );
     }
 
     #[test]
-    fn no_id_is_given_out_twice() {
+    fn an_id_in_use_is_not_reallocated() {
         let mut inflight = Inflight::default();
         for _ in 0..IDS {
             assert!(inflight.push(publish()).is_some());

@@ -9,7 +9,7 @@ use bytes::{Bytes, BytesMut};
 use parking_lot::Mutex;
 use tokio::sync::{Notify, Semaphore, oneshot, watch};
 
-use super::ack::{Answer, Batch, Waiter};
+use super::ack::{AckKind, Batch, Waiter};
 use super::codec::EncodeError;
 use super::codec::encode::{self, Version};
 use super::error::{ClientError, Ended};
@@ -39,7 +39,7 @@ pub(super) struct Link {
 struct State {
     buffer: BytesMut,
     inflight: Inflight,
-    /// No more packets; the writer closes the connection after the last byte.
+    /// Set once DISCONNECT is queued. The writer then closes the connection after the last byte.
     finishing: bool,
 }
 
@@ -221,8 +221,8 @@ impl Link {
     }
 
     /// Completes the packet with `id`. Returns `false` if the id is unknown.
-    pub(super) fn answer(&self, id: u16, answer: Answer) -> bool {
-        match self.state.lock().inflight.answer(id, answer) {
+    pub(super) fn complete(&self, id: u16, ack: AckKind) -> bool {
+        match self.state.lock().inflight.complete(id, ack) {
             AckEffect::Freed(slots) => {
                 self.window.add_permits(slots);
                 true
@@ -336,7 +336,7 @@ impl Future for Ack {
             return Poll::Ready(Ok(()));
         };
         let received = ready!(Pin::new(&mut waiting.receiver).poll(context));
-        // the sender is dropped only when the connection ends
+        // The sender is dropped only when the connection ends.
         Poll::Ready(received.map_err(|_| waiting.link.ended_error()))
     }
 }

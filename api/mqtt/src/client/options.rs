@@ -38,7 +38,7 @@ impl QoS {
 pub struct ConnectOptions {
     /// `host:port`.
     pub address: String,
-    /// None: plaintext.
+    /// The TLS settings, or `None` for plaintext.
     pub tls: Option<Tls>,
     pub client_id: String,
     pub username: Option<String>,
@@ -75,7 +75,7 @@ pub struct Will {
 }
 
 impl ConnectOptions {
-    /// Plaintext, clean session, keep-alive 60 s, a window of 128 and 30 s to connect.
+    /// Creates default options: plaintext, a clean session, a 60 s keep-alive, a window of 128 and a 30 s timeout.
     pub fn new(address: impl Into<String>, client_id: impl Into<String>) -> Self {
         Self {
             address: address.into(),

@@ -1,4 +1,4 @@
-//! The two tasks of a connection.
+//! The reader and writer tasks of a connection.
 
 use std::future::pending;
 use std::sync::Arc;
@@ -9,7 +9,7 @@ use tokio::io::{AsyncRead, AsyncReadExt, AsyncWrite, AsyncWriteExt, ReadHalf, Wr
 use tokio::sync::mpsc;
 
 use super::Message;
-use super::ack::Answer;
+use super::ack::AckKind;
 use super::codec::encode::Version;
 use super::codec::{self, DecodeError, Packet};
 use super::error::Ended;
@@ -90,10 +90,10 @@ impl<S: AsyncRead + Send> Reader<S> {
     }
 
     async fn handle(&mut self, packet: Packet) -> Result<(), Ended> {
-        let known = match packet {
-            Packet::PubAck { id, .. } => self.link.answer(id, Answer::Publish),
-            Packet::SubAck { id, codes } => self.link.answer(id, Answer::Subscribe(codes)),
-            Packet::UnsubAck(id) => self.link.answer(id, Answer::Unsubscribe),
+        let is_expected = match packet {
+            Packet::PubAck { id, .. } => self.link.complete(id, AckKind::Publish),
+            Packet::SubAck { id, codes } => self.link.complete(id, AckKind::Subscribe(codes)),
+            Packet::UnsubAck(id) => self.link.complete(id, AckKind::Unsubscribe),
             Packet::PingResp => {
                 self.link.pong();
                 true
@@ -104,7 +104,7 @@ impl<S: AsyncRead + Send> Reader<S> {
             }
             Packet::ConnAck { .. } | Packet::Disconnect { .. } => false,
         };
-        if known {
+        if is_expected {
             Ok(())
         } else {
             Err(Ended::Protocol(DecodeError::Unexpected))

@@ -1,4 +1,4 @@
-//! The features that a device reaches over MQTT. Each has a file with its topics, handlers and state, and is listed
+//! The device features available over MQTT. Each has a file with its topics, handlers and state, and is listed
 //! here and nowhere else.
 //!
 //! Handlers are called by name, as a function pointer would cost a boxed future for each packet.
@@ -36,17 +36,17 @@ const OUTBOUND: &[OutboundTopic] = &[
 pub(super) struct FeatureState {
     messages: devicebound::OpenMessages,
     methods: method::OpenMethods,
-    streams: stream::OpenOffers,
+    streams: stream::PendingOffers,
 }
 
 /// The parsed topic of a PUBLISH from a device or module.
 #[derive(Debug, PartialEq, Eq)]
 enum InboundTopic<'a> {
-    /// With the text of its property bag.
+    /// Telemetry, with its unparsed property bag.
     Telemetry(&'a str),
     Twin(twin::TwinRequest),
-    MethodAnswer(method::AnswerTopic<'a>),
-    StreamAnswer(&'a str),
+    MethodResponse(method::ResponseTopic<'a>),
+    StreamResponse(&'a str),
 }
 
 impl<'a> InboundTopic<'a> {
@@ -55,8 +55,8 @@ impl<'a> InboundTopic<'a> {
         telemetry::parse_topic(topic, identity)
             .map(Self::Telemetry)
             .or_else(|| twin::parse_topic(topic).map(Self::Twin))
-            .or_else(|| method::parse_topic(topic).map(Self::MethodAnswer))
-            .or_else(|| stream::parse_topic(topic).map(Self::StreamAnswer))
+            .or_else(|| method::parse_topic(topic).map(Self::MethodResponse))
+            .or_else(|| stream::parse_topic(topic).map(Self::StreamResponse))
     }
 }
 
@@ -73,8 +73,12 @@ pub(crate) async fn publish(
             telemetry::on_message(session, packet, properties).await
         }
         Some(InboundTopic::Twin(request)) => twin::on_request(session, packet, request).await,
-        Some(InboundTopic::MethodAnswer(topic)) => method::on_answer(session, &packet, topic).await,
-        Some(InboundTopic::StreamAnswer(topic)) => stream::on_answer(session, &packet, topic).await,
+        Some(InboundTopic::MethodResponse(topic)) => {
+            method::on_response(session, &packet, topic).await
+        }
+        Some(InboundTopic::StreamResponse(topic)) => {
+            stream::on_response(session, &packet, topic).await
+        }
         None => {
             let topic = NotTelemetry::new(packet.publish_topic(), session.identity());
             Err(PacketError::ForeignTopic(topic))
@@ -94,7 +98,8 @@ pub(crate) async fn deliver(connection: &Rc<Connection>, delivery: Delivery) {
     }
 }
 
-/// Returns the channels whose topics `filter` matches, each once; none for a filter that `identity` may not have.
+/// Returns the channels whose topics `filter` matches, each once; none for a filter that `identity` may not subscribe
+/// to.
 /// [`Channel::DeviceBound`] stands for messages of either quality of service.
 pub(crate) fn channels(filter: &str, identity: &Identity) -> Vec<Channel> {
     let mut found = Vec::new();

@@ -1,4 +1,5 @@
-//! The packets of a connection that are being handled, either by the framework or directly.
+//! The packets of a connection that are being handled, either by ntex-mqtt (the framework) or directly by the
+//! middleware.
 
 use std::cell::{Cell, RefCell};
 use std::collections::VecDeque;

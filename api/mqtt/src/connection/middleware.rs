@@ -1,7 +1,7 @@
 //! Intercepts a session's packets in the order of their arrival, before the framework handles them.
 //!
-//! Short telemetry is handled here, because the framework's inner layers cost more than the handler. The framework
-//! still limits the number of such messages and orders their acknowledgements.
+//! Small telemetry messages are handled here, because the framework's inner layers cost more than the handler. The
+//! framework still limits the number of such messages and orders their acknowledgements.
 
 use std::rc::Rc;
 
@@ -16,22 +16,22 @@ use crate::error::PacketError;
 
 type Session = v3::Session<Rc<Connection>>;
 
-/// Middleware that consumes PUBACKs and short telemetry, and counts pending SUBSCRIBE packets.
+/// Middleware that consumes PUBACKs and small telemetry messages, and counts pending SUBSCRIBE packets.
 #[derive(Debug, Clone, Copy)]
 pub(crate) struct Intercept;
 
 /// The service that forwards all other packets.
-pub(crate) struct Others<S>(S);
+pub(crate) struct InterceptService<S>(S);
 
 impl<S> Middleware<S, Session> for Intercept {
-    type Service = Others<S>;
+    type Service = InterceptService<S>;
 
-    fn create(&self, _: &Session, service: S) -> Others<S> {
-        Others(service)
+    fn create(&self, _: &Session, service: S) -> InterceptService<S> {
+        InterceptService(service)
     }
 }
 
-impl<S> Service<Session, Decoded> for Others<S>
+impl<S> Service<Session, Decoded> for InterceptService<S>
 where
     S: Service<Session, Decoded, Res = Option<Packet>, Error = DispatcherError<PacketError>>,
 {
@@ -59,7 +59,8 @@ where
                 if !publish.dup || publish.qos != QoS::AtLeastOnce {
                     return Err(SpecViolation::PacketId_2_2_1_3_Pub.into());
                 }
-                // The original's acknowledgement follows. The framework must see a packet whose chunks it will get.
+                // Drop the duplicate, because the original will be acknowledged. An incomplete one must be forwarded,
+                // because ntex will receive its remaining chunks.
                 if is_complete {
                     return Ok(None);
                 }
@@ -68,7 +69,7 @@ where
                 && let Some(_direct) = in_progress.begin_direct(id, *size)
                 && let Some(event) = telemetry::parse(publish, payload, connection.identity())
             {
-                // Returns the page of the read buffer.
+                // Release the read buffer's page before waiting.
                 drop(packet);
                 let stored = telemetry::on_event(connection, event, id.is_some()).await;
                 stored.map_err(DispatcherError::Service)?;
@@ -84,7 +85,7 @@ where
             _ => None,
         };
         let _forwarded = in_progress.begin_forwarded();
-        // Boxed, so that the future of short telemetry stays small.
+        // Boxed, so that it does not enlarge the future of directly handled telemetry.
         Box::pin(context.call(&self.0, packet)).await
     }
 

@@ -7,7 +7,7 @@ use std::cell::Cell;
 
 use tokio::sync::Notify;
 
-/// Counts the SUBSCRIBE packets that were read and are not yet in force.
+/// Counts the SUBSCRIBE packets that were read and are not yet applied.
 #[derive(Debug, Default)]
 pub(super) struct PendingSubscribes {
     count: Cell<u32>,
@@ -26,7 +26,7 @@ impl PendingSubscribes {
     /// Waits until none is pending.
     pub(super) async fn wait(&self) {
         if self.count.get() > 0 {
-            // Boxed, so that the handlers of other packets do not grow by it.
+            // Boxed, so that it does not enlarge the futures of other packet handlers.
             Box::pin(self.none_left.notified()).await;
         }
     }

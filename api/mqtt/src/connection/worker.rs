@@ -17,9 +17,9 @@ use crate::transport::Transport;
 /// A session without packets for this long, or up to twice as long, frees its buffers.
 const IDLE_PERIOD: Duration = Duration::from_secs(10);
 
-/// A connection of any dialect, as its worker sees it.
+/// The operations that a worker performs on a connection of any dialect.
 pub(crate) trait Served {
-    /// Closes it because the node stops.
+    /// Closes the connection for a node shutdown.
     fn stop(&self);
 
     /// Frees its write pages if it has been idle since the last call.
@@ -116,10 +116,10 @@ impl Worker {
             if session.strong_count() == 0 {
                 continue;
             }
-            let turn = self.edge.drain_delay();
+            let delay = self.edge.drain_delay();
             // The timer's resolution is 16 ms, so several sessions may close at once.
-            if !turn.is_zero() {
-                sleep(Millis::from(turn)).await;
+            if !delay.is_zero() {
+                sleep(Millis::from(delay)).await;
             }
             if let Some(connection) = session.upgrade() {
                 connection.stop();

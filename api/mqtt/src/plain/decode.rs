@@ -1,4 +1,4 @@
-//! The packets of a client, in one form for both versions.
+//! Decodes MQTT 3.1.1 and 5 packets into a common form.
 
 use std::cell::{Cell, RefCell};
 use std::num::{NonZeroU16, NonZeroU32};
@@ -15,7 +15,8 @@ use roost_model::plain::Publish;
 use super::ending::Ending;
 use crate::dialect::Version;
 
-/// A message that is too large is read and dropped up to this size. A disconnect would make its sender loop.
+/// A message that is too large is read and dropped up to this size. A disconnect would make its sender reconnect and
+/// resend it forever.
 const MAX_DROPPED_BYTES: usize = 4 << 20;
 /// Bytes reserved in a packet for the topic and other header fields.
 const HEADER_BYTES: usize = 65_535 + 16;
@@ -43,7 +44,7 @@ pub(super) struct Codec {
 pub(super) enum Incoming {
     Connect(Box<Connect>),
     Publish(Box<Inbound>),
-    /// A piece of a payload.
+    /// Activity without a complete packet, such as a payload chunk.
     Progress,
     /// The end of a delivery: PUBACK, PUBCOMP, or a PUBREC with an error.
     PublishAck(NonZeroU16),
@@ -289,8 +290,8 @@ fn inbound_v3(packet: &v3::Publish) -> Box<Inbound> {
 }
 
 fn inbound_v5(packet: &v5::Publish) -> Result<Box<Inbound>, Ending> {
-    let given = &packet.properties;
-    if !given.subscription_ids.is_empty() {
+    let fields = &packet.properties;
+    if !fields.subscription_ids.is_empty() {
         return Err(Ending::protocol_error(
             "a client's PUBLISH must have no subscription identifier",
         ));
@@ -300,18 +301,18 @@ fn inbound_v5(packet: &v5::Publish) -> Result<Box<Inbound>, Ending> {
             topic: text(&packet.topic),
             qos: packet.qos.into(),
             retain: packet.retain,
-            is_utf8: given.is_utf8_payload,
-            content_type: given.content_type.as_ref().map(text),
-            response_topic: response_topic(given.response_topic.as_ref())?,
-            correlation_data: given.correlation_data.as_ref().map(copy),
-            user_properties: properties(&given.user_properties),
+            is_utf8: fields.is_utf8_payload,
+            content_type: fields.content_type.as_ref().map(text),
+            response_topic: response_topic(fields.response_topic.as_ref())?,
+            correlation_data: fields.correlation_data.as_ref().map(copy),
+            user_properties: properties(&fields.user_properties),
             ..Publish::default()
         },
         payload_bytes: packet.payload_size as usize,
         packet_id: packet.packet_id,
-        alias: given.topic_alias,
-        // As at mosquitto, 0 is no expiry.
-        lifetime: given
+        alias: fields.topic_alias,
+        // As in Mosquitto, 0 means no expiry.
+        lifetime: fields
             .message_expiry_interval
             .filter(|interval| *interval > 0)
             .map(seconds),

@@ -1,4 +1,4 @@
-//! The packets of the server, in the version of the client.
+//! Encodes server packets in the client's MQTT version.
 
 use std::num::{NonZeroU16, NonZeroU32};
 
@@ -59,39 +59,47 @@ impl Codec {
     }
 
     pub(super) fn refuse(&self, io: &IoRef, refusal: &Refusal) {
-        use v3::ConnectAckReason as Old;
-        use v5::ConnectAckReason as New;
-        let (old, new) = match refusal.code() {
+        use v3::ConnectAckReason as V3Reason;
+        use v5::ConnectAckReason as V5Reason;
+        let (v3_code, v5_code) = match refusal.code() {
             ErrorCode::IotHubUnauthorized
             | ErrorCode::DeviceNotFound
-            | ErrorCode::IotHubNotFound => (Old::BadUserNameOrPassword, New::BadUserNameOrPassword),
-            ErrorCode::IotHubFormatError | ErrorCode::ModuleAlreadyExistsOnDevice => {
-                (Old::IdentifierRejected, New::ClientIdentifierNotValid)
+            | ErrorCode::IotHubNotFound => (
+                V3Reason::BadUserNameOrPassword,
+                V5Reason::BadUserNameOrPassword,
+            ),
+            ErrorCode::IotHubFormatError | ErrorCode::ModuleAlreadyExistsOnDevice => (
+                V3Reason::IdentifierRejected,
+                V5Reason::ClientIdentifierNotValid,
+            ),
+            ErrorCode::InvalidOperation => {
+                (V3Reason::NotAuthorized, V5Reason::BadAuthenticationMethod)
             }
-            ErrorCode::InvalidOperation => (Old::NotAuthorized, New::BadAuthenticationMethod),
-            ErrorCode::ArgumentInvalid => (Old::NotAuthorized, New::TopicNameInvalid),
-            ErrorCode::MessageTooLarge => (Old::NotAuthorized, New::PacketTooLarge),
+            ErrorCode::ArgumentInvalid => (V3Reason::NotAuthorized, V5Reason::TopicNameInvalid),
+            ErrorCode::MessageTooLarge => (V3Reason::NotAuthorized, V5Reason::PacketTooLarge),
             ErrorCode::ThrottlingException
             | ErrorCode::ConnectionForcefullyClosedOnNewConnection => {
-                (Old::ServiceUnavailable, New::ServerBusy)
+                (V3Reason::ServiceUnavailable, V5Reason::ServerBusy)
             }
             _ if disconnect_code(refusal) == v5::DisconnectReasonCode::QuotaExceeded => {
-                (Old::ServiceUnavailable, New::QuotaExceeded)
+                (V3Reason::ServiceUnavailable, V5Reason::QuotaExceeded)
             }
-            _ if refusal.is_transient() => (Old::ServiceUnavailable, New::ServerUnavailable),
-            _ => (Old::NotAuthorized, New::NotAuthorized),
+            _ if refusal.is_transient() => {
+                (V3Reason::ServiceUnavailable, V5Reason::ServerUnavailable)
+            }
+            _ => (V3Reason::NotAuthorized, V5Reason::NotAuthorized),
         };
-        let reason = match new {
+        let reason = match v5_code {
             // The specific cause would reveal which ids exist.
-            New::BadUserNameOrPassword => {
+            V5Reason::BadUserNameOrPassword => {
                 ByteString::from_static("unknown user name, or wrong password or certificate")
             }
             _ => reason_string(refusal),
         };
         self.send(
             io,
-            || connack_v3(old, false),
-            || refusal_v5(new, Some(reason)),
+            || connack_v3(v3_code, false),
+            || refusal_v5(v5_code, Some(reason)),
         );
     }
 
@@ -232,7 +240,7 @@ impl Codec {
         self.send(io, || v3::Packet::PingResponse, || v5::Packet::PingResponse);
     }
 
-    /// Tells a client of MQTT 5 why its connection ends.
+    /// Sends a DISCONNECT with the reason, if the client uses MQTT 5.
     pub(super) fn disconnect(&self, io: &IoRef, ending: &Ending) {
         if let (Wire::V5(codec), Some(reason_code)) = (&self.wire, ending.code()) {
             let packet = v5::Disconnect {

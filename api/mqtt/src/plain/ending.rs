@@ -1,4 +1,4 @@
-//! Why a plain connection ends, and refusals in the terms of MQTT 5.
+//! The close reasons of plain connections, and their MQTT 5 reason codes.
 
 use ntex_mqtt::error::DecodeError;
 use ntex_mqtt::v5::codec::DisconnectReasonCode as Code;
@@ -19,7 +19,7 @@ pub(super) enum Ending {
     WriteTimeout,
     #[error("the node is stopping")]
     Stopping,
-    /// The client has broken the protocol.
+    /// The client violated the protocol.
     #[error("{1}")]
     Violation(Code, String),
     /// A request of the client was refused, and the refusal is already logged.
@@ -46,7 +46,7 @@ impl Ending {
         }
     }
 
-    /// Label of the metric.
+    /// Returns the metric label.
     pub(super) fn label(&self) -> &'static str {
         match self {
             Self::Disconnected { .. } => "Disconnected",
@@ -82,7 +82,7 @@ impl From<DecodeError> for Ending {
     }
 }
 
-/// Returns the reason code for a refusal. Acknowledgements have the same numbers.
+/// Returns the reason code for a refusal. Acknowledgement packets use the same numeric codes.
 pub(super) fn disconnect_code(refusal: &Refusal) -> Code {
     match refusal.code() {
         ErrorCode::ConnectionForcefullyClosedOnNewConnection => Code::SessionTakenOver,

@@ -44,11 +44,11 @@ pub(super) struct Link {
     connection: Box<Connection>,
     handle: Rc<Handle>,
     idle_timeout: Duration,
-    heard_at: Instant,
-    /// The client's publishes that are not answered yet, in order.
+    last_received: Instant,
+    /// The client's publishes that are not yet acknowledged, in order.
     pending: VecDeque<Pending>,
     /// How many of them have a packet id.
-    unanswered: usize,
+    unacknowledged: usize,
     pending_bytes: usize,
     aliases: BTreeMap<NonZeroU16, String>,
     /// Whether CONNECT has asked for a session that outlives the connection.
@@ -104,9 +104,9 @@ impl Link {
             codec,
             connection,
             idle_timeout: Duration::from_millis(1500) * u32::from(keep_alive.get()),
-            heard_at: Instant::now(),
+            last_received: Instant::now(),
             pending: VecDeque::new(),
-            unanswered: 0,
+            unacknowledged: 0,
             pending_bytes: 0,
             aliases: BTreeMap::new(),
             wants_session: connect.wants_session,
@@ -122,7 +122,7 @@ impl Link {
     }
 
     async fn serve(&mut self) -> Result<std::convert::Infallible, Ending> {
-        let mut idle = pin!(sleep_until(self.heard_at + self.idle_timeout));
+        let mut idle = pin!(sleep_until(self.last_received + self.idle_timeout));
         let mut write_deadline = None;
         let mut unread = 0;
         loop {
@@ -136,11 +136,11 @@ impl Link {
                 write_deadline = Some(deadline);
                 unread = 0;
                 idle.as_mut()
-                    .reset(deadline.min(self.heard_at + self.idle_timeout));
+                    .reset(deadline.min(self.last_received + self.idle_timeout));
             }
-            let accepts = self.can_send();
+            let can_write = self.can_send();
             // With the window full the socket is not read, and the client slows down.
-            let reads = self.unanswered < usize::from(self.worker.max_receive)
+            let can_read = self.unacknowledged < usize::from(self.worker.max_receive)
                 && self.pending.len() < MAX_PENDING
                 && self.pending_bytes < MAX_PENDING_BYTES;
             let io = &self.io;
@@ -150,14 +150,14 @@ impl Link {
                 biased;
                 stored = poll_fn(|context| poll_oldest(pending, context)) => Step::Stored(stored),
                 () = self.handle.stop.notified() => return Err(Ending::Stopping),
-                received = poll_fn(|context| poll_socket(io, codec, &mut unread, context)), if reads => Step::Received(received?),
-                woken = self.connection.wait(accepts) => woken.map(|()| Step::Woken)?,
-                () = &mut idle, if reads => Step::IdleTimeout,
+                received = poll_fn(|context| poll_socket(io, codec, &mut unread, context)), if can_read => Step::Received(received?),
+                woken = self.connection.wait(can_write) => woken.map(|()| Step::Woken)?,
+                () = &mut idle, if can_read => Step::IdleTimeout,
             };
             match step {
-                Step::Stored(stored) => self.answer_oldest(stored)?,
+                Step::Stored(stored) => self.acknowledge_oldest(stored)?,
                 Step::Received(packet) => {
-                    self.heard_at = Instant::now();
+                    self.last_received = Instant::now();
                     self.handle.is_active.set(true);
                     match packet {
                         Incoming::Subscribe(id, filters) => {
@@ -177,9 +177,9 @@ impl Link {
         let now = Instant::now();
         if write_deadline.is_some() && self.io.is_rd_backpressure() {
             // The read buffer is full, so silence cannot be detected.
-            self.heard_at = now;
+            self.last_received = now;
         }
-        let keep_alive = self.heard_at + self.idle_timeout;
+        let keep_alive = self.last_received + self.idle_timeout;
         match write_deadline {
             _ if keep_alive <= now => Err(Ending::KeepAlive),
             Some(deadline) if deadline <= now => Err(Ending::WriteTimeout),
@@ -252,14 +252,15 @@ impl Link {
         }
     }
 
-    /// Subscribes with one barrier and one save. `packets` has the id and the number of filters of each SUBSCRIBE.
+    /// Subscribes with a single read barrier and a single write of the session. `packets` has the id and the number of
+    /// filters of each SUBSCRIBE.
     async fn on_subscribe(
         &mut self,
         packets: Vec<(NonZeroU16, usize)>,
         filters: Vec<(String, SubscriptionOptions)>,
     ) -> Result<(), Ending> {
         // Finish earlier publishes first, so that the subscription sees their retained messages.
-        self.answer_all().await?;
+        self.acknowledge_all().await?;
         let results = self
             .connection
             .subscribe(filters)
@@ -373,7 +374,7 @@ impl Link {
         self.codec.disconnect(&self.io, &ending);
         let Self { io, connection, .. } = *self;
         if departure == Departure::Clean && !connection.session_expiry().is_zero() {
-            // A client that waits for the socket to close then finds its session saved.
+            // Save the session first, so that it is stored by the time the client sees the socket close.
             connection.close(departure).await;
             let _ = io.shutdown().await;
         } else {
@@ -382,8 +383,8 @@ impl Link {
     }
 }
 
-/// Polls for the next packet. Decoding pauses under write back-pressure. Its end is reported as progress, and so is
-/// input beyond the `unread` bytes, which shows that the client is alive.
+/// Polls for the next packet. Decoding pauses under write back-pressure. The end of back-pressure is reported as
+/// progress, and so is input beyond the `unread` bytes, which shows that the client is alive.
 fn poll_socket(
     io: &IoBoxed,
     codec: &Codec,

@@ -7,7 +7,7 @@ const MAX_REQUEST_ID_BYTES: usize = 128;
 #[derive(Debug, PartialEq, Eq)]
 pub(super) enum Request<'a> {
     Register,
-    /// With the operation's id.
+    /// Polls the operation with this id.
     Poll(&'a str),
 }
 
@@ -27,13 +27,13 @@ pub(super) fn parse(topic: &str) -> Option<(Request<'_>, &str)> {
     Some((request, request_id))
 }
 
-pub(super) fn is_answer_filter(filter: &str) -> bool {
+pub(super) fn is_response_filter(filter: &str) -> bool {
     filter.starts_with("$dps/registrations/res/")
         || matches!(filter, "$dps/registrations/#" | "$dps/#")
 }
 
 /// Returns the topic of a response. The SDK for Python splits it at `$`, and that for Node expects this order.
-pub(super) fn answer(status: u16, request_id: &str) -> String {
+pub(super) fn response(status: u16, request_id: &str) -> String {
     let topic = format!("$dps/registrations/res/{status}/?$rid={request_id}");
     match status {
         202 | 429.. => format!("{topic}&retry-after={RETRY_AFTER_SECONDS}"),
@@ -57,15 +57,15 @@ mod tests {
     }
 
     #[test]
-    fn an_answer_says_when_to_ask_again() {
+    fn a_pending_or_retryable_response_has_retry_after() {
         assert_eq!(
-            answer(202, "1"),
+            response(202, "1"),
             "$dps/registrations/res/202/?$rid=1&retry-after=1"
         );
         assert_eq!(
-            answer(503, "1"),
+            response(503, "1"),
             "$dps/registrations/res/503/?$rid=1&retry-after=1"
         );
-        assert_eq!(answer(200, "1"), "$dps/registrations/res/200/?$rid=1");
+        assert_eq!(response(200, "1"), "$dps/registrations/res/200/?$rid=1");
     }
 }

@@ -45,21 +45,21 @@ type Tls = Pipeline<Io, Io<Layer<TlsServerFilter>>, std::io::Error>;
 pub(super) struct TlsFront {
     tls: Tls,
     config: Arc<rustls::ServerConfig>,
-    back: Back,
+    inner: MqttService,
 }
 
-/// MQTT out of WebSockets that the HTTPS listener hands over.
+/// MQTT over WebSockets that the HTTPS listener hands over.
 pub(super) struct TunnelFront {
-    back: Back,
+    inner: MqttService,
 }
 
 /// The plain dialect without TLS.
 pub(super) struct PlaintextFront {
-    back: Back,
+    inner: MqttService,
 }
 
 /// The MQTT service behind all transports.
-struct Back {
+struct MqttService {
     mqtt: Mqtt,
     worker: Rc<Worker>,
 }
@@ -69,13 +69,13 @@ impl TlsFront {
         Self {
             tls: Pipeline::new((), TlsAcceptor::new(Arc::clone(&config))),
             config,
-            back: Back::new(worker),
+            inner: MqttService::new(worker),
         }
     }
 
     /// Returns an acceptor that limits records to `bytes` of plaintext. Rustls ignores the client's
     /// `max_fragment_length`, and small devices cannot buffer larger records.
-    fn with_short_records(&self, bytes: usize) -> Tls {
+    fn with_record_limit(&self, bytes: usize) -> Tls {
         let mut config = rustls::ServerConfig::clone(&self.config);
         config.max_fragment_size = Some(bytes + RECORD_HEADER_BYTES);
         Pipeline::new((), TlsAcceptor::from(config))
@@ -91,26 +91,26 @@ impl Service<(), Io> for TlsFront {
     }
 
     async fn ready(&self, _: Ctx<'_, Self, ()>) -> Result<(), Infallible> {
-        // the acceptor is ready when it may start another handshake; it has no way to fail
+        // The acceptor is ready when it may start another handshake. This cannot fail.
         let _ = self.tls.ready().await;
         Ok(())
     }
 
     async fn call(&self, io: Io, _: Ctx<'_, Self, ()>) -> Result<(), Infallible> {
-        let Some(arrival) = self.back.admit(&io).await else {
+        let Some(arrival) = self.inner.admit(&io).await else {
             return Ok(());
         };
         if let Some(alert) = arrival.alert() {
             // Send the alert here: ntex drops alerts about bytes that were read before its TLS filter was added.
             let reason = rustls::Error::PeerIncompatible(PeerIncompatible::NoCipherSuitesInCommon);
             let error = std::io::Error::new(ErrorKind::InvalidData, reason);
-            self.back.refuse_tls(&arrival, &error);
+            self.inner.refuse_tls(&arrival, &error);
             let _ = io.encode_slice(&alert);
             let _ = io.shutdown().await;
             return Ok(());
         }
         let accepted = match arrival.max_fragment_length() {
-            Some(bytes) => self.with_short_records(bytes).call_static(io),
+            Some(bytes) => self.with_record_limit(bytes).call_static(io),
             None => self.tls.call_static(io),
         };
         match accepted.await {
@@ -120,22 +120,22 @@ impl Service<(), Io> for TlsFront {
                     certificates: certificates(&io),
                     server_name: io.query::<Servername>().as_ref().map(|name| name.0.clone()),
                 };
-                self.back.serve(client, io).await;
+                self.inner.serve(client, io).await;
             }
-            Err(error) => self.back.refuse_tls(&arrival, &error),
+            Err(error) => self.inner.refuse_tls(&arrival, &error),
         }
         Ok(())
     }
 
     async fn shutdown(&self, _: Ctx<'_, Self, ()>) {
-        self.back.worker.stop().await;
+        self.inner.worker.stop().await;
     }
 }
 
 impl TunnelFront {
     pub(super) fn new(worker: Rc<Worker>) -> Self {
         Self {
-            back: Back::new(worker),
+            inner: MqttService::new(worker),
         }
     }
 }
@@ -145,7 +145,7 @@ impl Service<(), Io> for TunnelFront {
     type Error = Infallible;
 
     async fn call(&self, io: Io, _: Ctx<'_, Self, ()>) -> Result<(), Infallible> {
-        let limit = Millis::from(self.back.worker.handshake_timeout);
+        let limit = Millis::from(self.inner.worker.handshake_timeout);
         match timeout(limit, io.recv(&PrefaceCodec)).await {
             Ok(Ok(Some(Preface { peer, chain }))) => {
                 let client = Client {
@@ -153,10 +153,10 @@ impl Service<(), Io> for TunnelFront {
                     certificates: chain.map(Ok),
                     server_name: None,
                 };
-                self.back.serve(client, io).await;
+                self.inner.serve(client, io).await;
             }
             Ok(Err(Either::Left(error))) => {
-                self.back.worker.metrics.refused("Preface");
+                self.inner.worker.metrics.refused("Preface");
                 tracing::warn!("tunnelled connection refused: {error}");
             }
             // The peer disconnected or timed out before the preface.
@@ -166,14 +166,14 @@ impl Service<(), Io> for TunnelFront {
     }
 
     async fn shutdown(&self, _: Ctx<'_, Self, ()>) {
-        self.back.worker.stop().await;
+        self.inner.worker.stop().await;
     }
 }
 
 impl PlaintextFront {
     pub(super) fn new(worker: Rc<Worker>) -> Self {
         Self {
-            back: Back::new(worker),
+            inner: MqttService::new(worker),
         }
     }
 }
@@ -183,23 +183,23 @@ impl Service<(), Io> for PlaintextFront {
     type Error = Infallible;
 
     async fn call(&self, io: Io, _: Ctx<'_, Self, ()>) -> Result<(), Infallible> {
-        if let Some(arrival) = self.back.admit(&io).await {
+        if let Some(arrival) = self.inner.admit(&io).await {
             let client = Client {
                 peer: arrival.client.to_string().into(),
                 certificates: None,
                 server_name: None,
             };
-            self.back.serve(client, io).await;
+            self.inner.serve(client, io).await;
         }
         Ok(())
     }
 
     async fn shutdown(&self, _: Ctx<'_, Self, ()>) {
-        self.back.worker.stop().await;
+        self.inner.worker.stop().await;
     }
 }
 
-impl Back {
+impl MqttService {
     fn new(worker: Rc<Worker>) -> Self {
         Self {
             mqtt: mqtt(Rc::clone(&worker)),
@@ -214,7 +214,7 @@ impl Back {
         let worker = &self.worker;
         tokio::select! {
             () = worker.edge.wait_for_admission() => {}
-            // a closed connection must not use up an admission slot
+            // A closed connection must not use up an admission slot.
             _ = io.on_disconnect() => {
                 tracing::debug!(%peer, "connection closed before its TLS handshake");
                 return None;
@@ -238,7 +238,7 @@ impl Back {
         None
     }
 
-    /// Runs one connection to its end.
+    /// Serves a connection until it closes.
     async fn serve(&self, client: Client, io: Io<impl Filter>) {
         let Some(dialect) = Box::pin(self.dialect(&client, &io)).await else {
             return;
@@ -330,7 +330,7 @@ impl Back {
 
     fn refuse_arrival(&self, peer: SocketAddr, error: &ArrivalError) {
         match error {
-            // port scanners and health checks
+            // Port scanners and health checks cause this.
             ArrivalError::Gone(_) => {
                 tracing::debug!(%peer, "connection closed before its TLS handshake");
             }
@@ -344,7 +344,7 @@ impl Back {
     fn refuse_tls(&self, arrival: &Arrival, error: &std::io::Error) {
         let peer = arrival.client;
         match error.kind() {
-            // port scanners and health checks
+            // Port scanners and health checks cause this.
             ErrorKind::UnexpectedEof | ErrorKind::ConnectionReset => {
                 tracing::debug!(%peer, "connection closed during the TLS handshake");
             }
@@ -368,7 +368,9 @@ fn mqtt(worker: Rc<Worker>) -> Mqtt {
 
 /// Returns the client certificates, if any. A resumed TLS session has those of the original handshake.
 fn certificates(io: &Io<Layer<TlsServerFilter>>) -> Option<Certificates> {
-    let shown = io.query::<PeerCertChain<'_>>();
-    let shown = shown.as_ref().filter(|shown| !shown.0.is_empty())?;
-    Some(CertificateChain::new(&shown.0))
+    let presented = io.query::<PeerCertChain<'_>>();
+    let presented = presented
+        .as_ref()
+        .filter(|presented| !presented.0.is_empty())?;
+    Some(CertificateChain::new(&presented.0))
 }

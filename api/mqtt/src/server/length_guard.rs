@@ -33,11 +33,11 @@ enum Next {
     Kind,
     Length {
         kind: u8,
-        so_far: u32,
+        length: u32,
         shift: u8,
     },
     Body {
-        left: u32,
+        remaining: u32,
     },
 }
 
@@ -60,18 +60,18 @@ impl LengthGuard {
                 Next::Kind => (
                     Next::Length {
                         kind: byte >> 4,
-                        so_far: 0,
+                        length: 0,
                         shift: 0,
                     },
                     rest,
                 ),
                 Next::Length {
                     kind,
-                    so_far,
+                    length,
                     shift,
                 } => {
-                    let so_far = so_far | u32::from(byte & 0x7f) << shift;
-                    if so_far > self.limit && ![CONNECT, PUBLISH].contains(&kind) {
+                    let length = length | u32::from(byte & 0x7f) << shift;
+                    if length > self.limit && ![CONNECT, PUBLISH].contains(&kind) {
                         let reason = PacketTooLong {
                             kind,
                             limit: self.limit,
@@ -83,20 +83,20 @@ impl LengthGuard {
                         (
                             Next::Length {
                                 kind,
-                                so_far,
+                                length,
                                 shift: shift + 7,
                             },
                             rest,
                         )
                     } else {
-                        (Next::Body { left: so_far }, rest)
+                        (Next::Body { remaining: length }, rest)
                     }
                 }
-                Next::Body { left } => match bytes.get(left as usize..) {
-                    Some(behind) => (Next::Kind, behind),
+                Next::Body { remaining } => match bytes.get(remaining as usize..) {
+                    Some(after_body) => (Next::Kind, after_body),
                     None => (
                         Next::Body {
-                            left: left - bytes.len() as u32,
+                            remaining: remaining - bytes.len() as u32,
                         },
                         &[][..],
                     ),
@@ -125,7 +125,7 @@ impl FilterLayer for LengthGuard {
     }
 
     fn process_write_buf(&self, buffers: &FilterBuf<'_>) -> io::Result<()> {
-        buffers.with_write_buffers(|written, below| written.move_to(below));
+        buffers.with_write_buffers(|written, output| written.move_to(output));
         Ok(())
     }
 }
@@ -138,7 +138,7 @@ mod tests {
     #[test]
     fn only_a_long_control_packet_is_refused_however_the_bytes_arrive() {
         let too_long = [0x82, 0x81, 0x80, 0x08];
-        // A ping, a SUBSCRIBE at the limit, and a longer PUBLISH whose payload looks like one past it.
+        // A ping, a SUBSCRIBE at the limit, and a longer PUBLISH whose payload looks like an oversized SUBSCRIBE.
         let legal = [
             vec![0xc0, 0, 0x82, 0x80, 0x80, 0x08],
             vec![0; MAX_CONTROL_PACKET as usize],
@@ -148,7 +148,7 @@ mod tests {
         .concat();
         for size in [1, 2, 3, 4096, legal.len()] {
             let guard = LengthGuard::new(&Dialect::Azure);
-            let scan = |bytes: &[u8]| bytes.chunks(size).try_for_each(|piece| guard.scan(piece));
+            let scan = |bytes: &[u8]| bytes.chunks(size).try_for_each(|chunk| guard.scan(chunk));
             scan(&legal).unwrap();
             let ending = Ending::of_socket(scan(&too_long).err()).to_string();
             assert_eq!(

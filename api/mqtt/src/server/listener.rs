@@ -70,7 +70,7 @@ mod tests {
     }
 
     #[test]
-    fn a_taken_address_is_named_with_what_to_do() {
+    fn a_bind_error_names_the_address_and_a_remedy() {
         let first = Listeners::bind(&config(vec!["127.0.0.1:0".parse().unwrap()]), &[]).unwrap();
         let error = Listeners::bind(&config(first.addresses.clone()), &[])
             .unwrap_err()

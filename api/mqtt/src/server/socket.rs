@@ -1,6 +1,6 @@
 //! Moves bytes between a TCP socket and ntex's buffers.
 //!
-//! ntex's own transport takes two tasks, and follows every read with a second system call that finds nothing.
+//! ntex's own transport takes two tasks, and follows every read with a second system call that returns no data.
 
 use std::any::{Any, TypeId};
 use std::future::poll_fn;
@@ -184,7 +184,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn short_and_long_input_and_its_end_arrive_and_are_echoed() {
+    fn input_of_any_size_is_echoed_and_eof_is_detected() {
         let listener = TcpListener::bind("127.0.0.1:0").unwrap();
         let mut client = std::net::TcpStream::connect(listener.local_addr().unwrap()).unwrap();
         let (accepted, peer) = listener.accept().unwrap();

@@ -1,4 +1,4 @@
-//! A thread that accepts MQTT connections and serves them to their end.
+//! A thread that accepts MQTT connections and serves them until they close.
 
 use std::convert::Infallible;
 use std::io;

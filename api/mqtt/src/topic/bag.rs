@@ -1,9 +1,9 @@
 //! The property bag at the end of a telemetry topic.
 //!
 //! Pairs `k=v` joined by `&`; an optional `/` or `?` in front, an optional `/` at the end. Keys and
-//! values are percent-encoded and `+` is a plus. The C SDK sends user properties unencoded unless told
-//! otherwise, so a pair is split at its first `=` only and raw `/`, `:`, `%` and spaces are taken as
-//! they are. A key that starts with `$.` is a system property.
+//! values are percent-encoded and `+` is not a space. The C SDK sends user properties unencoded by default, so a pair
+//! is split at its first `=` only and raw `/`, `:`, `%` and spaces are taken as they are. A key that starts with `$.`
+//! is a system property.
 
 use std::borrow::Cow;
 
@@ -125,7 +125,7 @@ mod tests {
     }
 
     #[test]
-    fn system_and_application_properties_are_told_apart() {
+    fn system_and_application_properties_are_separated() {
         let bag = Bag::parse("%24.mid=abc&%24.ct=application%2Fjson&%24.ce=utf-8&temp=21");
         let expected = vec![
             (SystemProperty::MessageId, "abc".to_owned()),
@@ -138,7 +138,7 @@ mod tests {
     }
 
     #[test]
-    fn brackets_around_the_bag_are_ignored() {
+    fn delimiters_around_the_bag_are_ignored() {
         for text in [
             "a=b", "/a=b", "?a=b", "/?a=b", "a=b/", "?a=b/", "a=b&", "&a=b",
         ] {

@@ -1,4 +1,4 @@
-//! How a message is to be transported [3.2.1].
+//! The transport settings of a message [3.2.1].
 
 use crate::codec::composite::composite;
 
@@ -6,7 +6,7 @@ composite! {
     /// The header section.
     #[derive(Default)]
     pub struct Header = HEADER {
-        /// Whether it is to survive a restart.
+        /// Whether the message must survive a restart.
         durable: bool => default(false),
         /// The priority; higher is more urgent. Defaults to 4.
         priority: Option<u8> => optional,

@@ -1,4 +1,4 @@
-//! Properties that the standard names [3.2.4].
+//! The standard message properties [3.2.4].
 
 use bytes::{Bytes, BytesMut};
 

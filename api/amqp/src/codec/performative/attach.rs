@@ -5,7 +5,7 @@ use crate::codec::terminus::{Source, TargetArchetype};
 use crate::codec::{Map, ReceiverSettleMode, Role, SenderSettleMode, SequenceNo, Symbols};
 
 composite! {
-    /// Maps a link to a handle. A refusing end answers with a null source or target and detaches.
+    /// Maps a link to a handle. To refuse a link, the peer responds with a null source or target and detaches.
     pub struct Attach = ATTACH {
         /// Name of the link, unique in its direction between the two containers.
         name: String => required,
@@ -29,9 +29,9 @@ composite! {
         initial_delivery_count: Option<SequenceNo> => optional,
         /// Maximum message size that this side accepts, in bytes. Zero or null means unlimited.
         max_message_size: Option<u64> => optional,
-        /// Extensions this side has.
+        /// The extensions that this side supports.
         offered_capabilities: Symbols => default(Symbols::default()),
-        /// Extensions this side would use.
+        /// The extensions that this side may use if the peer supports them.
         desired_capabilities: Symbols => default(Symbols::default()),
         /// Link properties, such as `com.microsoft:client-version`.
         properties: Option<Map> => optional,

@@ -6,7 +6,7 @@ use crate::codec::{Map, SequenceNo, Symbols};
 composite! {
     /// Maps a session to the channel of the frame.
     pub struct Begin = BEGIN {
-        /// The channel on which the peer began this session; null from the one that begins first.
+        /// The channel on which the peer began this session; null if this side initiates it.
         remote_channel: Option<u16> => optional,
         /// Id of the next transfer frame of this side.
         next_outgoing_id: SequenceNo => required,
@@ -16,9 +16,9 @@ composite! {
         outgoing_window: u32 => required,
         /// Highest handle that this side accepts.
         handle_max: u32 => default(u32::MAX),
-        /// Extensions this side has.
+        /// The extensions that this side supports.
         offered_capabilities: Symbols => default(Symbols::default()),
-        /// Extensions this side would use.
+        /// The extensions that this side may use if the peer supports them.
         desired_capabilities: Symbols => default(Symbols::default()),
         /// Session properties.
         properties: Option<Map> => optional,

@@ -16,7 +16,7 @@ composite! {
         outgoing_window: u32 => required,
         /// This side's handle for the link, or null for a session-only flow.
         handle: Option<u32> => optional,
-        /// Deliveries of the sender so far, as this side knows it.
+        /// The last known delivery count of the sender.
         delivery_count: Option<SequenceNo> => optional,
         /// The number of deliveries that the receiver accepts, counted from `delivery_count`.
         link_credit: Option<u32> => optional,
@@ -24,7 +24,7 @@ composite! {
         available: Option<u32> => optional,
         /// Whether the sender must use or return all credit immediately.
         drain: bool => default(false),
-        /// The peer is to answer with its own state.
+        /// Whether the peer should respond with its own state.
         echo: bool => default(false),
         /// Link state properties.
         properties: Option<Map> => optional,

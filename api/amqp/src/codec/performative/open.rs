@@ -16,13 +16,13 @@ composite! {
         channel_max: u16 => default(u16::MAX),
         /// The idle timeout in milliseconds. Zero or null disables it.
         idle_time_out: Option<u32> => optional,
-        /// Languages this side writes texts in.
+        /// The locales of the text that this side sends.
         outgoing_locales: Symbols => default(Symbols::default()),
-        /// Languages this side reads.
+        /// The locales that this side accepts.
         incoming_locales: Symbols => default(Symbols::default()),
-        /// Extensions this side has.
+        /// The extensions that this side supports.
         offered_capabilities: Symbols => default(Symbols::default()),
-        /// Extensions this side would use.
+        /// The extensions that this side may use if the peer supports them.
         desired_capabilities: Symbols => default(Symbols::default()),
         /// Product, version, platform.
         properties: Option<Map> => optional,

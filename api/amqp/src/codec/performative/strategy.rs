@@ -1,4 +1,4 @@
-//! Composites for property tests. They are boxed: as plain types they would not fit on a stack.
+//! Proptest strategies for composite types. They are boxed to avoid a stack overflow.
 
 use proptest::option::of;
 use proptest::prelude::*;

@@ -41,12 +41,12 @@ proptest! {
     }
 
     #[test]
-    fn every_state_is_read_as_written(state in strategy::state()) {
+    fn delivery_states_round_trip(state in strategy::state()) {
         prop_assert_eq!(DeliveryState::from_bytes(&state.to_bytes()), Ok(state));
     }
 }
 
-fn check(body: &(impl Encode + Decode + PartialEq + std::fmt::Debug), golden: &[u8]) {
+fn assert_encoding(body: &(impl Encode + Decode + PartialEq + std::fmt::Debug), golden: &[u8]) {
     assert_eq!(&body.to_bytes()[..], golden, "{body:?}");
     let read = Decode::from_bytes(&Bytes::copy_from_slice(golden));
     assert_eq!(read.as_ref(), Ok(body));
@@ -66,7 +66,7 @@ fn open_has_ten_fields() {
         desired_capabilities: Default::default(),
         properties: None,
     };
-    check(
+    assert_encoding(
         &open,
         &[
             0x00, 0x53, 0x10, 0xc0, 23, 10, 0xa1, 1, b'c', 0x40, 0x70, 0, 1, 0, 0, 0x60, 0x1f,
@@ -78,7 +78,7 @@ fn open_has_ten_fields() {
 #[test]
 fn flow_has_eleven_fields() {
     let flow = Flow::session(SequenceNo(1), 2, SequenceNo(3), 4);
-    check(
+    assert_encoding(
         &flow,
         &[
             0x00, 0x53, 0x13, 0xc0, 16, 11, 0x52, 1, 0x52, 2, 0x52, 3, 0x52, 4, 0x40, 0x40, 0x40,
@@ -102,7 +102,7 @@ fn transfer_has_eleven_fields() {
         aborted: false,
         batchable: false,
     };
-    check(
+    assert_encoding(
         &transfer,
         &[
             0x00, 0x53, 0x14, 0xc0, 15, 11, 0x43, 0x52, 1, 0xa0, 1, b't', 0x43, 0x42, 0x41, 0x40,
@@ -121,7 +121,7 @@ fn disposition_has_six_fields() {
         state: Some(DeliveryState::Accepted),
         batchable: false,
     };
-    check(
+    assert_encoding(
         &disposition,
         &[
             0x00, 0x53, 0x15, 0xc0, 14, 6, 0x41, 0x52, 1, 0x52, 2, 0x41, 0x00, 0x53, 0x24, 0xc0, 1,
@@ -131,8 +131,8 @@ fn disposition_has_six_fields() {
 }
 
 #[test]
-fn detach_end_and_close_write_a_missing_error() {
-    check(
+fn detach_end_and_close_encode_an_absent_error_as_null() {
+    assert_encoding(
         &Detach {
             handle: 300,
             closed: true,
@@ -140,13 +140,13 @@ fn detach_end_and_close_write_a_missing_error() {
         },
         &[0x00, 0x53, 0x16, 0xc0, 8, 3, 0x70, 0, 0, 1, 44, 0x41, 0x40],
     );
-    check(&End { error: None }, &[0x00, 0x53, 0x17, 0xc0, 2, 1, 0x40]);
+    assert_encoding(&End { error: None }, &[0x00, 0x53, 0x17, 0xc0, 2, 1, 0x40]);
     let error = AmqpError {
         condition: "a:b".into(),
         description: None,
         info: None,
     };
-    check(
+    assert_encoding(
         &Close { error: Some(error) },
         &[
             0x00, 0x53, 0x18, 0xc0, 14, 1, 0x00, 0x53, 0x1d, 0xc0, 8, 3, 0xa3, 3, b'a', b':', b'b',
@@ -157,14 +157,14 @@ fn detach_end_and_close_write_a_missing_error() {
 
 #[test]
 fn termini_have_eleven_and_seven_fields() {
-    check(
+    assert_encoding(
         &Source::at("a"),
         &[
             0x00, 0x53, 0x28, 0xc0, 14, 11, 0xa1, 1, b'a', 0x43, 0x40, 0x43, 0x42, 0x40, 0x40,
             0x40, 0x40, 0x40, 0x40,
         ],
     );
-    check(
+    assert_encoding(
         &Target::at("a"),
         &[
             0x00, 0x53, 0x29, 0xc0, 10, 7, 0xa1, 1, b'a', 0x43, 0x40, 0x43, 0x42, 0x40, 0x40,
@@ -184,8 +184,8 @@ fn short_lists_and_surplus_fields_are_read() {
         0x00, 0x53, 0x17, 0xc0, 8, 3, 0x40, 0xa1, 1, b'?', 0xc0, 1, 0,
     ]);
     assert_eq!(End::from_bytes(&surplus), Ok(End { error: None }));
-    let nothing = Bytes::from_static(&[0x00, 0x53, 0x17, 0x45]);
-    assert_eq!(End::from_bytes(&nothing), Ok(End { error: None }));
+    let empty = Bytes::from_static(&[0x00, 0x53, 0x17, 0x45]);
+    assert_eq!(End::from_bytes(&empty), Ok(End { error: None }));
     let missing = Bytes::from_static(&[0x00, 0x53, 0x10, 0x45]);
     assert_eq!(
         Open::from_bytes(&missing),

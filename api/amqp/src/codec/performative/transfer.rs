@@ -17,7 +17,7 @@ composite! {
         delivery_tag: Option<Bytes> => optional,
         /// Zero for an ordinary message.
         message_format: Option<u32> => optional,
-        /// Whether no outcome is awaited; null means what an earlier part said, or false.
+        /// Whether the sender has settled the delivery. Null keeps the previous frame's value, initially false.
         settled: Option<bool> => optional,
         /// Whether another part follows.
         more: bool => default(false),

@@ -9,7 +9,7 @@ composite! {
     pub struct Target = TARGET {
         /// The node.
         address: Option<Value> => optional,
-        /// 0 none, 1 configuration, 2 unsettled state.
+        /// The state that is stored durably: 0 for none, 1 for configuration, 2 for unsettled deliveries too.
         durable: u32 => default(0),
         /// When the expiry timer of the terminus starts.
         expiry_policy: Option<Symbol> => optional,
@@ -25,7 +25,7 @@ composite! {
 }
 
 impl Target {
-    /// A target with nothing but an address.
+    /// A target with only an address.
     pub fn at(address: impl Into<String>) -> Target {
         Target {
             address: Some(Value::String(address.into())),
@@ -33,7 +33,7 @@ impl Target {
         }
     }
 
-    /// Returns the address when it is text, as every client's is.
+    /// Returns the address if it is a string or symbol. No known client uses another type.
     pub fn address(&self) -> Option<&str> {
         self.address.as_ref().and_then(Value::as_text)
     }

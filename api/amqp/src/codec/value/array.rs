@@ -9,7 +9,7 @@ use crate::codec::symbol::Symbol;
 #[derive(Debug, Clone, PartialEq, Default)]
 pub struct Array(Vec<Value>);
 
-/// Elements of an array have different types, or one that an array cannot have here.
+/// The elements of an array have different types or an unsupported type.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Error)]
 #[error("an array holds values of one type, and neither null nor described ones")]
 pub struct MixedArray;
@@ -25,11 +25,11 @@ impl Array {
             return Ok(Array(elements));
         };
         let kind = std::mem::discriminant(first);
-        let fits = !matches!(first, Value::Null | Value::Described(_))
+        let is_valid = !matches!(first, Value::Null | Value::Described(_))
             && elements
                 .iter()
                 .all(|element| std::mem::discriminant(element) == kind);
-        if fits {
+        if is_valid {
             Ok(Array(elements))
         } else {
             Err(MixedArray)

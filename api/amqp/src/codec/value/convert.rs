@@ -1,4 +1,4 @@
-//! Rust's types as values.
+//! Conversions from Rust types to [`Value`].
 
 use bytes::Bytes;
 

@@ -1,4 +1,4 @@
-//! Reading any value.
+//! Decoding of [`Value`].
 
 use super::{Array, Described, Value};
 use crate::codec::code::{self, Layout};

@@ -1,4 +1,4 @@
-//! Writing any value, in the shortest form.
+//! Encoding of [`Value`], in the shortest form.
 
 use bytes::{BufMut, BytesMut};
 
@@ -105,14 +105,14 @@ fn element(value: &Value, out: &mut BytesMut) {
         Value::Decimal32(bytes) => out.put_slice(bytes),
         Value::Decimal64(bytes) => out.put_slice(bytes),
         Value::Decimal128(bytes) | Value::Uuid(bytes) => out.put_slice(bytes),
-        Value::Binary(bytes) => sized(bytes, out),
-        Value::String(text) => sized(text.as_bytes(), out),
-        Value::Symbol(symbol) => sized(symbol.as_str().as_bytes(), out),
-        Value::List(elements) => counted(elements.len(), out, |out| {
+        Value::Binary(bytes) => write_sized(bytes, out),
+        Value::String(text) => write_sized(text.as_bytes(), out),
+        Value::Symbol(symbol) => write_sized(symbol.as_str().as_bytes(), out),
+        Value::List(elements) => write_counted(elements.len(), out, |out| {
             elements.iter().for_each(|element| element.encode(out));
         }),
-        Value::Map(map) => counted(map.0.len() * 2, out, |out| map.encode_entries(out)),
-        Value::Array(array) => counted(array.elements().len(), out, |out| array.content(out)),
+        Value::Map(map) => write_counted(map.0.len() * 2, out, |out| map.encode_entries(out)),
+        Value::Array(array) => write_counted(array.elements().len(), out, |out| array.content(out)),
         Value::Described(described) => {
             described.descriptor.encode(out);
             described.value.encode(out);
@@ -120,13 +120,13 @@ fn element(value: &Value, out: &mut BytesMut) {
     }
 }
 
-fn sized(bytes: &[u8], out: &mut BytesMut) {
+fn write_sized(bytes: &[u8], out: &mut BytesMut) {
     out.put_slice(&encode::length32(bytes.len()));
     out.put_slice(bytes);
 }
 
-/// Size, count and content.
-fn counted(count: usize, out: &mut BytesMut, write: impl FnOnce(&mut BytesMut)) {
+/// Writes a 32-bit size and count, followed by the output of `write`.
+fn write_counted(count: usize, out: &mut BytesMut, write: impl FnOnce(&mut BytesMut)) {
     let start = out.len();
     out.put_u32(0);
     out.put_slice(&encode::length32(count));
@@ -142,7 +142,7 @@ impl Array {
         let Some(first) = elements.first() else {
             return out.put_u8(code::NULL);
         };
-        // Some clients know arrays of short symbols only.
+        // Some clients support arrays of short symbols only.
         let short = |element: &Value| element.as_text().is_some_and(|text| text.len() < 256);
         if elements.iter().all(short) {
             out.put_u8(wide_code(first) - 0x10);

@@ -38,7 +38,7 @@ proptest! {
     }
 
     #[test]
-    fn a_value_cut_short_is_an_error(
+    fn a_truncated_value_is_an_error(
         value in strategy::value(),
         length in any::<proptest::sample::Index>(),
     ) {
@@ -49,7 +49,7 @@ proptest! {
 }
 
 #[test]
-fn the_forms_are_those_of_the_standard() {
+fn encodings_match_the_standard() {
     for (value, bytes) in [
         (Value::Null, &[0x40][..]),
         (Value::Boolean(true), &[0x41]),
@@ -86,7 +86,7 @@ fn the_forms_are_those_of_the_standard() {
 }
 
 #[test]
-fn a_list_grows_to_four_bytes_of_size() {
+fn a_large_list_uses_a_32_bit_size() {
     let list = Value::List(vec![Value::Binary(Bytes::from(vec![7; 300]))]);
     let bytes = list.to_bytes();
     assert_eq!(&bytes[..9], &[0xd0, 0, 0, 1, 0x35, 0, 0, 0, 1]);
@@ -94,7 +94,7 @@ fn a_list_grows_to_four_bytes_of_size() {
 }
 
 #[test]
-fn a_count_beyond_a_byte_makes_the_wide_form() {
+fn a_count_above_255_uses_the_32_bit_encoding() {
     for element in [
         Value::Uint(7),
         Value::from("text"),
@@ -160,8 +160,8 @@ fn nesting_is_accepted_up_to_the_limit() {
 #[test]
 fn an_empty_list_counts_as_a_nesting_level() {
     let described = [0x00, 0x44].repeat(limits::MAX_DEPTH.into());
-    for nothing in [&b"\x45"[..], b"\xc0\x01\x00"] {
-        let bytes = Bytes::from([&described[..], nothing].concat());
+    for empty_list in [&b"\x45"[..], b"\xc0\x01\x00"] {
+        let bytes = Bytes::from([&described[..], empty_list].concat());
         assert_eq!(Value::from_bytes(&bytes), Err(DecodeError::TooDeep));
         assert_eq!(walk(&mut Reader::new(&bytes)), Err(DecodeError::TooDeep));
     }

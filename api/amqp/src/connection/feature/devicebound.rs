@@ -1,4 +1,4 @@
-//! Cloud-to-device messages on their way to the device.
+//! Sends cloud-to-device messages to a device.
 
 use roost_edge::ReceivedMessage;
 use roost_model::Identity;
@@ -8,9 +8,8 @@ use crate::connection::Connection;
 use crate::engine::Outgoing;
 use crate::message;
 
-/// Messages that the hub lets a session hold at a time (the window of its delivery pump); beyond that the oldest lock
-/// has expired.
-const MESSAGES_HELD: usize = 48;
+/// Maximum number of messages that the hub locks for one session. If more are queued, the oldest lock has expired.
+const MAX_LOCKED_MESSAGES: usize = 48;
 
 impl Connection {
     /// Sends a cloud-to-device message. If the device has no link for it, it stays queued and its lock expires.
@@ -21,7 +20,7 @@ impl Connection {
         let Some(link) = device.receiver(DeviceNode::DeviceBound) else {
             return;
         };
-        if device.knows_lock(received.lock) {
+        if device.has_seen_lock(received.lock) {
             return;
         }
         if let Some(link) = self.links.get_mut(&link) {
@@ -34,7 +33,7 @@ impl Connection {
                 }
                 !expired
             });
-            if link.outbox.len() >= MESSAGES_HELD
+            if link.outbox.len() >= MAX_LOCKED_MESSAGES
                 && let Some((expired, _)) = link.outbox.pop_front()
             {
                 device.messages.remove(&expired.token);

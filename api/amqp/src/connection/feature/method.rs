@@ -19,7 +19,7 @@ impl Connection {
             return;
         };
         let Some(link) = device.receiver(DeviceNode::Methods) else {
-            // Dropping the reply tells the caller that the connection ended.
+            // Dropping the reply signals to the caller that the connection ended.
             return;
         };
         device.methods.retain(|_, reply| !reply.is_over());
@@ -38,17 +38,17 @@ impl Connection {
     }
 
     /// Forwards a device's method response to the caller.
-    pub(super) fn on_method_answer(&mut self, identity: &Identity, delivery: &Delivery) {
-        let answered = read_answer(&delivery.payload);
-        let state = match &answered {
+    pub(super) fn on_method_response(&mut self, identity: &Identity, delivery: &Delivery) {
+        let parsed = parse_response(&delivery.payload);
+        let state = match &parsed {
             Some(_) => DeliveryState::Accepted,
             None => DeliveryState::rejected(AmqpError::new(
                 condition::INVALID_FIELD,
-                "an answer has the correlation id of its request and an IoThub-status",
+                "a response must have the correlation id of its request and an IoThub-status",
             )),
         };
         let _ = self.engine.settle(delivery.link, delivery.delivery, state);
-        let Some((id, status, payload)) = answered else {
+        let Some((id, status, payload)) = parsed else {
             return;
         };
         let device = self.devices.get_mut(identity);
@@ -57,7 +57,7 @@ impl Connection {
             None => {
                 let peer = &self.peer;
                 let id = identity;
-                tracing::debug!(%peer, %id, "an answer to a method that nobody waits for");
+                tracing::debug!(%peer, %id, "method response matches no pending request");
             }
         }
     }
@@ -67,14 +67,14 @@ impl Connection {
 pub(super) fn correlation_uuid(id: MessageId) -> Option<[u8; 16]> {
     Some(match id {
         MessageId::Uuid(id) => id,
-        // Node's SDK sends back what it got as text or bytes.
+        // Node's SDK echoes the id as a string or binary.
         MessageId::String(text) => *Uuid::parse_str(&text).ok()?.as_bytes(),
         MessageId::Binary(bytes) => bytes[..].try_into().ok()?,
         MessageId::Ulong(_) => return None,
     })
 }
 
-fn read_answer(payload: &Bytes) -> Option<([u8; 16], i32, Bytes)> {
+fn parse_response(payload: &Bytes) -> Option<([u8; 16], i32, Bytes)> {
     let message = Message::decode(payload).ok()?;
     let id = correlation_uuid(message.properties?.correlation_id?)?;
     let status = message.application_properties?;
@@ -91,7 +91,7 @@ mod tests {
     use super::*;
     use crate::codec::Value;
 
-    fn answer(id: MessageId, status: impl Into<Value>) -> Bytes {
+    fn response(id: MessageId, status: impl Into<Value>) -> Bytes {
         let message = Message {
             properties: Some(Properties {
                 correlation_id: Some(id),
@@ -104,24 +104,27 @@ mod tests {
     }
 
     #[test]
-    fn an_answer_is_found_by_its_id_in_whatever_type() {
+    fn a_correlation_id_may_be_a_uuid_binary_or_string() {
         let id = [9; 16];
         let text = Uuid::from_bytes(id).to_string();
-        for given in [
+        for message_id in [
             MessageId::Uuid(id),
             MessageId::Binary(Bytes::copy_from_slice(&id)),
             MessageId::String(text),
         ] {
-            let read = read_answer(&answer(given, 200_i32)).unwrap();
+            let read = parse_response(&response(message_id, 200_i32)).unwrap();
             assert_eq!(read, (id, 200, Bytes::from_static(b"{}")));
         }
     }
 
     #[test]
-    fn an_answer_without_status_or_id_is_none() {
-        assert_eq!(read_answer(&answer(MessageId::Ulong(1), 200_i32)), None);
-        let odd = answer(MessageId::Uuid([1; 16]), "ok");
-        assert_eq!(read_answer(&odd), None);
-        assert_eq!(read_answer(&Bytes::from_static(b"x")), None);
+    fn a_response_without_a_valid_status_or_id_is_rejected() {
+        assert_eq!(
+            parse_response(&response(MessageId::Ulong(1), 200_i32)),
+            None
+        );
+        let invalid = response(MessageId::Uuid([1; 16]), "ok");
+        assert_eq!(parse_response(&invalid), None);
+        assert_eq!(parse_response(&Bytes::from_static(b"x")), None);
     }
 }

@@ -21,10 +21,10 @@ impl Connection {
         };
         let (Some(link), Some(session)) = (device.receiver(DeviceNode::Streams), &device.session)
         else {
-            // Dropping the reply tells the service that the connection ended.
+            // Dropping the reply signals to the service that the connection ended.
             return;
         };
-        // The C SDK refuses a request with a property that is no string.
+        // The C SDK refuses a request with a non-string property.
         let properties = Map::new()
             .string("IoThub-streaming-name", offer.name)
             .string("IoThub-streaming-hostname", session.host().to_owned())
@@ -46,21 +46,24 @@ impl Connection {
     }
 
     /// Forwards a device's stream response to the service, or discards it if no request is pending.
-    pub(super) fn on_stream_answer(&mut self, identity: &Identity, delivery: &Delivery) {
-        let answer = read_answer(&delivery.payload);
-        let state = match answer {
+    pub(super) fn on_stream_response(&mut self, identity: &Identity, delivery: &Delivery) {
+        let response = parse_response(&delivery.payload);
+        let state = match response {
             Some(_) => DeliveryState::Accepted,
             None => DeliveryState::rejected(AmqpError::new(
                 condition::INVALID_FIELD,
-                "an answer must have its request's correlation id and IoThub-streaming-is-accepted",
+                "a response must have its request's correlation id and IoThub-streaming-is-accepted",
             )),
         };
         let _ = self.engine.settle(delivery.link, delivery.delivery, state);
-        if let Some((id, is_accepted)) = answer
+        if let Some((id, is_accepted)) = response
             && let Some(device) = self.devices.get_mut(identity)
-            && let Some(at) = device.streams.iter().position(|(known, _)| *known == id)
+            && let Some(index) = device
+                .streams
+                .iter()
+                .position(|(pending_id, _)| *pending_id == id)
         {
-            let (_, reply) = device.streams.swap_remove(at);
+            let (_, reply) = device.streams.swap_remove(index);
             if is_accepted {
                 reply.accept(None)
             } else {
@@ -70,7 +73,7 @@ impl Connection {
     }
 }
 
-fn read_answer(payload: &Bytes) -> Option<([u8; 16], bool)> {
+fn parse_response(payload: &Bytes) -> Option<([u8; 16], bool)> {
     let message = Message::decode(payload).ok()?;
     let id = correlation_uuid(message.properties?.correlation_id?)?;
     let properties = message.application_properties?;

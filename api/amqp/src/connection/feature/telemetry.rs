@@ -30,15 +30,15 @@ impl Connection {
             Some((device, session))
         }) else {
             let code = ErrorCode::ConnectionForcefullyClosedOnNewConnection;
-            let over = Refusal::new(code, "the session is over");
-            return self.outcome(link, id, Err(over));
+            let session_ended = Refusal::new(code, "the session is over");
+            return self.outcome(link, id, Err(session_ended));
         };
         let (queued, next) = oneshot::channel();
-        let before = device.queued.replace(next);
+        let previous = device.queued.replace(next);
         self.start_work(async move {
-            if let Some(before) = before {
+            if let Some(previous) = previous {
                 // The previous delivery drops its sender once it is queued.
-                let _ = before.await;
+                let _ = previous.await;
             }
             let receipts = queue(&session, events).await;
             drop(queued);
@@ -58,16 +58,16 @@ impl Connection {
     /// Returns the events in a delivery, checked against the hub's limits.
     fn events(&self, delivery: &Delivery) -> Result<Vec<Event>, Refusal> {
         let limit = self.edge.limits().max_batch_messages;
-        let unfolded = message::unfold(delivery.message_format, &delivery.payload, limit);
+        let decoded = message::decode_events(delivery.message_format, &delivery.payload, limit);
         let mut events =
-            unfolded.map_err(|invalid| Refusal::new(invalid.code(), invalid.to_string()))?;
-        self.check(&events)?;
-        events.iter_mut().for_each(strip);
+            decoded.map_err(|invalid| Refusal::new(invalid.code(), invalid.to_string()))?;
+        self.check_sizes(&events)?;
+        events.iter_mut().for_each(strip_reserved_properties);
         Ok(events)
     }
 
     /// Checks the size of each event and the total size of a batch.
-    fn check(&self, events: &[Event]) -> Result<(), Refusal> {
+    fn check_sizes(&self, events: &[Event]) -> Result<(), Refusal> {
         let limits = self.edge.limits();
         let too_large = |reason: String| Refusal::new(ErrorCode::MessageTooLarge, reason);
         if let Some(event) = events
@@ -105,6 +105,6 @@ async fn queue(session: &Session, events: Vec<Event>) -> Result<Vec<Receipt>, Re
 }
 
 /// Removes the system properties that only the hub may set.
-fn strip(event: &mut Event) {
+fn strip_reserved_properties(event: &mut Event) {
     event.system.retain(|(name, _)| name.is_device_settable());
 }

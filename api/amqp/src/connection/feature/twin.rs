@@ -61,15 +61,15 @@ impl Connection {
         };
         let identity = identity.clone();
         self.start_work(async move {
-            let done = match request {
+            let result = match request {
                 Ok(request) => perform(&session, request).await,
                 Err(refusal) => Err(refusal),
             };
-            let answered = done.unwrap_or_else(|refusal| refused(&session, &refusal));
-            let answer = encode(correlation, answered);
+            let twin_response = result.unwrap_or_else(|refusal| error_response(&session, &refusal));
+            let response = encode(correlation, twin_response);
             Done::Twin {
                 identity,
-                answer,
+                response,
                 request: held,
             }
         });
@@ -115,7 +115,9 @@ fn request(message: &Message) -> Result<Request, Refusal> {
             let expected = match get("version") {
                 None | Some(Value::Null) => None,
                 Some(value) => {
-                    let number = value.as_integer().and_then(|one| u64::try_from(one).ok());
+                    let number = value
+                        .as_integer()
+                        .and_then(|integer| u64::try_from(integer).ok());
                     Some(number.ok_or_else(|| invalid("version must be a number"))?)
                 }
             };
@@ -136,7 +138,7 @@ fn request(message: &Message) -> Result<Request, Refusal> {
 }
 
 async fn perform(session: &Session, request: Request) -> Result<TwinResponse, Refusal> {
-    let plain = |status, version| TwinResponse {
+    let without_body = |status, version| TwinResponse {
         status,
         version,
         body: Vec::new(),
@@ -150,25 +152,25 @@ async fn perform(session: &Session, request: Request) -> Result<TwinResponse, Re
         Request::Report { patch, expected } => {
             let patch = session.parse_report(patch).await?;
             let version = session.report_patch(patch, expected).await?;
-            Ok(plain(204, Some(version)))
+            Ok(without_body(204, Some(version)))
         }
-        Request::Notify(wanted) => {
+        Request::Notify(enable) => {
             let channel = Channel::DesiredProperties;
             session
                 .subscribe(move |channels| {
-                    if wanted {
+                    if enable {
                         channels.with(channel)
                     } else {
                         channels.without(channel)
                     }
                 })
                 .await?;
-            Ok(plain(200, None))
+            Ok(without_body(200, None))
         }
     }
 }
 
-fn refused(session: &Session, refusal: &Refusal) -> TwinResponse {
+fn error_response(session: &Session, refusal: &Refusal) -> TwinResponse {
     let id = session.identity();
     let code = refusal.code();
     let tracking = Uuid::new_v4();
@@ -188,9 +190,9 @@ fn refused(session: &Session, refusal: &Refusal) -> TwinResponse {
 }
 
 /// Encodes a response. The C SDK requires the status to be an int and the version a long.
-fn encode(correlation: Option<MessageId>, answered: TwinResponse) -> Bytes {
-    let mut annotations = Map::new().symbol("status", answered.status);
-    if let Some(version) = answered.version {
+fn encode(correlation: Option<MessageId>, twin_response: TwinResponse) -> Bytes {
+    let mut annotations = Map::new().symbol("status", twin_response.status);
+    if let Some(version) = twin_response.version {
         annotations = annotations.symbol("version", long(version));
     }
     let message = Message {
@@ -199,7 +201,7 @@ fn encode(correlation: Option<MessageId>, answered: TwinResponse) -> Bytes {
             correlation_id: correlation,
             ..Properties::default()
         }),
-        ..Message::data(answered.body)
+        ..Message::data(twin_response.body)
     };
     message.to_bytes()
 }
@@ -212,7 +214,7 @@ fn long(version: u64) -> Value {
 mod tests {
     use super::*;
 
-    fn asked(annotations: Map, body: &'static str) -> Result<Request, Refusal> {
+    fn parse(annotations: Map, body: &'static str) -> Result<Request, Refusal> {
         request(&Message {
             message_annotations: Some(annotations),
             ..Message::data(body.as_bytes())
@@ -220,9 +222,9 @@ mod tests {
     }
 
     #[test]
-    fn the_operations_of_the_sdks_are_understood() {
+    fn sdk_operations_are_parsed() {
         let get = Map::new().symbol("operation", "GET");
-        assert_eq!(asked(get, " ").unwrap(), Request::Get);
+        assert_eq!(parse(get, " ").unwrap(), Request::Get);
         let patch = Map::new()
             .symbol("operation", "PATCH")
             .symbol("resource", REPORTED)
@@ -231,29 +233,29 @@ mod tests {
             patch: Bytes::from_static(b"{}"),
             expected: Some(7),
         };
-        assert_eq!(asked(patch, "{}").unwrap(), report);
-        for (operation, wanted) in [("PUT", true), ("DELETE", false)] {
+        assert_eq!(parse(patch, "{}").unwrap(), report);
+        for (operation, enable) in [("PUT", true), ("DELETE", false)] {
             let notify = Map::new()
                 .symbol("operation", operation)
                 .symbol("resource", NOTIFICATIONS);
-            assert_eq!(asked(notify, "").unwrap(), Request::Notify(wanted));
+            assert_eq!(parse(notify, "").unwrap(), Request::Notify(enable));
         }
     }
 
     #[test]
-    fn others_are_refused() {
-        let with = |operation: &'static str, resource: &'static str| {
+    fn invalid_requests_are_refused() {
+        let annotations_for = |operation: &'static str, resource: &'static str| {
             Map::new()
                 .symbol("operation", operation)
                 .symbol("resource", resource)
         };
         for annotations in [
             Map::new(),
-            with("PATCH", "/properties/desired"),
-            with("PUT", "/x"),
-            with("PATCH", REPORTED).symbol("version", "seven"),
+            annotations_for("PATCH", "/properties/desired"),
+            annotations_for("PUT", "/x"),
+            annotations_for("PATCH", REPORTED).symbol("version", "seven"),
         ] {
-            assert!(asked(annotations, "{}").is_err());
+            assert!(parse(annotations, "{}").is_err());
         }
     }
 }

@@ -8,7 +8,7 @@ use crate::engine::event::Attaching;
 use crate::engine::link::{LinkEnd, LinkState};
 use crate::engine::{Engine, LinkId};
 
-/// How a link is attached.
+/// The server's parameters for an accepted link.
 #[derive(Debug, Clone, PartialEq, Default)]
 pub struct Accept {
     /// The source. `None` is sent as an empty source, because null would refuse the link.
@@ -65,19 +65,19 @@ impl Engine {
             return Err(Gone);
         }
         entry.state = LinkState::Attached;
-        let drains = match &mut entry.end {
+        let drain_requested = match &mut entry.end {
             LinkEnd::Receiving(receiving) => {
                 receiving.max_message_size = max_message_size;
                 false
             }
             LinkEnd::Sending(sending) => {
                 sending.ignores_outcomes = accept.ignore_outcomes;
-                sending.is_asked_to_drain()
+                sending.is_drain_requested()
             }
         };
         // Clients give credit without waiting for our attach.
         session.write_link(link.handle, &mut self.output, &mut self.events);
-        if drains {
+        if drain_requested {
             self.events.push_back(crate::engine::Event::Drain { link });
         }
         Ok(())

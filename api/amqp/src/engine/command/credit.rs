@@ -15,13 +15,13 @@ impl Engine {
         self.send_link_flow(link)
     }
 
-    /// Deliveries that the client may still send.
+    /// Returns the number of deliveries that the client may still send.
     pub fn credit(&mut self, link: LinkId) -> u32 {
         self.receiving(link)
             .map_or(0, |receiving| receiving.credit())
     }
 
-    /// Asks the client to use its credit now or to give it back; answered with
+    /// Asks the client to use its credit now or to return it. The result is reported as
     /// [`Event::Drained`](super::super::Event::Drained), unless there is no credit.
     ///
     /// # Errors

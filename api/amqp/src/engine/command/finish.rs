@@ -11,7 +11,7 @@ impl Engine {
     ///
     /// # Errors
     ///
-    /// It is gone already.
+    /// Returns [`Gone`] if it no longer exists.
     pub fn detach(&mut self, link: LinkId, error: Option<AmqpError>) -> Result<(), Gone> {
         let session = self.sessions.get_mut(&link.channel).ok_or(Gone)?;
         session.link(link).ok_or(Gone)?;
@@ -24,7 +24,7 @@ impl Engine {
     ///
     /// # Errors
     ///
-    /// It is gone already.
+    /// Returns [`Gone`] if it no longer exists.
     pub fn end(&mut self, session: SessionId, error: Option<AmqpError>) -> Result<(), Gone> {
         self.sessions
             .get(&session.channel)

@@ -11,8 +11,8 @@ pub enum SendError {
     /// The link is gone, or not one on which the client receives.
     #[error("the link is gone")]
     Gone,
-    /// The client has given no credit, settles too little, or reads too slowly;
-    /// [`Event::Credit`](super::super::Event::Credit) tells when that changes.
+    /// The client has given no credit, has too many unsettled deliveries, or reads too slowly;
+    /// [`Event::Credit`](super::super::Event::Credit) reports when that changes.
     #[error("the link has no credit")]
     NoCredit,
     /// The message exceeds the client's `max-message-size`.
@@ -30,7 +30,7 @@ impl Engine {
     pub fn send(&mut self, link: LinkId, outgoing: Outgoing) -> Result<(), SendError> {
         let tag = self.next_tag;
         let sending = self.sending(link).map_err(|_| SendError::Gone)?;
-        if !sending.takes(outgoing.size()) {
+        if !sending.accepts_size(outgoing.size()) {
             return Err(SendError::TooLarge);
         }
         if sending.available() == 0 {

@@ -26,11 +26,11 @@ impl Engine {
             return Ok(());
         }
         let role = entry.role();
-        let known = match role {
+        let was_unsettled = match role {
             Role::Receiver => session.inbound.unsettled.remove(delivery.0),
             Role::Sender => session.outbound.remove(delivery.0),
         };
-        if !known {
+        if !was_unsettled {
             return Ok(());
         }
         self.output

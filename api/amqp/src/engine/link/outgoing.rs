@@ -7,8 +7,8 @@ use crate::codec::performative::Transfer;
 use crate::engine::id::LinkId;
 use crate::engine::output::Output;
 
-/// A message for the client. The bytes are encoded sections and shared, so that many consumers of
-/// one message share it; each frame copies its part of them once, into the bytes to write.
+/// A message for the client. Its encoded sections can be shared by many consumers, and are copied only into the output
+/// buffer.
 #[derive(Debug, Clone, PartialEq, Eq, Default)]
 pub struct Outgoing {
     /// The delivery tag, or `None` to generate one. The C# and Java SDKs require 16 bytes.
@@ -26,7 +26,7 @@ pub struct Outgoing {
 }
 
 impl Outgoing {
-    /// An ordinary message.
+    /// Creates an unsettled message in the default format.
     pub fn new(payload: Bytes) -> Outgoing {
         Outgoing {
             payload,
@@ -34,7 +34,7 @@ impl Outgoing {
         }
     }
 
-    /// Bytes of the message.
+    /// Returns the message size in bytes.
     pub fn size(&self) -> usize {
         self.head.len() + self.payload.len()
     }
@@ -43,7 +43,7 @@ impl Outgoing {
 /// A delivery that is not fully written yet.
 #[derive(Debug)]
 pub(in crate::engine) struct Waiting {
-    /// Meaningless before the first frame.
+    /// The delivery id, assigned when the first frame is written.
     pub(in crate::engine) id: SequenceNo,
     pub(super) started: bool,
     frames: u32,

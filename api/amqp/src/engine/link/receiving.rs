@@ -29,7 +29,7 @@ pub(in crate::engine) struct Partial {
 
 impl Partial {
     /// Returns `true` if `transfer` continues this delivery: its id and tag match or are absent.
-    pub(in crate::engine) fn goes_on_with(&self, transfer: &Transfer) -> bool {
+    pub(in crate::engine) fn is_continued_by(&self, transfer: &Transfer) -> bool {
         transfer.delivery_id.is_none_or(|id| id == self.delivery_id)
             && transfer
                 .delivery_tag
@@ -75,9 +75,9 @@ impl Receiving {
     pub(in crate::engine) fn update(&mut self, flow: &Flow) -> bool {
         if let Some(count) = flow.delivery_count {
             // A sender can return credit but cannot create it.
-            let given_back = count.ahead_of(self.delivery_count).min(self.credit);
-            self.credit -= given_back;
-            self.delivery_count = self.delivery_count.plus(given_back);
+            let returned = count.ahead_of(self.delivery_count).min(self.credit);
+            self.credit -= returned;
+            self.delivery_count = self.delivery_count.plus(returned);
         }
         self.credit == 0 && std::mem::take(&mut self.draining)
     }

@@ -8,7 +8,7 @@ use crate::codec::{SenderSettleMode, SequenceNo};
 use crate::limits;
 
 /// The `max-message-size` that the Event Hubs SDK for Python announces but does not enforce. Applications cannot change
-/// it, so honouring it would stop their readers for good at the first larger event.
+/// it, so honouring it would stop their readers permanently at the first larger event.
 const UNENFORCED_MESSAGE_SIZE: u64 = 1 << 20;
 
 /// Credit that the client has given, and deliveries that wait for its window.
@@ -18,7 +18,7 @@ pub(in crate::engine) struct Sending {
     credit: u32,
     drain: Drain,
     settle_mode: SenderSettleMode,
-    /// Bytes; `None` for no bound.
+    /// The client's size limit in bytes, if any.
     max_message_size: Option<u64>,
     pub(in crate::engine) waiting: VecDeque<Waiting>,
     /// The number of written or queued deliveries that the client has yet to settle.
@@ -26,7 +26,7 @@ pub(in crate::engine) struct Sending {
     max_unsettled: usize,
     /// Whether deliveries are sent without tracking their outcomes.
     pub(in crate::engine) ignores_outcomes: bool,
-    /// Whether the host knows that it can send.
+    /// Whether the host has been notified that it can send.
     offered: bool,
 }
 
@@ -34,7 +34,7 @@ pub(in crate::engine) struct Sending {
 enum Drain {
     No,
     /// The client requested a drain.
-    Asked,
+    Requested,
     /// The host has nothing more to send. Queued deliveries are written first.
     Done,
     /// The credit was returned. Our flows keep the drain flag until the client clears it.
@@ -66,7 +66,7 @@ impl Sending {
         self.delivery_count
     }
 
-    /// Deliveries that the host can send now.
+    /// Returns the number of deliveries that the host can send now.
     pub(in crate::engine) fn available(&self) -> u32 {
         let queued = self
             .waiting
@@ -74,9 +74,9 @@ impl Sending {
             .filter(|delivery| !delivery.started)
             .count();
         let credit = (self.credit as usize).saturating_sub(queued);
-        let settling = self.max_unsettled.saturating_sub(self.unsettled);
+        let unsettled_room = self.max_unsettled.saturating_sub(self.unsettled);
         let room = limits::MAX_WAITING.saturating_sub(self.waiting.len());
-        let available = credit.min(settling);
+        let available = credit.min(unsettled_room);
         // A delivery that is written at once needs no room in the queue.
         let available = if room == 0 { 0 } else { available };
         u32::try_from(available).unwrap_or(u32::MAX)
@@ -85,12 +85,12 @@ impl Sending {
     /// Returns the number of deliveries that can be sent, if it has risen from zero since the last call.
     pub(in crate::engine) fn newly_available(&mut self) -> Option<u32> {
         let available = self.available();
-        let before = std::mem::replace(&mut self.offered, available > 0);
-        (available > 0 && !before).then_some(available)
+        let was_offered = std::mem::replace(&mut self.offered, available > 0);
+        (available > 0 && !was_offered).then_some(available)
     }
 
-    /// Returns whether the client would take a message of this size.
-    pub(in crate::engine) fn takes(&self, size: usize) -> bool {
+    /// Returns whether the client accepts a message of this size.
+    pub(in crate::engine) fn accepts_size(&self, size: usize) -> bool {
         self.max_message_size
             .is_none_or(|max_size| size as u64 <= max_size)
     }
@@ -137,30 +137,30 @@ impl Sending {
     pub(in crate::engine) fn update(&mut self, flow: &Flow) -> bool {
         if let Some(credit) = flow.link_credit {
             // Without a count the client has not seen our attach, in which the count was zero.
-            let counted = flow.delivery_count.unwrap_or_default();
-            let in_flight = self.delivery_count.ahead_of(counted);
+            let peer_count = flow.delivery_count.unwrap_or_default();
+            let in_flight = self.delivery_count.ahead_of(peer_count);
             self.credit = credit.saturating_sub(in_flight);
         }
         self.drain = match (flow.drain, self.drain) {
             (false, _) => Drain::No,
-            (true, asked @ (Drain::Asked | Drain::Done)) => asked,
-            // There is nothing to ask the host for.
+            (true, in_progress @ (Drain::Requested | Drain::Done)) => in_progress,
+            // Without credit the host could send nothing, so it is not notified.
             (true, _) if self.credit == 0 => Drain::Done,
             (true, _) => {
-                self.drain = Drain::Asked;
+                self.drain = Drain::Requested;
                 return true;
             }
         };
         false
     }
 
-    pub(in crate::engine) fn is_asked_to_drain(&self) -> bool {
-        self.drain == Drain::Asked
+    pub(in crate::engine) fn is_drain_requested(&self) -> bool {
+        self.drain == Drain::Requested
     }
 
     /// Records that the host has nothing more to send for the current drain.
     pub(in crate::engine) fn drained(&mut self) {
-        if self.drain == Drain::Asked {
+        if self.drain == Drain::Requested {
             self.drain = Drain::Done;
         }
     }

@@ -17,16 +17,19 @@ impl Engine {
         if frame.kind != FrameKind::Sasl {
             return Err(FrameError::WrongLayer.into());
         }
-        let said = SaslFrame::from_bytes(&frame.body)?;
-        match (std::mem::replace(&mut self.phase, Phase::SaslOutcome), said) {
-            (Phase::SaslInit, SaslFrame::Init(init)) => self.choose(*init),
+        let sasl_frame = SaslFrame::from_bytes(&frame.body)?;
+        match (
+            std::mem::replace(&mut self.phase, Phase::SaslOutcome),
+            sasl_frame,
+        ) {
+            (Phase::SaslInit, SaslFrame::Init(init)) => self.select_mechanism(*init),
             (
                 Phase::SaslResponse {
                     mechanism,
                     hostname,
                 },
                 SaslFrame::Response(response),
-            ) => self.ask_host(mechanism, hostname, &response.response),
+            ) => self.request_authentication(mechanism, hostname, &response.response),
             _ => Err(Fault::connection(
                 condition::ILLEGAL_STATE,
                 "this SASL frame is not expected",
@@ -34,32 +37,34 @@ impl Engine {
         }
     }
 
-    fn choose(&mut self, init: SaslInit) -> Handled {
+    fn select_mechanism(&mut self, init: SaslInit) -> Handled {
         let SaslInit {
             mechanism,
             initial_response,
             hostname,
         } = init;
-        let Some(known) = Mechanism::named(&mechanism) else {
+        let Some(supported) = Mechanism::named(&mechanism) else {
             let description = format!("the mechanism {mechanism} is not offered");
             return Err(Fault::connection(condition::NOT_IMPLEMENTED, description));
         };
         match initial_response {
-            None if known.needs_response() => {
+            None if supported.needs_response() => {
                 self.output.sasl(&SaslChallenge {
                     challenge: Bytes::new(),
                 });
                 self.phase = Phase::SaslResponse {
-                    mechanism: known,
+                    mechanism: supported,
                     hostname,
                 };
                 Ok(())
             }
-            response => self.ask_host(known, hostname, &response.unwrap_or_default()),
+            response => {
+                self.request_authentication(supported, hostname, &response.unwrap_or_default())
+            }
         }
     }
 
-    fn ask_host(
+    fn request_authentication(
         &mut self,
         mechanism: Mechanism,
         hostname: Option<String>,
@@ -84,7 +89,7 @@ impl Engine {
         self.finish(Side::Server, Some(error));
     }
 
-    /// Decides on [`Event::Authenticate`]; anything but `Ok` ends the connection.
+    /// Responds to [`Event::Authenticate`]; anything but `Ok` ends the connection.
     pub fn authenticate(&mut self, code: SaslCode) {
         if !matches!(self.phase, Phase::SaslOutcome) {
             return;

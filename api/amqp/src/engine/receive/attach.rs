@@ -50,7 +50,7 @@ impl Engine {
         let over_peer_max = handle > session.peer_handle_max;
         session.links.insert(handle, Box::new(pending));
         self.links += 1;
-        if let Some(error) = self.unattachable(&attach, over_peer_max) {
+        if let Some(error) = self.attach_error(&attach, over_peer_max) {
             // The link was never reported to the host, so emit no event.
             self.detach_link(channel, handle, Some(error));
             return Ok(());
@@ -76,7 +76,7 @@ impl Engine {
     }
 
     /// Returns the error for a link that the engine refuses without consulting the host.
-    fn unattachable(&self, attach: &Attach, over_peer_max: bool) -> Option<AmqpError> {
+    fn attach_error(&self, attach: &Attach, over_peer_max: bool) -> Option<AmqpError> {
         if self.links > self.config.max_links || over_peer_max {
             let description = "there are too many links";
             return Some(AmqpError::new(
@@ -85,7 +85,7 @@ impl Engine {
             ));
         }
         if let Some(TargetArchetype::Coordinator) = attach.target {
-            let description = "there are no transactions";
+            let description = "transactions are not supported";
             return Some(AmqpError::new(condition::NOT_IMPLEMENTED, description));
         }
         None

@@ -10,11 +10,11 @@ use crate::engine::Engine;
 impl Engine {
     pub(super) fn receive_begin(&mut self, channel: u16, begin: &Begin) -> Handled {
         if self.sessions.contains_key(&channel) {
-            let description = format!("channel {channel} has a session");
+            let description = format!("channel {channel} already has a session");
             return Err(Fault::connection(condition::ILLEGAL_STATE, description));
         }
         if begin.remote_channel.is_some() {
-            let description = "the server has begun no session that could be answered";
+            let description = "unexpected remote-channel: the server does not begin sessions";
             return Err(Fault::connection(condition::ILLEGAL_STATE, description));
         }
         if channel > self.peer_channel_max {

@@ -1,4 +1,4 @@
-//! Detach [2.7.7], and the end of a link from our side.
+//! Detach [2.7.7], and server-initiated detaches.
 
 use super::super::event::Event;
 use super::super::fault::{Fault, Handled};
@@ -26,13 +26,13 @@ impl Engine {
         if matches!(link.state, LinkState::Detaching) {
             return Ok(());
         }
-        answer_attach(&mut link, &mut self.output);
-        let answer = Detach {
+        refuse_if_pending(&mut link, &mut self.output);
+        let response = Detach {
             handle,
             closed,
             error: None,
         };
-        let _ = self.output.frame(channel, &answer);
+        let _ = self.output.frame(channel, &response);
         let link = link.id;
         self.events.push_back(Event::Detached {
             link,
@@ -68,7 +68,7 @@ impl Engine {
         if matches!(link.state, LinkState::Detaching) {
             return None;
         }
-        answer_attach(link, &mut self.output);
+        refuse_if_pending(link, &mut self.output);
         let closed = true;
         self.output.closing_frame(channel, error, |error| Detach {
             handle,
@@ -84,7 +84,7 @@ impl Engine {
 }
 
 /// Writes a refusing attach (no source or target) for a pending link, because an attach must precede the detach.
-fn answer_attach(link: &mut Link, output: &mut Output) {
+fn refuse_if_pending(link: &mut Link, output: &mut Output) {
     if let LinkState::Pending(pending) = &link.state {
         let refusal = link.attach(pending);
         let _ = output.frame(link.id.channel, &refusal);

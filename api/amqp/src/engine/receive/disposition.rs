@@ -1,6 +1,6 @@
 //! Disposition [2.7.6].
 //!
-//! Each delivery that a frame visits leaves its table, so that a range costs nothing when it is repeated.
+//! Deliveries are removed from their table as they are handled, so repeating a range causes no further work.
 
 use super::super::event::Event;
 use super::super::id::DeliveryId;
@@ -27,13 +27,13 @@ impl Engine {
                 {
                     report_outcomes(session, disposition, &mut self.events);
                 } else if outbound.has_sent(disposition.last.unwrap_or(disposition.first)) {
-                    // A client that settles second waits for us, whether we keep track or not.
-                    let answer = Disposition {
+                    // A client that settles second waits for our settlement, even of untracked deliveries.
+                    let response = Disposition {
                         role: Role::Sender,
                         settled: true,
                         ..disposition.clone()
                     };
-                    let _ = self.output.frame(channel, &answer);
+                    let _ = self.output.frame(channel, &response);
                 }
             }
             Role::Sender if disposition.settled => {

@@ -1,4 +1,4 @@
-//! End [2.7.8], and the end of a session from our side.
+//! End [2.7.8], and server-initiated session ends.
 
 use super::super::event::Event;
 use super::super::link::LinkState;

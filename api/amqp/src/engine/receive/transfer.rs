@@ -70,7 +70,7 @@ fn assemble(
 ) -> Result<Option<Delivery>, Fault> {
     let started = receiving.partial.take();
     if let Some(partial) = &started
-        && !partial.goes_on_with(&transfer)
+        && !partial.is_continued_by(&transfer)
     {
         let description = "a delivery begins before the previous one has ended";
         return Err(Fault::link(
@@ -84,7 +84,7 @@ fn assemble(
     let settled = transfer.settled;
     let mut partial = match started {
         Some(partial) => partial,
-        None => Box::new(first(link.handle, receiving, transfer)?),
+        None => Box::new(start_delivery(link.handle, receiving, transfer)?),
     };
     if aborted {
         // An aborted delivery is discarded and implicitly settled.
@@ -113,11 +113,11 @@ fn assemble(
         receiving.partial = Some(partial);
         return Ok(None);
     }
-    Ok(Some(whole(link, *partial, payload)))
+    Ok(Some(finish_delivery(link, *partial, payload)))
 }
 
 /// Completes a delivery with the payload of its last frame.
-fn whole(link: LinkId, partial: Partial, last: Bytes) -> Delivery {
+fn finish_delivery(link: LinkId, partial: Partial, last: Bytes) -> Delivery {
     let payload = if partial.payload.is_empty() {
         last
     } else {
@@ -136,9 +136,13 @@ fn whole(link: LinkId, partial: Partial, last: Bytes) -> Delivery {
 }
 
 /// Validates the first frame of a delivery and consumes one credit.
-fn first(handle: u32, receiving: &mut Receiving, transfer: Transfer) -> Result<Partial, Fault> {
+fn start_delivery(
+    handle: u32,
+    receiving: &mut Receiving,
+    transfer: Transfer,
+) -> Result<Partial, Fault> {
     if transfer.resume {
-        let description = "links are not resumed";
+        let description = "link resumption is not supported";
         return Err(Fault::link(handle, condition::NOT_IMPLEMENTED, description));
     }
     let (Some(delivery_id), Some(tag)) = (transfer.delivery_id, transfer.delivery_tag) else {

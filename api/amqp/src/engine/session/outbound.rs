@@ -7,7 +7,7 @@ use crate::engine::id::LinkId;
 use crate::engine::link::Sending;
 use crate::engine::output::Output;
 
-/// Any number would do.
+/// The first transfer id. The value is arbitrary.
 const FIRST_OUTGOING_ID: SequenceNo = SequenceNo(0);
 
 /// The client's window, and our unsettled deliveries.
@@ -43,7 +43,7 @@ impl Outbound {
         self.next_delivery_id.since(delivery) > 0
     }
 
-    /// Forgets a delivery; false when it is not known.
+    /// Removes a delivery. Returns `false` if it is unknown.
     pub(in crate::engine) fn remove(&mut self, delivery: SequenceNo) -> bool {
         self.undecided.remove(delivery) || self.decided.remove(delivery)
     }
@@ -65,7 +65,7 @@ impl Outbound {
     }
 
     /// Returns `true` if the client's window is closed.
-    pub(super) fn is_shut(&self) -> bool {
+    pub(super) fn is_window_closed(&self) -> bool {
         self.remote_window == 0
     }
 

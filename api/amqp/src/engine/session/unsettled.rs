@@ -42,8 +42,8 @@ impl<T> Unsettled<T> {
         Some((id, link, value))
     }
 
-    /// Deletes the deliveries of detached links if the table has doubled since the last sweep. All sweeps together
-    /// look at two entries for each insertion at most.
+    /// Deletes the deliveries of detached links if the table has doubled since the last sweep. The amortized cost is at
+    /// most two visited entries per insertion.
     pub(super) fn sweep(&mut self, mut is_attached: impl FnMut(LinkId) -> bool) {
         if self.deliveries.len() >= 2 * self.survivors {
             self.deliveries.retain(|_, (link, _)| is_attached(*link));
@@ -71,21 +71,21 @@ mod tests {
     use super::*;
 
     #[test]
-    fn links_that_come_and_go_cost_neither_a_scan_each_nor_ever_more_memory() {
-        let stays = LinkId::for_test(0);
+    fn link_churn_takes_amortized_constant_time_and_bounded_memory() {
+        let attached = LinkId::for_test(0);
         let mut unsettled = Unsettled::default();
         for id in 0..100 {
-            unsettled.insert(SequenceNo(id), stays, ());
+            unsettled.insert(SequenceNo(id), attached, ());
         }
-        let mut looked_at = 0;
+        let mut visited = 0;
         for id in 100..1_000 {
             unsettled.insert(SequenceNo(id), LinkId::for_test(id), ());
             unsettled.sweep(|link| {
-                looked_at += 1;
-                link == stays
+                visited += 1;
+                link == attached
             });
             assert!((100..200).contains(&unsettled.deliveries.len()));
         }
-        assert!(looked_at <= 2_000, "{looked_at}");
+        assert!(visited <= 2_000, "{visited}");
     }
 }

@@ -42,14 +42,14 @@ mod tests {
     use super::*;
 
     #[test]
-    fn handles_leave_once_each_in_the_order_of_their_arrival() {
+    fn handles_are_deduplicated_and_popped_in_fifo_order() {
         let mut queue = WriteQueue::default();
         for handle in [7, 3, 5, 7] {
             queue.push_back(handle);
         }
         queue.remove(3);
         queue.push_back(3);
-        let left: Vec<_> = std::iter::from_fn(|| queue.pop_front()).collect();
-        assert_eq!(left, [7, 5, 3]);
+        let popped: Vec<_> = std::iter::from_fn(|| queue.pop_front()).collect();
+        assert_eq!(popped, [7, 5, 3]);
     }
 }

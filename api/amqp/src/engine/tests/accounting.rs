@@ -7,26 +7,26 @@ use crate::codec::performative::End;
 #[test]
 fn link_and_reassembly_counters_return_to_zero() {
     let mut client = Client::running();
-    client.say(1, &begin());
+    client.send_frame(1, &begin());
     client.events();
     let detached = client.sender(0, 10);
     client.sender(1, 10);
     client.sender(2, 10);
-    client.say(0, &attach(3, Role::Receiver));
+    client.send_frame(0, &attach(3, Role::Receiver));
     for handle in 0..3 {
         let mut part = transfer(handle, handle);
         part.more = true;
-        client.say_with(0, &part, b"0123456789");
+        client.send_with_payload(0, &part, b"0123456789");
     }
     client.events();
     assert_eq!((client.engine.links, client.engine.assembled), (4, 30));
     client.engine.detach(detached, None).unwrap();
     assert_eq!((client.engine.links, client.engine.assembled), (4, 20));
-    client.say(0, &detach(0));
-    client.say(0, &detach(1));
+    client.send_frame(0, &detach(0));
+    client.send_frame(0, &detach(1));
     client.events();
     assert_eq!((client.engine.links, client.engine.assembled), (2, 10));
-    client.say(0, &End { error: None });
+    client.send_frame(0, &End { error: None });
     client.events();
     assert_eq!((client.engine.links, client.engine.assembled), (0, 0));
 }
@@ -38,7 +38,7 @@ fn unfinished_deliveries_are_bounded_over_all_links() {
         client.sender(handle, 10);
         let mut part = transfer(handle, handle);
         part.more = true;
-        client.say_with(0, &part, b"0123456789");
+        client.send_with_payload(0, &part, b"0123456789");
         client.events();
     }
     assert_eq!(

@@ -13,7 +13,7 @@ use crate::engine::{Accept, Event, Outgoing};
 use crate::frame::{self, FrameKind, ProtocolHeader};
 
 /// Handles all events as a host that accepts everything.
-fn host(client: &mut Client) {
+fn run_host(client: &mut Client) {
     for _ in 0..10_000 {
         let Some(event) = client.poll() else { break };
         match event {
@@ -120,7 +120,7 @@ proptest! {
         let mut client = Client::connect();
         for part in bytes.chunks(chunk) {
             client.raw(part);
-            host(&mut client);
+            run_host(&mut client);
         }
     }
 
@@ -131,11 +131,11 @@ proptest! {
         let frames = frames();
         let mut client = Client::connect();
         client.raw(ProtocolHeader::Amqp.bytes());
-        client.say(0, &open());
-        client.say(0, &begin());
+        client.send_frame(0, &open());
+        client.send_frame(0, &begin());
         for (index, channel) in order {
-            client.say_with(channel, &frames[index], b"\0\x53\x75\xa0\x01x");
-            host(&mut client);
+            client.send_with_payload(channel, &frames[index], b"\0\x53\x75\xa0\x01x");
+            run_host(&mut client);
         }
     }
 
@@ -145,7 +145,7 @@ proptest! {
             let mut client = Client::connect();
             client.raw(start);
             client.raw(&bytes);
-            host(&mut client);
+            run_host(&mut client);
         }
     }
 }

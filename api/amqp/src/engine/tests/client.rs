@@ -21,15 +21,15 @@ pub(super) struct Client {
 }
 
 /// A frame from the engine.
-pub(super) type Seen = (u16, Performative, Bytes);
+pub(super) type OutputFrame = (u16, Performative, Bytes);
 
 impl Client {
     /// Creates a client that has sent nothing yet.
     pub(super) fn connect() -> Client {
-        Client::with(|_| {})
+        Client::with_config(|_| {})
     }
 
-    pub(super) fn with(configure: impl FnOnce(&mut EngineConfig)) -> Client {
+    pub(super) fn with_config(configure: impl FnOnce(&mut EngineConfig)) -> Client {
         let mut config = EngineConfig::new("hub");
         configure(&mut config);
         let now = Instant::now();
@@ -46,10 +46,10 @@ impl Client {
     }
 
     pub(super) fn running_with(configure: impl FnOnce(&mut EngineConfig)) -> Client {
-        let mut client = Client::with(configure);
+        let mut client = Client::with_config(configure);
         client.raw(ProtocolHeader::Amqp.bytes());
-        client.say(0, &open());
-        client.say(0, &begin());
+        client.send_frame(0, &open());
+        client.send_frame(0, &begin());
         let events = client.events();
         assert!(
             matches!(events[..], [Event::Opened(_), Event::SessionBegun(_)]),
@@ -63,11 +63,11 @@ impl Client {
         self.input.extend_from_slice(bytes);
     }
 
-    pub(super) fn say(&mut self, channel: u16, body: &impl Encode) {
-        self.say_with(channel, body, &[]);
+    pub(super) fn send_frame(&mut self, channel: u16, body: &impl Encode) {
+        self.send_with_payload(channel, body, &[]);
     }
 
-    pub(super) fn say_with(&mut self, channel: u16, body: &impl Encode, payload: &[u8]) {
+    pub(super) fn send_with_payload(&mut self, channel: u16, body: &impl Encode, payload: &[u8]) {
         frame::put(&mut self.input, FrameKind::Amqp, channel, |out| {
             body.encode(out);
             out.extend_from_slice(payload);
@@ -94,10 +94,10 @@ impl Client {
         self.engine.transmit(self.now)
     }
 
-    /// Everything that the engine has written. A frame without a performative is left out.
-    pub(super) fn frames(&mut self) -> Vec<Seen> {
+    /// Returns the frames that the engine has written, except those without a performative.
+    pub(super) fn frames(&mut self) -> Vec<OutputFrame> {
         let mut bytes = self.bytes();
-        let mut seen = Vec::new();
+        let mut decoded = Vec::new();
         while !bytes.is_empty() {
             if bytes.starts_with(b"AMQP") {
                 let _ = bytes.split_to(ProtocolHeader::LENGTH);
@@ -109,14 +109,14 @@ impl Client {
             }
             let mut reader = Reader::new(&frame.body);
             let performative = Performative::decode(&mut reader).unwrap();
-            seen.push((frame.channel, performative, reader.rest()));
+            decoded.push((frame.channel, performative, reader.rest()));
         }
-        seen
+        decoded
     }
 
     /// Attaches and accepts a link, discarding the frames exchanged.
     pub(super) fn attached(&mut self, attach: &Attach) -> LinkId {
-        self.say(0, attach);
+        self.send_frame(0, attach);
         let events = self.events();
         let [Event::Attaching(attaching)] = &events[..] else {
             panic!("no attach in {events:?}");
@@ -144,7 +144,7 @@ impl Client {
     /// Attaches a client receiver with the given credit.
     pub(super) fn receiver(&mut self, handle: u32, credit: u32) -> LinkId {
         let link = self.attached(&attach(handle, Role::Receiver));
-        self.say(0, &flow(handle, 0, credit));
+        self.send_frame(0, &flow(handle, 0, credit));
         self.events();
         self.frames();
         link
@@ -221,7 +221,7 @@ pub(super) fn attach(handle: u32, role: Role) -> Attach {
     }
 }
 
-/// Credit from the client, with a window of 1,000 frames from its start.
+/// Builds a flow that grants link credit and allows the session's first 1,000 transfer frames.
 pub(super) fn flow(handle: u32, delivery_count: u32, credit: u32) -> Flow {
     let mut flow = Flow::session(SequenceNo(0), 1_000, SequenceNo(7), 1_000);
     flow.handle = Some(handle);

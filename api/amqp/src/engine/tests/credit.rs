@@ -25,7 +25,7 @@ fn nothing_is_sent_without_credit() {
         client.engine.send(link, message()),
         Err(SendError::NoCredit)
     );
-    client.say(0, &flow(0, 0, 2));
+    client.send_frame(0, &flow(0, 0, 2));
     assert_eq!(client.events(), [Event::Credit { link, available: 2 }]);
     client.engine.send(link, message()).unwrap();
     client.engine.send(link, message()).unwrap();
@@ -37,28 +37,28 @@ fn nothing_is_sent_without_credit() {
 }
 
 #[test]
-fn credit_counts_from_what_the_client_has_seen() {
+fn credit_counts_from_the_clients_delivery_count() {
     let mut client = Client::running();
     let link = client.receiver(0, 10);
     for _ in 0..4 {
         client.engine.send(link, message()).unwrap();
     }
     // The client had received one of four deliveries when it granted ten credits.
-    client.say(0, &flow(0, 1, 10));
+    client.send_frame(0, &flow(0, 1, 10));
     client.events();
     assert_eq!(client.engine.available(link), 7);
 }
 
 #[test]
-fn credit_before_the_answer_to_the_attach_counts() {
+fn credit_granted_to_a_pending_link_is_kept() {
     let mut client = Client::running();
-    client.say(0, &attach(0, Role::Receiver));
+    client.send_frame(0, &attach(0, Role::Receiver));
     let Some(Event::Attaching(attaching)) = client.poll() else {
         panic!()
     };
     let mut early = flow(0, 0, 3);
     early.delivery_count = None;
-    client.say(0, &early);
+    client.send_frame(0, &early);
     assert!(client.events().is_empty());
     let link = attaching.link;
     client.engine.accept(link, Accept::default()).unwrap();
@@ -69,17 +69,17 @@ fn credit_before_the_answer_to_the_attach_counts() {
 fn credit_is_reported_again_only_after_it_was_used_up() {
     let mut client = Client::running();
     let link = client.receiver(0, 1);
-    client.say(0, &flow(0, 0, 5));
+    client.send_frame(0, &flow(0, 0, 5));
     assert!(client.events().is_empty());
     for _ in 0..5 {
         client.engine.send(link, message()).unwrap();
     }
-    client.say(0, &flow(0, 5, 5));
+    client.send_frame(0, &flow(0, 5, 5));
     assert_eq!(client.events(), [Event::Credit { link, available: 5 }]);
 }
 
 #[test]
-fn a_client_that_does_not_settle_comes_to_a_stop() {
+fn sending_pauses_until_the_client_settles() {
     let mut client = Client::running_with(|config| config.max_unsettled = 2);
     let link = client.receiver(0, 10);
     client.engine.send(link, message()).unwrap();
@@ -88,7 +88,7 @@ fn a_client_that_does_not_settle_comes_to_a_stop() {
         client.engine.send(link, message()),
         Err(SendError::NoCredit)
     );
-    client.say(0, &super::client::disposition(Role::Receiver, 0, 0, true));
+    client.send_frame(0, &super::client::disposition(Role::Receiver, 0, 0, true));
     let events = client.events();
     assert!(matches!(
         events[..],
@@ -100,12 +100,12 @@ fn a_client_that_does_not_settle_comes_to_a_stop() {
 }
 
 #[test]
-fn a_drain_is_answered_when_the_host_has_no_more() {
+fn a_drain_completes_when_the_host_has_nothing_to_send() {
     let mut client = Client::running();
     let link = client.receiver(0, 0);
     let mut drain = flow(0, 0, 10);
     drain.drain = true;
-    client.say(0, &drain);
+    client.send_frame(0, &drain);
     assert_eq!(
         client.events(),
         [
@@ -121,18 +121,18 @@ fn a_drain_is_answered_when_the_host_has_no_more() {
     let frames = client.frames();
     let [
         (0, Performative::Transfer(_), _),
-        (0, Performative::Flow(answer), _),
+        (0, Performative::Flow(response), _),
     ] = &frames[..]
     else {
         panic!("{frames:?}");
     };
-    assert_eq!(answer.delivery_count, Some(SequenceNo(10)));
-    assert_eq!((answer.link_credit, answer.drain), (Some(0), true));
+    assert_eq!(response.delivery_count, Some(SequenceNo(10)));
+    assert_eq!((response.link_credit, response.drain), (Some(0), true));
     assert_eq!(
         client.engine.send(link, message()),
         Err(SendError::NoCredit)
     );
-    client.say(0, &flow(0, 10, 1));
+    client.send_frame(0, &flow(0, 10, 1));
     assert_eq!(client.events(), [Event::Credit { link, available: 1 }]);
 }
 
@@ -142,24 +142,24 @@ fn a_drain_without_credit_completes_immediately() {
     client.receiver(0, 0);
     let mut drain = flow(0, 0, 0);
     drain.drain = true;
-    client.say(0, &drain);
+    client.send_frame(0, &drain);
     assert!(client.events().is_empty());
     let frames = client.frames();
-    assert!(matches!(&frames[..], [(0, Performative::Flow(answer), _)] if answer.drain));
+    assert!(matches!(&frames[..], [(0, Performative::Flow(response), _)] if response.drain));
 }
 
 #[test]
-fn the_client_is_drained_by_its_own_flow() {
+fn the_clients_flow_completes_a_drain() {
     let mut client = Client::running();
     let link = client.sender(0, 10);
     client.engine.drain(link).unwrap();
     let frames = client.frames();
-    let [(0, Performative::Flow(asked), _)] = &frames[..] else {
+    let [(0, Performative::Flow(requested), _)] = &frames[..] else {
         panic!("{frames:?}")
     };
-    assert_eq!((asked.link_credit, asked.drain), (Some(10), true));
-    client.say_with(0, &transfer(0, 0), b"last");
-    client.say(0, &flow(0, 10, 0));
+    assert_eq!((requested.link_credit, requested.drain), (Some(10), true));
+    client.send_with_payload(0, &transfer(0, 0), b"last");
+    client.send_frame(0, &flow(0, 10, 0));
     let events = client.events();
     assert!(
         matches!(events[..], [Event::Delivery(_), Event::Drained { .. }]),
@@ -177,23 +177,23 @@ fn the_client_is_drained_by_its_own_flow() {
 }
 
 #[test]
-fn a_client_cannot_make_credit() {
+fn a_sender_cannot_grant_itself_credit() {
     let mut client = Client::running();
     let link = client.sender(0, 3);
-    client.say(0, &flow(0, 1_000, 1_000));
+    client.send_frame(0, &flow(0, 1_000, 1_000));
     client.events();
     assert_eq!(client.engine.credit(link), 0);
 }
 
 #[test]
-fn an_echo_is_answered_about_link_or_session() {
+fn an_echo_returns_the_link_or_session_state() {
     let mut client = Client::running();
     client.sender(3, 10);
-    let mut asking = flow(3, 0, 0);
-    asking.echo = true;
-    client.say(0, &asking);
-    asking.handle = None;
-    client.say(0, &asking);
+    let mut request = flow(3, 0, 0);
+    request.echo = true;
+    client.send_frame(0, &request);
+    request.handle = None;
+    client.send_frame(0, &request);
     client.events();
     let frames = client.frames();
     let handles: Vec<_> = frames

@@ -22,8 +22,8 @@ fn init(mechanism: &'static str, response: Option<&'static [u8]>) -> SaslInit {
 fn a_client_without_sasl_is_open_at_once_and_every_field_is_written() {
     let mut client = Client::connect();
     client.raw(AMQP);
-    client.say(0, &open());
-    client.say(3, &begin());
+    client.send_frame(0, &open());
+    client.send_frame(3, &begin());
     let events = client.events();
     assert!(matches!(
         events[..],
@@ -40,7 +40,7 @@ fn a_client_without_sasl_is_open_at_once_and_every_field_is_written() {
 }
 
 #[test]
-fn mechanisms_are_an_array_of_symbols_in_the_layer_of_sasl() {
+fn sasl_mechanisms_are_encoded_as_a_symbol_array() {
     let mut client = Client::connect();
     client.raw(SASL);
     assert!(client.events().is_empty());
@@ -58,7 +58,7 @@ fn nothing_is_read_until_the_host_has_decided() {
     client.raw(SASL);
     client.sasl(&init("MSSBCBS", None));
     client.raw(AMQP);
-    client.say(0, &open());
+    client.send_frame(0, &open());
     let events = client.events();
     let credentials = Credentials::Anonymous;
     let hostname = Some("hub".to_owned());
@@ -76,7 +76,7 @@ fn nothing_is_read_until_the_host_has_decided() {
 }
 
 #[test]
-fn plain_without_an_initial_response_is_asked_for_it() {
+fn plain_without_an_initial_response_gets_a_challenge() {
     let mut client = Client::connect();
     client.raw(SASL);
     client.sasl(&init("PLAIN", None));
@@ -130,7 +130,7 @@ fn malformed_sasl_ends_the_connection() {
     }
     let mut client = Client::connect();
     client.raw(SASL);
-    client.say(0, &open());
+    client.send_frame(0, &open());
     client.events();
     assert!(client.engine.is_finished());
 }
@@ -165,7 +165,7 @@ fn a_second_sasl_layer_is_refused() {
 #[test]
 fn a_close_of_the_client_is_answered() {
     let mut client = Client::running();
-    client.say(0, &Close { error: None });
+    client.send_frame(0, &Close { error: None });
     assert_eq!(
         client.events(),
         [Event::Closed {
@@ -178,15 +178,15 @@ fn a_close_of_the_client_is_answered() {
 }
 
 #[test]
-fn a_close_of_the_host_waits_for_the_answer_and_hears_nothing_else() {
+fn a_closing_engine_ignores_everything_except_the_clients_close() {
     let mut client = Client::running();
     client.engine.close(client.now, None);
     assert_eq!(client.closing_frame(), ("close", String::new()));
-    client.say(0, &super::client::attach(0, Role::Sender));
-    client.say(5, &begin());
+    client.send_frame(0, &super::client::attach(0, Role::Sender));
+    client.send_frame(5, &begin());
     assert!(client.events().is_empty());
     assert!(!client.engine.is_finished());
-    client.say(0, &Close { error: None });
+    client.send_frame(0, &Close { error: None });
     assert!(client.events().is_empty());
     assert!(client.engine.is_finished());
     assert!(client.bytes().is_empty());

@@ -9,7 +9,7 @@ use crate::limits;
 fn open_with_idle(milliseconds: u32) -> Client {
     let mut client = Client::connect();
     client.raw(ProtocolHeader::Amqp.bytes());
-    client.say(
+    client.send_frame(
         0,
         &Open {
             idle_time_out: Some(milliseconds),
@@ -40,7 +40,7 @@ fn a_heartbeat_is_due_at_half_of_the_clients_idle_timeout() {
     let mut client = open_with_idle(10_000);
     client.frames();
     client.now += Duration::from_secs(1);
-    client.say(0, &begin());
+    client.send_frame(0, &begin());
     client.events();
     client.frames();
     assert_eq!(
@@ -89,7 +89,7 @@ fn an_idle_client_is_disconnected_without_a_close_frame() {
 }
 
 #[test]
-fn a_client_that_does_not_open_is_given_up() {
+fn a_client_that_does_not_open_times_out() {
     for first in [
         &b""[..],
         b"AMQP",
@@ -117,7 +117,7 @@ fn a_client_that_does_not_open_is_given_up() {
 }
 
 #[test]
-fn a_client_that_does_not_answer_a_close_is_given_up() {
+fn an_unacknowledged_close_times_out() {
     let mut client = Client::running();
     client.engine.close(client.now, None);
     client.now += limits::CLOSE_TIMEOUT;

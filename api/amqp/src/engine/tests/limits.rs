@@ -23,28 +23,28 @@ fn part(delivery: u32) -> Transfer {
 fn opened(open: &Open) -> Client {
     let mut client = Client::connect();
     client.raw(ProtocolHeader::Amqp.bytes());
-    client.say(0, open);
+    client.send_frame(0, open);
     client
 }
 
 #[test]
 fn the_frame_size_limit_is_exact() {
     let room = limits::MAX_FRAME_SIZE as usize - HEADER - transfer(0, 0).to_bytes().len();
-    let with = |payload: usize| {
+    let client_sending = |payload: usize| {
         let mut client = Client::running();
         client.sender(0, 10);
-        client.say_with(0, &transfer(0, 0), &vec![b'x'; payload]);
+        client.send_with_payload(0, &transfer(0, 0), &vec![b'x'; payload]);
         client
     };
-    let mut fits = with(room);
+    let mut fits = client_sending(room);
     assert!(matches!(fits.events()[..], [Event::Delivery(_)]));
-    let mut larger = with(room + 1);
+    let mut larger = client_sending(room + 1);
     assert!(matches!(larger.events()[..], [.., Event::Closed { .. }]));
     assert_eq!(larger.closing_frame().0, "close");
 }
 
 #[test]
-fn a_frame_of_the_sasl_layer_is_smaller() {
+fn sasl_frames_have_a_lower_size_limit() {
     let init = |response: usize| SaslInit {
         mechanism: Symbol::from("PLAIN"),
         initial_response: Some(
@@ -54,17 +54,17 @@ fn a_frame_of_the_sasl_layer_is_smaller() {
         ),
         hostname: None,
     };
-    let around = init(1_000).to_bytes().len() - 1_000;
-    let room = limits::MAX_SASL_FRAME_SIZE as usize - HEADER - around;
-    let with = |response: usize| {
+    let overhead = init(1_000).to_bytes().len() - 1_000;
+    let room = limits::MAX_SASL_FRAME_SIZE as usize - HEADER - overhead;
+    let client_sending = |response: usize| {
         let mut client = Client::connect();
         client.raw(b"AMQP\x03\x01\x00\x00");
         client.sasl(&init(response));
         client
     };
-    let mut fits = with(room);
+    let mut fits = client_sending(room);
     assert!(matches!(fits.events()[..], [Event::Authenticate { .. }]));
-    let mut larger = with(room + 1);
+    let mut larger = client_sending(room + 1);
     assert!(matches!(larger.events()[..], [.., Event::Closed { .. }]));
     assert!(larger.engine.is_finished());
 }
@@ -117,9 +117,9 @@ fn link_names_and_delivery_tags_are_limited_in_length() {
         (limits::MAX_LINK_NAME + 1, false),
     ] {
         let mut client = Client::running();
-        let mut asked = attach(0, Role::Sender);
-        asked.name = "n".repeat(length);
-        client.say(0, &asked);
+        let mut requested = attach(0, Role::Sender);
+        requested.name = "n".repeat(length);
+        client.send_frame(0, &requested);
         let attaches = matches!(client.events()[..], [Event::Attaching(_)]);
         assert_eq!(attaches, fits, "{length}");
     }
@@ -133,30 +133,33 @@ fn link_names_and_delivery_tags_are_limited_in_length() {
             delivery_tag: Some(vec![0; length].into()),
             ..transfer(0, 0)
         };
-        client.say_with(0, &tagged, b"x");
+        client.send_with_payload(0, &tagged, b"x");
         let delivered = matches!(client.events()[..], [Event::Delivery(_)]);
         assert_eq!(delivered, fits, "{length}");
     }
 }
 
 #[test]
-fn a_session_sends_as_many_frames_as_its_window_is_wide() {
+fn the_session_window_limit_is_exact() {
     let window = limits::INCOMING_WINDOW;
     let mut client = Client::running();
     client.sender(0, window + 1);
     for delivery in 0..window {
-        client.say_with(0, &transfer(0, delivery), b"x");
+        client.send_with_payload(0, &transfer(0, delivery), b"x");
     }
-    // Not polled meanwhile, so that the window does not open again.
-    let mut more = Client::running();
-    more.sender(0, window + 1);
+    // The engine is not polled between transfers, so that the window does not open again.
+    let mut overflowing = Client::running();
+    overflowing.sender(0, window + 1);
     for delivery in 0..=window {
-        more.say_with(0, &transfer(0, delivery), b"x");
+        overflowing.send_with_payload(0, &transfer(0, delivery), b"x");
     }
     assert_eq!(client.events().len(), window as usize);
-    assert!(matches!(more.events()[..], [.., Event::Ended { .. }]));
+    assert!(matches!(
+        overflowing.events()[..],
+        [.., Event::Ended { .. }]
+    ));
     let violation = "amqp:session:window-violation".to_owned();
-    assert_eq!(more.closing_frame(), ("end", violation));
+    assert_eq!(overflowing.closing_frame(), ("end", violation));
 }
 
 #[test]
@@ -166,10 +169,10 @@ fn the_message_size_limit_is_exact() {
         let mut client = Client::running();
         client.sender(0, 10);
         let payload = vec![b'x'; size];
-        for piece in payload.chunks(32_768) {
-            client.say_with(0, &part(0), piece);
+        for chunk in payload.chunks(32_768) {
+            client.send_with_payload(0, &part(0), chunk);
         }
-        client.say_with(0, &transfer(0, 0), &[]);
+        client.send_with_payload(0, &transfer(0, 0), &[]);
         let events = client.events();
         let delivered = matches!(events[..], [Event::Delivery(_)]);
         assert_eq!(delivered, fits, "{size}: {events:?}");
@@ -183,20 +186,20 @@ fn the_message_size_limit_is_exact() {
 #[test]
 fn reassembly_memory_is_limited() {
     let limit = limits::MAX_ASSEMBLY_BYTES;
-    let each = usize::try_from(limits::MAX_MESSAGE_SIZE).unwrap();
+    let message_size = usize::try_from(limits::MAX_MESSAGE_SIZE).unwrap();
     let mut client = Client::running();
-    let links = u32::try_from(limit / each).unwrap();
+    let links = u32::try_from(limit / message_size).unwrap();
     for handle in 0..=links {
         client.sender(handle, 10);
     }
-    let piece = vec![b'x'; 32_768];
+    let chunk = vec![b'x'; 32_768];
     for handle in 0..links {
-        for _ in 0..each / piece.len() {
+        for _ in 0..message_size / chunk.len() {
             let unfinished = Transfer {
                 more: true,
                 ..transfer(handle, handle)
             };
-            client.say_with(0, &unfinished, &piece);
+            client.send_with_payload(0, &unfinished, &chunk);
             assert!(client.events().is_empty());
         }
     }
@@ -206,7 +209,7 @@ fn reassembly_memory_is_limited() {
         more: true,
         ..transfer(links, links)
     };
-    client.say_with(0, &one_more, b"x");
+    client.send_with_payload(0, &one_more, b"x");
     client.events();
     let exceeded = "amqp:resource-limit-exceeded".to_owned();
     assert_eq!(client.closing_frame(), ("detach", exceeded));
@@ -215,7 +218,7 @@ fn reassembly_memory_is_limited() {
 #[test]
 fn sending_stops_at_the_limit_of_unsettled_deliveries() {
     let mut client = opened(&open());
-    client.say(
+    client.send_frame(
         0,
         &crate::codec::performative::Begin {
             incoming_window: u32::MAX >> 1,
@@ -227,7 +230,7 @@ fn sending_stops_at_the_limit_of_unsettled_deliveries() {
     let link = client.attached(&attach(0, Role::Receiver));
     let mut credit = super::client::flow(0, 0, u32::MAX >> 1);
     credit.incoming_window = u32::MAX >> 1;
-    client.say(0, &credit);
+    client.send_frame(0, &credit);
     client.events();
     let message = || Outgoing::new(Bytes::from_static(b"x"));
     for _ in 0..limits::MAX_UNSETTLED {
@@ -238,7 +241,7 @@ fn sending_stops_at_the_limit_of_unsettled_deliveries() {
         client.engine.send(link, message()),
         Err(SendError::NoCredit)
     );
-    client.say(0, &super::client::disposition(Role::Receiver, 0, 0, true));
+    client.send_frame(0, &super::client::disposition(Role::Receiver, 0, 0, true));
     client.events();
     client.engine.send(link, message()).unwrap();
 }
@@ -248,7 +251,7 @@ fn refused_links_that_are_never_detached_end_the_connection() {
     const LINKS: u32 = 4;
     let mut client = Client::running_with(|config| config.max_links = LINKS as usize);
     for handle in 0..2 * LINKS {
-        client.say(0, &attach(handle, Role::Sender));
+        client.send_frame(0, &attach(handle, Role::Sender));
     }
     let events = client.events();
     assert!(
@@ -259,7 +262,7 @@ fn refused_links_that_are_never_detached_end_the_connection() {
     );
     assert_eq!(events.len(), LINKS as usize);
     client.frames();
-    client.say(0, &attach(2 * LINKS, Role::Sender));
+    client.send_frame(0, &attach(2 * LINKS, Role::Sender));
     assert!(matches!(client.events()[..], [Event::Closed { .. }]));
     let exceeded = "amqp:resource-limit-exceeded".to_owned();
     assert_eq!(client.closing_frame(), ("close", exceeded));

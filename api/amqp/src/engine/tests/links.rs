@@ -15,10 +15,10 @@ fn attach_frames(client: &mut Client) -> Attach {
 #[test]
 fn an_accepted_link_echoes_the_clients_attach() {
     let mut client = Client::running();
-    let mut asked = attach(5, Role::Receiver);
-    asked.snd_settle_mode = SenderSettleMode::Settled;
-    asked.rcv_settle_mode = ReceiverSettleMode::Second;
-    client.say(0, &asked);
+    let mut requested = attach(5, Role::Receiver);
+    requested.snd_settle_mode = SenderSettleMode::Settled;
+    requested.rcv_settle_mode = ReceiverSettleMode::Second;
+    client.send_frame(0, &requested);
     let events = client.events();
     let [Event::Attaching(attaching)] = &events[..] else {
         panic!("{events:?}")
@@ -29,25 +29,28 @@ fn an_accepted_link_echoes_the_clients_attach() {
     );
     let accept = Accept::as_asked(&mut attaching.clone());
     client.engine.accept(attaching.link, accept).unwrap();
-    let answer = attach_frames(&mut client);
-    assert_eq!((answer.name.as_str(), answer.handle), ("link 5", 5));
-    assert_eq!(answer.role, Role::Sender);
-    assert_eq!((answer.source, answer.target), (asked.source, asked.target));
-    assert_eq!(answer.snd_settle_mode, SenderSettleMode::Settled);
-    assert_eq!(answer.rcv_settle_mode, ReceiverSettleMode::Second);
-    assert_eq!(answer.initial_delivery_count, Some(SequenceNo(0)));
+    let response = attach_frames(&mut client);
+    assert_eq!((response.name.as_str(), response.handle), ("link 5", 5));
+    assert_eq!(response.role, Role::Sender);
     assert_eq!(
-        answer.max_message_size,
+        (response.source, response.target),
+        (requested.source, requested.target)
+    );
+    assert_eq!(response.snd_settle_mode, SenderSettleMode::Settled);
+    assert_eq!(response.rcv_settle_mode, ReceiverSettleMode::Second);
+    assert_eq!(response.initial_delivery_count, Some(SequenceNo(0)));
+    assert_eq!(
+        response.max_message_size,
         Some(crate::limits::MAX_MESSAGE_SIZE)
     );
 }
 
 #[test]
-fn a_client_that_sends_settles_first_whatever_it_asks_for() {
+fn the_server_always_settles_first_as_a_receiver() {
     let mut client = Client::running();
-    let mut asked = attach(0, Role::Sender);
-    asked.rcv_settle_mode = ReceiverSettleMode::Second;
-    client.say(0, &asked);
+    let mut requested = attach(0, Role::Sender);
+    requested.rcv_settle_mode = ReceiverSettleMode::Second;
+    client.send_frame(0, &requested);
     let Some(Event::Attaching(attaching)) = client.poll() else {
         panic!()
     };
@@ -55,16 +58,16 @@ fn a_client_that_sends_settles_first_whatever_it_asks_for() {
         .engine
         .accept(attaching.link, Accept::default())
         .unwrap();
-    let answer = attach_frames(&mut client);
-    assert_eq!(answer.rcv_settle_mode, ReceiverSettleMode::First);
-    // Empty, since null would be a refusal.
-    assert_eq!(answer.source, Some(Source::default()));
+    let response = attach_frames(&mut client);
+    assert_eq!(response.rcv_settle_mode, ReceiverSettleMode::First);
+    // The source is empty, because null would refuse the link.
+    assert_eq!(response.source, Some(Source::default()));
 }
 
 #[test]
-fn a_refused_link_is_attached_to_nothing_and_detached() {
+fn a_refused_link_is_attached_without_termini_and_detached() {
     let mut client = Client::running();
-    client.say(0, &attach(2, Role::Sender));
+    client.send_frame(0, &attach(2, Role::Sender));
     let Some(Event::Attaching(attaching)) = client.poll() else {
         panic!()
     };
@@ -82,7 +85,7 @@ fn a_refused_link_is_attached_to_nothing_and_detached() {
     assert_eq!((detached.handle, detached.closed), (2, true));
     assert_eq!(detached.error, Some(error));
     // The handle is free once the client has detached too.
-    client.say(0, &detach(2));
+    client.send_frame(0, &detach(2));
     assert!(client.events().is_empty());
     client.attached(&super::client::attach(2, Role::Receiver));
 }
@@ -90,9 +93,9 @@ fn a_refused_link_is_attached_to_nothing_and_detached() {
 #[test]
 fn transactions_are_refused_without_asking_the_host() {
     let mut client = Client::running();
-    let mut asked = attach(0, Role::Sender);
-    asked.target = Some(TargetArchetype::Coordinator);
-    client.say(0, &asked);
+    let mut requested = attach(0, Role::Sender);
+    requested.target = Some(TargetArchetype::Coordinator);
+    client.send_frame(0, &requested);
     assert!(client.events().is_empty());
     assert_eq!(
         client.closing_frame(),
@@ -101,10 +104,10 @@ fn transactions_are_refused_without_asking_the_host() {
 }
 
 #[test]
-fn a_link_given_up_before_the_answer_is_gone() {
+fn a_link_detached_while_pending_cannot_be_accepted() {
     let mut client = Client::running();
-    client.say(0, &attach(1, Role::Sender));
-    client.say(0, &detach(1));
+    client.send_frame(0, &attach(1, Role::Sender));
+    client.send_frame(0, &detach(1));
     let events = client.events();
     let [
         Event::Attaching(attaching),
@@ -131,7 +134,7 @@ fn a_link_given_up_before_the_answer_is_gone() {
 fn a_stale_link_id_does_not_match_a_reused_handle() {
     let mut client = Client::running();
     let former = client.sender(0, 10);
-    client.say(0, &detach(0));
+    client.send_frame(0, &detach(0));
     assert!(matches!(client.events()[..], [Event::Detached { .. }]));
     let link = client.sender(0, 10);
     assert_ne!(former, link);
@@ -142,11 +145,11 @@ fn a_stale_link_id_does_not_match_a_reused_handle() {
 #[test]
 fn one_link_name_on_two_sessions_is_two_links() {
     let mut client = Client::running();
-    client.say(1, &begin());
-    let mut asked = attach(0, Role::Sender);
-    asked.name = "TelemetrySenderLink".to_owned();
-    client.say(0, &asked);
-    client.say(1, &asked);
+    client.send_frame(1, &begin());
+    let mut requested = attach(0, Role::Sender);
+    requested.name = "TelemetrySenderLink".to_owned();
+    client.send_frame(0, &requested);
+    client.send_frame(1, &requested);
     let events = client.events();
     let links = events
         .iter()
@@ -155,7 +158,7 @@ fn one_link_name_on_two_sessions_is_two_links() {
 }
 
 #[test]
-fn a_redirect_tells_where_to_go() {
+fn a_redirect_carries_the_new_address() {
     let mut client = Client::running();
     let link = client.attached(&attach(0, Role::Receiver));
     let info = Map::new().symbol("hostname", "other").symbol("port", 5671);
@@ -189,13 +192,13 @@ fn an_oversized_error_drops_its_description_first() {
 }
 
 #[test]
-fn an_ended_session_takes_its_links_along_and_stray_frames_do_nothing() {
+fn ending_a_session_detaches_its_links_and_stray_frames_are_ignored() {
     let mut client = Client::running();
     let link = client.sender(0, 10);
-    client.say(0, &End { error: None });
+    client.send_frame(0, &End { error: None });
     // pyamqp detaches after the end. Channel 9 has no session.
-    client.say(0, &detach(0));
-    client.say(9, &flow(0, 0, 10));
+    client.send_frame(0, &detach(0));
+    client.send_frame(9, &flow(0, 0, 10));
     let events = client.events();
     let [
         Event::Detached {
@@ -210,7 +213,7 @@ fn an_ended_session_takes_its_links_along_and_stray_frames_do_nothing() {
     };
     assert_eq!(*gone, link);
     assert_eq!(client.closing_frame(), ("end", String::new()));
-    client.say(0, &begin());
+    client.send_frame(0, &begin());
     assert!(matches!(client.events()[..], [Event::SessionBegun(_)]));
 }
 
@@ -222,29 +225,29 @@ fn a_session_ended_by_the_host_ignores_frames_in_flight() {
         panic!()
     };
     client.engine.end(session, None).unwrap();
-    client.say_with(0, &super::client::transfer(0, 0), b"on the way");
-    client.say(0, &attach(1, Role::Sender));
+    client.send_with_payload(0, &super::client::transfer(0, 0), b"on the way");
+    client.send_frame(0, &attach(1, Role::Sender));
     assert!(client.events().is_empty());
     assert_eq!(client.engine.grant(link, 1), Err(Gone));
     assert_eq!(client.closing_frame(), ("end", String::new()));
-    client.say(0, &End { error: None });
-    client.say(0, &begin());
+    client.send_frame(0, &End { error: None });
+    client.send_frame(0, &begin());
     assert!(matches!(client.events()[..], [Event::SessionBegun(_)]));
 }
 
 #[test]
-fn there_is_a_bound_for_links() {
+fn the_number_of_links_is_limited() {
     let mut client = Client::running_with(|config| config.max_links = 2);
     client.sender(0, 1);
     client.sender(1, 1);
-    client.say(0, &attach(2, Role::Sender));
+    client.send_frame(0, &attach(2, Role::Sender));
     assert!(client.events().is_empty());
     assert_eq!(
         client.closing_frame(),
         ("detach", "amqp:resource-limit-exceeded".to_owned())
     );
-    client.say(0, &detach(2));
-    client.say(0, &detach(1));
+    client.send_frame(0, &detach(2));
+    client.send_frame(0, &detach(1));
     client.events();
     client.frames();
     client.sender(1, 1);

@@ -12,8 +12,8 @@ const FRAMING: &str = "amqp:connection:framing-error";
 const DECODE: &str = "amqp:decode-error";
 const ILLEGAL: &str = "amqp:illegal-state";
 
-/// Asserts that the connection closes with the condition `wanted`, reported once.
-fn closes(mut client: Client, wanted: &str) {
+/// Asserts that the connection closes with the condition `expected`, reported once.
+fn assert_closes(mut client: Client, expected: &str) {
     let events = client.events();
     let [
         ..,
@@ -23,28 +23,28 @@ fn closes(mut client: Client, wanted: &str) {
         },
     ] = &events[..]
     else {
-        panic!("{wanted}: {events:?}");
+        panic!("{expected}: {events:?}");
     };
-    assert_eq!(condition(error.as_ref()), wanted);
-    assert_eq!(client.closing_frame(), ("close", wanted.to_owned()));
+    assert_eq!(condition(error.as_ref()), expected);
+    assert_eq!(client.closing_frame(), ("close", expected.to_owned()));
     assert!(client.events().is_empty());
     assert!(client.engine.sessions.is_empty());
 }
 
-/// Asserts that only the session ends, with the condition `wanted`.
-fn ends(mut client: Client, wanted: &str) {
+/// Asserts that only the session ends, with the condition `expected`.
+fn assert_session_ends(mut client: Client, expected: &str) {
     let events = client.events();
     let [.., Event::Ended { error, .. }] = &events[..] else {
-        panic!("{wanted}: {events:?}");
+        panic!("{expected}: {events:?}");
     };
-    assert_eq!(condition(error.as_ref()), wanted);
-    assert_eq!(client.closing_frame(), ("end", wanted.to_owned()));
-    client.say(4, &begin());
+    assert_eq!(condition(error.as_ref()), expected);
+    assert_eq!(client.closing_frame(), ("end", expected.to_owned()));
+    client.send_frame(4, &begin());
     assert!(matches!(client.events()[..], [Event::SessionBegun(_)]));
 }
 
-/// Asserts that only the link detaches, with the condition `wanted`.
-fn detaches(mut client: Client, wanted: &str) {
+/// Asserts that only the link detaches, with the condition `expected`.
+fn assert_detaches(mut client: Client, expected: &str) {
     let events = client.events();
     let [
         ..,
@@ -55,12 +55,12 @@ fn detaches(mut client: Client, wanted: &str) {
         },
     ] = &events[..]
     else {
-        panic!("{wanted}: {events:?}");
+        panic!("{expected}: {events:?}");
     };
-    assert_eq!(condition(error.as_ref()), wanted);
-    assert_eq!(client.closing_frame(), ("detach", wanted.to_owned()));
+    assert_eq!(condition(error.as_ref()), expected);
+    assert_eq!(client.closing_frame(), ("detach", expected.to_owned()));
     // Transfers in flight are ignored.
-    client.say_with(0, &transfer(0, 77), b"x");
+    client.send_with_payload(0, &transfer(0, 77), b"x");
     assert!(client.events().is_empty());
     client.sender(9, 1);
 }
@@ -73,19 +73,19 @@ fn with_raw(bytes: &[u8]) -> Client {
 
 #[test]
 fn malformed_frames_close_the_connection() {
-    closes(with_raw(&[0, 0, 0, 7, 2, 0, 0, 0]), FRAMING);
-    closes(with_raw(&[0, 0, 0, 8, 1, 0, 0, 0]), FRAMING);
-    closes(with_raw(&[0, 0, 0, 8, 3, 0, 0, 0]), FRAMING);
-    closes(with_raw(&[0, 0, 0, 8, 2, 9, 0, 0]), FRAMING);
-    closes(with_raw(&[0, 0, 0, 8, 2, 1, 0, 0]), FRAMING);
-    // Judged by its header, without waiting for 16 MiB.
-    closes(with_raw(&[1, 0, 0, 0, 2, 0, 0, 0]), FRAMING);
+    assert_closes(with_raw(&[0, 0, 0, 7, 2, 0, 0, 0]), FRAMING);
+    assert_closes(with_raw(&[0, 0, 0, 8, 1, 0, 0, 0]), FRAMING);
+    assert_closes(with_raw(&[0, 0, 0, 8, 3, 0, 0, 0]), FRAMING);
+    assert_closes(with_raw(&[0, 0, 0, 8, 2, 9, 0, 0]), FRAMING);
+    assert_closes(with_raw(&[0, 0, 0, 8, 2, 1, 0, 0]), FRAMING);
+    // The frame is refused based on its header, without waiting for 16 MiB.
+    assert_closes(with_raw(&[1, 0, 0, 0, 2, 0, 0, 0]), FRAMING);
 }
 
 #[test]
 fn after_a_broken_frame_nothing_is_read() {
     let mut client = with_raw(&[0, 0, 0, 7, 2, 0, 0, 0]);
-    client.say(3, &begin());
+    client.send_frame(3, &begin());
     client.events();
     assert!(client.engine.is_finished());
 }
@@ -110,12 +110,12 @@ fn malformed_performatives_close_the_connection() {
         &[0x00, 0x53, 0x12, 0xc0, 3, 1, 0x50, 1],
         &[0x00, 0x53, 0x14, 0xd0, 0xff, 0xff, 0xff, 0xff, 0, 0, 0, 1],
     ] {
-        closes(with_raw(&frame(body)), DECODE);
+        assert_closes(with_raw(&frame(body)), DECODE);
     }
 }
 
 #[test]
-fn a_symbolic_descriptor_is_as_good_as_a_number() {
+fn symbolic_descriptors_are_accepted() {
     let mut client = Client::running();
     let mut body = vec![0x00, 0xa3, 14];
     body.put_slice(b"amqp:flow:list");
@@ -179,7 +179,7 @@ fn nesting_ends_the_connection_before_and_after_open() {
         panic!("{events:?}")
     };
     assert_eq!(condition(error.as_ref()), DECODE);
-    // A close may not come first.
+    // An open must precede the close.
     let frames = client.frames();
     assert!(matches!(
         frames[..],
@@ -192,17 +192,17 @@ fn nesting_ends_the_connection_before_and_after_open() {
     let mut client = Client::running();
     let mut deep = attach(0, Role::Sender);
     deep.properties = Some(Map::new().symbol("x", nested(1_000)));
-    client.say(0, &deep);
-    closes(client, DECODE);
+    client.send_frame(0, &deep);
+    assert_closes(client, DECODE);
 }
 
 #[test]
-fn a_nested_message_is_seen_by_its_reader() {
+fn a_deeply_nested_message_is_delivered_but_fails_to_decode() {
     let mut payload = vec![0x00, 0x53, 0x77];
     payload.extend(nested_map());
     let mut client = Client::running();
     client.sender(0, 10);
-    client.say_with(0, &transfer(0, 0), &payload);
+    client.send_with_payload(0, &transfer(0, 0), &payload);
     let Some(Event::Delivery(delivery)) = client.poll() else {
         panic!()
     };
@@ -211,10 +211,10 @@ fn a_nested_message_is_seen_by_its_reader() {
 }
 
 #[test]
-fn performatives_in_the_wrong_order() {
+fn out_of_order_performatives_close_the_connection() {
     let mut client = Client::connect();
     client.raw(ProtocolHeader::Amqp.bytes());
-    client.say(0, &begin());
+    client.send_frame(0, &begin());
     let events = client.events();
     let [Event::Closed { error, .. }] = &events[..] else {
         panic!("{events:?}")
@@ -222,34 +222,34 @@ fn performatives_in_the_wrong_order() {
     assert_eq!(condition(error.as_ref()), ILLEGAL);
 
     let mut client = Client::running();
-    client.say(0, &open());
-    closes(client, ILLEGAL);
+    client.send_frame(0, &open());
+    assert_closes(client, ILLEGAL);
     let mut client = Client::running();
-    client.say(0, &begin());
-    closes(client, ILLEGAL);
+    client.send_frame(0, &begin());
+    assert_closes(client, ILLEGAL);
     let mut client = Client::running();
-    client.say(
+    client.send_frame(
         1,
         &Begin {
             remote_channel: Some(0),
             ..begin()
         },
     );
-    closes(client, ILLEGAL);
+    assert_closes(client, ILLEGAL);
 }
 
 #[test]
-fn numbers_beyond_what_was_agreed() {
+fn out_of_range_values_close_the_connection() {
     let mut client = Client::running();
-    client.say(crate::limits::CHANNEL_MAX + 1, &begin());
-    closes(client, FRAMING);
+    client.send_frame(crate::limits::CHANNEL_MAX + 1, &begin());
+    assert_closes(client, FRAMING);
     let mut client = Client::running();
-    client.say(0, &attach(crate::limits::HANDLE_MAX + 1, Role::Sender));
-    closes(client, FRAMING);
+    client.send_frame(0, &attach(crate::limits::HANDLE_MAX + 1, Role::Sender));
+    assert_closes(client, FRAMING);
     let mut client = Client::running();
-    client.say(101, &begin());
-    closes(client, "amqp:not-allowed");
-    for (open, wanted) in [
+    client.send_frame(101, &begin());
+    assert_closes(client, "amqp:not-allowed");
+    for (open, expected) in [
         (
             Open {
                 max_frame_size: 511,
@@ -267,8 +267,8 @@ fn numbers_beyond_what_was_agreed() {
     ] {
         let mut client = Client::connect();
         client.raw(ProtocolHeader::Amqp.bytes());
-        client.say(0, &open);
-        closes(client, wanted);
+        client.send_frame(0, &open);
+        assert_closes(client, expected);
     }
 }
 
@@ -276,27 +276,27 @@ fn numbers_beyond_what_was_agreed() {
 fn unattached_and_duplicate_handles_end_the_session() {
     let unattached = "amqp:session:unattached-handle";
     let mut client = Client::running();
-    client.say_with(0, &transfer(5, 0), b"x");
-    ends(client, unattached);
+    client.send_with_payload(0, &transfer(5, 0), b"x");
+    assert_session_ends(client, unattached);
     let mut client = Client::running();
-    client.say(0, &flow(5, 0, 1));
-    ends(client, unattached);
+    client.send_frame(0, &flow(5, 0, 1));
+    assert_session_ends(client, unattached);
     let mut client = Client::running();
-    client.say(0, &super::client::detach(5));
-    ends(client, unattached);
+    client.send_frame(0, &super::client::detach(5));
+    assert_session_ends(client, unattached);
     let mut client = Client::running();
     client.sender(0, 1);
-    client.say(0, &attach(0, Role::Receiver));
-    ends(client, "amqp:session:handle-in-use");
+    client.send_frame(0, &attach(0, Role::Receiver));
+    assert_session_ends(client, "amqp:session:handle-in-use");
 }
 
 #[test]
 fn an_overlong_link_name_ends_the_session() {
     let mut client = Client::running();
-    let mut asked = attach(0, Role::Sender);
-    asked.name = "n".repeat(1_025);
-    client.say(0, &asked);
-    ends(client, "amqp:resource-limit-exceeded");
+    let mut requested = attach(0, Role::Sender);
+    requested.name = "n".repeat(1_025);
+    client.send_frame(0, &requested);
+    assert_session_ends(client, "amqp:resource-limit-exceeded");
 }
 
 #[test]
@@ -304,18 +304,18 @@ fn exceeding_the_window_ends_the_session() {
     let mut client = Client::running_with(|config| config.incoming_window = 3);
     client.sender(0, 100);
     for delivery in 0..4 {
-        client.say_with(0, &transfer(0, delivery), b"x");
+        client.send_with_payload(0, &transfer(0, delivery), b"x");
     }
-    ends(client, "amqp:session:window-violation");
+    assert_session_ends(client, "amqp:session:window-violation");
 }
 
 #[test]
 fn exceeding_the_credit_detaches_the_link() {
     let mut client = Client::running();
     client.sender(0, 1);
-    client.say_with(0, &transfer(0, 0), b"x");
-    client.say_with(0, &transfer(0, 1), b"x");
-    detaches(client, "amqp:link:transfer-limit-exceeded");
+    client.send_with_payload(0, &transfer(0, 0), b"x");
+    client.send_with_payload(0, &transfer(0, 1), b"x");
+    assert_detaches(client, "amqp:link:transfer-limit-exceeded");
 }
 
 #[test]
@@ -328,7 +328,7 @@ fn invalid_transfers_detach_the_link() {
     long_tag.delivery_tag = Some(vec![0; 33].into());
     let mut resumed = transfer(0, 0);
     resumed.resume = true;
-    for (transfer, wanted) in [
+    for (transfer, expected) in [
         (untagged, "amqp:invalid-field"),
         (unnumbered, "amqp:invalid-field"),
         (long_tag, "amqp:invalid-field"),
@@ -336,29 +336,29 @@ fn invalid_transfers_detach_the_link() {
     ] {
         let mut client = Client::running();
         client.sender(0, 10);
-        client.say_with(0, &transfer, b"x");
-        detaches(client, wanted);
+        client.send_with_payload(0, &transfer, b"x");
+        assert_detaches(client, expected);
     }
 }
 
 #[test]
-fn a_delivery_within_another() {
+fn interleaved_deliveries_detach_the_link() {
     let mut client = Client::running();
     client.sender(0, 10);
     let mut part = transfer(0, 0);
     part.more = true;
-    client.say_with(0, &part, b"x");
+    client.send_with_payload(0, &part, b"x");
     part.delivery_id = Some(SequenceNo(1));
-    client.say_with(0, &part, b"x");
-    detaches(client, "amqp:not-allowed");
+    client.send_with_payload(0, &part, b"x");
+    assert_detaches(client, "amqp:not-allowed");
 }
 
 #[test]
-fn a_transfer_from_a_receiver() {
+fn a_transfer_from_a_receiver_detaches_the_link() {
     let mut client = Client::running();
     client.receiver(0, 10);
-    client.say_with(0, &transfer(0, 0), b"x");
-    detaches(client, "amqp:not-allowed");
+    client.send_with_payload(0, &transfer(0, 0), b"x");
+    assert_detaches(client, "amqp:not-allowed");
 }
 
 #[test]
@@ -367,7 +367,7 @@ fn an_oversized_message_detaches_the_link() {
     client.sender(0, 10);
     let mut part = transfer(0, 0);
     part.more = true;
-    client.say_with(0, &part, b"123456");
-    client.say_with(0, &part, b"123456");
-    detaches(client, "amqp:link:message-size-exceeded");
+    client.send_with_payload(0, &part, b"123456");
+    client.send_with_payload(0, &part, b"123456");
+    assert_detaches(client, "amqp:link:message-size-exceeded");
 }

@@ -27,11 +27,11 @@ fn send(client: &mut Client, link: LinkId, count: u64) {
 }
 
 #[test]
-fn neighbours_with_one_outcome_share_a_disposition() {
+fn consecutive_deliveries_with_the_same_outcome_share_a_disposition() {
     let mut client = Client::running();
     let link = client.sender(0, 10);
     for delivery in 0..5 {
-        client.say_with(0, &transfer(0, delivery), b"x");
+        client.send_with_payload(0, &transfer(0, delivery), b"x");
     }
     let ids: Vec<_> = client
         .events()
@@ -49,7 +49,7 @@ fn neighbours_with_one_outcome_share_a_disposition() {
             DeliveryState::Accepted
         };
         client.engine.settle(link, id, state).unwrap();
-        // A second time does nothing.
+        // Settling twice is a no-op.
         client
             .engine
             .settle(link, id, DeliveryState::Released)
@@ -70,11 +70,11 @@ fn neighbours_with_one_outcome_share_a_disposition() {
 }
 
 #[test]
-fn an_outcome_goes_out_before_what_follows_it() {
+fn a_disposition_is_written_before_later_transfers() {
     let mut client = Client::running();
     let request = client.sender(0, 10);
     let reply = client.receiver(1, 10);
-    client.say_with(0, &transfer(0, 0), b"x");
+    client.send_with_payload(0, &transfer(0, 0), b"x");
     let Some(Event::Delivery(delivery)) = client.poll() else {
         panic!()
     };
@@ -92,13 +92,13 @@ fn an_outcome_goes_out_before_what_follows_it() {
 }
 
 #[test]
-fn a_range_of_the_client_is_one_event_for_each_delivery() {
+fn a_disposition_range_yields_one_event_per_delivery() {
     let mut client = Client::running();
     let link = client.receiver(0, 10);
     send(&mut client, link, 4);
-    client.say(0, &disposition(Role::Receiver, 1, 2, true));
+    client.send_frame(0, &disposition(Role::Receiver, 1, 2, true));
     // Settled and unknown ids in the range are ignored.
-    client.say(0, &disposition(Role::Receiver, 2, u32::MAX / 2, true));
+    client.send_frame(0, &disposition(Role::Receiver, 2, u32::MAX / 2, true));
     let tokens: Vec<_> = client
         .events()
         .iter()
@@ -112,7 +112,7 @@ fn a_range_of_the_client_is_one_event_for_each_delivery() {
         })
         .collect();
     assert_eq!(tokens, [101, 102, 103]);
-    client.say(0, &disposition(Role::Receiver, 5, 3, true));
+    client.send_frame(0, &disposition(Role::Receiver, 5, 3, true));
     assert!(client.events().is_empty());
 }
 
@@ -126,7 +126,7 @@ fn the_text_of_an_outcome_is_not_kept_for_each_delivery() {
         state: Some(DeliveryState::rejected(text)),
         ..disposition(Role::Receiver, 0, 2, true)
     };
-    client.say(0, &rejection);
+    client.send_frame(0, &rejection);
     let events = client.events();
     assert_eq!(events.len(), 3);
     for event in events {
@@ -143,13 +143,13 @@ fn the_text_of_an_outcome_is_not_kept_for_each_delivery() {
 #[test]
 fn a_client_that_settles_second_gets_an_answer() {
     let mut client = Client::running();
-    let mut asked = attach(0, Role::Receiver);
-    asked.rcv_settle_mode = ReceiverSettleMode::Second;
-    let link = client.attached(&asked);
-    client.say(0, &flow(0, 0, 10));
+    let mut requested = attach(0, Role::Receiver);
+    requested.rcv_settle_mode = ReceiverSettleMode::Second;
+    let link = client.attached(&requested);
+    client.send_frame(0, &flow(0, 0, 10));
     client.events();
     send(&mut client, link, 1);
-    client.say(0, &disposition(Role::Receiver, 0, 0, false));
+    client.send_frame(0, &disposition(Role::Receiver, 0, 0, false));
     let events = client.events();
     let [
         Event::Disposition {
@@ -163,7 +163,7 @@ fn a_client_that_settles_second_gets_an_answer() {
         panic!("{events:?}");
     };
     // A repeated outcome is not reported again.
-    client.say(0, &disposition(Role::Receiver, 0, 0, false));
+    client.send_frame(0, &disposition(Role::Receiver, 0, 0, false));
     assert!(client.events().is_empty());
     client
         .engine
@@ -176,7 +176,7 @@ fn a_client_that_settles_second_gets_an_answer() {
 #[test]
 fn ignored_outcomes_are_settled_without_tracking() {
     let mut client = Client::running();
-    client.say(0, &attach(0, Role::Receiver));
+    client.send_frame(0, &attach(0, Role::Receiver));
     let Some(Event::Attaching(attaching)) = client.poll() else {
         panic!()
     };
@@ -185,13 +185,13 @@ fn ignored_outcomes_are_settled_without_tracking() {
         ..Accept::default()
     };
     client.engine.accept(attaching.link, accept).unwrap();
-    client.say(0, &flow(0, 0, 10));
+    client.send_frame(0, &flow(0, 0, 10));
     client.events();
     send(&mut client, attaching.link, 5);
     assert!(client.engine.sessions[&0].outbound.undecided.is_empty());
-    client.say(0, &disposition(Role::Receiver, 0, 2, true));
-    client.say(0, &disposition(Role::Receiver, 3, 4, false));
-    client.say(0, &disposition(Role::Receiver, 3, 900, false));
+    client.send_frame(0, &disposition(Role::Receiver, 0, 2, true));
+    client.send_frame(0, &disposition(Role::Receiver, 3, 4, false));
+    client.send_frame(0, &disposition(Role::Receiver, 3, 900, false));
     assert!(client.events().is_empty());
     assert_eq!(
         dispositions(&mut client),
@@ -200,14 +200,14 @@ fn ignored_outcomes_are_settled_without_tracking() {
 }
 
 #[test]
-fn a_sender_that_forgets_leaves_nothing_to_settle() {
+fn a_delivery_settled_by_its_sender_gets_no_disposition() {
     let mut client = Client::running();
     let link = client.sender(0, 10);
-    client.say_with(0, &transfer(0, 0), b"x");
+    client.send_with_payload(0, &transfer(0, 0), b"x");
     let Some(Event::Delivery(delivery)) = client.poll() else {
         panic!()
     };
-    client.say(0, &disposition(Role::Sender, 0, 0, true));
+    client.send_frame(0, &disposition(Role::Sender, 0, 0, true));
     let delivery = delivery.delivery;
     assert_eq!(client.events(), [Event::Forgotten { link, delivery }]);
     client
@@ -222,7 +222,7 @@ fn delivery_ids_wrap_around() {
     let mut client = Client::running();
     let link = client.sender(0, 10);
     for delivery in [u32::MAX - 1, u32::MAX, 0, 1] {
-        client.say_with(0, &transfer(0, delivery), b"x");
+        client.send_with_payload(0, &transfer(0, delivery), b"x");
     }
     for event in client.events() {
         let Event::Delivery(delivery) = event else {
@@ -247,26 +247,26 @@ fn a_detached_link_forgets_its_deliveries() {
     let link = client.receiver(0, 10);
     send(&mut client, link, 3);
     client.engine.detach(link, None).unwrap();
-    client.say(0, &disposition(Role::Receiver, 0, 2, true));
+    client.send_frame(0, &disposition(Role::Receiver, 0, 2, true));
     assert!(client.events().is_empty());
     assert!(client.engine.sessions[&0].outbound.undecided.is_empty());
 }
 
 #[test]
-fn deliveries_of_a_detached_link_do_not_pass_to_the_next_one_under_its_handle() {
+fn a_link_that_reuses_a_handle_inherits_no_deliveries() {
     let mut client = Client::running();
-    let stays = client.receiver(0, 10);
-    send(&mut client, stays, 5);
+    let kept_link = client.receiver(0, 10);
+    send(&mut client, kept_link, 5);
     // The first detach sweeps, the second one does not.
     for _ in 0..2 {
-        let goes = client.receiver(1, 10);
-        send(&mut client, goes, 2);
-        client.say(0, &detach(1));
+        let detached_link = client.receiver(1, 10);
+        send(&mut client, detached_link, 2);
+        client.send_frame(0, &detach(1));
         client.events();
     }
     client.receiver(1, 10);
-    client.say(0, &disposition(Role::Receiver, 5, 7, false));
-    client.say(0, &disposition(Role::Receiver, 5, 8, true));
+    client.send_frame(0, &disposition(Role::Receiver, 5, 7, false));
+    client.send_frame(0, &disposition(Role::Receiver, 5, 8, true));
     assert_eq!(client.events(), []);
 }
 
@@ -281,8 +281,8 @@ fn a_repeated_range_reports_each_outcome_and_each_settlement_once() {
         ..all(false)
     };
     for (frame, events) in [(no_outcome, 0), (all(false), 3), (all(true), 3)] {
-        client.say(0, &frame);
-        client.say(0, &frame);
+        client.send_frame(0, &frame);
+        client.send_frame(0, &frame);
         assert_eq!(client.events().len(), events, "{frame:?}");
     }
 }
@@ -292,18 +292,18 @@ fn a_range_wraps_around_with_the_ids() {
     let mut client = Client::running();
     client.sender(0, 10);
     for delivery in [u32::MAX - 1, u32::MAX, 0, 1] {
-        client.say_with(0, &transfer(0, delivery), b"x");
+        client.send_with_payload(0, &transfer(0, delivery), b"x");
     }
     client.events();
-    client.say(0, &disposition(Role::Sender, u32::MAX, 0, true));
+    client.send_frame(0, &disposition(Role::Sender, u32::MAX, 0, true));
     assert_eq!(client.events().len(), 2);
 }
 
 #[test]
-fn the_host_has_a_turn_after_each_frame_that_gives_no_event() {
+fn poll_frame_returns_after_each_frame_without_an_event() {
     let mut client = Client::running();
     for _ in 0..2 {
-        client.say(0, &disposition(Role::Receiver, 0, 9, true));
+        client.send_frame(0, &disposition(Role::Receiver, 0, 9, true));
     }
     for expected in [Progress::Silent, Progress::Silent, Progress::Blocked] {
         assert_eq!(client.poll_frame(), expected);

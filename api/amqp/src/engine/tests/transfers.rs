@@ -25,10 +25,10 @@ fn sent(client: &mut Client) -> Vec<(Transfer, Bytes)> {
 }
 
 #[test]
-fn a_message_of_one_frame_shares_what_was_read() {
+fn a_single_frame_message_is_delivered() {
     let mut client = Client::running();
     let link = client.sender(0, 10);
-    client.say_with(0, &transfer(0, 0), b"payload");
+    client.send_with_payload(0, &transfer(0, 0), b"payload");
     let delivery = delivery(&mut client);
     assert_eq!(delivery.link, link);
     assert_eq!(
@@ -39,18 +39,18 @@ fn a_message_of_one_frame_shares_what_was_read() {
 }
 
 #[test]
-fn frames_become_one_message_and_settled_anywhere_is_settled() {
+fn frames_are_reassembled_and_any_of_them_can_settle_the_delivery() {
     let mut client = Client::running();
     client.sender(0, 10);
     let mut part = transfer(0, 0);
     part.more = true;
-    client.say_with(0, &part, b"one ");
+    client.send_with_payload(0, &part, b"one ");
     part.delivery_id = None;
     part.delivery_tag = None;
-    client.say_with(0, &part, b"two ");
+    client.send_with_payload(0, &part, b"two ");
     assert!(client.events().is_empty());
     (part.more, part.settled) = (false, Some(true));
-    client.say_with(0, &part, b"three");
+    client.send_with_payload(0, &part, b"three");
     let delivery = delivery(&mut client);
     assert_eq!(&delivery.payload[..], b"one two three");
     assert!(delivery.settled);
@@ -63,15 +63,15 @@ fn an_aborted_delivery_is_discarded() {
     let link = client.sender(0, 10);
     let mut part = transfer(0, 0);
     part.more = true;
-    client.say_with(0, &part, b"half");
+    client.send_with_payload(0, &part, b"half");
     (part.more, part.aborted) = (false, true);
-    client.say(0, &part);
+    client.send_frame(0, &part);
     assert!(client.events().is_empty());
     assert_eq!(
         (client.engine.assembled, client.engine.credit(link)),
         (0, 9)
     );
-    client.say_with(0, &transfer(0, 1), b"whole");
+    client.send_with_payload(0, &transfer(0, 1), b"whole");
     assert_eq!(&delivery(&mut client).payload[..], b"whole");
 }
 
@@ -84,7 +84,7 @@ fn deliveries_of_two_links_may_interleave() {
         for handle in [0, 1] {
             let mut part = transfer(handle, handle);
             part.more = more;
-            client.say_with(0, &part, b"ab");
+            client.send_with_payload(0, &part, b"ab");
         }
     }
     let links: Vec<_> = client
@@ -99,17 +99,17 @@ fn deliveries_of_two_links_may_interleave() {
 }
 
 #[test]
-fn a_message_is_cut_to_the_frames_of_the_client() {
+fn a_message_is_split_to_fit_the_clients_frame_size() {
     let mut client = Client::connect();
     client.raw(b"AMQP\x00\x01\x00\x00");
-    client.say(
+    client.send_frame(
         0,
         &crate::codec::performative::Open {
             max_frame_size: 512,
             ..open()
         },
     );
-    client.say(0, &begin());
+    client.send_frame(0, &begin());
     client.events();
     client.frames();
     let link = client.receiver(0, 10);
@@ -137,15 +137,15 @@ fn a_message_is_cut_to_the_frames_of_the_client() {
 }
 
 #[test]
-fn the_window_of_the_client_is_kept_and_links_go_on_in_turn() {
+fn the_clients_window_is_respected_and_links_resume_round_robin() {
     let mut client = Client::connect();
     client.raw(b"AMQP\x00\x01\x00\x00");
-    client.say(0, &open());
+    client.send_frame(0, &open());
     let narrow = crate::codec::performative::Begin {
         incoming_window: 3,
         ..begin()
     };
-    client.say(0, &narrow);
+    client.send_frame(0, &narrow);
     client.events();
     client.frames();
     let links = [
@@ -155,7 +155,7 @@ fn the_window_of_the_client_is_kept_and_links_go_on_in_turn() {
     for handle in [0, 1] {
         let mut credit = flow(handle, 0, 10);
         credit.incoming_window = 3;
-        client.say(0, &credit);
+        client.send_frame(0, &credit);
     }
     client.events();
     for _ in 0..3 {
@@ -169,11 +169,11 @@ fn the_window_of_the_client_is_kept_and_links_go_on_in_turn() {
     assert_eq!(sent(&mut client).len(), 3);
     let mut wider = flow(0, 0, 0);
     (wider.handle, wider.next_incoming_id, wider.incoming_window) = (None, Some(SequenceNo(3)), 2);
-    client.say(0, &wider);
+    client.send_frame(0, &wider);
     client.events();
     assert_eq!(sent(&mut client).len(), 2);
     (wider.next_incoming_id, wider.incoming_window) = (Some(SequenceNo(5)), 100);
-    client.say(0, &wider);
+    client.send_frame(0, &wider);
     client.events();
     let rest = sent(&mut client);
     assert_eq!(rest.len(), 1);
@@ -184,8 +184,8 @@ fn the_window_of_the_client_is_kept_and_links_go_on_in_turn() {
 fn the_queue_for_the_window_is_bounded() {
     let mut client = Client::connect();
     client.raw(b"AMQP\x00\x01\x00\x00");
-    client.say(0, &open());
-    client.say(
+    client.send_frame(0, &open());
+    client.send_frame(
         0,
         &crate::codec::performative::Begin {
             incoming_window: 0,
@@ -197,7 +197,7 @@ fn the_queue_for_the_window_is_bounded() {
     let link = client.attached(&attach(0, Role::Receiver));
     let mut credit = flow(0, 0, 1_000_000);
     credit.incoming_window = 0;
-    client.say(0, &credit);
+    client.send_frame(0, &credit);
     client.events();
     let mut taken = 0;
     while client
@@ -209,7 +209,7 @@ fn the_queue_for_the_window_is_bounded() {
     }
     assert_eq!(taken, crate::limits::MAX_WAITING);
     assert_eq!(sent(&mut client).len(), 0);
-    client.say(0, &flow(0, 0, 1_000_000));
+    client.send_frame(0, &flow(0, 0, 1_000_000));
     assert!(matches!(client.events()[..], [Event::Credit { .. }]));
     assert_eq!(sent(&mut client).len(), crate::limits::MAX_WAITING);
 }
@@ -223,10 +223,10 @@ fn the_links_settle_mode_overrides_the_hosts_flag() {
         (SenderSettleMode::Mixed, false, false),
     ] {
         let mut client = Client::running();
-        let mut asked = attach(0, Role::Receiver);
-        asked.snd_settle_mode = mode;
-        let link = client.attached(&asked);
-        client.say(0, &flow(0, 0, 1));
+        let mut requested = attach(0, Role::Receiver);
+        requested.snd_settle_mode = mode;
+        let link = client.attached(&requested);
+        client.send_frame(0, &flow(0, 0, 1));
         client.events();
         let mut outgoing = Outgoing::new(Bytes::from_static(b"x"));
         outgoing.settled = host;
@@ -238,12 +238,12 @@ fn the_links_settle_mode_overrides_the_hosts_flag() {
 }
 
 #[test]
-fn a_message_that_the_client_does_not_take_is_not_sent() {
+fn a_message_above_the_clients_size_limit_is_not_sent() {
     let mut client = Client::running();
-    let mut asked = attach(0, Role::Receiver);
-    asked.max_message_size = Some(4);
-    let link = client.attached(&asked);
-    client.say(0, &flow(0, 0, 1));
+    let mut requested = attach(0, Role::Receiver);
+    requested.max_message_size = Some(4);
+    let link = client.attached(&requested);
+    client.send_frame(0, &flow(0, 0, 1));
     client.events();
     let outgoing = Outgoing::new(Bytes::from_static(b"fives"));
     assert_eq!(client.engine.send(link, outgoing), Err(SendError::TooLarge));
@@ -254,10 +254,10 @@ fn a_message_that_the_client_does_not_take_is_not_sent() {
 fn only_the_size_limit_that_the_python_sdk_announces_is_ignored() {
     for (limit, expected) in [(1 << 20, None), ((1 << 20) + 1, Some(SendError::TooLarge))] {
         let mut client = Client::running();
-        let mut asked = attach(0, Role::Receiver);
-        asked.max_message_size = Some(limit);
-        let link = client.attached(&asked);
-        client.say(0, &flow(0, 0, 1));
+        let mut requested = attach(0, Role::Receiver);
+        requested.max_message_size = Some(limit);
+        let link = client.attached(&requested);
+        client.send_frame(0, &flow(0, 0, 1));
         client.events();
         let outgoing = Outgoing::new(Bytes::from(vec![0_u8; 2 << 20]));
         assert_eq!(client.engine.send(link, outgoing).err(), expected);
@@ -269,7 +269,7 @@ fn our_window_opens_again_when_the_events_are_polled() {
     let mut client = Client::running_with(|config| config.incoming_window = 4);
     client.sender(0, 100);
     for delivery in 0..2 {
-        client.say_with(0, &transfer(0, delivery), b"x");
+        client.send_with_payload(0, &transfer(0, delivery), b"x");
     }
     assert_eq!(client.events().len(), 2);
     let frames = client.frames();

@@ -31,19 +31,19 @@ fn server(params: CertificateParams) -> Server {
     }
 }
 
-fn named() -> CertificateParams {
+fn hub_params() -> CertificateParams {
     CertificateParams::new(vec!["hub".to_owned()]).unwrap()
 }
 
-/// Returns the logged failure reason for a client that dials `name` and trusts `authority`.
+/// Returns the logged failure reason for a client that dials `name` and trusts `ca`.
 fn failure(
     server: &Server,
     provider: CryptoProvider,
-    authority: &CertificateDer<'static>,
+    ca: &CertificateDer<'static>,
     name: &'static str,
 ) -> String {
     let mut roots = RootCertStore::empty();
-    roots.add(authority.clone()).unwrap();
+    roots.add(ca.clone()).unwrap();
     let config = ClientConfig::builder_with_provider(Arc::new(provider))
         .with_safe_default_protocol_versions()
         .unwrap()
@@ -67,47 +67,50 @@ fn failure(
         client.read_tls(&mut bytes.as_slice()).unwrap();
         // On an error, the client sends its alert in the next round.
         let _ = client.process_new_packets();
-        assert!(client.wants_write(), "the handshake succeeds");
+        assert!(client.wants_write(), "the handshake unexpectedly succeeded");
     }
 }
 
 #[test]
 fn an_rsa_only_client_is_logged_with_the_remedy() {
-    let server = server(named());
+    let server = server(hub_params());
     let rsa_only = CryptoProvider {
         cipher_suites: vec![cipher_suite::TLS_ECDHE_RSA_WITH_AES_128_GCM_SHA256],
         ..default_provider()
     };
-    let told = failure(&server, rsa_only, &server.certificate, "hub");
+    let reason = failure(&server, rsa_only, &server.certificate, "hub");
     assert!(
-        told.starts_with("the client accepts RSA certificates only"),
-        "{told}"
+        reason.starts_with("the client accepts RSA certificates only"),
+        "{reason}"
     );
-    assert!(told.contains("roost pki issue server --rsa"), "{told}");
+    assert!(reason.contains("roost pki issue server --rsa"), "{reason}");
 }
 
 #[test]
 fn a_rejected_certificate_is_logged_with_the_reason() {
-    let good = server(named());
-    let stranger = server(named()).certificate;
-    let told = failure(&good, default_provider(), &stranger, "hub");
-    assert!(told.contains("does not trust the CA"), "{told}");
-    let told = failure(&good, default_provider(), &good.certificate, "other");
-    assert!(told.contains("the name that the client dials"), "{told}");
-    let mut params = named();
+    let good = server(hub_params());
+    let other_ca = server(hub_params()).certificate;
+    let reason = failure(&good, default_provider(), &other_ca, "hub");
+    assert!(reason.contains("does not trust the CA"), "{reason}");
+    let reason = failure(&good, default_provider(), &good.certificate, "other");
+    assert!(
+        reason.contains("the name that the client dials"),
+        "{reason}"
+    );
+    let mut params = hub_params();
     params.not_after = date_time_ymd(1999, 1, 1);
     let expired = server(params);
-    let told = failure(&expired, default_provider(), &expired.certificate, "hub");
-    assert!(told.contains("expired or not yet valid"), "{told}");
+    let reason = failure(&expired, default_provider(), &expired.certificate, "hub");
+    assert!(reason.contains("expired or not yet valid"), "{reason}");
 }
 
 #[test]
-fn another_protocol_than_tls_is_named() {
+fn a_plaintext_protocol_is_named() {
     let error = io::Error::new(
         ErrorKind::InvalidData,
         Error::InvalidMessage(rustls::InvalidMessage::InvalidContentType),
     );
-    for (bytes, word) in [
+    for (bytes, expected) in [
         (b"PROXY TCP4 127.0.0.1".as_slice(), "`proxy.from`"),
         (b"\x10\x0e\0\x04MQTT\x04\x02", "speaks MQTT without TLS"),
         (b"GET / HTTP/1.1\r\n", "speaks HTTP without TLS"),
@@ -117,8 +120,8 @@ fn another_protocol_than_tls_is_named() {
             client: "192.0.2.1:1".parse().unwrap(),
             opening: Opening::read(bytes),
         };
-        let told = arrival.failure(&error);
-        assert!(told.contains(word), "{told}");
+        let reason = arrival.failure(&error);
+        assert!(reason.contains(expected), "{reason}");
     }
 }
 
@@ -129,6 +132,6 @@ fn an_old_version_of_tls_is_named() {
         opening: Opening::read(b"\x16\x03\x01\0\x40\x01\0\0\x3c\x03\x01"),
     };
     let error = Error::PeerIncompatible(PeerIncompatible::Tls12NotOffered);
-    let told = arrival.failure(&io::Error::new(ErrorKind::InvalidData, error));
-    assert!(told.contains("TLS 1.0 or 1.1 only"), "{told}");
+    let reason = arrival.failure(&io::Error::new(ErrorKind::InvalidData, error));
+    assert!(reason.contains("TLS 1.0 or 1.1 only"), "{reason}");
 }

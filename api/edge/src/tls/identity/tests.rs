@@ -7,7 +7,7 @@ use super::*;
 /// A certificate with its CA's, and its key.
 struct Issued {
     root: rcgen::Certificate,
-    own: rcgen::Certificate,
+    leaf: rcgen::Certificate,
     key: KeyPair,
 }
 
@@ -23,9 +23,9 @@ fn issue() -> Issued {
     let mut root = params("root");
     root.is_ca = IsCa::Ca(BasicConstraints::Unconstrained);
     let issuer = Issuer::from_params(&root, &root_key);
-    let own = params("hub").signed_by(&key, &issuer).unwrap();
+    let leaf = params("hub").signed_by(&key, &issuer).unwrap();
     let root = root.self_signed(&root_key).unwrap();
-    Issued { root, own, key }
+    Issued { root, leaf, key }
 }
 
 /// Writes the certificate and key to files and loads them.
@@ -42,19 +42,19 @@ fn load(certificate: &[u8], key: &[u8]) -> Result<Identity, TlsError> {
 }
 
 #[test]
-fn files_are_read_however_they_were_saved() {
-    let Issued { root, own, key } = issue();
+fn files_are_read_in_any_supported_encoding() {
+    let Issued { root, leaf, key } = issue();
     let utf16 = |text: &str| -> Vec<u8> {
         let marked = format!("\u{feff}{text}");
         marked.encode_utf16().flat_map(u16::to_le_bytes).collect()
     };
     let key_pem = key.serialize_pem();
     for (certificate, key) in [
-        (own.pem().into_bytes(), key_pem.clone().into_bytes()),
-        (own.der().to_vec(), key.serialize_der()),
-        (utf16(&own.pem()), utf16(&key_pem)),
+        (leaf.pem().into_bytes(), key_pem.clone().into_bytes()),
+        (leaf.der().to_vec(), key.serialize_der()),
+        (utf16(&leaf.pem()), utf16(&key_pem)),
         (
-            format!("\u{feff}{}", own.pem()).into_bytes(),
+            format!("\u{feff}{}", leaf.pem()).into_bytes(),
             format!("\u{feff}{key_pem}").into_bytes(),
         ),
     ] {
@@ -62,18 +62,18 @@ fn files_are_read_however_they_were_saved() {
         assert_eq!(read.facts.common_name.as_deref(), Some("hub"));
     }
     // The chain may be in any order.
-    for pem in [root.pem() + &own.pem(), own.pem() + &root.pem()] {
+    for pem in [root.pem() + &leaf.pem(), leaf.pem() + &root.pem()] {
         let read = load(pem.as_bytes(), key_pem.as_bytes()).unwrap();
-        assert_eq!(read.key.cert, [own.der().clone(), root.der().clone()]);
+        assert_eq!(read.key.cert, [leaf.der().clone(), root.der().clone()]);
     }
 }
 
 #[test]
 fn the_key_of_another_certificate_is_refused_by_name() {
-    let one = issue();
+    let issued = issue();
     let other = issue();
     let refused = load(
-        one.own.pem().as_bytes(),
+        issued.leaf.pem().as_bytes(),
         other.key.serialize_pem().as_bytes(),
     );
     let refused = refused.unwrap_err().to_string();
@@ -82,7 +82,10 @@ fn the_key_of_another_certificate_is_refused_by_name() {
         "{refused}"
     );
     // Both files swapped.
-    let refused = load(one.key.serialize_pem().as_bytes(), one.own.pem().as_bytes());
+    let refused = load(
+        issued.key.serialize_pem().as_bytes(),
+        issued.leaf.pem().as_bytes(),
+    );
     let refused = refused.unwrap_err().to_string();
     assert!(
         refused.contains("private key and no certificate"),
@@ -91,7 +94,7 @@ fn the_key_of_another_certificate_is_refused_by_name() {
 }
 
 #[test]
-fn a_certificate_of_version_one_is_refused_with_what_to_do() {
+fn a_version_1_certificate_is_refused_with_a_remedy() {
     let pem = include_bytes!("../possession/version_one.pem");
     let refused = load(pem, pem).unwrap_err().to_string();
     assert!(
@@ -101,18 +104,18 @@ fn a_certificate_of_version_one_is_refused_with_what_to_do() {
 }
 
 #[test]
-fn a_certificate_that_clients_will_refuse_is_complained_about() {
+fn a_certificate_that_clients_will_refuse_causes_a_warning() {
     let key = KeyPair::generate().unwrap();
-    let complaint = |params: CertificateParams| {
+    let warning = |params: CertificateParams| {
         let certificate = params.self_signed(&key).unwrap().pem();
         let read = load(certificate.as_bytes(), key.serialize_pem().as_bytes()).unwrap();
-        read.complaint(Timestamp::from_secs(1_800_000_000))
+        read.warning(Timestamp::from_secs(1_800_000_000))
     };
-    assert_eq!(complaint(params("hub")), None);
-    let nameless = complaint(CertificateParams::default()).unwrap();
+    assert_eq!(warning(params("hub")), None);
+    let nameless = warning(CertificateParams::default()).unwrap();
     assert!(nameless.contains("subjectAltName"), "{nameless}");
     let mut expired = params("hub");
     expired.not_after = rcgen::date_time_ymd(1999, 1, 1);
-    let expired = complaint(expired).unwrap();
+    let expired = warning(expired).unwrap();
     assert!(expired.contains("roost pki issue server"), "{expired}");
 }

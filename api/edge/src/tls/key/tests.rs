@@ -2,11 +2,11 @@ use rcgen::KeyPair;
 
 use super::*;
 
-/// Made with `openssl genpkey`; nothing here makes such keys.
+/// Made with `openssl genpkey`; rcgen cannot generate such keys in this build.
 const P521: &str = include_str!("p521.pem");
 const RSA_1024: &str = include_str!("rsa_1024.pem");
 /// `openssl ecparam -name prime256v1 -genkey`, with the parameters that it writes in front.
-const OLDER_FORM: &str = "-----BEGIN EC PARAMETERS-----\nBggqhkjOPQMBBw==\n-----END EC PARAMETERS-----\n\
+const SEC1_KEY: &str = "-----BEGIN EC PARAMETERS-----\nBggqhkjOPQMBBw==\n-----END EC PARAMETERS-----\n\
     -----BEGIN EC PRIVATE KEY-----\n\
     MHcCAQEEIFhAvFmidKKqzpfWIvuVuGG0yB4hYtDGcHjXqaXln8MPoAoGCCqGSM49\n\
     AwEHoUQDQgAEO6eN7s1IDtMxjlOpkZFlUYtPcETm0lgfKYM54n4ievtkx/LDnZCO\n\
@@ -15,7 +15,7 @@ const OLDER_FORM: &str = "-----BEGIN EC PARAMETERS-----\nBggqhkjOPQMBBw==\n-----
 
 fn reason(bytes: &[u8]) -> InvalidKey {
     private_key_from(bytes)
-        .and_then(|key| signing(&key))
+        .and_then(|key| signing_key(&key))
         .unwrap_err()
 }
 
@@ -25,9 +25,9 @@ fn a_key_is_read_in_every_form() {
     for bytes in [
         key.serialize_der(),
         key.serialize_pem().into_bytes(),
-        OLDER_FORM.into(),
+        SEC1_KEY.into(),
     ] {
-        signing(&private_key_from(&bytes).unwrap()).unwrap();
+        signing_key(&private_key_from(&bytes).unwrap()).unwrap();
     }
 }
 

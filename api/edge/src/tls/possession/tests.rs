@@ -19,9 +19,9 @@ struct Server {
 }
 
 #[derive(Debug)]
-struct Fixed(Arc<rustls::sign::CertifiedKey>);
+struct FixedServerCert(Arc<rustls::sign::CertifiedKey>);
 
-impl ResolvesServerCert for Fixed {
+impl ResolvesServerCert for FixedServerCert {
     fn resolve(
         &self,
         _: rustls::server::ClientHello<'_>,
@@ -41,7 +41,7 @@ fn server() -> Server {
     let chain = vec![certificate.der().clone()];
     let key = rustls::sign::CertifiedKey::from_der(chain, key, &provider).unwrap();
     Server {
-        config: server_config(Arc::new(Fixed(Arc::new(key)))).unwrap(),
+        config: server_config(Arc::new(FixedServerCert(Arc::new(key)))).unwrap(),
         roots,
     }
 }
@@ -76,7 +76,7 @@ fn client(
 }
 
 /// Exchanges bytes between client and server until neither has more to send.
-fn shake_hands(
+fn handshake(
     server: &Server,
     config: &Arc<ClientConfig>,
 ) -> Result<ServerConnection, rustls::Error> {
@@ -100,7 +100,7 @@ fn shake_hands(
 fn a_preferred_suite_is_chosen_although_the_client_lists_another_first() {
     let server = server();
     for version in [&TLS12, &TLS13] {
-        let accepted = shake_hands(&server, &client(&server, version, None)).unwrap();
+        let accepted = handshake(&server, &client(&server, version, None)).unwrap();
         let suite = accepted.negotiated_cipher_suite().unwrap().suite();
         assert!(crate::tls::PREFERRED_SUITES.contains(&suite), "{suite:?}");
     }
@@ -111,7 +111,7 @@ fn a_client_certificate_is_optional() {
     let server = server();
     for version in [&TLS12, &TLS13] {
         let config = client(&server, version, None);
-        let accepted = shake_hands(&server, &config).unwrap();
+        let accepted = handshake(&server, &config).unwrap();
         assert!(!accepted.is_handshaking());
         assert!(accepted.peer_certificates().is_none());
     }
@@ -124,7 +124,7 @@ fn an_untrusted_certificate_is_available_in_new_and_resumed_sessions() {
         let identity = expired();
         let config = client(&server, version, Some((identity.0.clone(), identity.1)));
         for attempt in ["first", "resumed"] {
-            let accepted = shake_hands(&server, &config).unwrap();
+            let accepted = handshake(&server, &config).unwrap();
             assert_eq!(
                 accepted.peer_certificates(),
                 Some(identity.0.as_slice()),
@@ -135,19 +135,19 @@ fn an_untrusted_certificate_is_available_in_new_and_resumed_sessions() {
 }
 
 #[test]
-fn showing_somebody_elses_certificate_ends_the_handshake() {
+fn a_certificate_without_its_key_fails_the_handshake() {
     let server = server();
     for version in [&TLS12, &TLS13] {
-        let (theirs, _) = expired();
-        let (_, mine) = expired();
+        let (other_chain, _) = expired();
+        let (_, key) = expired();
         let provider = rustls::crypto::ring::default_provider();
-        let signer = provider.key_provider.load_private_key(mine).unwrap();
-        let stolen = rustls::sign::CertifiedKey::new(theirs, signer);
+        let signer = provider.key_provider.load_private_key(key).unwrap();
+        let mismatched = rustls::sign::CertifiedKey::new(other_chain, signer);
         let resolver = rustls::client::ResolvesClientCert::has_certs;
         let mut config = (*client(&server, version, None)).clone();
-        config.client_auth_cert_resolver = Arc::new(Stolen(Arc::new(stolen)));
+        config.client_auth_cert_resolver = Arc::new(FixedClientCert(Arc::new(mismatched)));
         assert!(resolver(&*config.client_auth_cert_resolver));
-        let refused = shake_hands(&server, &Arc::new(config)).unwrap_err();
+        let refused = handshake(&server, &Arc::new(config)).unwrap_err();
         assert_eq!(
             refused,
             Error::InvalidCertificate(CertificateError::BadSignature)
@@ -156,9 +156,9 @@ fn showing_somebody_elses_certificate_ends_the_handshake() {
 }
 
 #[derive(Debug)]
-struct Stolen(Arc<rustls::sign::CertifiedKey>);
+struct FixedClientCert(Arc<rustls::sign::CertifiedKey>);
 
-impl rustls::client::ResolvesClientCert for Stolen {
+impl rustls::client::ResolvesClientCert for FixedClientCert {
     fn resolve(
         &self,
         _: &[&[u8]],
@@ -182,7 +182,7 @@ fn rsa_keys_sign_with_pss_and_in_tls_1_2_with_pkcs1_too() {
         let chain = vec![CertificateDer::from_pem_slice(pem).unwrap()];
         let key = PrivateKeyDer::from_pem_slice(pem).unwrap();
         let config = client(&server, version, Some((chain.clone(), key)));
-        let accepted = shake_hands(&server, &config).unwrap();
+        let accepted = handshake(&server, &config).unwrap();
         assert_eq!(accepted.peer_certificates(), Some(chain.as_slice()));
     }
 }
@@ -198,10 +198,10 @@ fn a_certificate_of_version_one_is_read() {
         let key = PrivateKeyDer::from_pem_slice(pem).unwrap();
         let provider = rustls::crypto::ring::default_provider();
         let signer = provider.key_provider.load_private_key(key).unwrap();
-        let own = rustls::sign::CertifiedKey::new(chain.clone(), signer);
+        let certified = rustls::sign::CertifiedKey::new(chain.clone(), signer);
         let mut config = (*client(&server, version, None)).clone();
-        config.client_auth_cert_resolver = Arc::new(Stolen(Arc::new(own)));
-        let accepted = shake_hands(&server, &Arc::new(config)).unwrap();
+        config.client_auth_cert_resolver = Arc::new(FixedClientCert(Arc::new(certified)));
+        let accepted = handshake(&server, &Arc::new(config)).unwrap();
         assert_eq!(accepted.peer_certificates(), Some(chain.as_slice()));
     }
 }

@@ -70,7 +70,7 @@ fn a_failed_reload_keeps_the_old_certificate() {
 const RSA: &[u8] = include_bytes!("../possession/rsa.pem");
 
 /// Returns the index of the certificate presented to a client with these cipher suites.
-fn shown(tls: &ServerTls, cipher_suites: Vec<rustls::SupportedCipherSuite>) -> usize {
+fn presented_index(tls: &ServerTls, cipher_suites: Vec<rustls::SupportedCipherSuite>) -> usize {
     let provider = CryptoProvider {
         cipher_suites,
         ..default_provider()
@@ -86,19 +86,19 @@ fn shown(tls: &ServerTls, cipher_suites: Vec<rustls::SupportedCipherSuite>) -> u
     client.write_tls(&mut hello).unwrap();
     accepted.read_tls(&mut hello.as_slice()).unwrap();
     accepted.process_new_packets().unwrap();
-    let mut answer = Vec::new();
-    accepted.write_tls(&mut answer).unwrap();
+    let mut response = Vec::new();
+    accepted.write_tls(&mut response).unwrap();
     // TLS 1.2 sends the certificate unencrypted.
     let identities = &tls.current.node.load().identities;
-    let is_shown = |identity: &Identity| {
+    let is_presented = |identity: &Identity| {
         let der = identity.key.cert[0].as_ref();
-        answer.windows(der.len()).any(|window| window == der)
+        response.windows(der.len()).any(|window| window == der)
     };
-    identities.iter().position(is_shown).unwrap()
+    identities.iter().position(is_presented).unwrap()
 }
 
 #[test]
-fn each_client_is_shown_the_certificate_that_it_can_read() {
+fn each_client_gets_a_certificate_that_it_supports() {
     let folder = tempfile::tempdir().unwrap();
     let mut files = write(folder.path(), "hub");
     let rsa = folder.path().join("server-rsa.pem");
@@ -108,15 +108,18 @@ fn each_client_is_shown_the_certificate_that_it_can_read() {
         optional: true,
     }];
     let tls = files.load().unwrap();
-    assert!(!tls.has_changed(), "the second may come later");
+    assert!(
+        !tls.has_changed(),
+        "a missing optional file is not a change"
+    );
     fs::write(&rsa, RSA).unwrap();
     assert!(tls.has_changed());
     tls.reload().unwrap();
     let for_rsa = cipher_suite::TLS_ECDHE_RSA_WITH_AES_128_GCM_SHA256;
     let for_ecdsa = cipher_suite::TLS_ECDHE_ECDSA_WITH_AES_128_GCM_SHA256;
-    assert_eq!(shown(&tls, vec![for_rsa]), 1);
-    assert_eq!(shown(&tls, vec![for_ecdsa]), 0);
-    assert_eq!(shown(&tls, vec![for_rsa, for_ecdsa]), 0);
+    assert_eq!(presented_index(&tls, vec![for_rsa]), 1);
+    assert_eq!(presented_index(&tls, vec![for_ecdsa]), 0);
+    assert_eq!(presented_index(&tls, vec![for_rsa, for_ecdsa]), 0);
 
     files.additional[0].optional = false;
     fs::remove_file(&rsa).unwrap();

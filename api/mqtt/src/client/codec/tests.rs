@@ -26,7 +26,7 @@ fn written_by_peer(packet: peer::Encoded) -> BytesMut {
 }
 
 #[test]
-fn connect_is_understood_with_all_its_fields() {
+fn ntex_decodes_every_connect_field() {
     let options = ConnectOptions {
         username: Some("name".to_owned()),
         password: Some("secret".to_owned()),
@@ -55,7 +55,7 @@ fn connect_is_understood_with_all_its_fields() {
 }
 
 #[test]
-fn the_small_packets_are_understood() {
+fn ntex_decodes_the_control_packets() {
     let id = |n| std::num::NonZeroU16::new(n).unwrap();
     let read = |write: &dyn Fn(&mut BytesMut)| {
         let mut out = BytesMut::new();
@@ -90,7 +90,7 @@ fn the_small_packets_are_understood() {
 }
 
 #[test]
-fn the_answers_of_the_server_are_read() {
+fn server_responses_are_decoded() {
     let id = std::num::NonZeroU16::new(513).unwrap();
     let read = |packet| {
         let mut bytes = written_by_peer(peer::Encoded::Packet(packet));

@@ -25,10 +25,10 @@ pub(super) const MESSAGES: OutboundTopic = OutboundTopic {
     levels: &[AnyCase("messages"), AnyCase("devicebound"), Any],
 };
 
-/// Sends a message to the client, if it has subscribed and has not got it already. Resolves when the
+/// Sends a message to the client, if it has subscribed and has not already received it. Resolves when the
 /// packet is in the socket's buffer.
 pub(super) async fn deliver(connection: &Rc<Connection>, message: ReceivedMessage) {
-    if connection.features.messages.knows(message.lock) {
+    if connection.features.messages.contains(message.lock) {
         return;
     }
     let id = connection.identity();
@@ -49,7 +49,7 @@ pub(super) async fn deliver(connection: &Rc<Connection>, message: ReceivedMessag
         let packet = connection.sink.publish(topic);
         if packet.send_at_most_once(body).await.is_ok() {
             // QoS 0 has no acknowledgement, so complete the message now.
-            connection.features.messages.note_done(lock);
+            connection.features.messages.mark_completed(lock);
             connection.session.settle(lock, Settlement::Complete);
             connection.worker.metrics.delivered(false);
         }
@@ -63,7 +63,7 @@ async fn send_at_least_once(
     topic: ByteString,
     message: &ReceivedMessage,
 ) {
-    // false when the connection is gone; waits while the client does not read
+    // `ready` waits for the client to read, and returns `false` if the connection has closed.
     if !connection.sink.ready().await {
         return;
     }

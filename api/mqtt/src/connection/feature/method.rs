@@ -25,7 +25,7 @@ pub(super) const REQUESTS: OutboundTopic = OutboundTopic {
 /// Characters that a topic level cannot hold, or that a client would misread. No others are escaped: the SDKs for C,
 /// C#, Java and Node use the name verbatim, and only the one for Python decodes it. A component command such as
 /// `thermostat1*reboot` must stay unescaped. Node reads a backslash as a slash.
-const NOT_IN_A_NAME: &AsciiSet = &CONTROLS
+const ESCAPED_IN_NAME: &AsciiSet = &CONTROLS
     .add(b'/')
     .add(b'+')
     .add(b'#')
@@ -36,12 +36,12 @@ const NOT_IN_A_NAME: &AsciiSet = &CONTROLS
 
 /// `$iothub/methods/res/{status}/?$rid={rid}`
 #[derive(Debug, PartialEq, Eq)]
-pub(super) struct AnswerTopic<'a> {
+pub(super) struct ResponseTopic<'a> {
     pub(super) status: i32,
     pub(super) rid: &'a str,
 }
 
-/// Sends a method request. It may precede the SUBACK, which MQTT allows (3.8.4), because the leader learns of the
+/// Sends a method request. It may precede the SUBACK, which MQTT allows (3.8.4), because the leader records the
 /// subscription first.
 pub(super) async fn invoke(connection: &Connection, request: MethodRequest) {
     let rid = connection.features.methods.add(request.reply);
@@ -59,24 +59,24 @@ pub(super) async fn invoke(connection: &Connection, request: MethodRequest) {
 
 /// Builds the request topic. The id must come last: the C and C# SDKs read everything after `$rid=`.
 fn topic(name: &str, rid: u64) -> String {
-    let name = utf8_percent_encode(name, NOT_IN_A_NAME);
+    let name = utf8_percent_encode(name, ESCAPED_IN_NAME);
     format!("$iothub/methods/POST/{name}/?$rid={rid:x}")
 }
 
-pub(super) fn parse_topic(topic: &str) -> Option<AnswerTopic<'_>> {
+pub(super) fn parse_topic(topic: &str) -> Option<ResponseTopic<'_>> {
     let rest = topic.strip_prefix("$iothub/methods/res/")?;
     let (status, query) = rest.split_once('/')?;
-    Some(AnswerTopic {
+    Some(ResponseTopic {
         status: status.parse().ok()?,
         rid: request_id(query)?,
     })
 }
 
 /// Forwards a client's method response to the caller.
-pub(super) async fn on_answer(
+pub(super) async fn on_response(
     connection: &Connection,
     packet: &v3::Publish,
-    topic: AnswerTopic<'_>,
+    topic: ResponseTopic<'_>,
 ) -> Result<(), PacketError> {
     let reply = connection.features.methods.take(topic.rid);
     let payload = packet.read_all().await?;
@@ -86,7 +86,7 @@ pub(super) async fn on_answer(
             let peer = &connection.peer;
             let id = connection.identity();
             let hub = connection.session.hub_label();
-            tracing::debug!(hub, %peer, %id, "an answer to a method that nobody waits for");
+            tracing::debug!(hub, %peer, %id, "method response matches no pending request");
         }
     }
     Ok(())
@@ -99,10 +99,10 @@ mod tests {
     #[test]
     fn the_topic_has_five_segments_whatever_the_name() {
         assert_eq!(topic("reboot", 31), "$iothub/methods/POST/reboot/?$rid=1f");
-        let odd = topic("a/b ?ä+#%\\\n", 1);
+        let escaped = topic("a/b ?ä+#%\\\n", 1);
         let name = "a%2Fb%20%3F%C3%A4%2B%23%25%5C%0A";
-        assert_eq!(odd, format!("$iothub/methods/POST/{name}/?$rid=1"));
-        assert_eq!(odd.split('/').count(), 5);
+        assert_eq!(escaped, format!("$iothub/methods/POST/{name}/?$rid=1"));
+        assert_eq!(escaped.split('/').count(), 5);
     }
 
     /// Extracts the name as the SDKs do: `retrieveDeviceMethodRidInfo` of `iothubtransport_mqtt_common.c`,
@@ -126,7 +126,7 @@ mod tests {
     }
 
     #[test]
-    fn answers_that_nobody_waits_for_find_nothing() {
+    fn unknown_request_ids_match_no_call() {
         let open = OpenMethods::default();
         for rid in ["1", "", "x", "-1", "ffffffffffffffffff"] {
             assert!(open.take(rid).is_none(), "{rid}");

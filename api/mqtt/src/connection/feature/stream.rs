@@ -33,11 +33,11 @@ pub(super) const RESPONSES: OutboundTopic = OutboundTopic {
 
 /// The requests that await the client's response. A request's id is that of its stream.
 #[derive(Default)]
-pub(super) struct OpenOffers(RefCell<Vec<(StreamId, StreamReply)>>);
+pub(super) struct PendingOffers(RefCell<Vec<(StreamId, StreamReply)>>);
 
 /// A parsed stream response.
 #[derive(Debug, PartialEq, Eq)]
-struct Answer {
+struct Response {
     id: StreamId,
     is_accepted: bool,
     multiplex: Option<u8>,
@@ -50,7 +50,7 @@ pub(super) async fn offer(connection: &Connection, offer: StreamOffer) {
     let token = offer.token;
     let mut topic = format!("$iothub/streams/POST/{name}/?$rid={id}&$url={url}&$auth={token}");
     if let Some(version) = offer.multiplex {
-        // The SDKs for C and C# skip parameters that they do not know.
+        // The SDKs for C and C# skip unknown parameters.
         let _ = write!(topic, "&{MULTIPLEX_PARAMETER}={version}");
     }
     connection.features.streams.add(id, offer.reply);
@@ -65,16 +65,16 @@ pub(super) fn parse_topic(topic: &str) -> Option<&str> {
 }
 
 /// Forwards a client's stream response to the service, or discards it if no request is pending.
-pub(super) async fn on_answer(
+pub(super) async fn on_response(
     connection: &Connection,
     packet: &v3::Publish,
     topic: &str,
 ) -> Result<(), PacketError> {
-    if let Some(answer) = parse_answer(topic)
-        && let Some(reply) = connection.features.streams.take(answer.id)
+    if let Some(response) = parse_response(topic)
+        && let Some(reply) = connection.features.streams.take(response.id)
     {
-        if answer.is_accepted {
-            reply.accept(answer.multiplex)
+        if response.is_accepted {
+            reply.accept(response.multiplex)
         } else {
             reply.reject()
         }
@@ -83,20 +83,20 @@ pub(super) async fn on_answer(
     Ok(())
 }
 
-fn parse_answer(topic: &str) -> Option<Answer> {
+fn parse_response(topic: &str) -> Option<Response> {
     let (status, query) = topic.split_once('/')?;
     let mut pairs = query
         .split(['?', '&'])
         .filter_map(|pair| pair.split_once('='));
     let multiplex = pairs.find(|(name, _)| *name == MULTIPLEX_PARAMETER);
-    Some(Answer {
+    Some(Response {
         id: request_id(query)?.parse().ok()?,
         is_accepted: matches!(status.parse(), Ok(200..300_u16)),
         multiplex: multiplex.and_then(|(_, version)| version.parse().ok()),
     })
 }
 
-impl OpenOffers {
+impl PendingOffers {
     fn add(&self, id: StreamId, reply: StreamReply) {
         let mut open = self.0.borrow_mut();
         open.retain(|(_, reply)| !reply.is_over());
@@ -105,8 +105,8 @@ impl OpenOffers {
 
     fn take(&self, id: StreamId) -> Option<StreamReply> {
         let mut open = self.0.borrow_mut();
-        let at = open.iter().position(|(known, _)| *known == id)?;
-        let (_, reply) = open.swap_remove(at);
+        let index = open.iter().position(|(entry, _)| *entry == id)?;
+        let (_, reply) = open.swap_remove(index);
         open.shrink_to_fit();
         Some(reply)
     }
@@ -117,8 +117,8 @@ mod tests {
     use super::*;
 
     #[test]
-    fn an_answer_has_a_status_an_id_and_perhaps_a_version() {
-        let read = |topic| parse_answer(topic).map(|it| (it.id.0, it.is_accepted, it.multiplex));
+    fn a_response_has_a_status_an_id_and_an_optional_version() {
+        let read = |topic| parse_response(topic).map(|it| (it.id.0, it.is_accepted, it.multiplex));
         assert_eq!(read("200/?$rid=0000000000000007"), Some((7, true, None)));
         assert_eq!(read("400/?$rid=0000000000000007"), Some((7, false, None)));
         let multiplexed = "200/?$rid=0000000000000007&roost-tunnel=1";

@@ -11,7 +11,7 @@ use crate::error::PacketError;
 use crate::topic::after_identity;
 use crate::topic::bag::Bag;
 
-/// Application property of a message with the RETAIN flag: the hub retains nothing.
+/// The application property that marks a message with the RETAIN flag. The message itself is not retained.
 pub(crate) const RETAINED: (&str, &str) = ("mqtt-retain", "true");
 
 /// Returns the property bag if `topic` is the telemetry topic of `identity`.
@@ -53,9 +53,9 @@ pub(crate) async fn on_event(
     let size = event.body.len();
     connection.touch();
     connection.session.check_payload(size)?;
-    let turn = unconstrained(connection.order.lock()).await;
+    let guard = unconstrained(connection.order.lock()).await;
     let receipt = unconstrained(connection.session.send(event)).await?;
-    drop(turn);
+    drop(guard);
     complete(connection, receipt, acknowledged, size).await
 }
 
@@ -69,8 +69,8 @@ pub(super) async fn on_message(
     let acknowledged = packet.qos() != QoS::AtMostOnce;
     let size = packet.payload_size();
 
-    // unconstrained: the framework handles everything in its read buffer at once, and tokio's budget of
-    // 128 operations would make messages wait that the hub has room for
+    // ntex handles its whole read buffer at once. Without `unconstrained`, tokio's budget of 128 operations would delay
+    // messages even though the hub has room for them.
     let receipt = unconstrained(enqueue(connection, packet, bag)).await?;
     complete(connection, receipt, acknowledged, size).await
 }
@@ -84,8 +84,8 @@ async fn complete(
 ) -> Result<(), PacketError> {
     if acknowledged {
         receipt.await?;
-        // the hub completes messages in batches; letting the rest of the batch run first puts their
-        // acknowledgements into one write
+        // The hub completes messages in batches. Yielding lets the rest of the batch run, so that all acknowledgements
+        // share one write.
         if connection.in_progress.count() as u64 > roost_model::experiment!("MQTT_YIELD_ABOVE", 1) {
             yield_now().await;
         }
@@ -100,7 +100,7 @@ async fn enqueue(
     packet: v3::Publish,
     bag: Bag,
 ) -> Result<Receipt, PacketError> {
-    let _turn = connection.order.lock().await;
+    let _guard = connection.order.lock().await;
     let body = connection.read_payload(packet).await?;
     Ok(connection.session.send(bag.into_event(body)).await?)
 }

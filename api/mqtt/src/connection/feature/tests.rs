@@ -1,6 +1,6 @@
 use proptest::prelude::*;
 
-use super::method::AnswerTopic;
+use super::method::ResponseTopic;
 use super::twin::TwinRequest;
 use super::*;
 
@@ -31,7 +31,7 @@ fn the_filters_of_the_sdks_are_allowed() {
     for (filter, expected) in [
         ("devices/d/modules/m/messages/devicebound/#", MESSAGES),
         ("devices/d/modules/m/inputs/#", &[Channel::Inputs]),
-        // C# takes cloud-to-device messages of a module from it
+        // The C# SDK uses this filter for a module's cloud-to-device messages.
         (
             "devices/d/modules/m/#",
             &[Channel::DeviceBound, Channel::Inputs],
@@ -43,7 +43,7 @@ fn the_filters_of_the_sdks_are_allowed() {
 
 /// The first is `AZ_IOT_HUB_CLIENT_C2D_SUBSCRIBE_TOPIC` of the SDK for embedded C, `az_iot_hub_client.h`.
 #[test]
-fn wildcards_in_other_places_stand_for_what_they_match() {
+fn wildcards_at_any_level_subscribe_to_the_matching_channels() {
     for filter in [
         "devices/+/messages/devicebound/#",
         "devices/d/messages/devicebound/+",
@@ -111,7 +111,7 @@ fn identity(text: &str) -> Identity {
 }
 
 #[test]
-fn telemetry_of_the_own_identity_is_understood() {
+fn the_clients_telemetry_topic_is_parsed() {
     let bag = |topic, id| match InboundTopic::parse(topic, &identity(id)) {
         Some(InboundTopic::Telemetry(bag)) => bag.to_owned(),
         other => panic!("{topic}: {other:?}"),
@@ -127,7 +127,7 @@ fn telemetry_of_the_own_identity_is_understood() {
 }
 
 #[test]
-fn topics_of_others_and_unknown_topics_are_foreign() {
+fn unknown_topics_and_those_of_other_identities_are_rejected() {
     for topic in [
         "devices/e/messages/events/",
         "devices/dd/messages/events/",
@@ -173,12 +173,12 @@ fn request_ids_of_twin_requests_are_kept_as_they_are() {
 }
 
 #[test]
-fn answers_to_methods_have_the_devices_status_whatever_it_is() {
+fn a_method_response_accepts_any_32_bit_status() {
     let parse = |topic| InboundTopic::parse(topic, &identity("d"));
     for (text, status) in [("200", 200), ("-1", -1), ("0", 0), ("2147483647", i32::MAX)] {
         let topic = format!("$iothub/methods/res/{text}/?$rid=1f");
-        let answer = InboundTopic::MethodAnswer(AnswerTopic { status, rid: "1f" });
-        assert_eq!(InboundTopic::parse(&topic, &identity("d")), Some(answer));
+        let response = InboundTopic::MethodResponse(ResponseTopic { status, rid: "1f" });
+        assert_eq!(InboundTopic::parse(&topic, &identity("d")), Some(response));
     }
     for topic in [
         "$iothub/methods/res/",

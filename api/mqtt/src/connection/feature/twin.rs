@@ -37,7 +37,7 @@ pub(super) const DESIRED: OutboundTopic = OutboundTopic {
     ],
 };
 
-/// A device's request, as its topic states it.
+/// A twin request, parsed from its topic.
 #[derive(Debug, PartialEq, Eq)]
 pub(super) enum TwinRequest {
     /// `$iothub/twin/GET/?$rid={rid}`
@@ -78,7 +78,7 @@ pub(super) async fn on_request(
         }
         TwinRequest::Report { rid, version } => {
             let reporting = {
-                let _turn = unconstrained(connection.order.lock()).await;
+                let _guard = unconstrained(connection.order.lock()).await;
                 let payload = connection.read_payload(packet).await?;
                 let parsed = parse_report(connection, version.as_deref(), payload).await;
                 parsed.map(|(patch, expected)| connection.session.report_patch(patch, expected))
@@ -97,11 +97,11 @@ pub(super) async fn on_request(
 /// Answers a request for the twin.
 async fn get(connection: &Connection, rid: &str) {
     connection.subscribes.wait().await;
-    let answer = match connection.session.twin().await {
+    let response = match connection.session.twin().await {
         Ok(twin) => TwinResponse::new(200, rid, None, twin),
         Err(refusal) => TwinResponse::refused(connection, rid, &refusal),
     };
-    answer.send(connection).await;
+    response.send(connection).await;
 }
 
 /// Parses a report, and the text of the `$version` that the device expects.
@@ -118,18 +118,18 @@ async fn parse_report(
 
 /// Answers a report.
 async fn respond_to_report(connection: &Connection, rid: &str, reported: Result<u64, Refusal>) {
-    let answer = match reported {
+    let response = match reported {
         Ok(version) => TwinResponse::new(204, rid, Some(version), Vec::new()),
         Err(refusal) => TwinResponse::refused(connection, rid, &refusal),
     };
-    answer.send(connection).await;
+    response.send(connection).await;
 }
 
 /// Sends a desired properties patch.
 pub(super) async fn notify(connection: &Connection, version: u64, patch: &[u8]) {
     let topic = format!("$iothub/twin/PATCH/properties/desired/?$version={version}");
     let packet = connection.sink.publish(ByteString::from(topic));
-    // fails only if the connection is gone
+    // This fails only if the connection is closed.
     let _ = packet
         .send_at_most_once(Bytes::copy_from_slice(patch))
         .await;
@@ -179,7 +179,7 @@ impl TwinResponse {
     async fn send(self, connection: &Connection) {
         if connection.subscriptions.has(Channel::TwinResponses) {
             let packet = connection.sink.publish(ByteString::from(self.topic));
-            // fails only if the connection is gone
+            // This fails only if the connection is closed.
             let _ = packet.send_at_most_once(Bytes::from(self.body)).await;
         }
     }
@@ -192,7 +192,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn the_request_id_comes_back_as_it_was_and_the_version_behind_it() {
+    fn the_response_topic_echoes_the_request_id_before_the_version() {
         let got = TwinResponse::new(200, "a%20b", None, Vec::new());
         assert_eq!(got.topic, "$iothub/twin/res/200/?$rid=a%20b");
         let reported = TwinResponse::new(204, "7", Some(12), Vec::new());
@@ -202,9 +202,9 @@ mod tests {
     #[test]
     fn an_error_has_the_status_in_the_topic_and_the_code_in_the_body() {
         let refusal = Refusal::new(ErrorCode::PreconditionFailed, "at version 3");
-        let answer = TwinResponse::error("1", &refusal, Uuid::nil(), Timestamp::from_secs(0));
-        assert_eq!(answer.topic, "$iothub/twin/res/412/?$rid=1");
-        let body: serde_json::Value = serde_json::from_slice(&answer.body).unwrap();
+        let response = TwinResponse::error("1", &refusal, Uuid::nil(), Timestamp::from_secs(0));
+        assert_eq!(response.topic, "$iothub/twin/res/412/?$rid=1");
+        let body: serde_json::Value = serde_json::from_slice(&response.body).unwrap();
         assert_eq!(body["errorCode"], 412_001);
         assert_eq!(body["message"], "at version 3");
         assert_eq!(body["trackingId"], Uuid::nil().to_string());

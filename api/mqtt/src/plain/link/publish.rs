@@ -16,7 +16,7 @@ use crate::plain::decode::Inbound;
 use crate::plain::encode::MAX_TOPIC_ALIASES;
 use crate::plain::ending::{Ending, disconnect_code};
 
-/// A publish that is not answered yet.
+/// A publish that is not yet acknowledged.
 pub(super) struct Pending {
     packet_id: Option<NonZeroU16>,
     qos: u8,
@@ -29,7 +29,7 @@ enum Outcome {
     Queued(Receipt, usize),
     Refused(Refusal),
     /// A message of QoS 2 that the session has stored already.
-    Repeated,
+    Duplicate,
 }
 
 impl Link {
@@ -41,7 +41,7 @@ impl Link {
         let size = inbound.publish.size();
         let limit = self.codec.max_message_bytes();
         let outcome = if qos == 2 && packet_id.is_some_and(|id| self.connection.is_unreleased(id)) {
-            Outcome::Repeated
+            Outcome::Duplicate
         } else if bytes > limit {
             let topic: String = inbound.publish.topic.chars().take(200).collect();
             let reason = format!(
@@ -62,8 +62,8 @@ impl Link {
             }
         };
         let is_fatal =
-            matches!(&outcome, Outcome::Refused(refusal) if !self.survives(refusal, qos));
-        self.unanswered += usize::from(packet_id.is_some());
+            matches!(&outcome, Outcome::Refused(refusal) if !self.stays_open_after(refusal, qos));
+        self.unacknowledged += usize::from(packet_id.is_some());
         self.pending_bytes += size;
         self.pending.push_back(Pending {
             packet_id,
@@ -73,7 +73,7 @@ impl Link {
         });
         if is_fatal {
             // Acknowledge earlier messages and read no later ones.
-            self.answer_all().await?;
+            self.acknowledge_all().await?;
         }
         Ok(())
     }
@@ -85,7 +85,7 @@ impl Link {
             .any(|pending| pending.packet_id == Some(id))
         {
             // The client has not waited for PUBREC.
-            self.answer_all().await?;
+            self.acknowledge_all().await?;
         }
         if !self.connection.release(id) {
             self.codec.complete(&self.io, id, false);
@@ -112,9 +112,9 @@ impl Link {
         Ok(())
     }
 
-    /// Returns whether the connection stays after a refused publish. MQTT 3.1.1 can refuse QoS 1 and 2 only by closing,
-    /// unless the profile wants them dropped. A throttled message is never dropped, because a retry succeeds.
-    fn survives(&self, refusal: &Refusal, qos: u8) -> bool {
+    /// Returns whether the connection stays open after a refused publish. MQTT 3.1.1 can refuse QoS 1 and 2 only by
+    /// closing, unless the profile is set to drop them. A throttled message is never dropped, because a retry succeeds.
+    fn stays_open_after(&self, refusal: &Refusal, qos: u8) -> bool {
         let is_v5 = self.codec.is_v5();
         let drops = qos == 0 || self.connection.drops_refused();
         match (refusal.code(), disconnect_code(refusal)) {
@@ -127,7 +127,7 @@ impl Link {
         }
     }
 
-    pub(super) fn answer_oldest(&mut self, stored: Result<(), Refusal>) -> Result<(), Ending> {
+    pub(super) fn acknowledge_oldest(&mut self, stored: Result<(), Refusal>) -> Result<(), Ending> {
         let Some(Pending {
             packet_id,
             qos,
@@ -137,7 +137,7 @@ impl Link {
         else {
             return Ok(());
         };
-        self.unanswered -= usize::from(packet_id.is_some());
+        self.unacknowledged -= usize::from(packet_id.is_some());
         self.pending_bytes -= size;
         match (&stored, outcome) {
             (Ok(()), Outcome::Queued(_, bytes)) => self.worker.metrics.accepted(qos > 0, bytes),
@@ -146,7 +146,7 @@ impl Link {
                 // If the session has ended, report that instead of blaming the message.
                 self.connection.check()?;
                 self.connection.note_refused_message(refusal);
-                if !self.survives(refusal, qos) {
+                if !self.stays_open_after(refusal, qos) {
                     return Err(Ending::Refused(disconnect_code(refusal), refusal.clone()));
                 }
                 if let Some(id) = packet_id.filter(|_| qos == 2) {
@@ -161,10 +161,10 @@ impl Link {
         Ok(())
     }
 
-    pub(super) async fn answer_all(&mut self) -> Result<(), Ending> {
+    pub(super) async fn acknowledge_all(&mut self) -> Result<(), Ending> {
         while !self.pending.is_empty() {
             let stored = poll_fn(|context| poll_oldest(&mut self.pending, context)).await;
-            self.answer_oldest(stored)?;
+            self.acknowledge_oldest(stored)?;
         }
         Ok(())
     }
@@ -179,6 +179,6 @@ pub(super) fn poll_oldest(
         None => Poll::Pending,
         Some(Outcome::Queued(receipt, _)) => Pin::new(receipt).poll(context),
         Some(Outcome::Refused(refusal)) => Poll::Ready(Err(refusal.clone())),
-        Some(Outcome::Repeated) => Poll::Ready(Ok(())),
+        Some(Outcome::Duplicate) => Poll::Ready(Ok(())),
     }
 }

@@ -9,33 +9,33 @@ use std::num::NonZeroU16;
 
 use roost_model::LockToken;
 
-/// The number of unacknowledged messages to track. It is several times what a session can hold, so the locks of older
+/// The number of unacknowledged messages to track. It is several times a session's lock limit, so the locks of older
 /// ones have expired.
-const MOST_OPEN: usize = 256;
+const MAX_IN_FLIGHT: usize = 256;
 
 /// The number of acknowledged messages to remember. A new leader resends in-flight messages, which the client may have
 /// acknowledged meanwhile. This covers as many as a session can hold.
-const MOST_DONE: usize = 64;
+const MAX_COMPLETED: usize = 64;
 
 #[derive(Default)]
 pub(crate) struct OpenMessages {
-    /// In the order in which they were sent.
+    /// The unacknowledged messages, in send order.
     open: RefCell<VecDeque<(NonZeroU16, LockToken)>>,
-    done: RefCell<VecDeque<LockToken>>,
+    completed: RefCell<VecDeque<LockToken>>,
 }
 
 impl OpenMessages {
     /// Returns `true` if the message is in flight, or was recently acknowledged, under this lock.
-    pub(crate) fn knows(&self, lock: LockToken) -> bool {
+    pub(crate) fn contains(&self, lock: LockToken) -> bool {
         let is_open = self.open.borrow().iter().any(|(_, open)| *open == lock);
-        is_open || self.done.borrow().contains(&lock)
+        is_open || self.completed.borrow().contains(&lock)
     }
 
     /// Tracks a message and returns its packet id. A redelivered message keeps its id and replaces its old lock.
     pub(crate) fn add(&self, lock: LockToken) -> NonZeroU16 {
         let mut open = self.open.borrow_mut();
-        open.retain(|(_, known)| known.sequence() != lock.sequence());
-        if open.len() == MOST_OPEN {
+        open.retain(|(_, entry)| entry.sequence() != lock.sequence());
+        if open.len() == MAX_IN_FLIGHT {
             open.pop_front();
         }
         let mut id = packet_id(lock.sequence());
@@ -51,22 +51,22 @@ impl OpenMessages {
     /// belongs to an earlier connection.
     pub(crate) fn acknowledge(&self, id: NonZeroU16) -> Option<LockToken> {
         let mut open = self.open.borrow_mut();
-        let at = open.iter().position(|(known, _)| *known == id)?;
-        let (_, lock) = open.remove(at)?;
+        let index = open.iter().position(|(entry, _)| *entry == id)?;
+        let (_, lock) = open.remove(index)?;
         if open.is_empty() {
             *open = VecDeque::new();
         }
         drop(open);
-        self.note_done(lock);
+        self.mark_completed(lock);
         Some(lock)
     }
 
-    pub(crate) fn note_done(&self, lock: LockToken) {
-        let mut done = self.done.borrow_mut();
-        if done.len() == MOST_DONE {
-            done.pop_front();
+    pub(crate) fn mark_completed(&self, lock: LockToken) {
+        let mut completed = self.completed.borrow_mut();
+        if completed.len() == MAX_COMPLETED {
+            completed.pop_front();
         }
-        done.push_back(lock);
+        completed.push_back(lock);
     }
 }
 
@@ -92,10 +92,10 @@ mod tests {
         let ids: Vec<_> = (1..=3).map(|number| messages.add(lock(number))).collect();
         for number in [3, 1, 2] {
             let id = ids[number as usize - 1];
-            assert!(messages.knows(lock(number)));
+            assert!(messages.contains(lock(number)));
             assert_eq!(messages.acknowledge(id), Some(lock(number)));
             assert_eq!(messages.acknowledge(id), None);
-            assert!(messages.knows(lock(number)), "it must not be sent again");
+            assert!(messages.contains(lock(number)), "it must not be sent again");
         }
     }
 
@@ -108,7 +108,7 @@ mod tests {
         assert_eq!(second.acknowledge(id), None);
         let newer = LockToken::new(7, 0, 99);
         for connection in [&first, &second] {
-            assert!(!connection.knows(newer));
+            assert!(!connection.contains(newer));
             assert_eq!(connection.add(newer), id);
             assert_eq!(connection.acknowledge(id), Some(newer));
             assert_eq!(connection.acknowledge(id), None);
@@ -116,25 +116,25 @@ mod tests {
     }
 
     #[test]
-    fn what_was_acknowledged_is_known_for_a_while() {
+    fn recently_acknowledged_messages_are_remembered() {
         let messages = OpenMessages::default();
-        for number in 0..=MOST_DONE as u64 {
-            messages.note_done(lock(number));
+        for number in 0..=MAX_COMPLETED as u64 {
+            messages.mark_completed(lock(number));
         }
-        assert!(!messages.knows(lock(0)));
-        assert!(messages.knows(lock(1)) && messages.knows(lock(MOST_DONE as u64)));
+        assert!(!messages.contains(lock(0)));
+        assert!(messages.contains(lock(1)) && messages.contains(lock(MAX_COMPLETED as u64)));
     }
 
     #[test]
-    fn a_client_that_acknowledges_nothing_costs_no_more_than_some_hundred_entries() {
+    fn the_number_of_unacknowledged_messages_is_bounded() {
         let messages = OpenMessages::default();
         let first = messages.add(lock(1));
-        for number in 2..=MOST_OPEN as u64 + 1 {
+        for number in 2..=MAX_IN_FLIGHT as u64 + 1 {
             messages.add(lock(number));
         }
-        assert_eq!(messages.open.borrow().len(), MOST_OPEN);
+        assert_eq!(messages.open.borrow().len(), MAX_IN_FLIGHT);
         assert_eq!(messages.acknowledge(first), None);
-        assert!(messages.knows(lock(2)));
+        assert!(messages.contains(lock(2)));
     }
 
     proptest! {
@@ -144,7 +144,7 @@ mod tests {
         ) {
             let messages = OpenMessages::default();
             for number in numbers {
-                // few ids, so that they collide
+                // Use only three packet ids, to force collisions.
                 messages.add(lock(number / 3 * 65_535 + number % 3));
                 let open = messages.open.borrow();
                 let mut ids: Vec<_> = open.iter().map(|(id, _)| *id).collect();

@@ -24,22 +24,22 @@ use roost_model::{Acknowledge, Identity, SystemProperty, Timestamp};
 use crate::azure::{RESERVED, own_topic};
 use crate::topic::bag;
 
-/// Bytes of the longest string in MQTT (MQTT 3.1.1, 1.5.3).
+/// Maximum length of an MQTT string, in bytes (MQTT 3.1.1, 1.5.3).
 const MAX_TOPIC: usize = u16::MAX as usize;
 
 const ENCODED: &AsciiSet = &RESERVED.add(b'~');
 
-/// The property that says which feedback the sender wants.
+/// The property that holds the sender's feedback mode.
 const ACKNOWLEDGE: &str = "iothub-ack";
 
 /// Builds the topic. Returns `None` if it exceeds the maximum topic length.
 pub(super) fn topic(identity: &Identity, message: &ReceivedMessage) -> Option<String> {
-    let own = own_topic(identity);
-    let mut topic = format!("{own}/messages/devicebound/");
-    let to = format!("/{own}/messages/deviceBound");
+    let prefix = own_topic(identity);
+    let mut topic = format!("{prefix}/messages/devicebound/");
+    let to = format!("/{prefix}/messages/deviceBound");
     add_system(&mut topic, "to", &to);
     for (property, value) in &message.content.system {
-        let value = readable(*property, value);
+        let value = normalize(*property, value);
         if let (Some(key), Some(value)) = (bag::key_of(*property), value) {
             topic.push('&');
             add_system(&mut topic, key, &value);
@@ -62,7 +62,7 @@ pub(super) fn topic(identity: &Identity, message: &ReceivedMessage) -> Option<St
 }
 
 /// Normalizes a value so that every SDK can parse it. Returns `None` if it must be omitted.
-fn readable(property: SystemProperty, value: &str) -> Option<Cow<'_, str>> {
+fn normalize(property: SystemProperty, value: &str) -> Option<Cow<'_, str>> {
     match property {
         SystemProperty::AbsoluteExpiryTime | SystemProperty::CreationTimeUtc => {
             let time = Timestamp::parse_iso(value).ok()?;
@@ -116,7 +116,7 @@ mod tests {
         }
     }
 
-    fn written(id: &str, message: &ReceivedMessage) -> String {
+    fn topic_for(id: &str, message: &ReceivedMessage) -> String {
         topic(&id.parse().unwrap(), message).unwrap()
     }
 
@@ -124,12 +124,12 @@ mod tests {
 
     #[test]
     fn a_message_without_properties_still_names_its_recipient() {
-        let topic = written("dev", &message(&[], &[]));
+        let topic = topic_for("dev", &message(&[], &[]));
         assert_eq!(topic, format!("devices/dev/messages/devicebound/{TO}"));
     }
 
     #[test]
-    fn system_properties_come_first_and_all_begin_with_the_text_that_sdks_look_for() {
+    fn system_properties_come_first_with_an_encoded_prefix() {
         let mut message = message(
             &[
                 (SystemProperty::MessageId, "m/1"),
@@ -150,16 +150,16 @@ mod tests {
              &%24.exp=2026-11-21T08%3A00%3A00.0000000Z&%24.cid=c&%24.uid=u\
              &%24.ct=application%2Fjson&%24.ce=utf-8&iothub-ack=full&property1=value1"
         );
-        assert_eq!(written("dev", &message), expected);
+        assert_eq!(topic_for("dev", &message), expected);
     }
 
     #[test]
-    fn the_bag_is_the_fifth_segment_whatever_values_hold() {
+    fn slashes_in_properties_add_no_topic_levels() {
         let message = message(
             &[(SystemProperty::MessageId, "a/b")],
             &[("k/y", Some("v/w x+y&z=%"))],
         );
-        let topic = written("dev", &message);
+        let topic = topic_for("dev", &message);
         assert_eq!(topic.split('/').count(), 5);
         let bag = topic.split('/').nth(4).unwrap();
         assert!(bag.ends_with("&k%2Fy=v%2Fw%20x%2By%26z%3D%25"), "{bag}");
@@ -167,7 +167,7 @@ mod tests {
 
     #[test]
     fn a_module_has_its_own_topic() {
-        let topic = written("dev/mod", &message(&[], &[]));
+        let topic = topic_for("dev/mod", &message(&[], &[]));
         let expected = "devices/dev/modules/mod/messages/devicebound/\
              %24.to=%2Fdevices%2Fdev%2Fmodules%2Fmod%2Fmessages%2FdeviceBound";
         assert_eq!(topic, expected);
@@ -179,7 +179,7 @@ mod tests {
             &[(SystemProperty::UserId, "")],
             &[("none", None), ("empty", Some("")), ("some", Some("x"))],
         );
-        let topic = written("dev", &message);
+        let topic = topic_for("dev", &message);
         assert_eq!(
             topic,
             format!("devices/dev/messages/devicebound/{TO}&some=x")
@@ -200,7 +200,7 @@ mod tests {
                 "2026-11-21T08:00:00.0000000Z",
                 "2026-11-21T09:00:00+01:00",
             ] {
-                let topic = written("dev", &message(&[(property, text)], &[]));
+                let topic = topic_for("dev", &message(&[(property, text)], &[]));
                 let time = "2026-11-21T08%3A00%3A00.0000000Z";
                 assert!(
                     topic.ends_with(&format!("{TO}&%24.{key}={time}")),
@@ -214,42 +214,45 @@ mod tests {
                 "11/21/2026 8:00",
                 "0001-01-01T00:00:00",
             ] {
-                let topic = written("dev", &message(&[(property, text)], &[]));
+                let topic = topic_for("dev", &message(&[(property, text)], &[]));
                 assert!(topic.ends_with(TO), "{text:?}: {topic}");
             }
         }
     }
 
-    /// The C# SDK closes the connection over an `iothub-ack` or `$.exp` that it does not know.
+    /// The C# SDK closes the connection if it cannot parse `iothub-ack` or `$.exp`.
     #[test]
-    fn a_property_of_the_application_cannot_pass_for_one_of_the_system() {
+    fn an_application_property_cannot_spoof_a_system_property() {
         let properties = ["iothub-ack", "$.exp", "$.ctime", "$.to", "$.cdid"];
         let properties = properties.map(|name| (name, Some("x")));
-        let topic = written("dev", &message(&[], &properties));
+        let topic = topic_for("dev", &message(&[], &properties));
         assert!(topic.ends_with(TO), "{topic}");
-        let topic = written("dev", &message(&[], &[("$.own", Some("x"))]));
+        let topic = topic_for("dev", &message(&[], &[("$.own", Some("x"))]));
         assert!(topic.ends_with("&%24.own=x"), "{topic}");
     }
 
     /// `URL_Decode` of the C SDK's `urlencode.c`: an unencoded character outside its list fails the message.
     #[test]
-    fn the_sdk_for_c_can_decode_every_value_of_ascii() {
+    fn the_c_sdk_can_decode_every_printable_ascii_value() {
         let all: String = (' '..='~').collect();
-        let topic = written("dev", &message(&[], &[("k", Some(&all))]));
+        let topic = topic_for("dev", &message(&[], &[("k", Some(&all))]));
         let (_, value) = topic.rsplit_once('=').unwrap();
-        let known = |c: char| c.is_ascii_alphanumeric() || "!()*-._%".contains(c);
-        assert!(value.chars().all(known), "{value}");
+        let is_decodable = |c: char| c.is_ascii_alphanumeric() || "!()*-._%".contains(c);
+        assert!(value.chars().all(is_decodable), "{value}");
     }
 
     #[test]
     fn the_longest_topic_is_sent_and_one_byte_more_is_not() {
         let identity = "dev".parse().unwrap();
-        let room = MAX_TOPIC - written("dev", &message(&[], &[("k", Some("v"))])).len();
+        let room = MAX_TOPIC - topic_for("dev", &message(&[], &[("k", Some("v"))])).len();
         let fits = "v".repeat(room + 1);
         let longest = topic(&identity, &message(&[], &[("k", Some(&fits))]));
         assert_eq!(longest.unwrap().len(), MAX_TOPIC);
-        let more = "v".repeat(room + 2);
-        assert_eq!(topic(&identity, &message(&[], &[("k", Some(&more))])), None);
+        let too_long = "v".repeat(room + 2);
+        assert_eq!(
+            topic(&identity, &message(&[], &[("k", Some(&too_long))])),
+            None
+        );
     }
 
     proptest! {
@@ -260,7 +263,7 @@ mod tests {
         ) {
             let pairs: Vec<_> = pairs.iter().map(|(k, v)| (k.as_str(), Some(v.as_str()))).collect();
             let message = message(&[(SystemProperty::MessageId, &id)], &pairs);
-            let topic = written("dev", &message);
+            let topic = topic_for("dev", &message);
             let bag = topic.strip_prefix("devices/dev/messages/devicebound/").unwrap();
             prop_assert!(bag.split('&').all(|pair| pair.split_once('=').is_some_and(|(_, v)| !v.is_empty())));
             let read = Bag::parse(bag);

@@ -25,8 +25,8 @@ impl OpenMethods {
     pub(crate) fn take(&self, rid: &str) -> Option<MethodReply> {
         let rid = u64::from_str_radix(rid, 16).ok()?;
         let mut open = self.open.borrow_mut();
-        let at = open.iter().position(|(known, _)| *known == rid)?;
-        let (_, reply) = open.swap_remove(at);
+        let index = open.iter().position(|(entry, _)| *entry == rid)?;
+        let (_, reply) = open.swap_remove(index);
         if open.is_empty() {
             *open = Vec::new();
         }
